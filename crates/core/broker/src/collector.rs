@@ -331,7 +331,9 @@ impl Broker {
                 if knows_shares {
                     queue.remember_filter(&rules.filter);
                 }
-                queue.rules = rules;
+                if mem::replace(&mut queue.rules, rules).key != queue.rules.key {
+                    self.work_queues().add_barrier(slot);
+                }
             }
             (_, rules) => {
                 let collector = match rules {
@@ -352,6 +354,8 @@ impl Broker {
                 self.receivers.collectors.changed.insert(slot);
                 if knows_shares {
                     self.work_queues().inherit_backlog(slot, effects);
+                    self.work_queues().inherit_inflight(slot, effects);
+                    self.work_queues().add_barrier(slot);
                 }
             }
         }

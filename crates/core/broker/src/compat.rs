@@ -104,6 +104,12 @@ capabilities! {
     6 NoStaleRetained,
     /// An idle leader makes few entries, and all nodes expect that. An update of `$SYS` is published before the other commands of its entry.
     6 QuietLog,
+    /// A failed job stays until a receiver has acknowledged or keeps its dead letter, and dead letters go in no circle.
+    6 AwaitedLetters,
+    /// A job loses an attempt only if its worker can have begun it, and only jobs count towards the window of a queue.
+    6 FairAttempts,
+    /// A new queue takes over what its members have in flight, and jobs keep their order when the key changes.
+    6 QueueChanges,
 }
 
 impl Capability {

@@ -111,6 +111,17 @@ pub(crate) struct Session {
 }
 
 impl Session {
+    /// Whether a message of this size waits here beyond a connection, and can then be sent. The token of a later connection may deny it,
+    /// and the runner of a link may filter it out.
+    pub(crate) fn surely_keeps(&self, size: u32) -> bool {
+        self.session_expiry > 0 && !self.had_grants && !self.kind().has_runner() && self.surely_takes(size)
+    }
+
+    /// Whether a message of this size is clearly below the client's Maximum Packet Size.
+    fn surely_takes(&self, size: u32) -> bool {
+        self.maximum_packet_size().is_none_or(|most| most / 2 > size)
+    }
+
     pub(crate) fn maximum_packet_size(&self) -> Option<u32> {
         self.maximum_packet_size.map(NonZeroU32::get)
     }

@@ -40,6 +40,7 @@ mod session;
 mod session_additions;
 mod system;
 mod undelivered;
+mod work_queue;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

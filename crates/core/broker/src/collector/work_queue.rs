@@ -9,6 +9,9 @@
 //! A key without jobs has no key queue, and costs nothing.
 
 pub(crate) mod answers;
+pub(crate) mod barriers;
+mod begun;
+pub(crate) mod dead_letters;
 pub(crate) mod dispatch;
 mod expiry;
 mod failed;
@@ -22,6 +25,7 @@ pub(crate) mod rules;
 mod shares;
 mod timeouts;
 pub(crate) mod view;
+pub(crate) mod warnings;
 mod workers;
 
 use alloc::boxed::Box;
@@ -36,7 +40,9 @@ use crate::backlog::summary::Amount;
 use crate::collector::work_queue::indexes::Indexes;
 use crate::session::slab::indexes::replace;
 use crate::stored::digest::{DigestHasher, length};
-use crate::{Backlog, Delivery, KeyQueue, OpenJob, SessionSlot, Stage, Timestamp, WorkRules};
+use crate::{
+    AwaitedLetters, Backlog, Barrier, Delivery, KeyQueue, OpenJob, SessionSlot, Stage, Timestamp, WorkRules,
+};
 
 /// The beginning of the filters of workers.
 pub const QUEUE_PREFIX: &str = "$queue/";
@@ -71,6 +77,12 @@ pub struct WorkQueue {
     /// The attempts that have timed out and still take a place in the window of their worker, which bounds them. Each has its job, if that
     /// is among the failed ones.
     pub unanswered: BTreeMap<(SessionSlot, PacketId), Option<FailedJob>>,
+    /// For each worker that has jobs: the sequence of the latest job that it has answered (`begun.rs`).
+    pub answered: BTreeMap<SessionSlot, u64>,
+    /// The dead letters that nobody has acknowledged yet.
+    pub letters: AwaitedLetters,
+    /// Where the key has changed among the waiting jobs, the oldest first.
+    pub barriers: Vec<Barrier>,
     key_queues: BTreeMap<u64, KeyQueue>,
     indexes: Indexes,
 }
@@ -136,6 +148,9 @@ impl WorkQueue {
             in_doubt: None,
             former_filters: Vec::new(),
             unanswered: BTreeMap::new(),
+            answered: BTreeMap::new(),
+            letters: AwaitedLetters::default(),
+            barriers: Vec::new(),
             key_queues: BTreeMap::new(),
             indexes: Indexes::default(),
         };
@@ -173,10 +188,10 @@ impl WorkQueue {
         self.failed.as_deref().map_or(0, Backlog::messages)
     }
 
-    /// The number of failed jobs that the work queue has ever kept.
+    /// The number of failed jobs that the work queue has ever kept, without those whose dead letter was acknowledged later.
     #[must_use]
     pub fn ever_kept(&self) -> u64 {
-        self.failed.as_ref().map_or(0, |failed| failed.end - 1)
+        self.failed.as_ref().map_or(0, |failed| failed.end - 1).saturating_sub(self.letters.acknowledged)
     }
 
     /// The jobs of one list.
@@ -277,6 +292,9 @@ impl WorkQueue {
         let mixer = self.unanswered.iter().fold(mixer, |mixer, ((worker, id), job)| {
             mixer.word(worker.0.into()).word(id.get().into()).optional(job.map(|job| job.place))
         });
+        let answered = self.answered.iter().flat_map(|(worker, sequence)| [worker.0.into(), *sequence]);
+        let barriers = self.barriers.iter().flat_map(|barrier| [barrier.place, barrier.number]);
+        let mixer = answered.chain(barriers).fold(self.letters.mix(mixer), DigestHasher::word);
         self.key_queues().fold(mixer, |mixer, (key, key_queue)| key_queue.mix(mixer.word(key)))
     }
 }

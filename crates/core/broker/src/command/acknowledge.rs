@@ -78,9 +78,12 @@ impl Acknowledge {
             broker.receivers.collectors.queues().any(|(_, queue)| queue.has_jobs_at(self.session))
         });
         let (is_worker, earliest) = (worker.is_some(), worker.and_then(|session| self.earliest(session)));
+        let latest_job = worker.and_then(|session| self.latest_job(session));
         let returns_denied = broker.cluster.has(Capability::Grants);
         let (messages, groups) = (&mut broker.store.messages, &mut broker.receivers.groups);
-        let mut ends = MessageEnds::default();
+        let awaits_letters =
+            broker.receivers.collectors.queues().any(|(_, queue)| !queue.letters.jobs.is_empty());
+        let mut ends = MessageEnds { taken: awaits_letters.then(Vec::new), ..MessageEnds::default() };
         let freed = broker.receivers.sessions.change(self.session, |session| {
             let mut freed = self.reader_window.is_some_and(|most| session.outbound.follow_reader(most));
             for ack in &self.acks {
@@ -102,12 +105,14 @@ impl Acknowledge {
                             }
                         };
                         ends.count((counts && !waits_again).then_some(*ack));
+                        ends.note_taken(*ack, handle);
                     }
                     Step::Done(handle) => {
                         freed = true;
                         if let Some(handle) = handle {
                             messages.release(handle, effects);
                             ends.count(counts.then_some(*ack));
+                            ends.note_taken(*ack, handle);
                         }
                     }
                     Step::Back(group, delivery) => {
@@ -127,6 +132,10 @@ impl Acknowledge {
         broker.queues().count_delivered(ends.delivered);
         if is_worker {
             broker.work_queues().jobs_answered(self.session, &self.acks, earliest, effects);
+            broker.work_queues().note_answered(self.session, latest_job);
+        }
+        if let Some(taken) = ends.taken {
+            broker.work_queues().letters_taken(&taken, effects);
         }
         for reason in ends.undelivered {
             broker.queues().count_undelivered(QueueName::Session(self.session), reason, 1, effects);
@@ -135,10 +144,21 @@ impl Acknowledge {
             broker.shared_groups().pass_on(self.session, group, delivery, effects);
         }
         match freed {
-            Some(Ok(true)) => broker.pump(self.session, effects),
+            Some(Ok(true)) => {
+                broker.work_queues().serve_before_backlog(self.session, effects);
+                broker.pump(self.session, effects);
+            }
             Some(Ok(false)) | None => {}
             Some(Err(WrongType)) => _ = broker.close(to, CloseReason::ProtocolError, effects),
         }
+    }
+
+    /// The sequence of the job that was sent last, among those that the client itself answers here.
+    fn latest_job(&self, Session { outbound, .. }: &Session) -> Option<u64> {
+        let answers = self.acks.iter().filter(|ack| {
+            matches!(ack.kind, AckKind::PubAck | AckKind::PubRec) && outbound.has_job(ack.packet_id)
+        });
+        answers.filter_map(|ack| outbound.sequence_of(ack.packet_id)).max()
     }
 
     /// The identifier and the sequence of the message that was sent first, among those that are answered here.
@@ -157,9 +177,20 @@ struct MessageEnds {
     undelivered: Vec<Undelivered>,
     /// Messages of groups that another consumer may take.
     too_large: Vec<(GroupId, Delivery)>,
+    /// The messages that the receiver has taken, while a work queue waits for that.
+    taken: Option<Vec<MessageHandle>>,
 }
 
 impl MessageEnds {
+    fn note_taken(&mut self, ack: Ack, handle: MessageHandle) {
+        if let Some(taken) = &mut self.taken
+            && ack.undelivered().is_none()
+            && ack.reason != Ack::FILTERED
+        {
+            taken.push(handle);
+        }
+    }
+
     /// A job has no `ack` here: its queue counts it.
     fn count(&mut self, ack: Option<Ack>) {
         match ack.map(Ack::undelivered) {
@@ -192,6 +223,9 @@ enum Step {
 }
 
 impl Ack {
+    /// The reason with which a link ends a message that it has filtered out.
+    pub const FILTERED: ReasonCode = ReasonCode::NoMatchingSubscribers;
+
     /// Why the message that this acknowledgement completes was not delivered, if it was not.
     #[must_use]
     pub fn undelivered(self) -> Option<Undelivered> {

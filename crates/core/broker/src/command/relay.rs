@@ -117,11 +117,16 @@ impl Relay {
         let (mut acks, mut answer) = (Vec::new(), Relayed { steps: 0, limit: None });
         for RelayStep { source, sink, messages } in steps {
             if source.is_new(broker, slot, &marks) {
+                let reason = match sink {
+                    RelaySink::DeadLetters => Undelivered::Refused.code(),
+                    RelaySink::Subscribers if messages.is_empty() => Ack::FILTERED,
+                    RelaySink::Subscribers | RelaySink::Link(_) => ReasonCode::Success,
+                };
                 answer.limit = sink.take(messages, (name, slot), broker, effects).err();
                 if answer.limit.is_some() {
                     break;
                 }
-                acks.extend(source.end(sink, slot, &mut marks, broker));
+                acks.extend(source.end(reason, slot, &mut marks, broker));
             }
             answer.steps += 1;
             if broker.is_entry_full() {
@@ -154,20 +159,13 @@ impl RelaySource {
 
     fn end(
         self,
-        sink: RelaySink,
+        reason: ReasonCode,
         slot: SessionSlot,
         marks: &mut LinkMarks,
         broker: &mut Broker,
     ) -> Option<Ack> {
         match self {
-            Self::Message(packet_id) => {
-                let reason = if sink == RelaySink::DeadLetters {
-                    Undelivered::Refused.code()
-                } else {
-                    ReasonCode::Success
-                };
-                return Some(Ack { kind: AckKind::Discard, packet_id, reason });
-            }
+            Self::Message(packet_id) => return Some(Ack { kind: AckKind::Discard, packet_id, reason }),
             Self::Position(_) if mutant!(broker.cluster.mutants, DeadLetterUnmarked) => {}
             Self::Position(position) => marks.dead_letters.extend([position]),
             Self::Offset(partition, next) if let Some(offset) = marks.offsets.get_mut(&partition) => {

@@ -6,7 +6,7 @@ use core::net::IpAddr;
 use quartet_packet::{QoS, Topic, sparkplug};
 
 use crate::routing::access::ClientIdentity;
-use crate::routing::fan_out::{FanOut, QueueAdmission};
+use crate::routing::fan_out::{Custody, FanOut, QueueAdmission};
 use crate::session::Session;
 use crate::session::users::{ANONYMOUS, user};
 use crate::{
@@ -106,9 +106,9 @@ impl Accepted {
         self.fan_out.as_ref().map_or(0, FanOut::width)
     }
 
-    /// Gives the message to its receivers. Returns whether one of them keeps it, or has to acknowledge it.
-    pub(crate) fn publish(self, broker: &mut Broker, effects: &mut Effects) -> bool {
-        self.fan_out.is_none_or(|fan_out| fan_out.run(Permit(()), broker, effects))
+    /// Gives the message to its receivers.
+    pub(crate) fn publish(self, broker: &mut Broker, effects: &mut Effects) -> Custody {
+        self.fan_out.map_or(Custody::Kept, |fan_out| fan_out.run(Permit(()), broker, effects))
     }
 }
 

@@ -21,6 +21,9 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         fresh.failed.clone_from(&queue.failed);
         fresh.in_doubt.clone_from(&queue.in_doubt);
         fresh.unanswered.clone_from(&queue.unanswered);
+        fresh.answered.clone_from(&queue.answered);
+        fresh.letters.clone_from(&queue.letters);
+        fresh.barriers.clone_from(&queue.barriers);
         fresh.former_filters.clone_from(&queue.former_filters);
         require(fresh == *queue, INVARIANT.id, || format!("the indexes differ from the lines: {queue:?}"))?;
         for (worker, id) in queue.unanswered.keys() {

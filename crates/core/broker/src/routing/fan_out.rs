@@ -58,6 +58,17 @@ pub(crate) struct FanOut {
     birth: Option<Box<Birth>>,
 }
 
+/// How safe a message is with its receivers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Custody {
+    /// No receiver will acknowledge it.
+    Nobody,
+    /// A receiver may acknowledge it. But it may also leave, be denied the message, or filter it out.
+    Uncertain,
+    /// A receiver keeps it beyond a connection.
+    Kept,
+}
+
 /// What a birth of Sparkplug needs beyond other messages.
 struct Birth {
     topic: Topic,
@@ -206,9 +217,8 @@ impl FanOut {
             .unwrap_or(u32::MAX)
     }
 
-    /// Sends the message to connected receivers, queues it for the others, and retains it if requested. Returns whether a receiver keeps
-    /// it, or has to acknowledge it.
-    pub(crate) fn run(mut self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> bool {
+    /// Sends the message to connected receivers, queues it for the others, and retains it if requested.
+    pub(crate) fn run(mut self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> Custody {
         broker.counts.copies += u64::from(self.width());
         let is_spread = self.is_spread(broker);
         let expires_at = self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds));
@@ -246,7 +256,7 @@ impl FanOut {
             sharing: Sharing::default(),
             references: 0,
             holds_reference: !is_new,
-            is_taken: false,
+            custody: Custody::Nobody,
         };
         // Before any copy is given: to catch up may drop messages, whose references have to be counted by then.
         if is_spread {
@@ -283,7 +293,7 @@ impl FanOut {
         }
         run.take_sample();
         let replaced = run.retain(self.retention);
-        let is_taken = run.is_taken;
+        let custody = run.custody;
         run.finish();
         if let Some(replaced) = replaced {
             broker.store.messages.release(replaced, effects);
@@ -291,7 +301,7 @@ impl FanOut {
         if let Some(certificate) = self.birth.and_then(|birth| birth.certificate) {
             certificate.publish(broker, effects);
         }
-        is_taken
+        custody
     }
 }
 
@@ -321,6 +331,5 @@ struct FanOutRun<'a> {
     references: u32,
     /// Whether the fan-out holds a reference itself, which it gives up when it finishes.
     holds_reference: bool,
-    /// Whether a receiver keeps the message, or has to acknowledge it.
-    is_taken: bool,
+    custody: Custody,
 }

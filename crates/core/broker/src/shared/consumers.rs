@@ -128,6 +128,11 @@ impl PartialEq for Undenied {
 }
 
 impl GroupConsumers {
+    /// The disconnected consumers that messages wait for.
+    pub(crate) fn away(&self) -> impl Iterator<Item = SessionSlot> {
+        self.away.iter().copied()
+    }
+
     /// All consumers, and those granted QoS 1 or 2; attached or not.
     pub(crate) fn counts(&self) -> (u64, u64) {
         (self.consumers, self.keeping)

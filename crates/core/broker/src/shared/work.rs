@@ -177,6 +177,12 @@ impl Receivers {
         Some((choice, denied.into_inner()))
     }
 
+    /// Whether a consumer of the group is away. Its session lasts, and so does the group.
+    pub(crate) fn has_absent_consumer(&self, id: GroupId) -> bool {
+        let consumers = self.groups.get(id).and_then(|group| self.sessions.consumers().of(&group.filter));
+        consumers.is_some_and(|consumers| consumers.away().next().is_some())
+    }
+
     /// Whether a consumer of the group is connected.
     pub(crate) fn has_attached_consumer(&self, cluster: &ClusterState, id: GroupId) -> bool {
         let consumers = self.groups.get(id).and_then(|group| self.sessions.consumers().of(&group.filter));

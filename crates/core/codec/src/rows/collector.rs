@@ -2,8 +2,7 @@
 //!
 //! ```text
 //!   collector   name rules, then for a stream: backlog last-time given-way gap*
-//!                           for a queue: done failed is-behind last-worker count key queue* addition*
-//!   key queue        key(8) attempts [handling] stage count job* [backlog]
+//!                           for a queue: see `work_queue.rs`
 //!   delayed     due size [key(16)] [user [added]]
 //! ```
 
@@ -11,16 +10,14 @@ use alloc::boxed::Box;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    BacklogId, Boot, Collector, CollectorRules, ConnectionId, Cursor, DelayedBy, DelayedMessage, FailedJob,
-    Handling, JobKey, KeyQueue, Loss, MessageStream, NodeId, OpenJob, Past, Reading, SessionSlot, Stage,
-    StreamRules, Timestamp, UsedPositions, WorkProgress, WorkQueue, WorkRules,
+    BacklogId, Collector, CollectorRules, Cursor, DelayedBy, DelayedMessage, JobKey, Loss, MessageStream,
+    Past, Reading, StreamRules, Timestamp, UsedPositions, WorkRules,
 };
-use quartet_packet::PacketId;
 
 use super::backlog::{backlog, put_backlog};
-use super::session::{delivery, put_delivery, qos};
+use super::session::{delivery, put_delivery};
+use super::work_queue::{put_work_queue, work_queue};
 use crate::command::{filter, text};
-use crate::mark::{failure, put_failure};
 use crate::registry::{address, put_address};
 use crate::{Malformed, Reader, Writer};
 
@@ -28,25 +25,6 @@ const STREAM: u8 = 1;
 const QUEUE: u8 = 2;
 /// A queue with [`WorkRules::one_in_doubt`].
 const QUEUE_WITH_ONE_IN_DOUBT: u8 = 3;
-
-const READY: u8 = 1;
-const OPEN: u8 = 2;
-const PAUSED: u8 = 3;
-const DEAD: u8 = 4;
-const WITHHELD: u8 = 5;
-
-/// In place of a stage: a [`Handling`] follows, and then the stage.
-const HANDLING: u8 = 6;
-/// An open job that [is resumed](OpenJob::is_resumed).
-const RESUMED: u8 = 7;
-
-/// The additions at the end of a queue's row. Each is left out while it is empty.
-const SERVED_AT: u8 = 1;
-const FAILED_JOBS: u8 = 2;
-const LAST_REQUEST: u8 = 3;
-const FORMER_FILTER: u8 = 4;
-const UNANSWERED: u8 = 5;
-const IN_DOUBT: u8 = 6;
 
 const MESSAGE: u8 = 1;
 const MISSED: u8 = 2;
@@ -113,44 +91,7 @@ pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
             out.u64(*given_way);
             gaps.iter().flat_map(|gap| [gap.start, gap.end]).for_each(|position| out.u64(position));
         }
-        Collector::Queue(queue) => {
-            let WorkProgress { done, failed, is_behind, last_worker, served_at, last_request } =
-                queue.progress;
-            out.u64(done);
-            out.u64(failed);
-            out.bool(is_behind);
-            out.u32(last_worker);
-            out.length(queue.key_queues().len());
-            queue.key_queues().for_each(|(key, key_queue)| put_key_queue(out, key, key_queue));
-            if served_at > 0 {
-                out.u8(SERVED_AT);
-                out.u64(served_at);
-            }
-            if let Some(failed) = &queue.failed {
-                out.u8(FAILED_JOBS);
-                put_backlog(out, failed);
-            }
-            if let Some(in_doubt) = &queue.in_doubt {
-                out.u8(IN_DOUBT);
-                put_backlog(out, in_doubt);
-            }
-            if last_request > 0 {
-                out.u8(LAST_REQUEST);
-                out.u64(last_request);
-            }
-            for filter in &queue.former_filters {
-                out.u8(FORMER_FILTER);
-                out.bytes(filter.as_bytes());
-            }
-            for (attempt, job) in &queue.unanswered {
-                out.u8(UNANSWERED);
-                put_attempt(out, *attempt);
-                out.option(*job, |out, FailedJob { place, size }| {
-                    out.u64(place);
-                    out.u32(size);
-                });
-            }
-        }
+        Collector::Queue(queue) => put_work_queue(out, queue),
     }
 }
 
@@ -164,33 +105,7 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
                 .collect::<Result<_, _>>()?;
             Collector::Stream(MessageStream { name, rules, items, last_time, given_way, gaps })
         }
-        CollectorRules::Queue(rules) => {
-            let progress = WorkProgress {
-                done: reader.u64()?,
-                failed: reader.u64()?,
-                is_behind: reader.bool()?,
-                last_worker: reader.u32()?,
-                served_at: 0,
-                last_request: 0,
-            };
-            let mut queue = WorkQueue::restored(name, rules, progress, reader.list(12, key_queue)?);
-            while let Some(number) = reader.trailing(Reader::u8)? {
-                match number {
-                    FAILED_JOBS => queue.failed = Some(backlog(reader)?),
-                    IN_DOUBT => queue.in_doubt = Some(backlog(reader)?),
-                    LAST_REQUEST => queue.progress.last_request = reader.u64()?,
-                    FORMER_FILTER => queue.former_filters.push(filter(reader)?.detach()),
-                    UNANSWERED => {
-                        let job =
-                            |reader: &mut Reader| Ok(FailedJob { place: reader.u64()?, size: reader.u32()? });
-                        queue.unanswered.insert(attempt(reader)?, reader.option(job)?);
-                    }
-                    SERVED_AT => queue.progress.served_at = reader.u64()?,
-                    _ => return Err(reader.malformed("unknown addition; run a newer release")),
-                }
-            }
-            Collector::Queue(queue)
-        }
+        CollectorRules::Queue(rules) => Collector::Queue(work_queue(reader, name, rules)?),
     };
     reader.end().map(|()| collector)
 }
@@ -207,108 +122,6 @@ pub(super) fn put_used_positions(out: &mut Writer<'_>, UsedPositions { by_name, 
 pub(super) fn used_positions(reader: &mut Reader) -> Result<UsedPositions, Malformed> {
     let by_name = reader.list(2, |reader| Ok((reader.u64()?, reader.u64()?)))?.into_iter().collect();
     Ok(UsedPositions { by_name, of_others: reader.u64()? })
-}
-
-fn put_key_queue(
-    out: &mut Writer<'_>,
-    key: u64,
-    KeyQueue { jobs, backlog, stage, attempts, handling, bytes: _ }: &KeyQueue,
-) {
-    out.raw(&key.to_be_bytes());
-    out.u32(*attempts);
-    if *handling != Handling::default() {
-        out.u8(HANDLING);
-        put_handling(out, handling);
-    }
-    match *stage {
-        Stage::Withheld(until) => {
-            out.u8(WITHHELD);
-            out.u64(until.0);
-        }
-        Stage::Ready => out.u8(READY),
-        Stage::Open(OpenJob { worker, packet_id, qos, is_shared, deadline, is_resumed }) => {
-            out.u8(if is_resumed { RESUMED } else { OPEN });
-            out.u32(worker.0);
-            out.packet_id(packet_id);
-            out.u8(qos.value());
-            out.bool(is_shared);
-            out.option(deadline, |out, at| out.u64(at.0));
-        }
-        Stage::Paused(until) => {
-            out.u8(PAUSED);
-            out.u64(until.0);
-        }
-        Stage::Dead(failure) => {
-            out.u8(DEAD);
-            put_failure(out, failure);
-        }
-    }
-    out.length(jobs.len());
-    jobs.iter().for_each(|job| put_delivery(out, job));
-    out.option(backlog.as_deref(), put_backlog);
-}
-
-fn key_queue(reader: &mut Reader) -> Result<(u64, KeyQueue), Malformed> {
-    let (key, attempts) = (reader.fixed_u64()?, reader.u32()?);
-    let (handling, stage) = match reader.u8()? {
-        HANDLING => (handling(reader)?, reader.u8()?),
-        stage => (Handling::default(), stage),
-    };
-    let stage = match stage {
-        WITHHELD => Stage::Withheld(Timestamp(reader.u64()?)),
-        READY => Stage::Ready,
-        OPEN | RESUMED => Stage::Open(OpenJob {
-            is_resumed: stage == RESUMED,
-            worker: SessionSlot(reader.u32()?),
-            packet_id: reader.packet_id()?,
-            qos: qos(reader)?,
-            is_shared: reader.bool()?,
-            deadline: reader.option(Reader::u64)?.map(Timestamp),
-        }),
-        PAUSED => Stage::Paused(Timestamp(reader.u64()?)),
-        DEAD => Stage::Dead(failure(reader)?),
-        _ => return Err(reader.malformed("no such stage of a job")),
-    };
-    Ok((
-        key,
-        KeyQueue {
-            stage,
-            attempts,
-            jobs: reader.list(6, delivery)?.into(),
-            backlog: reader.option(backlog)?,
-            handling,
-            bytes: 0,
-        },
-    ))
-}
-
-fn put_attempt(out: &mut Writer<'_>, (worker, packet_id): (SessionSlot, PacketId)) {
-    out.u32(worker.0);
-    out.packet_id(packet_id);
-}
-
-fn attempt(reader: &mut Reader) -> Result<(SessionSlot, PacketId), Malformed> {
-    Ok((SessionSlot(reader.u32()?), reader.packet_id()?))
-}
-
-fn put_handling(out: &mut Writer<'_>, Handling { since, late, is_done, denied }: &Handling) {
-    out.option(*since, |out, at| out.u64(at.0));
-    out.length(late.len());
-    late.iter().for_each(|attempt| put_attempt(out, *attempt));
-    out.bool(*is_done);
-    out.length(denied.len());
-    denied.iter().flat_map(|id| [id.node.0, id.boot.0, id.serial]).for_each(|number| out.u64(number));
-}
-
-fn handling(reader: &mut Reader) -> Result<Handling, Malformed> {
-    Ok(Handling {
-        since: reader.option(Reader::u64)?.map(Timestamp),
-        late: reader.list(3, attempt)?,
-        is_done: reader.bool()?,
-        denied: reader.list(3, |reader| {
-            Ok(ConnectionId { node: NodeId(reader.u64()?), boot: Boot(reader.u64()?), serial: reader.u64()? })
-        })?,
-    })
 }
 
 pub(super) fn put_reading(out: &mut Writer<'_>, reading: &Reading) {
@@ -407,6 +220,10 @@ pub(super) fn delayed(number: u64, bytes: Bytes) -> Result<DelayedMessage, Malfo
 #[cfg(test)]
 mod tests {
     use quartet_broker::{Backlog, Delivery, Mark, MessageHandle, Row};
+    use quartet_broker::{
+        Boot, ConnectionId, FailedJob, Handling, KeyQueue, NodeId, OpenJob, SessionSlot, Stage, WorkProgress,
+        WorkQueue,
+    };
     use quartet_packet::{PacketId, QoS};
 
     use super::*;

@@ -17,7 +17,8 @@ use quartet_packet::{PacketId, QoS};
 use super::{ALL_IDS, KeyQueueName};
 use crate::views::WorkQueues;
 use crate::{
-    Ack, AckKind, Effects, JobFailure, KeyQueue, Mutant, OpenJob, SessionSlot, Stage, Undelivered, mutant,
+    Ack, AckKind, Capability, Effects, JobFailure, KeyQueue, Mutant, OpenJob, SessionSlot, Stage,
+    Undelivered, mutant,
 };
 
 /// Seconds after which the workers that may not get a job are asked again. Their rights may have changed.
@@ -81,6 +82,9 @@ impl WorkQueues<'_> {
                 {
                     self.withhold(name, worker, effects)
                 }
+                (AckKind::Discard, Some(Undelivered::TooLarge)) if self.another_may_take(name, worker) => {
+                    self.withhold(name, worker, effects)
+                }
                 (AckKind::Discard | AckKind::Withheld, _) => {
                     self.fail(name, JobFailure::NotSent, Retry::AfterPause, effects)
                 }
@@ -124,7 +128,25 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// The gate out has kept a job from its worker. That costs no attempt.
+    /// Whether a job that is too large for one worker may fit another.
+    fn another_may_take(&self, (slot, key): KeyQueueName, worker: SessionSlot) -> bool {
+        let queue =
+            self.receivers.collectors.queue(slot).filter(|_| self.cluster.has(Capability::FairAttempts));
+        let Some((queue, key_queue)) = queue.and_then(|queue| Some((queue, queue.key_queues.get(&key)?)))
+        else {
+            return false;
+        };
+        let size = key_queue.jobs.front().map_or(0, |job| job.size);
+        self.receivers.workers(self.cluster, self.rights, queue).iter().any(|other| {
+            let most =
+                self.receivers.sessions.get(other.slot).and_then(|session| session.maximum_packet_size());
+            other.slot != worker
+                && key_queue.handling.denied.binary_search(&other.connection).is_err()
+                && most.is_none_or(|most| most > size)
+        })
+    }
+
+    /// A job was not sent, because its worker may not or cannot take it. That costs no attempt.
     fn withhold(&mut self, name: KeyQueueName, worker: SessionSlot, effects: &mut Effects) {
         let mut denied = self
             .change_key_queue(name, |key_queue| core::mem::take(&mut key_queue.handling.denied))
@@ -171,17 +193,21 @@ impl WorkQueues<'_> {
                 .and_then(|session| session.outbound.sequence_of(open.packet_id))
         };
         lost.sort_by_key(|(_, open)| sent(open));
+        let current = lost.first().and_then(|_| self.current_job(worker));
         for (place, ((slot, key), open)) in lost.iter().enumerate() {
             match place {
                 _ if open.qos == QoS::ExactlyOnce && for_good => {
                     self.fail((*slot, *key), JobFailure::WorkerLost, Retry::Never, effects)
                 }
                 // It was at work on the first one, which may have killed it. The others only waited there.
-                0 => self.fail((*slot, *key), JobFailure::WorkerLost, Retry::AtOnce, effects),
+                0 if self.can_have_begun(worker, open.packet_id, current) => {
+                    self.fail((*slot, *key), JobFailure::WorkerLost, Retry::AtOnce, effects)
+                }
                 _ => self.end_attempt((*slot, *key), Stage::Ready, effects),
             }
         }
         self.end_late_attempts(worker, ALL_IDS, false, effects);
+        self.note_answered(worker, None);
         self.time_resumed_jobs(worker, false);
         if has_jobs && !mutant!(self.cluster.mutants, LostJobSentAgain) {
             let dropped =

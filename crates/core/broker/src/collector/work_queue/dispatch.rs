@@ -12,7 +12,7 @@ use crate::stored::digest::length;
 use crate::views::{Queues, WorkQueues};
 use crate::{
     Backlog, BacklogId, Capability, ConnectionId, Delivery, DiskReads, Effect, Effects, JobKey, Mark,
-    MessageHandle, Mutant, OpenJob, QueueItem, QueueName, RefillRequest, SessionSlot, Stage, WorkQueue,
+    MessageHandle, Mutant, OpenJob, QUEUE_PREFIX, QueueItem, QueueName, RefillRequest, SessionSlot, Stage,
     mutant,
 };
 
@@ -21,6 +21,9 @@ pub(super) const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 
 
 /// Most sets of denied workers whose jobs one entry offers to the others. Further jobs wait until all workers are asked again.
 const DENIED_SETS: usize = 64;
+
+/// The steps of a queue after one acknowledgement: enough to fill the usual window.
+const STEPS_BEFORE_BACKLOG: u32 = 40;
 
 impl WorkQueues<'_> {
     /// Hands out jobs, or returns a stuck worker that has to be closed first.
@@ -61,6 +64,35 @@ impl WorkQueues<'_> {
             }
         }
         None
+    }
+
+    /// A client has freed places. If it is a worker whose other messages wait, those would take all of them before the entry ends.
+    pub(crate) fn serve_before_backlog(&mut self, worker: SessionSlot, effects: &mut Effects) {
+        if self.receivers.collectors.is_empty() || !self.cluster.has(Capability::FairAttempts) {
+            return;
+        }
+        let Some(session) =
+            self.receivers.sessions.get(worker).filter(|session| !session.outbound.nothing_waits())
+        else {
+            return;
+        };
+        if session.filters.shared_len() == 0
+            && session
+                .filters
+                .beginning_with(QUEUE_PREFIX)
+                .next()
+                .is_none_or(|(filter, _)| !super::makes_worker(filter))
+        {
+            return;
+        }
+        let mut queues = Vec::from_iter(
+            self.receivers.collectors.queues().map(|(slot, queue)| (queue.progress.served_at, slot)),
+        );
+        queues.sort_unstable();
+        for (_, slot) in queues {
+            let mut steps = STEPS_BEFORE_BACKLOG;
+            self.dispatch(slot, &mut steps, effects);
+        }
     }
 
     /// Hands the jobs that some workers may not get to the others.
@@ -142,9 +174,10 @@ impl WorkQueues<'_> {
         let is_there = self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| {
             queue.front().is_some() || queue.backlog().is_some_and(|backlog| !backlog.is_pulled)
         });
-        if !is_there || !self.receivers.collectors.queue(slot).is_some_and(WorkQueue::has_room) {
+        if !is_there || !self.receivers.admits_next_job(slot) {
             return false;
         }
+        self.pass_barriers(slot);
         let popped = self.receivers.change_queue(QueueName::Session(slot), |queue| {
             queue.change_backlog(|backlog| backlog.is_pulled = true);
             queue.pop()

@@ -59,7 +59,7 @@ impl Receivers {
     /// The time, with the key of a key queue. Without a key it is the first job that is in no key queue yet.
     fn first_to_expire(&self, cluster: &ClusterState, slot: SessionSlot) -> Option<(Timestamp, Option<u64>)> {
         let queue = self.collectors.queue(slot).filter(|_| cluster.has_fix_for(Mutant::JobExpiryUnseen))?;
-        let front = self.queue(QueueName::Session(slot))?.front().filter(|_| queue.has_room());
+        let front = self.queue(QueueName::Session(slot))?.front().filter(|_| self.admits_next_job(slot));
         let front = front.and_then(|item| Some((item.delivery()?.hidden_expiry()?, None)));
         queue.indexes.expiries.first().map(|(at, key)| (*at, Some(*key))).into_iter().chain(front).min()
     }

@@ -38,17 +38,17 @@ impl WorkQueues<'_> {
         job: Delivery,
         late: Vec<(SessionSlot, PacketId)>,
         effects: &mut Effects,
-    ) {
+    ) -> Option<FailedJob> {
         let delivery = self.queues().move_to_disk(job, effects);
-        let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
+        let queue = self.receivers.collectors.queue_mut(slot)?;
         let failed =
             queue.failed.get_or_insert_with(|| Box::new(Backlog::new(self.store.room.name_backlog(), 1)));
         let place = failed.push(&delivery, self.cluster.time, SHORTEST_RUN);
-        queue.unanswered.extend(
-            late.into_iter().map(|attempt| (attempt, Some(FailedJob { place, size: delivery.size }))),
-        );
+        let kept = Some(FailedJob { place, size: delivery.size });
+        queue.unanswered.extend(late.into_iter().map(|attempt| (attempt, kept)));
         self.store.room.add(ITEM_BYTES);
         effects.push(Effect::Spill { backlog: failed.id, place, delivery });
+        kept
     }
 
     /// A worker has done a failed job after all. An operator may have taken it meanwhile.

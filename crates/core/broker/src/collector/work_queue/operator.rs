@@ -162,7 +162,10 @@ fn purge_failed(work: &mut WorkQueues<'_>, slot: SessionSlot) -> u64 {
         .receivers
         .collectors
         .queue_mut(slot)
-        .and_then(|queue| Some(queue.failed.as_mut()?.clear()))
+        .and_then(|queue| {
+            queue.letters.jobs.clear();
+            Some(queue.failed.as_mut()?.clear())
+        })
         .unwrap_or_default();
     work.store.room.free(dropped);
     dropped.messages

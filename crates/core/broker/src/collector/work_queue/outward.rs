@@ -1,17 +1,10 @@
-//! What a work queue does beyond its own jobs: it closes a stuck worker, publishes a dead letter, and gives members their filter back.
-//! Only this needs the whole state.
+//! What a work queue does beyond its own jobs: it closes a stuck worker, and gives members their filter back.
+//! That needs the whole state.
 
-use alloc::string::ToString;
 use alloc::vec::Vec;
 
-use quartet_packet::{PublishProperties, PublishProperty, QoS, Utf8String};
-
-use super::{KeyQueueName, worker_filter};
-use crate::gate::inbound::{Content, Publisher};
-use crate::{
-    Broker, CloseReason, Delivery, Effects, JobFailure, KeyQueue, Mark, Message, MessageHandle, MessageId,
-    Mutant, QueueName, Stage, Subscription, Undelivered, WorkQueue,
-};
+use super::worker_filter;
+use crate::{Broker, CloseReason, Effects, Subscription, WorkQueue};
 
 /// Jobs that are moved for one unit of an entry's work. Each costs about as much as a PUBLISH, of which an entry has thousands.
 const JOBS_IN_A_UNIT: u32 = 16;
@@ -50,68 +43,6 @@ impl Broker {
         }
     }
 
-    /// Ends a dead job and publishes its dead letter, unless that has happened.
-    pub(crate) fn bury(
-        &mut self,
-        (slot, key): KeyQueueName,
-        handle: MessageHandle,
-        message: Message,
-        effects: &mut Effects,
-    ) {
-        let Some((queue, key_queue)) = self
-            .receivers
-            .collectors
-            .queue(slot)
-            .and_then(|queue| Some((queue, queue.key_queues.get(&key)?)))
-        else {
-            return;
-        };
-        let Some(Stage::Dead(failure)) =
-            key_queue.jobs.front().filter(|job| job.handle == handle).map(|_| key_queue.stage)
-        else {
-            return;
-        };
-        let id = self.cluster.era.map(|era| message.id_at(handle, era));
-        let (letter, mark) = (
-            dead_letter(queue, (message, id), failure, key_queue.attempts),
-            Mark::Failed(key, key_queue.attempts, failure),
-        );
-        let late = key_queue.handling.late.clone();
-        let Some(job) = self.work_queues().change_key_queue((slot, key), KeyQueue::finish).flatten() else {
-            return;
-        };
-        let publish = |broker: &mut Self, effects: &mut Effects| {
-            let accepted = letter
-                .and_then(|letter| broker.let_in(Publisher::DeadLetter, Content::New(letter), effects).ok());
-            accepted.is_some_and(|accepted| accepted.publish(broker, effects))
-        };
-        let end = |broker: &mut Self, effects: &mut Effects| {
-            broker.store.messages.release(handle, effects);
-            match failure == JobFailure::Expired {
-                true => broker.queues().count_expired(QueueName::Session(slot), 1, effects),
-                false => broker.queues().count_undelivered(
-                    QueueName::Session(slot),
-                    Undelivered::DeadLetter,
-                    1,
-                    effects,
-                ),
-            }
-        };
-        if failure == JobFailure::Expired || !self.cluster.has_fix_for(Mutant::FailedJobDropped) {
-            end(self, effects);
-            publish(self, effects);
-        } else if publish(self, effects) {
-            end(self, effects);
-        } else {
-            self.work_queues().keep_failed(
-                slot,
-                Delivery { mark, expires_at: None, outlives: 0, ..job },
-                late,
-                effects,
-            );
-        }
-    }
-
     /// Before cluster version 5 a member's filter was replaced by `$queue/NAME/share`. It gets its own back when the queue is removed.
     pub(crate) fn restore_members(&mut self, queue: &WorkQueue, effects: &mut Effects) {
         let Some((old, share)) = worker_filter(&queue.name, true).zip(queue.shares().next()) else { return };
@@ -135,32 +66,4 @@ impl Broker {
             }
         }
     }
-}
-
-/// The job on the topic of dead letters, with its story in user properties.
-fn dead_letter(
-    queue: &WorkQueue,
-    (job, id): (Message, Option<MessageId>),
-    failure: JobFailure,
-    attempts: u32,
-) -> Option<Message> {
-    let (topic, attempts) = (queue.rules.dead_letters.clone()?, attempts.to_string());
-    let story = [
-        ("dead-queue", &*queue.name),
-        ("dead-topic", job.topic.as_str()),
-        ("dead-reason", failure.name()),
-        ("dead-attempts", &attempts),
-    ];
-    let id = id.map(|id| id.to_string());
-    let story =
-        story.into_iter().chain(id.as_deref().map(|id| ("dead-message-id", id))).map(|(name, value)| {
-            Some(PublishProperty::UserProperty(
-                Utf8String::try_from(name).ok()?,
-                Utf8String::try_from(value).ok()?,
-            ))
-        });
-    // A job with all the properties that a packet may have keeps its own.
-    let properties = PublishProperties::new(job.properties.iter().chain(story.flatten()))
-        .unwrap_or_else(|_| job.properties.clone());
-    Some(Message { topic, qos: QoS::ExactlyOnce, retain: false, message_expiry: None, properties, ..job })
 }

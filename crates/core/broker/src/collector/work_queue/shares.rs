@@ -6,15 +6,22 @@
 use alloc::format;
 use alloc::vec::Vec;
 
-use quartet_packet::{Topic, TopicFilter, matches};
+use quartet_packet::{QoS, Topic, TopicFilter, matches};
 
 use crate::cluster::ClusterState;
 use crate::stored::digest::length;
 use crate::views::WorkQueues;
-use crate::{Delivery, Effects, Mutant, QueueItem, QueueName, Receivers, SessionSlot, WorkQueue};
+use crate::{
+    Capability, Delivery, Effects, JobKey, Mutant, OpenJob, QueueItem, QueueName, Receivers, SessionSlot,
+    Stage, WorkQueue,
+};
 
 /// Most former filters of a queue. Each entry looks for the members of all of them.
 const FORMER_FILTERS: usize = 8;
+
+/// A new queue takes over the windows of its members until it has so many jobs: 256 full windows, and a part of a second for the entry.
+/// Further messages stay those of the shared subscription.
+const MOST_INHERITED: u64 = 1 << 18;
 
 impl WorkQueue {
     /// Whether the members of this shared subscription are its workers.
@@ -59,6 +66,46 @@ impl Receivers {
 }
 
 impl WorkQueues<'_> {
+    /// Makes the messages that members have not acknowledged open jobs of their new queue.
+    pub(crate) fn inherit_inflight(&mut self, slot: SessionSlot, effects: &mut Effects) {
+        let queue =
+            self.receivers.collectors.queue(slot).filter(|_| self.cluster.has(Capability::QueueChanges));
+        let Some(share) = queue.and_then(|queue| queue.shares().next()) else { return };
+        let Some((group, members)) =
+            self.receivers.groups.find(&share).zip(self.receivers.sessions.consumers().of(&share))
+        else {
+            return;
+        };
+        let now = self.cluster.time;
+        for worker in Vec::from_iter(members.attached().chain(members.away())) {
+            let Some(queue) =
+                self.receivers.collectors.queue_mut(slot).filter(|queue| queue.jobs() < MOST_INHERITED)
+            else {
+                return;
+            };
+            let jobs = self.receivers.sessions.change(worker, |session| session.outbound.make_jobs_of(group));
+            for (packet_id, qos, job) in jobs.unwrap_or_default() {
+                self.store.messages.refer(job.handle, job.size, 1);
+                let deadline = queue.rules.deadline(now).filter(|_| qos == QoS::AtLeastOnce);
+                queue.change(JobKey::own(job.handle), |key_queue| {
+                    key_queue.push(Delivery { link_time: now, ..job });
+                    key_queue.handling.since = Some(now);
+                    key_queue.stage = Stage::Open(OpenJob {
+                        worker,
+                        packet_id,
+                        qos,
+                        is_shared: true,
+                        deadline,
+                        is_resumed: false,
+                    });
+                });
+            }
+            if self.receivers.sessions.get(worker).is_some_and(|session| session.connection.is_none()) {
+                self.worker_lost(worker, false, effects);
+            }
+        }
+    }
+
     /// Makes what waits for a shared subscription the first jobs of its new queue. Its backlog moves unread, so these jobs have no keys.
     pub(crate) fn inherit_backlog(&mut self, slot: SessionSlot, effects: &mut Effects) {
         let Some(id) = self

@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 use quartet_packet::{PacketId, QoS};
 
 use super::answers::Retry;
+use super::begun::CurrentJob;
 use super::{ALL_IDS, KeyQueueName};
 use crate::views::WorkQueues;
 use crate::{Effects, JobFailure, KeyQueue, Mutant, OpenJob, SessionSlot, Stage, Timestamp};
@@ -68,7 +69,7 @@ impl WorkQueues<'_> {
                 Some(Stage::Open(open)) if self.cluster.has_fix_for(Mutant::TimeoutWhileAnswering) => {
                     self.judge_clocks(slot, open.worker, steps, effects)
                 }
-                Some(Stage::Open(open)) => self.time_out((slot, key), open, effects),
+                Some(Stage::Open(open)) => self.time_out((slot, key), open, None, effects),
                 _ => {
                     _ = self.change_key_queue((slot, key), |key_queue| {
                         key_queue.stage = Stage::Ready;
@@ -95,12 +96,12 @@ impl WorkQueues<'_> {
         let mut jobs =
             Vec::from_iter(queue.open_at(worker, ALL_IDS).filter(|(_, open)| open.deadline.is_some()));
         jobs.sort_by_key(|(_, open)| session.outbound.sequence_of(open.packet_id));
-        let mut deadline = None;
+        let (current, mut deadline) = (self.current_job(worker), None);
         for (key, open) in jobs {
             *steps = steps.saturating_sub(1);
             deadline = deadline.max(open.deadline);
             if deadline <= Some(self.cluster.time) {
-                self.time_out((slot, key), open, effects);
+                self.time_out((slot, key), open, current, effects);
             } else if deadline != open.deadline {
                 self.change_key_queue((slot, key), |key_queue| key_queue.set_deadline(deadline));
             }
@@ -108,7 +109,13 @@ impl WorkQueues<'_> {
     }
 
     /// The worker keeps such a job in its window, and may still acknowledge it.
-    fn time_out(&mut self, name: KeyQueueName, open: OpenJob, effects: &mut Effects) {
+    fn time_out(
+        &mut self,
+        name: KeyQueueName,
+        open: OpenJob,
+        current: Option<CurrentJob>,
+        effects: &mut Effects,
+    ) {
         self.receivers.collectors.rosters.mark_stale(&[open.worker]);
         if open.is_resumed {
             return self.finish_in_doubt(name, open.worker, effects);
@@ -120,6 +127,10 @@ impl WorkQueues<'_> {
             queue.unanswered.insert(attempt, None);
             queue.change(name.1, |key_queue| key_queue.handling.late.push(attempt));
         }
-        self.fail(name, JobFailure::Timeout, Retry::AfterPause, effects);
+        if self.can_have_begun(open.worker, open.packet_id, current) {
+            self.fail(name, JobFailure::Timeout, Retry::AfterPause, effects);
+        } else {
+            self.end_attempt(name, Stage::Ready, effects);
+        }
     }
 }

@@ -7,8 +7,8 @@ use quartet_packet::{PacketId, TopicFilter, Utf8String};
 
 use crate::stored::digest::length;
 use crate::{
-    Backlog, CollectorKind, Delivery, Inspector, JobList, KeyQueue, QueueName, RefillRequest, Stage,
-    Timestamp, Undelivered, WorkProgress, WorkQueue, WorkRules,
+    Backlog, CollectorKind, Delivery, Inspector, JobList, KeyQueue, QueueName, QueueWarning, RefillRequest,
+    Stage, Timestamp, Undelivered, WorkProgress, WorkQueue, WorkRules,
 };
 
 /// Most workers that a view names.
@@ -50,6 +50,8 @@ pub struct WorkView {
     pub workers: Vec<(Utf8String, u64, u64)>,
     /// Why the work queue makes no progress, if so.
     pub stall: Option<Stall>,
+    /// What cannot work as it was surely meant.
+    pub warnings: Vec<QueueWarning>,
 }
 
 /// The first job of a key queue.
@@ -117,6 +119,7 @@ impl Inspector<'_> {
             expired: link.expired,
             worker_count: length(workers.len()),
             workers: named.collect(),
+            warnings: self.receivers.warnings(queue, link.queued + queue.jobs()),
         })
     }
 

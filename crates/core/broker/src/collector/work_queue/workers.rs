@@ -10,7 +10,7 @@ use crate::routing::access::Rights;
 use crate::session::Session;
 use crate::session::slab::Sessions;
 use crate::stored::digest::length;
-use crate::{ConnectionId, JobKey, Mutant, Receivers, SessionSlot, Subscription, WorkQueue};
+use crate::{Capability, ConnectionId, JobKey, Mutant, Receivers, SessionSlot, Subscription, WorkQueue};
 
 /// A connected session that may take jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +25,8 @@ pub(super) struct Worker {
     pub(super) timed_out: u64,
     /// The number of timed-out jobs that belong to other queues.
     timed_out_elsewhere: u64,
+    /// Its jobs at QoS 1 and at QoS 2 that are not open in this queue. `None` where all its messages count as jobs.
+    other_jobs: Option<[u64; 2]>,
 }
 
 impl WorkQueue {
@@ -57,7 +59,7 @@ impl WorkQueue {
             })
     }
 
-    /// The messages that a worker has in flight, if it has room for another job.
+    /// The jobs that a worker has in flight, if it has room for another.
     pub(super) fn load(&self, worker: Worker, session: &Session) -> Option<u64> {
         let has_its_one = || {
             self.rules.one_in_doubt
@@ -65,8 +67,14 @@ impl WorkQueue {
                 && matches!(self.indexes.open_counts(worker.slot), [_, at_qos2] if at_qos2 > 0)
         };
         // A window that an operator has set takes the place of the one that follows the reader.
-        let load =
-            if self.rules.one_in_doubt { session.outbound.load() } else { session.outbound.load_for_job() };
+        let load = match (worker.other_jobs, self.indexes.open_counts(worker.slot)) {
+            (Some(other), own) => {
+                let (jobs, at_qos2) = (own.iter().chain(&other).sum(), own[1] + other[1]);
+                session.outbound.takes_job(jobs, self.rules.one_in_doubt.then_some(at_qos2)).then_some(jobs)
+            }
+            (None, _) if self.rules.one_in_doubt => session.outbound.load(),
+            (None, _) => session.outbound.load_for_job(),
+        };
         load.filter(|load| *load < u64::from(self.rules.window) + worker.elsewhere && !has_its_one())
     }
 }
@@ -124,12 +132,18 @@ impl Receivers {
             elsewhere: 0,
             timed_out: 0,
             timed_out_elsewhere: 0,
+            other_jobs: cluster.has(Capability::FairAttempts).then_some([0, 0]),
         };
-        let here = queue.indexes.open_counts(slot).iter().sum();
+        let [here_at_qos1, here_at_qos2] = queue.indexes.open_counts(slot);
+        let here = here_at_qos1 + here_at_qos2;
         if session.outbound.at_work() > here {
             let counts = self.collectors.queues().map(|(_, queue)| queue.indexes.open_counts(slot));
             let [at_qos1, at_qos2] =
                 counts.fold([0, 0], |sums, counts| [sums[0] + counts[0], sums[1] + counts[1]]);
+            worker.other_jobs = worker.other_jobs.and(Some([
+                session.outbound.held().jobs_at_qos1.saturating_sub(here_at_qos1),
+                at_qos2 - here_at_qos2,
+            ]));
             if cluster.has_fix_for(Mutant::SecondQueueStarves) {
                 worker.elsewhere = at_qos1 + at_qos2 - here;
             }

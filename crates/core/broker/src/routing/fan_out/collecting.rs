@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use quartet_packet::{QoS, Topic};
 
-use super::{FanOutRun, Matched};
+use super::{Custody, FanOutRun, Matched};
 use crate::routing::routes::{MatchedSubscriptions, MessageCopy, merge};
 use crate::{
     BacklogId, Broker, Collector, Cursor, Delivery, Effect, Label, Limit, Loss, Mark, Mutant, PublishedBy,
@@ -91,7 +91,7 @@ impl FanOutRun<'_> {
         if self.is_kept() {
             let (handle, link_time) = (self.store_for_backlogs(), self.broker.cluster.time);
             let item = Delivery { handle, link_time, mark: Mark::Topic(signature), ..self.as_published() };
-            self.is_taken = true;
+            self.custody = Custody::Kept;
             let is_shared = self.share_bytes();
             self.broker.queues().append(slot, item, is_shared, self.effects);
             self.note_holder(QueueName::Session(slot));

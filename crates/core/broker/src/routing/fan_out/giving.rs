@@ -2,7 +2,7 @@
 
 use quartet_packet::QoS;
 
-use super::{FanOutRun, Retention};
+use super::{Custody, FanOutRun, Retention};
 use crate::effect::send;
 use crate::faults::FaultKind;
 use crate::message::retained::RetainedMessage;
@@ -23,9 +23,7 @@ impl FanOutRun<'_> {
         if to.is_none() && self.system {
             return;
         }
-        // The token of its next connection may deny the message, so a job is not given up for its dead letter here.
-        let was_taken =
-            (to.is_none() && owner.is_some_and(|session| session.had_grants)).then_some(self.is_taken);
+
         self.broker.queues().count_matched(1);
         match (qos, to) {
             // A QoS 0 message for a link cannot be refused, and would fill the disk.
@@ -39,7 +37,6 @@ impl FanOutRun<'_> {
             (QoS::AtMostOnce, None) => self.drop_qos0(QueueName::Session(slot), Undelivered::AwayAtQos0),
             (qos @ (QoS::AtLeastOnce | QoS::ExactlyOnce), to) => self.deliver(slot, to, (qos, mark), merged),
         }
-        self.is_taken = was_taken.unwrap_or(self.is_taken);
     }
 
     pub(super) fn drop_copy(&mut self, receiver: QueueName, reason: Undelivered) {
@@ -108,6 +105,11 @@ impl FanOutRun<'_> {
         } else {
             session.outbound.link_time(self.link_time.unwrap_or(now))
         };
+        let custody = match qos {
+            QoS::AtMostOnce => Custody::Nobody,
+            _ if session.surely_keeps(self.size) => Custody::Kept,
+            _ => Custody::Uncertain,
+        };
         let waits = to.is_none() || !session.outbound.sends_at_once();
         if waits && self.broker.cluster.expires_at_once(self.expires_at) {
             return self.broker.queues().count_expired(QueueName::Session(slot), 1, self.effects);
@@ -128,6 +130,7 @@ impl FanOutRun<'_> {
             mark,
             ..self.as_published()
         };
+        self.custody = self.custody.max(custody);
         let in_memory = if waits { self.queue(name, delivery) } else { Some(self.refer(delivery)) };
         if let Some(delivery) = in_memory {
             self.broker.receivers.sessions.deliver(slot, delivery, to, now, self.effects);
@@ -166,7 +169,6 @@ impl FanOutRun<'_> {
             return Some(self.refer(delivery));
         }
         let handle = self.store_for_backlogs();
-        self.is_taken |= delivery.qos > QoS::AtMostOnce;
         let is_shared = self.share_bytes();
         self.broker.queues().spill(name, Delivery { handle, ..delivery }, is_shared, self.effects);
         self.note_holder(name);
@@ -176,7 +178,6 @@ impl FanOutRun<'_> {
     /// Stores the message for a copy in memory.
     fn refer(&mut self, delivery: Delivery) -> Delivery {
         self.store();
-        self.is_taken |= delivery.qos > QoS::AtMostOnce;
         self.references += 1;
         delivery
     }
@@ -228,6 +229,7 @@ impl FanOutRun<'_> {
                 self.send_once_to_consumer(id, slot);
             }
             (ConsumerChoice::Begin(slot), false) => {
+                self.custody = self.custody.max(Custody::Uncertain);
                 let delivery = self.refer(self.as_published());
                 self.broker.shared_groups().begin_with_consumer(id, slot, delivery, self.effects);
             }
@@ -240,6 +242,8 @@ impl FanOutRun<'_> {
                 if let Some(limit) = early.unwrap_or_else(|| self.limit(name)) {
                     return self.overflow(name, limit);
                 }
+                let is_kept = self.broker.receivers.has_absent_consumer(id);
+                self.custody = self.custody.max(if is_kept { Custody::Kept } else { Custody::Uncertain });
                 if let Some(delivery) = self.queue(name, self.as_published()) {
                     self.broker.receivers.groups.change(id, |group| group.push(delivery));
                 }

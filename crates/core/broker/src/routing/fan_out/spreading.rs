@@ -4,7 +4,7 @@
 //! copies. No client can notice that: a session gets what it lacks before it is resumed, ends, or gets another message.
 
 use super::refusal::Admitted;
-use super::{FanOut, FanOutRun};
+use super::{Custody, FanOut, FanOutRun};
 use crate::routing::routes::MessageCopy;
 use crate::{Broker, Capability, Delivery, Effects, Mark, QueueName, SessionSlot, WhenQueueFull};
 
@@ -98,7 +98,7 @@ impl Broker {
             sharing: Default::default(),
             references: 0,
             holds_reference: false,
-            is_taken: false,
+            custody: Custody::Nobody,
         };
         run.note_postponed(QueueName::Session(slot));
         run.give(slot, MessageCopy { qos, retain_as_published: true, subscription_identifiers }, Mark::None);

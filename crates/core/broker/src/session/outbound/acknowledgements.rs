@@ -2,14 +2,14 @@
 
 use alloc::vec::Vec;
 
-use quartet_packet::{PacketId, ReasonCode};
+use quartet_packet::{PacketId, QoS, ReasonCode};
 
 use super::Outbound;
 use crate::faults::FaultKind;
 use crate::session::inflight::{Inflight, InflightMessage};
 use crate::session::queue::Delivery;
 use crate::shared::table::Groups;
-use crate::{GroupId, MessageHandle};
+use crate::{GroupId, Mark, MessageHandle};
 
 /// The result of an acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -130,6 +130,27 @@ impl Outbound {
             }
         }
         due.last().map_or(0, |(count, _)| *count)
+    }
+
+    /// Marks the messages in flight from a group as first attempts. Returns each with its identifier and its QoS here.
+    pub(crate) fn make_jobs_of(&mut self, group: GroupId) -> Vec<(PacketId, QoS, Delivery)> {
+        let of_group = self
+            .sent
+            .inflight
+            .iter()
+            .filter(|(_, message)| message.from.is_some_and(|from| from.group == group));
+        let mut jobs = Vec::new();
+        for packet_id in Vec::from_iter(of_group.map(|(packet_id, _)| *packet_id)) {
+            let Some(mut message) = self.take(packet_id) else { continue };
+            if let (Some(from), Inflight::AwaitingPubAck(sent) | Inflight::AwaitingPubRec(sent)) =
+                (message.from.take(), &mut message.step)
+            {
+                jobs.push((packet_id, sent.qos, sent.clone().for_group(from)));
+                sent.mark = Mark::Attempt(1);
+            }
+            self.put(packet_id, message);
+        }
+        jobs
     }
 
     /// Takes the QoS 1 jobs out of the window, since they go to other workers. Returns their references.

@@ -96,7 +96,7 @@ impl Outbound {
         self.free_places() > 0 && !self.is_full_of_bytes()
     }
 
-    fn nothing_waits(&self) -> bool {
+    pub(crate) fn nothing_waits(&self) -> bool {
         self.queue.is_empty() && self.replays.is_empty() && self.sent.owed.is_empty()
     }
 
@@ -118,6 +118,16 @@ impl Outbound {
     /// The same without the limit that follows the reader.
     pub(crate) fn load_for_job(&self) -> Option<u64> {
         (self.nothing_waits() && self.places_for_jobs() > 0).then(|| self.at_work())
+    }
+
+    /// Whether a worker with so many jobs has a place for another. `at_qos2` of them count towards the limit that follows the reader.
+    /// While its other messages wait, jobs get half of the places.
+    pub(crate) fn takes_job(&self, jobs: u64, at_qos2: Option<u64>) -> bool {
+        let is_their_turn =
+            self.nothing_waits() || (self.sent.owed.is_empty() && jobs < u64::from(self.window / 2));
+        is_their_turn
+            && self.places_for_jobs() > 0
+            && at_qos2.zip(self.places.at_qos2).is_none_or(|(open, most)| open < most.get().into())
     }
 
     pub(crate) fn at_work(&self) -> u64 {

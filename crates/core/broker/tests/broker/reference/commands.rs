@@ -4,10 +4,12 @@ use std::net::IpAddr;
 
 use bytes::Bytes;
 use quartet_broker::*;
-use quartet_packet::{PacketId, QoS, ReasonCode, SubscriptionOptions, TopicFilter, Utf8String};
+use quartet_packet::{
+    PacketId, QoS, ReasonCode, RetainHandling, SubscriptionOptions, TopicFilter, Utf8String,
+};
 
 use crate::reference::jobs::{ATTEMPTS, TIMEOUT};
-use crate::reference::model::{Answer, DEAD_LETTERS, LIFE, Note, Sent, Way};
+use crate::reference::model::{Answer, DEAD_LETTERS, LIFE, Model, Note, Sent, TOPICS, Way};
 
 /// The length of a payload has the number of its message in the remainder by this.
 pub(crate) const NUMBERS: usize = 1024;
@@ -160,10 +162,30 @@ pub(crate) fn replayed((connection, session): Peer) -> Command {
     ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks, reader_window: None }).into()
 }
 
-pub(crate) fn queue(name: &str, window: usize) -> LinkChange {
+pub(crate) fn stream(model: &Model) -> LinkChange {
+    let filters = TOPICS.into_iter().filter(|topic| model.is_streamed(topic)).map(filter).collect();
+    LinkChange::Collect(CollectorRules::Stream(StreamRules {
+        filters,
+        keep: u32::MAX,
+        maximum: model.stream_maximum as u64,
+    }))
+}
+
+pub(crate) fn link(definition: &str) -> LinkChange {
+    LinkChange::Define {
+        definition: definition.into(),
+        filters: vec![filter("b/#"), filter("dead/#")],
+        options: SubscriptionOptions {
+            retain_handling: RetainHandling::SendIfNew,
+            ..SubscriptionOptions::new(QoS::AtLeastOnce)
+        },
+    }
+}
+
+pub(crate) fn queue(name: &str, window: usize, key_changes: usize) -> LinkChange {
     LinkChange::Collect(CollectorRules::Queue(WorkRules {
         filter: filter(&format!("{name}/#")),
-        key: if name == "a" { JobKey::Topic } else { JobKey::None },
+        key: if name == "a" { [JobKey::Topic, JobKey::Level(2)][key_changes % 2] } else { JobKey::None },
         window: window as u16,
         one_in_doubt: true,
         attempts: ATTEMPTS,

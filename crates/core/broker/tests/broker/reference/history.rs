@@ -1,14 +1,16 @@
 //! One random history: what clients and an operator do, told to the broker and to the model.
 
+mod operator;
+
 use std::collections::{BTreeMap, VecDeque};
 
 use quartet_broker::*;
-use quartet_packet::{QoS, SubscriptionOptions, Version};
+use quartet_packet::{QoS, Version};
 
-use crate::reference::commands::{self, LARGE, Peer, WAYS, filter, name, text};
+use crate::reference::commands::{self, LARGE, Peer, WAYS, name, text};
 use crate::reference::features::Feature;
 use crate::reference::model::{
-    Answer, CLIENTS, Finding, LIFE, Model, Note, Outcome, Owner, RETAINED, RUNNER, Sent, TOPICS, Way, require,
+    Answer, CLIENTS, Finding, LIFE, Model, Note, Outcome, RETAINED, RUNNER, Sent, TOPICS, Way, require,
 };
 use crate::reference::subject::{SERIALS, Seen, Subject};
 
@@ -34,6 +36,8 @@ pub(crate) struct History {
     has_restarts: bool,
     /// Whether new connections may have tokens that the cluster knows. Every fourth seed has them, until the end.
     has_grants: bool,
+    /// Whether an operator changes the queue, the stream and the link meanwhile. Every third seed has that.
+    has_changes: bool,
     random: u64,
     notes: usize,
     is_traced: bool,
@@ -60,6 +64,7 @@ impl History {
             named: BTreeMap::new(),
             has_restarts: seed.is_multiple_of(2),
             has_grants: seed.is_multiple_of(4),
+            has_changes: seed.is_multiple_of(3),
             random: seed,
             notes,
             is_traced,
@@ -110,20 +115,8 @@ impl History {
             node: self.origin.node,
         })))?;
         (0..CLIENTS).try_for_each(|client| self.change_registry(commands::put_user(client, false)))?;
-        let stream = StreamRules {
-            filters: ["a/#", "b/1", "dead/#"].map(filter).into(),
-            keep: u32::MAX,
-            maximum: self.model.stream_maximum as u64,
-        };
-        self.change("s/stream", LinkChange::Collect(CollectorRules::Stream(stream)))?;
-        self.change(
-            "out",
-            LinkChange::Define {
-                definition: "{}".into(),
-                filters: vec![filter("b/#"), filter("dead/#")],
-                options: SubscriptionOptions::new(QoS::AtLeastOnce),
-            },
-        )?;
+        self.change("s/stream", commands::stream(&self.model))?;
+        self.change("out", commands::link("{}"))?;
         self.model.subscribe(RUNNER, Way::Plain("b"));
         self.model.subscribe(RUNNER, Way::Plain("dead"));
         self.add_queue("a")
@@ -169,6 +162,7 @@ impl History {
                 let action = self.pick(&[JobAction::Retry, JobAction::Purge]);
                 self.take_failed(action)
             }
+            96.. if self.has_changes => self.change_definition(),
             roll if !self.model.sessions[client].is_connected => {
                 if roll < 50 {
                     self.connect(client)
@@ -304,13 +298,19 @@ impl History {
             } else {
                 None
             };
+            let matched = self.subject.matched();
             self.ask(command.into(), |history, _| match due {
                 None => Ok(()),
                 Some((Due::Delayed, number)) => history.model.due(number),
                 Some((Due::DeadLetter { .. }, number)) => {
                     let Self { subject, model, .. } = history;
                     let is_kept = subject.kept().contains(&number);
-                    model.dead(number, is_kept, subject.number_at(model.last_position + 1) == Some(number))
+                    model.dead(
+                        number,
+                        is_kept,
+                        subject.number_at(model.last_position + 1) == Some(number)
+                            || model.stream_lacks_letters && subject.matched() > matched,
+                    )
                 }
             })?;
         }
@@ -476,153 +476,15 @@ impl History {
 
     fn answer(&mut self, client: usize, sent: Sent, answer: Answer) -> Outcome {
         self.model.answer(client, sent, answer);
-        self.run(commands::answer(self.peers[client], sent, answer))
+        self.ask(commands::answer(self.peers[client], sent, answer), |Self { model, subject, .. }, _| {
+            model.follow_taken(&subject.kept());
+            Ok(())
+        })
     }
 
     fn wait(&mut self, seconds: u64) -> Outcome {
         self.model.wait(seconds);
         self.run(ClusterCommand::AdvanceTime(AdvanceTime))
-    }
-
-    fn change(&mut self, link: &str, change: LinkChange) -> Outcome {
-        self.run(ClusterCommand::ChangeLink(ChangeLink {
-            name: text(link),
-            read_at: self.subject.broker.index(),
-            change,
-        }))
-    }
-
-    fn add_queue(&mut self, queue: &'static str) -> Outcome {
-        if self.model.queues.contains_key(queue) {
-            return Ok(());
-        }
-        let window = self.pick(&[1, 2, 5]);
-        self.model.add_queue(queue, window);
-        self.change(&CollectorKind::Queue.link(queue), commands::queue(queue, window))
-    }
-
-    fn take_failed(&mut self, action: JobAction) -> Outcome {
-        let kept = self.subject.kept();
-        require(kept == self.model.kept(), "an operator sees the jobs that have failed", kept)?;
-        for queue in ["a", "b"] {
-            let jobs = Vec::from_iter(self.subject.failed(queue).into_iter().filter(|_| self.below(3) > 0));
-            jobs.iter().for_each(|(_, job)| {
-                self.model.take_failed(self.subject.number(job.handle), action == JobAction::Retry)
-            });
-            self.change(
-                &CollectorKind::Queue.link(queue),
-                LinkChange::Jobs(1, JobChange::Failed(action, jobs)),
-            )?;
-        }
-        Ok(())
-    }
-
-    /// Denies each user so many topics.
-    fn change_acl(&mut self, topics: usize) -> Outcome {
-        self.model.all_meet(Feature::AclChange);
-        self.model.denied =
-            (0..CLIENTS * topics).map(|client| (client % CLIENTS, self.pick(&TOPICS))).collect();
-        self.model.follow_acl();
-        let rules = self
-            .model
-            .denied
-            .iter()
-            .map(|(client, topic)| format!("deny user {} all {topic}\n", name(*client)));
-        let text = String::from_iter(rules.chain(["allow everyone all #".to_owned()])).into();
-        self.run(ClusterCommand::LoadAccess(LoadAccess {
-            text,
-            replaces: self.subject.broker.access().loaded_at,
-            from_file: false,
-        }))
-    }
-
-    fn withdraw(&mut self, client: usize, is_withdrawn: bool) -> Outcome {
-        if is_withdrawn {
-            self.model.all_meet(Feature::Withdrawal);
-            self.model.withdrawn.insert(client);
-        } else {
-            self.model.withdrawn.remove(&client);
-        }
-        self.change_registry(commands::withdraw(client, is_withdrawn))?;
-        require(
-            !is_withdrawn || !self.model.sessions[client].is_connected,
-            "a withdrawn client is closed",
-            client,
-        )
-    }
-
-    /// A user is removed, and a new one gets its name.
-    fn replace_user(&mut self, client: usize) -> Outcome {
-        if self.model.withdrawn.contains(&client) {
-            return Ok(());
-        }
-        self.model.remove_user(client);
-        self.outboxes[client].clear();
-        self.change_registry(RegistryChange::RemoveUser(name(client).into()))?;
-        self.model.withdrawn.remove(&client);
-        self.change_registry(commands::put_user(client, false))
-    }
-
-    fn change_registry(&mut self, change: RegistryChange) -> Outcome {
-        let request = self.subject.broker.index().0;
-        self.run(ClusterCommand::ChangeRegistry(ChangeRegistry {
-            request,
-            valid_until: Timestamp(u64::MAX),
-            asked_at: Timestamp(request * 1000),
-            deed: None,
-            change,
-        }))
-    }
-
-    fn limit(&mut self, client: usize) -> Outcome {
-        let (most, when_full) = (
-            self.pick(&[2, 4, 9]),
-            self.pick(&[WhenQueueFull::Keep, WhenQueueFull::Drop, WhenQueueFull::DropOldest]),
-        );
-        let (owner, holder) = match self.pick(&["a", "b", "", ""]) {
-            "" if client.is_multiple_of(2) => {
-                (Owner::Session(client), RuleHolder::Session(text(name(client))))
-            }
-            "" => {
-                self.model.limits.insert(Owner::Timers(client), (most, true));
-                (Owner::Session(client), RuleHolder::User(text(name(client))))
-            }
-            queue => (Owner::Queue(queue), RuleHolder::Session(text(&format!("$link/{queue}/queue")))),
-        };
-        self.model.limits.insert(owner, (most, when_full == WhenQueueFull::Keep));
-        let rule =
-            QueueRule { messages: Some(most as u64), when_full: Some(when_full), ..QueueRule::default() };
-        self.run(ClusterCommand::SetQueueRule(SetQueueRule {
-            holder,
-            rule,
-            read_at: self.subject.broker.index(),
-        }))
-    }
-
-    /// A restore takes the model back too: what came after the backup is not owed.
-    fn back_up_or_restore(&mut self) -> Outcome {
-        let Some((subject, model, peers, node)) = self.backup.take() else {
-            self.backup = Some((self.subject.clone(), self.model.clone(), self.peers, self.origin.node));
-            return Ok(());
-        };
-        let lost = std::mem::replace(&mut self.model, model);
-        self.subject = subject;
-        self.subject.broker.restore(Timestamp(self.model.now * 1000), [node]);
-        self.model.last_position = self.subject.positions().end - 1;
-        require(
-            self.model.last_position >= lost.last_position,
-            "no position is used twice",
-            lost.last_position,
-        )?;
-        self.model.all_meet(Feature::Restore);
-        let mut connected =
-            Vec::from_iter((0..=CLIENTS).filter(|client| self.model.sessions[*client].is_connected));
-        connected.sort_by_key(|client| peers[*client].0);
-        connected.into_iter().for_each(|client| self.model.disconnect(client, true));
-        self.origin.node.0 += 1;
-        self.run(ClusterCommand::NodeUp(NodeUp { origin: self.origin }))?;
-        self.change("out", LinkChange::Resume)?;
-        self.wait(lost.now - self.model.now)
     }
 }
 

@@ -1,9 +1,12 @@
-//! The model's work queues, from docs/queues.md. The queue `a` has the topic as its key, and dead letters. The queue `b` has neither.
+//! The model's work queues, from docs/queues.md. The queue `a` has dead letters, and changing keys that keep the order of a topic.
+//! The queue `b` has neither.
 
 use std::collections::BTreeSet;
 
 use crate::reference::features::Feature;
-use crate::reference::model::{Answer, DEAD_LETTERS, Debt, Model, Note, Outcome, Owner, Sent, Way, require};
+use crate::reference::model::{
+    Answer, DEAD_LETTERS, Debt, Model, Note, Outcome, Owner, RUNNER, Sent, Way, require,
+};
 
 pub(crate) const ATTEMPTS: u32 = 3;
 
@@ -23,6 +26,18 @@ pub(crate) struct Job {
     /// No other worker may get it.
     is_final: bool,
     pub(crate) is_kept: bool,
+    /// The number of changes of the key before it came.
+    pub(crate) key: usize,
+    /// An operator has repeated it. It has the key that it came with.
+    is_repeated: bool,
+    /// A receiver has acknowledged its dead letter.
+    pub(crate) is_taken: bool,
+}
+
+impl Job {
+    pub(crate) fn with_key(key: usize) -> Self {
+        Self { key, ..Self::default() }
+    }
 }
 
 impl Debt {
@@ -44,7 +59,27 @@ impl Model {
     fn ahead(&self, at: usize) -> impl Iterator<Item = &Debt> {
         let debt = &self.debts[at];
         self.debts[..at].iter().filter(move |other| {
-            other.owner == Owner::Queue("a") && other.note.topic == debt.note.topic && !other.job.is_kept
+            other.owner == Owner::Queue("a")
+                && other.note.topic == debt.note.topic
+                && !other.job.is_kept
+                && (other.job.key == debt.job.key || !(other.job.is_repeated || debt.job.is_repeated))
+        })
+    }
+
+    fn may_wait_for_old_keys(&self, at: usize) -> bool {
+        let debt = &self.debts[at];
+        let mut earlier =
+            self.debts[..at].iter().filter(|other| other.owner == debt.owner && !other.job.is_kept);
+        debt.owner == Owner::Queue("a")
+            && earlier.any(|other| other.job.key != self.key_changes || debt.job.key != self.key_changes)
+    }
+
+    /// Whether a worker can have begun a job: it has answered a later one, or this is the next, or another attempt of that.
+    fn can_have_begun(&self, client: usize, debt: &Debt) -> bool {
+        let session = &self.sessions[client];
+        let next = session.inbox.iter().find(|sent| sent.attempt > 0 && sent.id > session.latest_answered);
+        next.is_none_or(|next| {
+            next.number == debt.note.number || debt.holder.is_some_and(|(_, id, _)| id < next.id)
         })
     }
 
@@ -58,7 +93,7 @@ impl Model {
 
     fn has_room(&self, client: usize, name: &'static str) -> bool {
         let (session, own) = (&self.sessions[client], Owner::Queue(name));
-        let counted = session.inbox.iter().filter(|sent| sent.attempt == 0 || sent.is_of(name));
+        let counted = session.inbox.iter().filter(|sent| sent.attempt > 0 && sent.is_of(name));
         let is_in_doubt = !session.lasts
             && session.inbox.iter().any(|sent| sent.qos == 2 && self.open_in(client, sent) == Some(own));
         counted.count() < self.queues[name] && session.inbox.len() < session.window && !is_in_doubt
@@ -94,6 +129,10 @@ impl Model {
 
     /// `at` is its debt, unless the attempt has timed out.
     pub(crate) fn answer_job(&mut self, at: Option<usize>, client: usize, sent: Sent, answer: Answer) {
+        if matches!(answer, Answer::Done | Answer::Refused) {
+            let latest = &mut self.sessions[client].latest_answered;
+            *latest = sent.id.max(*latest);
+        }
         if let Some(debt) = at.map(|at| &mut self.debts[at]) {
             debt.end_attempt(self.now, answer != Answer::Withheld);
             debt.job.is_done |= answer == Answer::Done;
@@ -108,14 +147,15 @@ impl Model {
     }
 
     pub(crate) fn time_out(&mut self) {
-        for debt in self
-            .debts
-            .iter_mut()
-            .filter(|debt| debt.by == Feature::Job && debt.job.clock + TIMEOUT <= self.now)
-        {
-            if let Some((client, id, 1)) = debt.holder {
+        for at in 0..self.debts.len() {
+            let debt = &self.debts[at];
+            if let Some((client, id, 1)) = debt.holder
+                && debt.by == Feature::Job
+                && debt.job.clock + TIMEOUT <= self.now
+            {
+                let (has_begun, debt) = (self.can_have_begun(client, debt), &mut self.debts[at]);
                 debt.job.late.push((client, id));
-                debt.end_attempt(self.now, true);
+                debt.end_attempt(self.now, has_begun);
                 self.met.entry(debt.note.number).or_default().add(Feature::BadWorker);
             }
         }
@@ -155,20 +195,35 @@ impl Model {
             "a job has all its attempts",
             &debt,
         )?;
+        let is_lasting = |owner| match owner {
+            Owner::Stream | Owner::Queue(_) => true,
+            Owner::Session(client) => client != RUNNER && self.sessions[client].lasts,
+            Owner::Group(name) => {
+                self.sessions.iter().any(|member| member.lasts && member.ways.contains(&Way::Shared(name)))
+            }
+            Owner::Timers(_) => false,
+        };
+        let receivers = self.debts_for(letter);
+        let is_safe = is_published && receivers.iter().any(|debt| is_lasting(debt.owner));
         require(
-            is_kept != is_published || has_expired && !is_kept,
-            "a failed job is either kept or a dead letter",
+            is_kept || is_safe || has_expired,
+            "a failed job stays until a receiver keeps its dead letter",
+            &debt,
+        )?;
+        require(
+            !(is_kept && is_published && self.is_streamed(DEAD_LETTERS)),
+            "a job whose dead letter is in a stream does not stay",
             &debt,
         )?;
         if debt.owner == Owner::Queue("a") {
-            let is_full = !self.press(&self.debts_for(letter)).is_empty();
+            let is_full = !self.press(&receivers).is_empty();
             require(is_published || is_full, "only a full receiver refuses a dead letter", &debt)?;
         }
         if is_kept {
             self.debts[at] = Debt {
                 must: true,
                 until: u64::MAX,
-                job: Job { is_kept, late: debt.job.late, ..Job::default() },
+                job: Job { is_kept, late: debt.job.late, ..Job::with_key(debt.job.key) },
                 ..debt
             };
         } else {
@@ -178,6 +233,11 @@ impl Model {
             self.publish(letter, None, Feature::DeadLetter);
         }
         Ok(())
+    }
+
+    /// Forgets the failed jobs that the broker may have ended for their acknowledged dead letters, and has.
+    pub(crate) fn follow_taken(&mut self, kept: &BTreeSet<usize>) {
+        self.debts.retain(|debt| !debt.job.is_taken || kept.contains(&debt.note.number));
     }
 
     /// The numbers of the failed jobs, ascending.
@@ -190,17 +250,28 @@ impl Model {
         let taken =
             Vec::from_iter(self.debts.extract_if(.., |debt| debt.job.is_kept && debt.note.number == number));
         self.debts.extend(
-            taken.into_iter().filter(|_| is_repeated).map(|debt| Debt { job: Job::default(), ..debt }),
+            taken
+                .into_iter()
+                .filter(|_| is_repeated)
+                .map(|debt| Debt { job: Job { is_repeated: true, ..Job::with_key(debt.job.key) }, ..debt }),
         );
     }
 
-    /// A shared subscription of this name gives the queue what waits for it.
+    /// A shared subscription of this name gives the queue what waits for it, and what its members have in flight.
     pub(crate) fn add_queue(&mut self, name: &'static str, window: usize) {
         self.queues.insert(name, window);
-        for debt in
-            self.debts.iter_mut().filter(|debt| debt.owner == Owner::Group(name) && debt.holder.is_none())
-        {
-            (debt.owner, debt.by) = (Owner::Queue(name), Feature::Job);
+        for debt in self.debts.iter_mut().filter(|debt| debt.owner == Owner::Group(name)) {
+            (debt.owner, debt.by, debt.job.clock) = (Owner::Queue(name), Feature::Job, self.now);
+        }
+        for client in 0..RUNNER {
+            self.sessions[client]
+                .inbox
+                .iter_mut()
+                .filter(|sent| sent.way == Way::Shared(name))
+                .for_each(|sent| sent.attempt = 1);
+            if !self.sessions[client].is_connected {
+                self.lose_worker(client, 1);
+            }
         }
     }
 
@@ -227,6 +298,7 @@ impl Model {
                     && !debt.job.is_kept
                     && debt.job.clock <= self.now
                     && self.ahead(*at).next().is_none()
+                    && !self.may_wait_for_old_keys(*at)
             };
             let Some(job) = self.debts.iter().enumerate().find(is_ready) else { continue };
             for (client, session) in self.sessions.iter().enumerate() {

@@ -94,6 +94,8 @@ pub(crate) struct Session {
     pub(crate) will: Option<Note>,
     /// What its connection has not answered, the oldest first.
     pub(crate) inbox: Vec<Sent>,
+    /// As a worker: the highest packet identifier of a job that it has answered.
+    pub(crate) latest_answered: u16,
     /// As a reader: its first live position, and the last one that it got.
     live_from: u64,
     read: u64,
@@ -113,6 +115,10 @@ pub(crate) struct Model {
     pub(crate) queues: BTreeMap<&'static str, usize>,
     /// Most messages of an owner, and whether it keeps them.
     pub(crate) limits: BTreeMap<Owner, (usize, bool)>,
+    /// How often the queue `a` has got another key.
+    pub(crate) key_changes: usize,
+    /// Whether an operator has taken the dead letters out of the stream.
+    pub(crate) stream_lacks_letters: bool,
     pub(crate) budget: usize,
     pub(crate) stream_maximum: usize,
     pub(crate) last_position: u64,
@@ -200,6 +206,10 @@ impl Model {
         self.follow_acl();
     }
 
+    pub(crate) fn is_streamed(&self, topic: &str) -> bool {
+        topic != "b/2" && !(topic == DEAD_LETTERS && self.stream_lacks_letters)
+    }
+
     /// The debts that a message makes.
     pub(crate) fn debts_for(&self, note: Note) -> Vec<Debt> {
         let (name, until) = (
@@ -207,9 +217,8 @@ impl Model {
             if note.expires { self.now + LIFE } else { u64::MAX },
         );
         let debt = |owner, by| Debt::new(owner, note, by, until);
-        // The stream has all topics but one.
         let in_stream = |owner| {
-            (note.topic != "b/2")
+            self.is_streamed(note.topic)
                 .then(|| Debt { position: self.last_position + 1, ..debt(owner, Feature::Stream) })
         };
         // At QoS 0 a message waits only for links, streams and work queues.
@@ -233,7 +242,10 @@ impl Model {
             );
         }
         if self.queues.contains_key(name) {
-            debts.push(debt(Owner::Queue(name), Feature::Job));
+            debts.push(Debt {
+                job: Job::with_key(self.key_changes),
+                ..debt(Owner::Queue(name), Feature::Job)
+            });
         } else if (0..CLIENTS).any(is_member) {
             debts.push(debt(Owner::Group(name), Feature::Shared));
         }
@@ -425,6 +437,10 @@ impl Model {
     /// A client, or its node, ends the handshake of a message.
     pub(crate) fn answer(&mut self, client: usize, sent: Sent, answer: Answer) {
         self.restart_clocks(client, sent.id);
+        for failed in self.debts.iter_mut().filter(|debt| debt.job.is_kept && debt.note.number == sent.number)
+        {
+            failed.job.is_taken |= sent.topic == DEAD_LETTERS && answer == Answer::Done;
+        }
         self.sessions[client].inbox.retain(|other| other.id != sent.id);
         match self.debts.iter().position(|debt| debt.holder == Some((client, sent.id, sent.qos))) {
             at if sent.attempt > 0 => self.answer_job(at, client, sent, answer),

@@ -157,6 +157,11 @@ impl Subject {
         self.store[&handle].payload.len() % NUMBERS
     }
 
+    /// The copies of all messages so far.
+    pub(crate) fn matched(&self) -> u64 {
+        self.broker.counters().accounts.matched
+    }
+
     pub(crate) fn positions(&self) -> std::ops::Range<u64> {
         self.broker.receivers().stream("s").map_or(1..1, MessageStream::positions)
     }

@@ -106,10 +106,13 @@ impl Stage {
                     let queue = self.broker.receivers().work_queue(name).ok_or("no such queue")?;
                     let [failed, in_doubt] = [JobList::Failed, JobList::InDoubt]
                         .map(|list| queue.list(list).map_or(0, Backlog::messages));
-                    return Ok(vec![format!(
-                        "{name}: {} done, {failed} failed, {in_doubt} in doubt",
-                        queue.progress.done
-                    )]);
+                    let counts =
+                        format!("{name}: {} done, {failed} failed, {in_doubt} in doubt", queue.progress.done);
+                    let warnings =
+                        self.broker.inspect().work_view(name).into_iter().flat_map(|view| view.warnings);
+                    said.push(counts);
+                    said.extend(warnings.map(|warning| format!("{warning:?}")));
+                    return Ok(said);
                 }
                 if let Some(filter) = name.starts_with("$share/").then(|| TopicFilter::try_from(name)) {
                     let filter = filter.map_err(|error| error.to_string())?;

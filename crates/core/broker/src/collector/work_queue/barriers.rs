@@ -1,0 +1,61 @@
+//! Keeps the order of jobs when their key changes. The jobs that wait have the hash of their old key, and `apply` does not know their
+//! topics. So the jobs with the new key begin when all earlier ones have ended.
+
+use crate::views::WorkQueues;
+use crate::{Capability, JobKey, QueueName, Receivers, SessionSlot};
+
+/// Most changes of the key among waiting jobs. A further one takes the place of the last.
+const MOST_BARRIERS: usize = 64;
+
+/// Where the jobs with a new key begin. Neither value alone tells: drops can free places, and a will has the number of its CONNECT.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Barrier {
+    /// The next place in the queue of the link.
+    pub place: u64,
+    /// The number of the next message.
+    pub number: u64,
+}
+
+impl Receivers {
+    /// Whether the first job of the link's queue may go into its key queue.
+    pub(super) fn admits_next_job(&self, slot: SessionSlot) -> bool {
+        self.collectors.queue(slot).is_some_and(|queue| {
+            queue.has_room() && (queue.key_queues.is_empty() || self.barriers_reached(slot).is_none())
+        })
+    }
+
+    /// The last of the barriers that stand before that job.
+    fn barriers_reached(&self, slot: SessionSlot) -> Option<usize> {
+        self.collectors.queue(slot)?.barriers.iter().rposition(|barrier| {
+            let next =
+                self.queue(QueueName::Session(slot)).and_then(|queue| queue.first_place().zip(queue.front()));
+            next.is_some_and(|(place, job)| place >= barrier.place || job.handle().number() >= barrier.number)
+        })
+    }
+}
+
+impl WorkQueues<'_> {
+    /// A queue has got its key. The jobs that it has already come first.
+    pub(crate) fn add_barrier(&mut self, slot: SessionSlot) {
+        if self.cluster.has(Capability::QueueChanges)
+            && let Some(link) = self.receivers.sessions.get(slot)
+            && let Some(queue) = self.receivers.collectors.queue_mut(slot)
+            && queue.rules.key != JobKey::None
+            && queue.jobs() + link.outbound.queue().len() > 0
+        {
+            queue.barriers.truncate(MOST_BARRIERS - 1);
+            queue.barriers.push(Barrier {
+                place: link.outbound.next_place(),
+                number: self.store.messages.next().number(),
+            });
+        }
+    }
+
+    pub(super) fn pass_barriers(&mut self, slot: SessionSlot) {
+        if let Some(last) = self.receivers.barriers_reached(slot)
+            && let Some(queue) = self.receivers.collectors.queue_mut(slot)
+        {
+            queue.barriers.drain(..=last);
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! What the operator does in a history.
+
+use quartet_broker::*;
+
+use super::History;
+use crate::reference::commands::{self, name, text};
+use crate::reference::features::Feature;
+use crate::reference::model::{CLIENTS, Outcome, Owner, RUNNER, TOPICS, require};
+
+impl History {
+    pub(super) fn change(&mut self, link: &str, change: LinkChange) -> Outcome {
+        self.run(ClusterCommand::ChangeLink(ChangeLink {
+            name: text(link),
+            read_at: self.subject.broker.index(),
+            change,
+        }))
+    }
+
+    pub(super) fn add_queue(&mut self, queue: &'static str) -> Outcome {
+        if self.model.queues.contains_key(queue) {
+            return Ok(());
+        }
+        let window = self.pick(&[1, 2, 5]);
+        self.model.add_queue(queue, window);
+        self.change(&CollectorKind::Queue.link(queue), commands::queue(queue, window, 0))
+    }
+
+    pub(super) fn change_definition(&mut self) -> Outcome {
+        match self.below(3) {
+            0 => {
+                let window = self.pick(&[1, 2, 5]);
+                self.model.queues.insert("a", window);
+                self.model.key_changes += 1;
+                self.change("a/queue", commands::queue("a", window, self.model.key_changes))
+            }
+            1 => {
+                self.model.stream_lacks_letters ^= true;
+                self.change("s/stream", commands::stream(&self.model))
+            }
+            _ => {
+                if self.model.sessions[RUNNER].is_connected {
+                    self.disconnect(RUNNER)?;
+                }
+                self.change("out", commands::link(&format!(r#"{{"batch":{}}}"#, self.notes)))
+            }
+        }
+    }
+
+    pub(super) fn take_failed(&mut self, action: JobAction) -> Outcome {
+        let kept = self.subject.kept();
+        require(kept == self.model.kept(), "an operator sees the jobs that have failed", kept)?;
+        for queue in ["a", "b"] {
+            let jobs = Vec::from_iter(self.subject.failed(queue).into_iter().filter(|_| self.below(3) > 0));
+            jobs.iter().for_each(|(_, job)| {
+                self.model.take_failed(self.subject.number(job.handle), action == JobAction::Retry)
+            });
+            self.change(
+                &CollectorKind::Queue.link(queue),
+                LinkChange::Jobs(1, JobChange::Failed(action, jobs)),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Denies each user so many topics.
+    pub(super) fn change_acl(&mut self, topics: usize) -> Outcome {
+        self.model.all_meet(Feature::AclChange);
+        self.model.denied =
+            (0..CLIENTS * topics).map(|client| (client % CLIENTS, self.pick(&TOPICS))).collect();
+        self.model.follow_acl();
+        let rules = self
+            .model
+            .denied
+            .iter()
+            .map(|(client, topic)| format!("deny user {} all {topic}\n", name(*client)));
+        let text = String::from_iter(rules.chain(["allow everyone all #".to_owned()])).into();
+        self.run(ClusterCommand::LoadAccess(LoadAccess {
+            text,
+            replaces: self.subject.broker.access().loaded_at,
+            from_file: false,
+        }))
+    }
+
+    pub(super) fn withdraw(&mut self, client: usize, is_withdrawn: bool) -> Outcome {
+        if is_withdrawn {
+            self.model.all_meet(Feature::Withdrawal);
+            self.model.withdrawn.insert(client);
+        } else {
+            self.model.withdrawn.remove(&client);
+        }
+        self.change_registry(commands::withdraw(client, is_withdrawn))?;
+        require(
+            !is_withdrawn || !self.model.sessions[client].is_connected,
+            "a withdrawn client is closed",
+            client,
+        )
+    }
+
+    /// A user is removed, and a new one gets its name.
+    pub(super) fn replace_user(&mut self, client: usize) -> Outcome {
+        if self.model.withdrawn.contains(&client) {
+            return Ok(());
+        }
+        self.model.remove_user(client);
+        self.outboxes[client].clear();
+        self.change_registry(RegistryChange::RemoveUser(name(client).into()))?;
+        self.model.withdrawn.remove(&client);
+        self.change_registry(commands::put_user(client, false))
+    }
+
+    pub(super) fn change_registry(&mut self, change: RegistryChange) -> Outcome {
+        let request = self.subject.broker.index().0;
+        self.run(ClusterCommand::ChangeRegistry(ChangeRegistry {
+            request,
+            valid_until: Timestamp(u64::MAX),
+            asked_at: Timestamp(request * 1000),
+            deed: None,
+            change,
+        }))
+    }
+
+    pub(super) fn limit(&mut self, client: usize) -> Outcome {
+        let (most, when_full) = (
+            self.pick(&[2, 4, 9]),
+            self.pick(&[WhenQueueFull::Keep, WhenQueueFull::Drop, WhenQueueFull::DropOldest]),
+        );
+        let (owner, holder) = match self.pick(&["a", "b", "", ""]) {
+            "" if client.is_multiple_of(2) => {
+                (Owner::Session(client), RuleHolder::Session(text(name(client))))
+            }
+            "" => {
+                self.model.limits.insert(Owner::Timers(client), (most, true));
+                (Owner::Session(client), RuleHolder::User(text(name(client))))
+            }
+            queue => (Owner::Queue(queue), RuleHolder::Session(text(&format!("$link/{queue}/queue")))),
+        };
+        self.model.limits.insert(owner, (most, when_full == WhenQueueFull::Keep));
+        let rule =
+            QueueRule { messages: Some(most as u64), when_full: Some(when_full), ..QueueRule::default() };
+        self.run(ClusterCommand::SetQueueRule(SetQueueRule {
+            holder,
+            rule,
+            read_at: self.subject.broker.index(),
+        }))
+    }
+
+    /// A restore takes the model back too: what came after the backup is not owed.
+    pub(super) fn back_up_or_restore(&mut self) -> Outcome {
+        let Some((subject, model, peers, node)) = self.backup.take() else {
+            self.backup = Some((self.subject.clone(), self.model.clone(), self.peers, self.origin.node));
+            return Ok(());
+        };
+        let lost = std::mem::replace(&mut self.model, model);
+        self.subject = subject;
+        self.subject.broker.restore(Timestamp(self.model.now * 1000), [node]);
+        self.model.last_position = self.subject.positions().end - 1;
+        require(
+            self.model.last_position >= lost.last_position,
+            "no position is used twice",
+            lost.last_position,
+        )?;
+        self.model.all_meet(Feature::Restore);
+        let mut connected =
+            Vec::from_iter((0..=CLIENTS).filter(|client| self.model.sessions[*client].is_connected));
+        connected.sort_by_key(|client| peers[*client].0);
+        connected.into_iter().for_each(|client| self.model.disconnect(client, true));
+        self.origin.node.0 += 1;
+        self.run(ClusterCommand::NodeUp(NodeUp { origin: self.origin }))?;
+        self.change("out", LinkChange::Resume)?;
+        self.wait(lost.now - self.model.now)
+    }
+}
