@@ -211,7 +211,7 @@ impl Batches {
         let is_dead_lettered = self.marks.dead_letters.contains(&position);
         self.newest = position;
         let state = if position <= self.stored && !mutant!(self.mutants, PositionIgnored) {
-            return self.acks.push(record.ack(!is_dead_lettered));
+            return self.acks.push(if is_dead_lettered { record.ack(false) } else { record.ack_filtered() });
         } else if is_dead_lettered {
             State::DeadLetter(Refusal::earlier())
         } else if position <= self.marks.skipped {
@@ -376,7 +376,7 @@ impl Batches {
         self.pending.retain(|pending| {
             place += 1;
             let leaves = place > settled && pending.state == State::Filtered;
-            self.acks.extend(leaves.then(|| pending.record.ack(true)));
+            self.acks.extend(leaves.then(|| pending.record.ack_filtered()));
             !leaves
         });
     }
@@ -491,7 +491,11 @@ impl Batches {
             }
             written += u64::from(*state == State::Staged);
             filtered += u64::from(*state == State::Filtered);
-            self.acks.push(record.ack(matches!(state, State::Staged | State::Filtered)));
+            self.acks.push(if *state == State::Filtered {
+                record.ack_filtered()
+            } else {
+                record.ack(*state == State::Staged)
+            });
             false
         });
         (written, filtered)

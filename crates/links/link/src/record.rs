@@ -60,6 +60,12 @@ impl Record {
         humantime::format_rfc3339_millis(self.time()).to_string()
     }
 
+    /// The acknowledgement of a record that the link has filtered out, or may have.
+    #[must_use]
+    pub fn ack_filtered(&self) -> Ack {
+        Ack { reason: Ack::FILTERED, ..self.ack(true) }
+    }
+
     /// The record's acknowledgement, which says whether the target has taken it.
     #[must_use]
     pub fn ack(&self, is_taken: bool) -> Ack {

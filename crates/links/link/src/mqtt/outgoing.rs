@@ -142,7 +142,7 @@ impl Outgoing {
             Err(refusal) => output.dead_letters.push((record, refusal)),
             Ok(None) => {
                 output.filtered += 1;
-                self.leave_out(&record, ReasonCode::Success, output);
+                self.leave_out(&record, Ack::FILTERED, output);
             }
             Ok(Some(publish)) if publish.qos > QoS::AtMostOnce => {
                 let awaits = if publish.qos == QoS::ExactlyOnce { AckKind::PubRec } else { AckKind::PubAck };
