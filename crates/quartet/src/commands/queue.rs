@@ -189,5 +189,6 @@ fn details(queue: &WorkQueue) -> String {
             Cell::plain(worker.timed_out),
         ])
     });
-    if workers.is_empty() { text } else { format!("{text}\n{workers}") }
+    let text = if workers.is_empty() { text } else { format!("{text}\n{workers}") };
+    queue.warnings.iter().fold(text, |text, warning| format!("{}\nwarning: {warning}", text.trim_end()))
 }

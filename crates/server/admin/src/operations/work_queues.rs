@@ -78,6 +78,9 @@ pub struct WorkQueue {
     /// Why the queue makes no progress, with the key and its holder; null: it is not stalled
     #[serde(default)]
     pub stalled: Option<String>,
+    /// Rules and subscriptions that cannot do what was surely meant
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]

@@ -11,7 +11,7 @@ import { bytes, count, date, name, number, span } from "../words.js";
  * @typedef {{ name: string, filter: string, key: string, window: number,
  *   attempts: number | null, pause_seconds: number, timeout_seconds: number | null,
  *   dead_letters: string | null, waiting: number, open: number, paused: number, oldest_milliseconds: number | null, done: number,
- *   failed_attempts: number, dead: number, kept?: number, in_doubt?: number, stalled?: string | null,
+ *   failed_attempts: number, dead: number, kept?: number, in_doubt?: number, stalled?: string | null, warnings?: string[],
  *   worker_count: number, workers: Worker[] }} Queue
  * @typedef {{ number: number, due: string, topic: string, key: string | null, payload_bytes: number }} Delayed
  */
@@ -49,6 +49,7 @@ function describe(queue) {
     { "data-key": queue.name, "aria-label": queue.name },
     h("h2", queue.name, " ", state(level, count(queue.worker_count, "worker"))),
     queue.stalled && h("p", { role: "alert" }, `No progress: ${queue.stalled}`),
+    ...(queue.warnings ?? []).map((warning) => h("p", { role: "note" }, `Warning: ${warning}`)),
     facts({
       Filter: name(queue.filter),
       Key: queue.key,

@@ -5,7 +5,9 @@ use quartet_admin::work_queues::{
     AddWorkQueue, ChangeWorkQueue, GetWorkQueue, ListWorkQueues, RemoveWorkQueue, WorkQueue, WorkQueues,
     WorkValues, Worker,
 };
-use quartet_broker::{Broker, Capability, CollectorKind, CollectorRules, JobKey, LinkChange, WorkRules};
+use quartet_broker::{
+    Broker, Capability, CollectorKind, CollectorRules, JobKey, LinkChange, QueueWarning, WorkRules,
+};
 use quartet_packet::{Topic, matches};
 use quartet_replica::Replica;
 use tonic::Status;
@@ -187,6 +189,7 @@ fn shown(replica: &Replica, name: &str) -> Result<WorkQueue, Status> {
         dropped: view.dropped,
         expired: view.expired,
         worker_count: view.worker_count,
+        warnings: view.warnings.iter().map(|warning| in_words(warning, name, rules)).collect(),
         stalled: stalls::in_words(replica, name, &view).map(|(cause, remedy)| format!("{cause}; {remedy}")),
         workers: view
             .workers
@@ -198,4 +201,31 @@ fn shown(replica: &Replica, name: &str) -> Result<WorkQueue, Status> {
             })
             .collect(),
     })
+}
+
+fn in_words(warning: &QueueWarning, name: &str, rules: &WorkRules) -> String {
+    let filter = rules.filter.as_str();
+    match warning {
+        QueueWarning::OtherFilter(share) => format!(
+            "{:?} gets copies beside the queue, so jobs are done twice; subscribe to $share/{name}/{filter}",
+            share.as_str()
+        ),
+        QueueWarning::MembersAtQos0(count) => format!(
+            "no job goes to {} of $share/{name}/{filter} at QoS 0; subscribe at QoS 1 or 2",
+            words::count(*count, "member")
+        ),
+        QueueWarning::Circle(other) => format!(
+            "its dead letters come back through the queue {other}; a job that fails here again stays failed"
+        ),
+        QueueWarning::NoLastAttempt => {
+            "a job is tried for ever, and does not become a dead letter; set --attempts".to_owned()
+        }
+        QueueWarning::OneKey => format!(
+            "{} is the same in all topics of {filter}, so one job runs at a time; name another level",
+            rules.key
+        ),
+        QueueWarning::EarlierJobsFirst => {
+            "new jobs wait until all jobs from before the present key have ended".to_owned()
+        }
+    }
 }
