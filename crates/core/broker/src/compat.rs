@@ -110,6 +110,8 @@ capabilities! {
     6 FairAttempts,
     /// A new queue takes over what its members have in flight, and jobs keep their order when the key changes.
     6 QueueChanges,
+    /// A link's notes have its earlier definitions, and where its queue has dropped messages.
+    6 LinkHistory,
 }
 
 impl Capability {

@@ -212,8 +212,9 @@ pub use session::link::{
     LINK_WINDOW_BYTES, Link, LinkDelivery, LinkMarks, LinkView, MAXIMUM_LINKS, MAXIMUM_PARTITIONS, Partition,
     SEARCH_WINDOW, link_client_id, link_name,
 };
-pub use session::link_notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, LinkNotes};
-pub use session::missed_births::MissedBirths;
+pub use session::link_drops::{DropNote, Spans};
+pub use session::link_history::LinkEpoch;
+pub use session::link_notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, LinkNotes, VERSION_NOTE};
 pub use session::outbound::freeing::UnfreedIds;
 pub use session::outbound::places::{Places, SMALLEST_READER_WINDOW};
 pub use session::queue::full::{FullQueue, QueueName};

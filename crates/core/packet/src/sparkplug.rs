@@ -40,6 +40,18 @@ impl<'a> SparkplugTopic<'a> {
         self.kind.ends_with("BIRTH")
     }
 
+    /// Whether the message type is NDEATH or DDEATH.
+    #[must_use]
+    pub fn is_death(self) -> bool {
+        self.kind.ends_with("DEATH")
+    }
+
+    /// The topic of a message of this kind for its edge node.
+    #[must_use]
+    pub fn of_node(self, kind: &str) -> String {
+        format!("{NAMESPACE}{}/{kind}/{}", self.group, self.node)
+    }
+
     /// Whether the message type is NDATA or DDATA.
     #[must_use]
     pub fn is_data(self) -> bool {
@@ -74,6 +86,17 @@ pub fn is_host_state(topic: &str) -> bool {
 #[must_use]
 pub fn is_of_broker(topic: &Topic) -> bool {
     topic.as_bytes().starts_with(b"$sparkplug/")
+}
+
+/// Widens a filter to all messages of its edge nodes: births and deaths explain the data, and `seq` counts the messages of all devices.
+#[must_use]
+pub fn whole_nodes_of(filter: &TopicFilter) -> TopicFilter {
+    let wide = match Vec::from_iter(filter.as_str().split('/'))[..] {
+        [first @ ("spBv1.0" | "+"), group, _, "#"] => format!("{first}/{group}/+/#"),
+        [first @ ("spBv1.0" | "+"), group, _, node, ..] => format!("{first}/{group}/+/{node}/#"),
+        _ => return filter.clone(),
+    };
+    TopicFilter::try_from(wide.as_str()).unwrap_or_else(|_| filter.clone())
 }
 
 /// A filter for the certificates of all edge nodes and devices whose messages match `filter`.

@@ -1,6 +1,6 @@
 //! Turns the events of a link's session into records that are ready for its shape.
 
-use quartet_broker::{MissedBirths, RelaySource};
+use quartet_broker::{DropNote, RelaySource, Spans};
 use quartet_link::{Births, Record, SessionEvent};
 
 use crate::relay::relay_all;
@@ -29,13 +29,13 @@ impl<'a> Intake<'a> {
         let record = |event| if let SessionEvent::Record(record) = event { Some(record) } else { None };
         let mut records = Vec::from_iter(events.into_iter().filter_map(record));
         if let Some(births) = &mut self.births {
-            let has_missed = !session.notes(MissedBirths::PREFIX, 1).is_empty();
+            let has_missed = !session.notes(DropNote::PREFIX, 1).is_empty();
             for record in &mut records {
                 births.explain(record, |topic| {
                     if has_missed {
-                        MissedBirths::read(&session.note(&MissedBirths::key(topic)))
+                        Spans::read(&session.note(&DropNote::Birth(topic).key()))
                     } else {
-                        MissedBirths::default()
+                        Spans::default()
                     }
                 });
             }

@@ -8,8 +8,8 @@ use crate::session::queue::Queue;
 use crate::session::queue::room::Excess;
 use crate::views::Queues;
 use crate::{
-    Capability, Effect, Effects, GroupId, Limit, Loss, Mutant, QueueName, ReceiverKind, RouteChange,
-    SessionSlot, Undelivered, WhenQueueFull, mutant,
+    Capability, DropNote, Effect, Effects, GroupId, Limit, Loss, Mutant, QueueName, ReceiverKind,
+    RouteChange, SessionSlot, Undelivered, WhenQueueFull, mutant,
 };
 
 /// A queue that is read and lighter than this is in no index of sizes: its size changes with every message.
@@ -82,6 +82,8 @@ impl Queues<'_> {
         effects: &mut Effects,
     ) {
         if dropped > 0 && !mutant!(self.cluster.mutants, GivingWayUncounted) {
+            let is_oldest = self.ledger().limits(loser).when_full == WhenQueueFull::DropOldest;
+            self.note_drop(loser, if is_oldest { DropNote::Oldest } else { DropNote::Newest });
             self.count_overflow(loser, limit, dropped);
             self.count_undelivered(loser, Undelivered::QueueFull, dropped, effects);
         }

@@ -1,6 +1,7 @@
 //! The commands of links. Like all commands of the cluster they name what their proposer has seen, and may come late and twice.
 
 use alloc::boxed::Box;
+use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -14,7 +15,7 @@ use crate::session::{NEVER, Session};
 use crate::{
     ADDED_NOTE, Broker, Capability, CloseReason, CollectorRules, ConnectionId, DEFINED_NOTE, Effect, Effects,
     JobChange, Link, LinkNote, LogIndex, MAXIMUM_COLLECTORS, MAXIMUM_LINKS, Principal, QueueRule,
-    RouteChange, RuleHolder, ServerPacket, SessionSlot, StreamRequest, Subscription, collector,
+    RouteChange, RuleHolder, ServerPacket, SessionSlot, StreamRequest, Subscription, VERSION_NOTE, collector,
     dead_letter_queue_name,
 };
 
@@ -83,7 +84,7 @@ impl ChangeLink {
         let Some(slot) = slot else { return };
         broker.receivers.collectors.rosters.clear();
         broker.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
-        let index = broker.cluster.index;
+        let (index, before) = (broker.cluster.index, broker.receivers.present_epoch(slot));
         broker.receivers.sessions.change(slot, |session| {
             let Some(link) = &mut session.link else { return };
             link.changed_at = index;
@@ -98,7 +99,8 @@ impl ChangeLink {
         match self.change {
             LinkChange::Define { filters, options, .. } => {
                 broker.note_date(slot, DEFINED_NOTE);
-                set_filters(broker, slot, &filters, options, effects)
+                set_filters(broker, slot, &filters, options, effects);
+                broker.begin_epoch(slot, before);
             }
             LinkChange::Collect(rules) => {
                 let receiver = broker.receivers.sessions.get(slot).map(Session::receiver);
@@ -153,7 +155,13 @@ impl ChangeLink {
         {
             return None;
         }
-        broker.add_link(&self.name, definition, effects).inspect(|slot| broker.note_date(*slot, ADDED_NOTE))
+        let slot = broker.add_link(&self.name, definition, effects)?;
+        broker.note_date(slot, ADDED_NOTE);
+        if broker.cluster.has(Capability::LinkHistory) {
+            let value = broker.cluster.cluster_version.to_string().into();
+            broker.receivers.notes.set(slot, LinkNote { key: VERSION_NOTE.into(), value });
+        }
+        Some(slot)
     }
 }
 

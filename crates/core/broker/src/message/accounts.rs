@@ -11,7 +11,9 @@ use alloc::boxed::Box;
 
 use crate::stored::digest::DigestHasher;
 use crate::views::Queues;
-use crate::{Capability, Effect, Effects, QueueName, Receivers, SessionSlot, Undelivered, UndeliveredCounts};
+use crate::{
+    Capability, DropNote, Effect, Effects, QueueName, Receivers, SessionSlot, Undelivered, UndeliveredCounts,
+};
 
 /// The accounts of the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -147,6 +149,7 @@ impl Queues<'_> {
         // The queue of a session that has ended was counted then.
         let has_ended = |slot| self.receivers.sessions.get(slot).is_none_or(|session| session.ending);
         if count > 0 && !matches!(receiver, QueueName::Session(slot) if has_ended(slot)) {
+            self.note_drop(receiver, DropNote::Oldest);
             self.count_undelivered(receiver, Undelivered::Expired, count, effects);
         }
     }

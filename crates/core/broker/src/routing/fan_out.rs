@@ -69,10 +69,22 @@ pub(crate) enum Custody {
     Kept,
 }
 
-/// What a birth of Sparkplug needs beyond other messages.
+/// What a birth or a death of Sparkplug needs beyond other messages.
 struct Birth {
+    /// The topic of the birth.
     topic: Topic,
     certificate: Option<Certificate>,
+}
+
+impl Birth {
+    /// The birth that a message on this topic ends, if a link gets it.
+    fn ended_by(broker: &Broker, topic: &Topic, matched: &Matched) -> Option<Box<Self>> {
+        if !matched.has_link || !broker.cluster.has(Capability::LinkHistory) {
+            return None;
+        }
+        let death = sparkplug::SparkplugTopic::parse(topic.as_str()).filter(|topic| topic.is_death())?;
+        Some(Box::new(Self { topic: death.birth().as_str().try_into().ok()?, certificate: None }))
+    }
 }
 
 /// The change to the topic's retained message.
@@ -140,6 +152,7 @@ impl FanOut {
                 certificate: is_aware.then(|| Certificate::of(&message, user)).flatten(),
             })
         });
+        let birth = birth.or_else(|| Birth::ended_by(broker, &message.topic, &matched));
         Self { birth, ..Self::new(message, matched, retention) }
     }
 
@@ -178,8 +191,10 @@ impl FanOut {
 
     /// A message that is stored already. Its expiry counts from now. It takes over the caller's reference.
     pub(crate) fn of_stored(broker: &Broker, stored: StoredMessage, publisher: Option<SessionSlot>) -> Self {
+        let matched = matching(broker, &stored.topic, stored.qos, (publisher, None));
+        let birth = Birth::ended_by(broker, &stored.topic, &matched);
         Self {
-            matched: matching(broker, &stored.topic, stored.qos, (publisher, None)),
+            matched,
             qos: stored.qos,
             retain: stored.retain,
             message_expiry: stored.message_expiry,
@@ -190,7 +205,7 @@ impl FanOut {
             takes_reserve: false,
             admitted: None,
             link_time: None,
-            birth: None,
+            birth,
         }
     }
 
@@ -319,7 +334,7 @@ struct FanOutRun<'a> {
     takes_reserve: bool,
     admitted: Option<Admitted>,
     link_time: Option<Timestamp>,
-    /// The message's topic, if it is a birth of Sparkplug.
+    /// The topic of the birth of Sparkplug that the message is, or ends.
     birth: Option<&'a Topic>,
     /// Whether the message's handle is the next free one, and not used up yet.
     is_new: bool,

@@ -15,6 +15,9 @@ pub const ADDED_NOTE: &str = "added";
 /// The key of the date at which a link got its current definition, in the same format.
 pub const DEFINED_NOTE: &str = "defined";
 
+/// The key of the cluster version in which a link was added. Links from before cluster version 6 lack it, and keep their defaults.
+pub const VERSION_NOTE: &str = "version";
+
 /// One note of a link. Whoever writes a kind of notes bounds them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LinkNote {

@@ -14,8 +14,8 @@ use crate::session::pump_context::{PumpContext, Subscriber, WorkBudget};
 use crate::session::queue::Queue;
 use crate::views::Queues;
 use crate::{
-    Broker, Capability, CloseReason, ConnectionId, Effect, Effects, Inspector, QueueName, Receivers,
-    RouteChange, SessionSlot, Timestamp, Undelivered, mutant,
+    Broker, Capability, CloseReason, ConnectionId, DropNote, Effect, Effects, Inspector, QueueName,
+    Receivers, RouteChange, SessionSlot, Timestamp, Undelivered, mutant,
 };
 
 impl Receivers {
@@ -155,7 +155,9 @@ impl Broker {
             RetainedMessages::step
         };
         let mut context = PumpContext { now, retained, search, messages, work: &mut work, effects };
+        let mut position = 0;
         let holds_qos0 = self.receivers.sessions.change(slot, |session| {
+            position = session.outbound.next_sequence() + 1;
             session.unpumped = live.is_some_and(|to| {
                 let client = ClientIdentity {
                     principal: &session.principal,
@@ -181,6 +183,9 @@ impl Broker {
             work.skipped,
             effects,
         );
+        if work.expired > 0 {
+            self.queues().note_drop_since(QueueName::Session(slot), DropNote::Oldest, Some(position));
+        }
         self.queues().count_expired(QueueName::Session(slot), work.expired, effects);
         for id in work.expired_in_groups {
             self.queues().count_expired(QueueName::Group(id), 1, effects);

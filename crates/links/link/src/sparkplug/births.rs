@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quartet_broker::{LinkNote, MissedBirths, Timestamp};
+use quartet_broker::{LinkNote, Spans};
 use quartet_packet::sparkplug::{CERTIFICATES, SparkplugTopic};
 use quartet_sparkplug::Birth;
 use serde::{Deserialize, Serialize};
@@ -75,7 +75,7 @@ impl Births {
     }
 
     /// Gives a record its birth, and learns from it if it is one. `missed` is asked with the topic of a birth.
-    pub fn explain(&mut self, record: &mut Record, missed: impl FnOnce(&str) -> MissedBirths) {
+    pub fn explain(&mut self, record: &mut Record, missed: impl FnOnce(&str) -> Spans) {
         if let Some(own) = super::take_birth(record) {
             record.birth = Some(Ok(own.into()));
             return;
@@ -91,7 +91,7 @@ impl Births {
             _ => {}
         }
         record.birth = Some(self.in_force(topic, record.position()).and_then(|Known { head, birth }| {
-            match missed(&head.topic).any_between(Timestamp(head.time), record.delivery.time) {
+            match missed(&head.topic).any_between(head.time, record.delivery.time.0) {
                 true => Err("a full queue or disk has dropped the last"),
                 false => Ok(Arc::clone(birth)),
             }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quartet_broker::{LinkNote, Message, MissedBirths, RelaySource, Timestamp};
+use quartet_broker::{LinkNote, Message, RelaySource, Spans, Timestamp};
 use quartet_link::{Births, DeadLetter, Record, Refusal};
 use serde_json::{Value, json};
 
@@ -24,7 +24,7 @@ fn message(position: u16, topic: &str, name: &str) -> Record {
 
 /// The name of its metric, or why it is set aside.
 fn name(births: &mut Births, record: &mut Record, missed: &[u8]) -> String {
-    births.explain(record, |_| MissedBirths::read(missed));
+    births.explain(record, |_| Spans::read(missed));
     let shape = plan("http://a", json!({ "decode": "sparkplug" })).expect("a link").shape;
     let made =
         shape.apply(record, |part| Ok((serde_json::from_slice::<Value>(part.bytes()).expect("JSON"), 0)));

@@ -11,7 +11,7 @@ use crate::session::queue::Delivery;
 use crate::session::queue::room::QueueLoad;
 use crate::shared::consumers::ConsumerChoice;
 use crate::{
-    Capability, ConnectionId, Effect, GroupId, Label, Limit, Mark, MessageHandle, MissedBirths, QueueName,
+    Capability, ConnectionId, DropNote, Effect, GroupId, Label, Limit, Mark, MessageHandle, QueueName,
     ServerPacket, SessionSlot, Undelivered, WhenQueueFull,
 };
 impl FanOutRun<'_> {
@@ -41,8 +41,9 @@ impl FanOutRun<'_> {
 
     pub(super) fn drop_copy(&mut self, receiver: QueueName, reason: Undelivered) {
         self.broker.queues().count_undelivered(receiver, reason, 1, self.effects);
-        if let (Some(topic), QueueName::Session(slot)) = (self.birth, receiver) {
-            MissedBirths::add(self.broker, slot, topic);
+        self.broker.queues().note_drop(receiver, DropNote::Arrivals);
+        if let Some(topic) = self.birth {
+            self.broker.queues().note_drop(receiver, DropNote::Birth(topic.as_str()));
         }
     }
 
