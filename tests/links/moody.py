@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """moody.py DIRECTORY ADDRESS: a webhook on port 8443 that answers anything, as $SEED chooses. It notes what it takes in DIRECTORY/taken.
 
-A request with a line that begins with "bad" always fails, and other lines fail twice at most. With $SILENT some get no answer at all."""
+A request with a line that begins with "bad" always fails, and other lines fail twice at most. With $SILENT some get no answer at all.
+Three paths have their own ways: /flaky answers 500 to half of the requests, /sick 503 to all, and /well takes all."""
 
 import collections
 import http.server
@@ -28,7 +29,11 @@ class Moody(http.server.BaseHTTPRequestHandler):
         lines = self.rfile.read(int(self.headers["Content-Length"])).decode().split()
         failing = [line for line in lines if line.startswith("bad") or hiccups[line] > 0]
         time.sleep(chance.choice([0] * 20 + [0.3]))
-        if failing:
+        if self.path in ("/flaky", "/sick", "/well"):
+            failing = []
+        if self.path == "/sick" or (self.path == "/flaky" and chance.random() < 0.5):
+            answer = b"HTTP/1.1 %d No\r\nContent-Length: 0\r\n\r\n" % (503 if self.path == "/sick" else 500)
+        elif failing:
             hiccups.update({line: hiccups[line] - 1 for line in failing})
             answer = chance.choice(habits[failing[0]])
         else:

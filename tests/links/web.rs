@@ -147,7 +147,7 @@ fn whatever_a_server_answers_good_messages_arrive_and_bad_ones_are_listed_once()
                 .add(
                     "hook",
                     &format!(
-                        "--filter plant/# --each . --body . --format {format} --to http://{}",
+                        "--filter plant/# --patience 3s --each . --body . --format {format} --to http://{}",
                         stage.port(8443)
                     ),
                 )
@@ -233,6 +233,29 @@ fn a_message_keeps_its_id_when_it_is_set_aside_and_retried() -> Result<()> {
         let requests = requests(&stage)?;
         ensure!(accepted(&requests).count() == 1, "{requests:?}");
         ensure!(requests.iter().all(|request| request["headers"]["x-id"] == id), "{id}: {requests:?}");
+        Ok(())
+    })
+}
+
+#[test]
+fn a_flaky_server_gets_all_in_order_and_a_sick_address_only_costs_its_own() -> Result<()> {
+    on_stage(async |stage| {
+        let _server = Server::script_with(&stage, "moody.py", 8443, &[("SEED", "0")]).await?;
+        let flags = format!("--filter plant/# --to http://{}/{{topic.2}}", stage.port(8443));
+        stage.add("hook", &flags).await?;
+        let good = Vec::from_iter((0..40).map(|nth| format!("good-{nth}")));
+        stage.send("plant/flaky", &good[..30]).await?;
+        for payload in &good[30..] {
+            stage.send("plant/sick", ["other"]).await?;
+            stage.send("plant/well", [payload]).await?;
+        }
+        let link = stage.fails("hook", "the messages wait in their order, for up to 15m").await?;
+        ensure!(link["set_aside"] == 0, "{link}");
+        ensure!(stage.fails("hook", "says \"later\"").await?["position"] == 30);
+        stage.run(&format!("link add hook --replace {flags} --patience 1s")).await?;
+        stage.link_where("hook", |link| link["position"] == 50 && link["set_aside"] == 10).await?;
+        let taken = fs::read_to_string(stage.file("taken"))?;
+        ensure!(taken.lines().eq(&good), "{taken}");
         Ok(())
     })
 }

@@ -176,6 +176,11 @@ impl<T: BatchTarget> Carrier<'_, T> {
                         self.take_in(events.unwrap_or_default()).await?;
                     }
                 }
+                BatchStep::Postpone(pause, why) => {
+                    progress.failed(&format!("{}: {why}", self.runner.plan.url.host_list()));
+                    self.is_broken = true;
+                    sleep(pause).await;
+                }
                 BatchStep::Wait => {
                     let events = self.session.receive().await?;
                     self.take_in(events).await?;
@@ -215,11 +220,18 @@ impl<T: BatchTarget> Carrier<'_, T> {
         let answer =
             watched(&self.runner.progress, self.target.stage(records)).await.unwrap_or_else(|failure| {
                 self.is_broken = true;
-                Answer::Whole(records.len(), Rejection::new(Hint::Busy(Duration::ZERO), failure.into_text()))
+                let rejection = match failure {
+                    Failure::Later(why) => Rejection::later(why),
+                    Failure::Lost | Failure::Target(_) | Failure::Busy(..) => {
+                        Rejection::new(Hint::Busy(Duration::ZERO), failure.into_text())
+                    }
+                };
+                Answer::Whole(records.len(), rejection)
             });
         if matches!(answer, Answer::Partly) {
             self.runner.progress.carried(0);
         }
+        self.batches.set_time(self.runner.progress.age());
         self.batches.staged(answer, began.elapsed());
         Ok(())
     }

@@ -21,6 +21,8 @@ pub(crate) enum Failure {
     Target(String),
     /// The target cannot be used now, and has said for how long.
     Busy(String, Duration),
+    /// The target has answered that it cannot do this now.
+    Later(String),
 }
 
 impl Failure {
@@ -28,7 +30,7 @@ impl Failure {
     pub(crate) fn into_text(self) -> String {
         match self {
             Self::Lost => "another node has taken the link".to_owned(),
-            Self::Target(why) | Self::Busy(why, _) => why,
+            Self::Target(why) | Self::Later(why) | Self::Busy(why, _) => why,
         }
     }
 }

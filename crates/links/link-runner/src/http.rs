@@ -9,6 +9,7 @@ use bytes::Bytes;
 use hyper::header::{AUTHORIZATION, HOST, HeaderName, HeaderValue, LOCATION, RETRY_AFTER, USER_AGENT};
 use hyper::http::response::Parts;
 use hyper::{HeaderMap, Request};
+use quartet_broker::text_digest;
 use quartet_egress::http::{HttpConnection, read_body};
 use quartet_link::http::{Format, HttpPlan, HttpRequest};
 use quartet_link::{Answer, Disposition, Hint, Record, Refusal, Rejection, TargetUrl};
@@ -92,7 +93,12 @@ impl<'a> HttpTarget<'a> {
         let (head, body) = match self.connection.send(built).await {
             Ok(response) => response.into_parts(),
             // Some servers close the connection at a request that is too large.
-            Err(error) => return Ok(Some(Rejection::new(Hint::Target, explained(&error).into_text()))),
+            Err(error) => {
+                return Ok(Some(Rejection {
+                    code: Some(0),
+                    ..Rejection::new(Hint::Target, explained(&error).into_text())
+                }));
+            }
         };
         // It is read in any case, to use the connection again.
         let body = tokio::time::timeout(BODY_TIMEOUT, read_body(body))
@@ -103,7 +109,7 @@ impl<'a> HttpTarget<'a> {
         Ok((!head.status.is_success()).then(|| self.judge(&head, &body)))
     }
 
-    /// The status only decides how many tries a message gets.
+    /// The status decides how long a message waits and how many tries it gets, but not whose fault the failure is.
     fn judge(&self, head: &Parts, body: &Bytes) -> Rejection {
         let (status, wait) = (head.status.as_u16(), retry_after(&head.headers));
         let answer = match self.shown(body) {
@@ -111,7 +117,7 @@ impl<'a> HttpTarget<'a> {
             words => format!("it answers {}: {words}", head.status),
         };
         let why = match status {
-            400 | 422 => return Rejection::new(Hint::Open, answer),
+            400 | 422 => return Rejection { code: Some(status), ..Rejection::new(Hint::Open, answer) },
             300..=399 => {
                 let location = self.shown(head.headers.get(LOCATION).map_or(&[][..], HeaderValue::as_bytes));
                 format!(
@@ -131,7 +137,8 @@ impl<'a> HttpTarget<'a> {
             (413, None) => Hint::Message,
             _ => Hint::Open,
         };
-        Rejection::new(hint, why)
+        let says_later = wait.is_some() || matches!(status, 408 | 423 | 425 | 429 | 502..=504);
+        Rejection { code: Some(status), says_later, ..Rejection::new(hint, why) }
     }
 
     /// The beginning of a text of the server, without the link's secrets.
@@ -169,6 +176,13 @@ impl BatchTarget for HttpTarget<'_> {
         if let Some(request) = requests.get(next)
             && let Some(mut rejection) = self.send(request.clone()).await?
         {
+            // The query often has values, and the path names the device.
+            let path = request
+                .path
+                .split('?')
+                .next()
+                .filter(|_| plan.definition.to.split('?').next().is_some_and(|url| url.contains('{')));
+            rejection.place = path.map(text_digest);
             if requests.len() > 1 {
                 rejection.answer =
                     format!("request {} of {}: {}", next + 1, requests.len(), rejection.answer);

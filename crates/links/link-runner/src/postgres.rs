@@ -31,6 +31,9 @@ const CAREFUL_BATCHES: u32 = 4;
 /// row by row could repeat a long wait for each row, so these take the slow search of [`Hint::Busy`].
 const OF_THE_SERVER: [&str; 7] = ["08", "25", "40", "53", "55", "57", "58"];
 
+/// The beginnings of the codes that say "later": a deadlock or a conflict, no disk or memory, an object in use, a lock, a server that starts.
+const LATER: [&str; 5] = ["40", "53", "55006", "55P03", "57P03"];
+
 pub(crate) struct PostgresTarget<'a> {
     runner: &'a Runner,
     connection: Connection,
@@ -233,7 +236,7 @@ fn remedy(code: &str) -> &'static str {
         (Some("3D" | "3F"), _) => "; create it, or correct the link",
         (_, "42501") => "; grant it to the link's user",
         (_, "42P10") => "; --upsert needs a unique index on exactly its columns",
-        (_, "55P03") => "; another transaction locks the link's tables",
+        (_, "55P03") => "; another transaction locks the link's tables, or one of their rows",
         _ => "",
     }
 }
@@ -245,7 +248,15 @@ fn shut_out() -> Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         match error.as_db_error() {
-            Some(found) => Self::Target(format!("{}{}", found.message(), remedy(found.code().code()))),
+            Some(found) => {
+                let (code, message) = (found.code().code(), found.message());
+                let text = format!("{message}{}", remedy(code));
+                if LATER.iter().any(|later| code.starts_with(later)) {
+                    Self::Later(text)
+                } else {
+                    Self::Target(text)
+                }
+            }
             None => explained(&error),
         }
     }

@@ -60,6 +60,7 @@ pub struct SourceLag {
 #[derive(Debug)]
 pub struct LinkProgress {
     link: String,
+    began: Instant,
     tally: Mutex<Tally>,
 }
 
@@ -77,7 +78,12 @@ impl LinkProgress {
     /// For a new runner of this link.
     #[must_use]
     pub fn new(link: &str) -> Self {
-        Self { link: link.to_owned(), tally: Mutex::default() }
+        Self { link: link.to_owned(), began: Instant::now(), tally: Mutex::default() }
+    }
+
+    /// The time since the runner began.
+    pub(crate) fn age(&self) -> Duration {
+        self.began.elapsed()
     }
 
     /// The report as of now.

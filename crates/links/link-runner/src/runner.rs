@@ -4,7 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quartet_broker::{Capability, LINK_WINDOW_BYTES, SEARCH_WINDOW};
+use quartet_broker::{Capability, LINK_WINDOW_BYTES, SEARCH_WINDOW, VERSION_NOTE};
 use quartet_link::mqtt::BridgeHistory;
 use quartet_link::{BatchHistory, LinkPlan, TargetPlan};
 
@@ -21,6 +21,9 @@ const LAST_ANSWERS: Duration = Duration::from_millis(50);
 const LONGEST_WAIT: Duration = Duration::from_secs(10);
 /// A runner that fails for this long leaves the link to another node, which may reach the target.
 const HAND_OVER_AFTER: Duration = Duration::from_secs(60);
+
+/// The patience of a new link. It outlasts a deployment, and a transaction that somebody has left open over a coffee.
+const USUAL_PATIENCE: Duration = Duration::from_mins(15);
 
 /// The secrets of a node. They are read at each attempt, so a new password needs no restart.
 pub trait Secrets: Send + Sync {
@@ -63,14 +66,18 @@ impl Runner {
     /// # Errors
     /// [`LinkLost`].
     pub async fn run(&self, session: &mut dyn LinkSession) -> Result<(), LinkLost> {
-        let (mut wait, mut worked_at, mut history) = (FIRST_WAIT, Instant::now(), History::default());
+        let usual = if session.note(VERSION_NOTE).is_empty() { Duration::ZERO } else { USUAL_PATIENCE };
+        let batches = BatchHistory::with_patience(self.plan.patience.unwrap_or(usual));
+        let (mut wait, mut worked_at, mut history) =
+            (FIRST_WAIT, Instant::now(), History { batches, ..History::default() });
         while worked_at.elapsed() < HAND_OVER_AFTER {
             let (held_at, before, began) = (session.view()?.taken_at, self.progress.report(), Instant::now());
             let (advances, tries) = (history.batches.advances(), history.batches.tries());
+            let postponements = history.batches.postponements();
             let Err(failure) = self.attempt(session, &mut history).await;
             let (why, asked) = match failure {
                 Failure::Lost => return Err(LinkLost),
-                Failure::Target(why) => (why, Duration::ZERO),
+                Failure::Target(why) | Failure::Later(why) => (why, Duration::ZERO),
                 Failure::Busy(why, asked) => (why, asked),
             };
             let after = self.progress.report();
@@ -86,7 +93,7 @@ impl Runner {
             }
             self.progress.failed(&format!("{}: {why}", self.plan.url.host_list()));
             tokio::time::sleep(wait.mul_f64(rand::random_range(0.75..=1.0)).max(asked)).await;
-            if history.batches.tries() > tries {
+            if history.batches.tries() > tries || history.batches.postponements() > postponements {
                 worked_at = Instant::now();
             }
             wait = (wait * 2).min(LONGEST_WAIT);

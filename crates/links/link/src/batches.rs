@@ -9,17 +9,20 @@
 //! A target that stores a position gets its records in order: what it writes behind a suspect is only a witness, and is undone. Its
 //! position passes a refused record only after the log has that record. The session's window bounds all records.
 
+mod answers;
+mod history;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::{Ack, LinkMarks, Mutants, mutant};
 
-use crate::fault::Suspects;
 use crate::{Hint, Record, Refusal, Rejection};
+pub use history::BatchHistory;
 
-/// A batch that takes longer is followed by a smaller one. Twice this time is still within the time-outs.
-const SLOW: Duration = Duration::from_secs(9);
+/// The pause before a later record gets another try. It is short, since a search in an outage tries many records.
+const REPETITION_PAUSE: Duration = Duration::from_millis(20);
 
 /// What the runner has to do next.
 #[derive(Debug)]
@@ -37,6 +40,8 @@ pub enum BatchStep {
         /// The records up to that position that became dead letters.
         refused: Vec<(Record, Refusal)>,
     },
+    /// Say why the link waits, and do so for this time. Then connect anew: a balancer may choose another server.
+    Postpone(Duration, String),
     /// Wait for more records.
     Wait,
     /// Wait a moment for a witness. Call [`Batches::no_witness`] if no record comes.
@@ -70,53 +75,6 @@ pub enum Disposition {
     Rejected(Rejection),
 }
 
-/// What one attempt of a runner leaves for the next.
-#[derive(Clone, Debug, Default)]
-pub struct BatchHistory {
-    /// All records up to here are done.
-    after: u64,
-    /// The last position of the batch behind that. It is repeated unchanged, so that it keeps its idempotency key.
-    until: u64,
-
-    /// How often in a row it has failed with an answer that points to the target.
-    failures: u32,
-    /// The hint of the last failure since a commit.
-    hint: Option<Hint>,
-    /// Commits, and parts of records that the target has taken.
-    advances: u64,
-    suspects: Suspects,
-}
-
-impl BatchHistory {
-    /// A number that grows while the target takes anything.
-    #[must_use]
-    pub fn advances(&self) -> u64 {
-        self.advances
-    }
-
-    /// The tries of the batch, until a few attempts have searched it. Another node would have to begin them again.
-    #[must_use]
-    pub fn tries(&self) -> u32 {
-        self.failures.min(self.hint.map_or(0, |hint| 2 * hint.repetitions()))
-    }
-
-    /// Whether the attempt has ended while a record waited for a later one.
-    #[must_use]
-    pub fn lacks_witness(&self) -> bool {
-        self.suspects.len() > 0
-    }
-
-    /// Whether the batch has had its repetitions.
-    fn searches(&self) -> bool {
-        self.failures > 0 && self.hint.is_some_and(|hint| self.failures >= hint.repetitions())
-    }
-
-    fn advance(&mut self) {
-        (self.failures, self.hint) = (0, None);
-        self.advances += 1;
-    }
-}
-
 #[derive(Debug)]
 struct Pending {
     record: Record,
@@ -125,6 +83,8 @@ struct Pending {
     failed_alone: Option<Hint>,
     /// How often the record has failed since a later record succeeded.
     last_tries: u32,
+    /// How often it has failed alone before that.
+    first_tries: u32,
     /// Whether the record waits for its second witness, or has had it.
     had_witness: bool,
 }
@@ -165,6 +125,8 @@ pub struct Batches {
     failed_alone: usize,
     /// What has to be done before anything else.
     due: Option<BatchStep>,
+    /// A wait for the target, which comes after the rollback.
+    postponement: Option<BatchStep>,
     history: BatchHistory,
     acks: Vec<Ack>,
     mutants: Mutants,
@@ -194,6 +156,7 @@ impl Batches {
             sent: Vec::new(),
             failed_alone: 0,
             due: None,
+            postponement: None,
             history,
             acks: Vec::new(),
             mutants: Mutants::default(),
@@ -203,6 +166,11 @@ impl Batches {
     /// Removes guards, for a test.
     pub fn set_mutants(&mut self, mutants: Mutants) {
         (self.mutants, self.history.suspects.mutants) = (mutants, mutants);
+    }
+
+    /// Tells the time since the runner began, before [`staged`](Self::staged).
+    pub fn set_time(&mut self, now: Duration) {
+        self.history.patience.now = now;
     }
 
     /// Takes the session's next record.
@@ -224,6 +192,7 @@ impl Batches {
             state,
             failed_alone: None,
             last_tries: 0,
+            first_tries: 0,
             had_witness: false,
         });
     }
@@ -231,7 +200,7 @@ impl Batches {
     /// The next step. Report the end of `DeadLetter` with [`dead_letters`](Self::dead_letter), and that of `Commit` with
     /// [`committed`](Self::committed), before any other call.
     pub fn next_step(&mut self) -> BatchStep {
-        if let Some(step) = self.due.take() {
+        if let Some(step) = self.due.take().or_else(|| self.postponement.take()) {
             return step;
         }
         let settled =
@@ -315,16 +284,14 @@ impl Batches {
     /// How long the runner has to wait before the `Stage` that it has just got.
     #[must_use]
     pub fn pause(&self) -> Duration {
-        let first = self
-            .sent
-            .first()
-            .map(|place| &self.pending[*place])
-            .filter(|first| self.history.suspects.has_last_try(first.record.position()));
-        first
-            .and_then(|first| {
-                first.failed_alone.map(|hint| hint.pause_before(first.last_tries).unwrap_or(hint.wait()))
-            })
-            .unwrap_or_default()
+        let Some(first) = self.sent.first().map(|place| &self.pending[*place]) else { return Duration::ZERO };
+        match first.failed_alone {
+            Some(hint) if self.history.suspects.has_last_try(first.record.position()) => {
+                hint.pause_before(first.last_tries).unwrap_or(hint.wait())
+            }
+            Some(_) => REPETITION_PAUSE,
+            None => Duration::ZERO,
+        }
     }
 
     /// The wait that the target has asked for with its last failure.
@@ -353,122 +320,6 @@ impl Batches {
             && self.pending.iter().all(|pending| pending.failed_alone.is_none())
     }
 
-    /// The target has answered `Stage` after the time `took`.
-    pub fn staged(&mut self, answer: Answer, took: Duration) {
-        match answer {
-            Answer::Each(dispositions) => self.each(dispositions, took),
-            Answer::Whole(count, rejection) => self.whole(count, rejection, took),
-            Answer::Partly => self.partly(),
-        }
-        if !self.is_ordered || self.due.is_some() {
-            return;
-        }
-        let (settled, is_staged) = (self.settled(), |pending: &Pending| pending.state == State::Staged);
-        if settled == 0 || self.pending.iter().skip(settled).any(is_staged) {
-            self.pending
-                .iter_mut()
-                .filter(|pending| is_staged(pending))
-                .for_each(|pending| pending.state = State::Fresh);
-            self.due = Some(BatchStep::Undo);
-        }
-        // Records that are never written must not fill the window behind a suspect: no witness could come.
-        let (mut place, settled) = (0, self.settled());
-        self.pending.retain(|pending| {
-            place += 1;
-            let leaves = place > settled && pending.state == State::Filtered;
-            self.acks.extend(leaves.then(|| pending.record.ack_filtered()));
-            !leaves
-        });
-    }
-
-    fn each(&mut self, dispositions: Vec<Disposition>, took: Duration) {
-        let (last_written, count) = (
-            dispositions.iter().rposition(|disposition| *disposition == Disposition::Written),
-            dispositions.len(),
-        );
-        let mut has_failed = false;
-        for (nth, (disposition, place)) in dispositions.into_iter().zip(&self.sent).enumerate() {
-            let (pending, suspects) = (&mut self.pending[*place], &mut self.history.suspects);
-            let position = pending.record.position();
-            pending.state = match disposition {
-                Disposition::Written => {
-                    suspects.succeeded(position);
-                    State::Staged
-                }
-                Disposition::Filtered => State::Filtered,
-                Disposition::Unreadable(why) => State::AtFault(Refusal::unreadable(&why)),
-                Disposition::Rejected(rejection) if Some(nth) < last_written => {
-                    suspects.forget(position);
-                    State::AtFault(rejection.into_refusal())
-                }
-                Disposition::Rejected(rejection) => {
-                    suspects.rejected(position, rejection).map_or(State::Fresh, State::AtFault)
-                }
-            };
-            has_failed |= pending.state == State::Fresh;
-        }
-        self.failed_alone =
-            if last_written.is_some() { 0 } else { self.failed_alone + usize::from(has_failed) };
-        self.limit = if took > SLOW { (count / 2).max(1) } else { (self.limit * 2).min(self.largest_batch) };
-    }
-
-    fn whole(&mut self, count: usize, mut rejection: Rejection, took: Duration) {
-        let Some(&place) = self.sent.first() else { return };
-        if took > SLOW && rejection.hint == Hint::Busy(Duration::ZERO) {
-            rejection.hint = Hint::Silent;
-        }
-        let (position, history, hint) =
-            (self.pending[place].record.position(), &mut self.history, rejection.hint);
-        let searches = position <= self.searched
-            || history.suspects.len() > 0
-            || history.suspects.has_last_try(position);
-        history.hint = Some(hint);
-        history.failures += u32::from(hint.repetitions() > 0);
-        if hint.repetitions() > 0 && !searches {
-            self.due = Some(BatchStep::Fail(rejection.answer));
-        } else if count > 1 {
-            self.limit = if hint.is_outage() { 1 } else { count / 2 };
-        } else {
-            self.rejected_alone(place, rejection);
-        }
-    }
-
-    fn rejected_alone(&mut self, place: usize, rejection: Rejection) {
-        let has_later = self
-            .pending
-            .iter()
-            .skip(place + 1)
-            .any(|later| later.state == State::Fresh && later.failed_alone.is_none());
-        let (pending, suspects, hint) =
-            (&mut self.pending[place], &mut self.history.suspects, rejection.hint);
-        let position = pending.record.position();
-        pending.failed_alone = Some(hint);
-        if suspects.has_last_try(position) {
-            pending.last_tries += 1;
-            if hint.pause_before(pending.last_tries).is_some() {
-                return;
-            }
-            // An outage may have begun just after the witness. A second one rules that out.
-            if hint.is_outage() && has_later && !std::mem::replace(&mut pending.had_witness, true) {
-                suspects.forget(position);
-                self.limit = 1;
-            }
-        } else {
-            (self.failed_alone, self.limit) = (self.failed_alone + 1, 1);
-        }
-        pending.state = suspects.rejected(position, rejection).map_or(State::Fresh, State::AtFault);
-    }
-
-    /// The target takes the parts of the first record, so its tries begin again.
-    fn partly(&mut self) {
-        self.history.advance();
-        (self.searched, self.failed_alone) = (0, 0);
-        if let Some(pending) = self.sent.first().map(|place| &mut self.pending[*place]) {
-            self.history.suspects.forget(pending.record.position());
-            (pending.failed_alone, pending.last_tries) = (None, 0);
-        }
-    }
-
     /// The log has the records of `DeadLetter`.
     pub fn dead_letter(&mut self) {
         let settled = self.settled();
@@ -483,6 +334,7 @@ impl Batches {
     pub fn committed(&mut self) -> (u64, u64) {
         (self.history.after, self.history.until) = (self.done_until(), 0);
         self.history.advance();
+        self.history.patience.passed(self.history.after);
         let (mut place, settled, mut written, mut filtered) = (0, self.settled(), 0, 0);
         self.pending.retain(|Pending { record, state, .. }| {
             place += 1;

@@ -45,6 +45,8 @@ pub struct LinkDefinition {
     pub batch: Option<u16>,
     /// How long a batch may wait to fill, as in `1s`.
     pub linger: Option<String>,
+    /// How long messages wait for a target that says "later", or is flaky, as in `15min`.
+    pub patience: Option<String>,
     /// PostgreSQL: the table.
     pub table: Option<String>,
     /// PostgreSQL: further columns, each `NAME[:TYPE]=FIELD`.
@@ -147,6 +149,7 @@ impl LinkDefinition {
     pub fn new_option(&self) -> Option<(String, u16)> {
         let is_local = self.to.starts_with("local:");
         let since = |name: &str| match name {
+            "patience" => Some(Capability::LinkHistory.since()),
             "decode" | "linger" => Some(Capability::LinkNotes.since()),
             _ => (!OLD_OPTIONS.contains(&name) || is_local).then_some(Capability::Relay.since()),
         };

@@ -22,6 +22,12 @@ pub struct Rejection {
     pub answer: String,
     /// What that suggests.
     pub hint: Hint,
+    /// Equal for answers of one kind, as the status of HTTP is. Without it the link does not wait (`patience.rs`).
+    pub code: Option<u16>,
+    /// Whether the target says that it may take the message later.
+    pub says_later: bool,
+    /// A hash of where the messages were to go, if their topic does not tell.
+    pub place: Option<u64>,
 }
 
 /// What an answer suggests. It decides how many tries and pauses a message gets, and never whose fault it is.
@@ -75,7 +81,12 @@ impl Hint {
 impl Rejection {
     /// A rejection with this hint.
     pub fn new(hint: Hint, answer: impl Into<String>) -> Self {
-        Self { answer: answer.into(), hint }
+        Self { answer: answer.into(), hint, code: None, says_later: false, place: None }
+    }
+
+    /// A target without codes says "later": it has a lock, a deadlock or no room.
+    pub fn later(answer: impl Into<String>) -> Self {
+        Self { code: Some(0), says_later: true, ..Self::new(Hint::Busy(Duration::ZERO), answer) }
     }
 
     pub(crate) fn into_refusal(self) -> Refusal {

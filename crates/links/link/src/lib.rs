@@ -5,6 +5,7 @@
 //!   Record ── Shape ──► Part ──► row, record, request or message        content: --where, --each, fields, jq
 //!   Batches                                     records in batches, for PostgreSQL, Kafka and HTTP
 //!   Bridge                                      handshakes with another broker
+//!   Patience                                    how long batches wait for a target that says "later", or is flaky
 //!   Suspects                                    whose fault a failure is; both of them ask it
 //! ```
 
@@ -19,6 +20,7 @@ pub mod local;
 pub mod message_json;
 pub mod mqtt;
 mod notes;
+mod patience;
 mod plan;
 pub mod postgres;
 mod record;

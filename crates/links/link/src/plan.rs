@@ -25,6 +25,9 @@ const LOCAL_BATCH: u16 = 256;
 /// After 30 s without a batch, the status calls a link stuck.
 const LONGEST_LINGER: Duration = Duration::from_secs(20);
 
+/// A message that waits for longer than this has stopped its link as good as for ever.
+const LONGEST_PATIENCE: Duration = Duration::from_hours(30 * 24);
+
 /// What a link does.
 #[derive(Clone, Debug)]
 pub struct LinkPlan {
@@ -40,6 +43,8 @@ pub struct LinkPlan {
     pub batch: u16,
     /// How long a batch may wait to fill.
     pub linger: Duration,
+    /// See [`LinkDefinition::patience`].
+    pub patience: Option<Duration>,
     /// The part that depends on the kind of target.
     pub target: TargetPlan,
 }
@@ -101,6 +106,7 @@ impl LinkPlan {
         let filters = filters(&definition.filters, definition.local_prefix.as_deref())?;
         Ok(Self {
             linger: linger(&definition, &target)?,
+            patience: definition.patience.as_deref().map(patience).transpose()?,
             shape: Shape::new(&definition)?,
             definition,
             url,
@@ -193,7 +199,7 @@ fn check_options(definition: &LinkDefinition, kind: &str) -> Result<(), String> 
         | "state_topic" | "alpn" | "no_host_check" => kind == "mqtt",
         "header_secrets" | "headers" | "format" | "method" | "content_type" | "url_secret" => kind == "http",
         "decode" => !matches!(kind, "mqtt" | "from"),
-        "linger" => matches!(kind, "postgresql" | "kafka" | "http"),
+        "linger" | "patience" => matches!(kind, "postgresql" | "kafka" | "http"),
         "batch" | "each" => kind != "mqtt",
         "body" => kind != "postgresql",
         "filters" | "from_stream" | "since" => kind != "from",
@@ -215,6 +221,11 @@ fn linger(definition: &LinkDefinition, target: &TargetPlan) -> Result<Duration, 
         (Some(Ok(linger)), _) if linger <= LONGEST_LINGER => Ok(linger),
         _ => Err(format!("--linger is a time such as 500ms, and {}s at most", LONGEST_LINGER.as_secs())),
     }
+}
+
+fn patience(text: &str) -> Result<Duration, String> {
+    let time = humantime::parse_duration(text).ok().filter(|time| *time <= LONGEST_PATIENCE);
+    time.ok_or_else(|| "--patience is a time such as 15min, and 30d at most".to_owned())
 }
 
 fn check_stream(definition: &LinkDefinition) -> Result<(), String> {

@@ -51,6 +51,7 @@ pub(crate) struct LinkDefinition {
     header_secrets: Vec<String>,
     batch: Option<u16>,
     linger: Option<String>,
+    patience: Option<String>,
     decode: Option<String>,
     table: Option<String>,
     kafka_topic: Option<String>,

@@ -296,7 +296,7 @@ impl SimulatedRunner {
                     batches.no_witness();
                     return Ok(None);
                 }
-                BatchStep::Fail(_) => {
+                BatchStep::Fail(_) | BatchStep::Postpone(..) => {
                     // The database works, so the link stands at a bad message.
                     database.operator = (!self.saw_outage)
                         .then(|| (NAME.to_owned(), LinkChange::Skip(database.position + 1)));

@@ -51,6 +51,12 @@ const MAY_BE_CONTENT: [RDKafkaErrorCode; 6] = {
     ]
 };
 
+/// Errors that say "later".
+const LATER: [RDKafkaErrorCode; 5] = {
+    use RDKafkaErrorCode::*;
+    [MessageTimedOut, OperationTimedOut, LeaderNotAvailable, NotEnoughReplicas, NotEnoughReplicasAfterAppend]
+};
+
 /// Collects the errors of deliveries.
 #[derive(Default)]
 struct Deliveries {
@@ -194,7 +200,13 @@ impl Producer {
         let Some(error) = (!records.is_empty()).then(|| self.send(records).err()).flatten() else {
             return Ok(None);
         };
-        let code = content_code(&error).ok_or_else(|| self.failed("writing", &error))?;
+        // librdkafka repeats what Kafka postpones, such as a partition without a leader or enough replicas, and then reports a time-out.
+        let code = content_code(&error).ok_or_else(|| {
+            match (error.rdkafka_error_code(), self.failed("writing", &error)) {
+                (Some(code), Failure::Target(why)) if LATER.contains(&code) => Failure::Later(why),
+                (_, failure) => failure,
+            }
+        })?;
         self.abort().map(|()| Some(code))
     }
 

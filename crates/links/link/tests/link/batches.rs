@@ -88,6 +88,7 @@ impl Trial {
                 }
                 BatchStep::Doubt => batches.no_witness(),
                 BatchStep::Wait => break None,
+                BatchStep::Postpone(..) => panic!("this link has no patience"),
                 BatchStep::Fail(why) => break Some(why),
             }
         };

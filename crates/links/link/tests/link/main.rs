@@ -6,6 +6,7 @@ mod bridge;
 mod content;
 mod definitions;
 mod outputs;
+mod patience;
 mod values;
 
 use quartet_broker::{Message, Timestamp};
@@ -40,4 +41,14 @@ fn record_on(topic: &str, position: u16, payload: &str) -> Record {
     );
     record.delivery.packet_id = id(position);
     record
+}
+
+/// Seeded chance.
+struct Dice(u64);
+
+impl Dice {
+    fn below(&mut self, end: u64) -> u64 {
+        self.0 = quartet_broker::text_digest(&self.0.to_string());
+        self.0 % end
+    }
 }

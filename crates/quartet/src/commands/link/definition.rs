@@ -51,6 +51,9 @@ pub(super) struct DefinitionFlags {
     /// How long to wait for a batch to fill, such as 1s; at most 20s
     #[arg(long, value_name = "TIME", value_parser = quartet_units::parse_duration)]
     linger: Option<Duration>,
+    /// How long messages wait in their order for a target that says "later" or is flaky; by default 15min, and 0s for links from before 0.6.0
+    #[arg(long, value_name = "TIME", value_parser = quartet_units::parse_duration)]
+    patience: Option<Duration>,
 
     /// TABLE or SCHEMA.TABLE, created if it is missing; by default the link's name
     #[arg(long, help_heading = "PostgreSQL")]
@@ -183,6 +186,7 @@ impl DefinitionFlags {
             topic: self.topic,
             batch: self.batch,
             linger: self.linger.map(|linger| format!("{}ms", linger.as_millis())),
+            patience: self.patience.map(|time| format!("{}s", time.as_millis().div_ceil(1000))),
             decode: self.decode,
             table: self.table,
             columns: self.column,

@@ -1,0 +1,185 @@
+//! When a link waits for its target, before it asks whose fault a failure is (`fault.rs`).
+//!
+//! A target that says "later" is believed. So is one that is *flaky*: other messages have got the same answer, and then succeeded. The batch
+//! is then sent again unchanged until the link's patience is spent. That happens once for an outage. A *place* of the target, a topic or a
+//! URL, whose messages fail while others succeed is *sick*, and is not waited for.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use crate::{Hint, Rejection};
+
+/// The wait for a target that may be flaky: some eight tries, which one bad server of two passes.
+const GRACE: Duration = Duration::from_secs(10);
+
+/// A target is flaky after so many recoveries from one answer. A single one may be the end of an outage.
+const RECOVERIES: u32 = 2;
+
+/// It is steady again after so many successes in a row.
+const STEADY: u32 = 100;
+
+/// What was learnt about the target holds for the link's patience, and at least this long.
+const SHORTEST_MEMORY: Duration = Duration::from_secs(600);
+
+/// Most sick places, at about 50 bytes each. Further ones get all tries.
+const MOST_SICK: usize = 65_536;
+
+/// The pause between two tries doubles from the first to the second.
+const PAUSES: RangeInclusive<Duration> = Duration::from_millis(50)..=Duration::from_secs(10);
+
+/// What follows a failure.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// Send the batch again after this pause. The text is for the status.
+    Wait(Duration, String),
+    /// Find out whose fault it is.
+    Search,
+    /// The same without repetitions and pauses, or a sick place would fill the link.
+    SearchQuickly,
+}
+
+/// The failures of a target over time. All times count from the start of the runner.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Patience {
+    /// With zero the link never waits.
+    pub(crate) limit: Duration,
+    pub(crate) now: Duration,
+    /// When the present run of failures began, and its length.
+    failing: Option<(Duration, u32)>,
+    /// Until when the patience is spent, and the grace.
+    spent: Duration,
+    grace_spent: Duration,
+    /// The last position that has had its wait.
+    waited: u64,
+    /// Whether a message was at fault since then. If none was, the outage was only long.
+    has_blamed: bool,
+    /// The batches that have failed since the last recovery, by their first position. The link's window bounds them.
+    failed: BTreeMap<u64, FailedBatch>,
+    /// For each code: the number of recoveries, and the time of the last.
+    recoveries: BTreeMap<u16, (u32, Duration)>,
+    successes: u32,
+    /// For each place and code: the messages that were at fault, and the time of the last.
+    sick: BTreeMap<(u64, u16), (u32, Duration)>,
+    /// The number of times that the target has said "later".
+    pub(crate) postponements: u64,
+}
+
+#[derive(Clone, Debug)]
+struct FailedBatch {
+    last: u64,
+    code: u16,
+    /// The place of its first message.
+    place: u64,
+}
+
+impl Patience {
+    fn memory(&self) -> Duration {
+        self.limit.max(SHORTEST_MEMORY)
+    }
+
+    /// A count, unless it was too old at the time `at`.
+    fn recent(&self, count: Option<&(u32, Duration)>, at: Duration) -> u32 {
+        count.filter(|(_, last)| at < *last + self.memory()).map_or(0, |(count, _)| *count)
+    }
+
+    /// The target has rejected the batch with these positions, which goes to these places.
+    pub(crate) fn rejected(
+        &mut self,
+        positions: RangeInclusive<u64>,
+        places: &[u64],
+        rejection: &Rejection,
+    ) -> Verdict {
+        let (&Rejection { hint, code, says_later, .. }, (first, last)) = (rejection, positions.into_inner());
+        let Some((code, place)) =
+            code.zip(places.first().copied()).filter(|_| !self.limit.is_zero() && hint != Hint::Message)
+        else {
+            return Verdict::Search;
+        };
+        self.failed.insert(first, FailedBatch { last, code, place });
+        (self.successes, self.postponements) = (0, self.postponements + u64::from(says_later));
+        match places.iter().map(|place| self.recent(self.sick.get(&(*place, code)), self.now)).max() {
+            Some(2..) => return Verdict::SearchQuickly,
+            Some(1) => return Verdict::Search,
+            Some(0) | None => {}
+        }
+        let (since, tries) = self.failing.unwrap_or((self.now, 0));
+        let is_flaky = self.recent(self.recoveries.get(&code), since) >= RECOVERIES;
+        let is_believed = (says_later || is_flaky) && self.now >= self.spent;
+        let has_grace =
+            first > self.waited && (is_flaky || (hint == Hint::Target && self.now >= self.grace_spent));
+        if !is_believed && !has_grace {
+            return Verdict::Search;
+        }
+        self.failing = Some((since, tries + 1));
+        let longest = if is_believed { self.limit } else { self.limit.min(GRACE) };
+        if self.now >= since + longest {
+            (self.waited, self.grace_spent) = (last, self.now + self.memory());
+            if is_believed {
+                (self.spent, self.has_blamed) = (self.grace_spent, false);
+            }
+            return Verdict::Search;
+        }
+        // Flaky targets get more tries in the same time.
+        let doublings = if is_flaky && !says_later { tries / 2 } else { tries };
+        let pause = PAUSES
+            .start()
+            .saturating_mul(2_u32.saturating_pow(doublings))
+            .min(*PAUSES.end())
+            .min(since + longest - self.now);
+        let why = match (says_later, is_flaky) {
+            (true, _) => "the target says \"later\"",
+            (false, true) => "the target is flaky",
+            (false, false) => "the target may be flaky",
+        };
+        let text = format!(
+            "{}; {why}, so the messages wait in their order, for up to {}",
+            rejection.answer,
+            humantime::format_duration(longest)
+        );
+        Verdict::Wait(pause.max(hint.wait()), text)
+    }
+
+    /// The target has taken the batch with these positions.
+    pub(crate) fn succeeded(&mut self, positions: RangeInclusive<u64>) {
+        (self.failing, self.successes) = (None, self.successes.saturating_add(1));
+        if let Some(FailedBatch { last, code, place }) = self.failed.remove(positions.start())
+            && positions.contains(&last)
+        {
+            self.failed.clear();
+            self.sick.remove(&(place, code));
+            self.recoveries.insert(
+                code,
+                (self.recent(self.recoveries.get(&code), self.now).saturating_add(1), self.now),
+            );
+        } else if self.successes >= STEADY {
+            self.recoveries.clear();
+        }
+    }
+
+    /// The message at this position is at fault.
+    pub(crate) fn blamed(&mut self, position: u64) {
+        (self.failing, self.has_blamed) = (None, true);
+        let Some(FailedBatch { code, place, .. }) = self.failed.remove(&position) else { return };
+        let faults = self.recent(self.sick.get(&(place, code)), self.now);
+        // A place is sick only when the whole patience was in vain.
+        if faults == 0 && self.now >= self.spent {
+            return;
+        }
+        if faults == 0 {
+            let (now, memory) = (self.now, self.memory());
+            self.sick.retain(|_, (_, last)| now < *last + memory);
+        }
+        if faults > 0 || self.sick.len() < MOST_SICK {
+            self.sick.insert((place, code), (faults.saturating_add(1), self.now));
+        }
+    }
+
+    /// All messages up to this position are done.
+    pub(crate) fn passed(&mut self, until: u64) {
+        self.failed.retain(|first, _| *first > until);
+        if until >= self.waited && !self.has_blamed {
+            (self.spent, self.grace_spent) = Default::default();
+        }
+    }
+}
