@@ -42,8 +42,12 @@ pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
     readings.extend(handle.links.reports(&handle.replica).iter().flat_map(|link| of_link(link, node)));
     readings.extend(handle.replica.read(streams_giving_way));
     readings.extend(handle.replica.read(stuck_clients));
-    readings
-        .extend(queue_names(&handle.replica).iter().filter_map(|name| failed_jobs(&handle.replica, name)));
+    readings.extend(
+        queue_names(&handle.replica)
+            .iter()
+            .flat_map(|name| [failed_jobs, untaken_letters].map(|read| read(&handle.replica, name)))
+            .flatten(),
+    );
     readings
 }
 
@@ -66,7 +70,12 @@ pub(super) fn stalled(replica: &Replica, name: &str) -> Option<(Alarm, u64)> {
 
 fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
     let total = replica
-        .read(|broker| Some(broker.receivers().work_queue(name)?.ever_kept()))
+        .read(|broker| {
+            broker
+                .receivers()
+                .work_queue(name)
+                .map(|queue| queue.ever_kept().saturating_sub(queue.letters.jobs.len() as u64))
+        })
         .filter(|total| *total > 0)?;
     let cause = format!("jobs whose last attempt has failed, and that the work queue {name} keeps");
     Some(Reading::Count(
@@ -78,6 +87,14 @@ fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
         ),
         total,
     ))
+}
+
+/// Most dead letters are acknowledged at once, and raise no alarm.
+fn untaken_letters(replica: &Replica, name: &str) -> Option<Reading> {
+    let place = replica.read(|broker| broker.receivers().work_queue(name)?.oldest_awaiting())?;
+    let cause = format!("the work queue {name} keeps failed jobs whose dead letters nobody has acknowledged");
+    let remedy = format!("quartet queue jobs {name} --failed lists them");
+    Some(Reading::Position(Alarm::new(AlarmKind::JobsFailed, name, cause, remedy), place))
 }
 
 /// The position is the connection, so a client that answers soon after it has connected raises no alarm.

@@ -42,6 +42,15 @@ impl AwaitedLetters {
     }
 }
 
+impl WorkQueue {
+    /// The place of the oldest failed job whose dead letter is not acknowledged.
+    #[must_use]
+    pub fn oldest_awaiting(&self) -> Option<u64> {
+        let failed = self.failed.as_ref()?;
+        self.letters.jobs.values().map(|job| job.place).find(|place| failed.has(*place))
+    }
+}
+
 impl Broker {
     /// Ends a dead job and publishes its dead letter, unless that has happened.
     pub(crate) fn bury(
