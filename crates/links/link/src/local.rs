@@ -70,8 +70,10 @@ impl LocalPlan {
         }
         let published_by = self.republishes.then(|| Arc::new(PublishedBy { is_republished: true, ..by }));
         let shape = if self.retains { shape.for_retaining(record) } else { shape };
+        let mut made = 0;
         shape.apply(record, |part| {
-            if part.number > Some(MAXIMUM_PARTS) {
+            made += 1;
+            if made > MAXIMUM_PARTS {
                 return Err(format!("one message becomes at most {MAXIMUM_PARTS} here"));
             }
             let topic = self.topic.fill_all(part, |field, value| {

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::decode::Decoder;
+use crate::value::text_of;
 use crate::{DataType, wire};
 
 /// The memory of a metric beside its name, in both maps.
@@ -26,7 +27,7 @@ impl Birth {
     /// # Errors
     /// Why the payload is not Sparkplug B.
     pub fn read(payload: &Bytes) -> Result<Self, String> {
-        Self::default().part_for(payload)
+        Self::found_by(Decoder::of_birth(&Self::default()), payload)
     }
 
     /// The part of the birth that this payload needs.
@@ -34,8 +35,12 @@ impl Birth {
     /// # Errors
     /// Why the payload is not Sparkplug B.
     pub fn part_for(&self, payload: &Bytes) -> Result<Self, String> {
+        Self::found_by(Decoder::new(self), payload)
+    }
+
+    fn found_by(decoder: Decoder<'_>, payload: &Bytes) -> Result<Self, String> {
         let mut part = Self::default();
-        Decoder::new(self).walk(payload, &mut |_, found, metric| {
+        decoder.walk(payload, &mut |_, found, metric| {
             found.into_iter().for_each(|(name, data_type)| part.add(name, metric.alias, data_type));
             Ok(())
         })?;
@@ -52,6 +57,16 @@ impl Birth {
         self.types.insert(name, data_type);
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.types.is_empty()
+    }
+
+    /// Whether one metric has this alias.
+    #[must_use]
+    pub fn has_alias(&self, alias: u64) -> bool {
+        self.aliases.get(&alias).is_some_and(Option::is_some)
+    }
+
     /// The name and type of a metric. What it says itself counts first. `prefix` names its template.
     pub(crate) fn identify(
         &self,
@@ -59,26 +74,25 @@ impl Birth {
         metric: &wire::Metric,
     ) -> Result<(Arc<str>, DataType), String> {
         let (name, known) = match (metric.name(), metric.alias) {
-            ("", None) => return Err("a metric has neither a name nor an alias".to_owned()),
-            ("", Some(alias)) => {
-                let (name, data_type) = self
-                    .aliases
-                    .get(&alias)
-                    .cloned()
-                    .flatten()
-                    .ok_or_else(|| format!("no known birth gives the alias {alias} to one metric"))?;
-                (name, Some(data_type))
-            }
+            ([], Some(alias)) => self
+                .aliases
+                .get(&alias)
+                .cloned()
+                .flatten()
+                .ok_or_else(|| format!("no known birth gives the alias {alias} to one metric"))?,
             (name, _) => {
-                let name: Arc<str> = [prefix, name].concat().into();
-                (Arc::clone(&name), self.types.get(&name).copied())
+                let name: Arc<str> = [prefix, &text_of(name)].concat().into();
+                (Arc::clone(&name), self.types.get(&name).copied().unwrap_or_default())
             }
         };
-        let data_type = match metric.data_type() {
-            0 => known.ok_or_else(|| "no known birth gives its type".to_owned()),
-            number => DataType::of(number),
-        };
-        data_type.map_err(|why| format!("the metric {name:?}: {why}")).map(|data_type| (name, data_type))
+        Ok((
+            name,
+            if metric.data_type() == 0 {
+                known
+            } else {
+                DataType::of(metric.data_type()).unwrap_or_default()
+            },
+        ))
     }
 
     /// A payload of Sparkplug without values.
@@ -87,7 +101,7 @@ impl Birth {
         let (mut plain, mut metrics) = (self.types.clone(), Vec::new());
         let mut add = |name: &str, alias, data_type: DataType| {
             let metric = wire::Metric {
-                name: Some(name.to_owned()),
+                name: Some(name.to_owned().into()),
                 alias,
                 data_type: Some(data_type as u32),
                 ..wire::Metric::default()

@@ -4,6 +4,7 @@
 #[expect(missing_docs, reason = "the names say it")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 pub enum DataType {
+    Unknown = 0,
     Int8 = 1,
     Int16 = 2,
     Int32 = 3,
@@ -47,7 +48,9 @@ impl DataType {
 
     /// The type of the elements, if it is an array.
     pub(crate) fn element(self) -> Option<Self> {
-        Self::try_from(self as i32 - Self::Int8Array as i32 + Self::Int8 as i32).ok()
+        Self::try_from(self as i32 - Self::Int8Array as i32 + Self::Int8 as i32)
+            .ok()
+            .filter(|element| *element != Self::Unknown)
     }
 
     /// The bytes of a number.

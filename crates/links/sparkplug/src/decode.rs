@@ -1,6 +1,7 @@
 //! Reads a payload, within bounds: any client may have written it.
 
 use std::io::Read;
+use std::ops::Range;
 use std::sync::Arc;
 
 use base64::Engine;
@@ -9,23 +10,32 @@ use bytes::Bytes;
 use flate2::read::{GzDecoder, ZlibDecoder};
 use prost::Message;
 
+use crate::value::text_of;
 use crate::wire::{self, Scalar};
 use crate::{Birth, DataType, Metric, Value};
 
-/// Most bytes of a payload, also after decompression: a birth of 100,000 metrics with long names.
-const LARGEST: usize = 8 << 20;
+/// Most bytes of a payload, also after decompression: the largest packet that a node takes by default.
+const LARGEST: usize = 10 << 20;
 /// Most templates inside each other, and most property sets. Reading them is recursive.
 const DEEPEST: usize = 16;
 /// Most bytes of memory for what a payload becomes. Two bytes can be a metric, and an alias can stand for a long name.
-const BUDGET: usize = 64 << 20;
+const BUDGET: usize = 128 << 20;
 /// The cost of each metric, cell and property beside its text.
 const ITEM: usize = 128;
 /// The last millisecond of the year 9999. Later times have no text.
 const LATEST: u64 = 253_402_300_799_999;
+/// The years 2001 to 2286 in seconds. As milliseconds they would be in the spring of 1970.
+const SECONDS: Range<u64> = 1_000_000_000..10_000_000_000;
+
+/// The name of the property, and its value for "bad".
+const QUALITY: &str = "Quality";
+const BAD: i32 = 0;
+
 /// The `uuid` with which Tahu and Ignition mark a payload whose body is the real one, compressed.
 const COMPRESSED: &str = "SPBV1.0_COMPRESSED";
 
-/// The metrics of a payload. Definitions of templates have no values, and are left out.
+/// The metrics of a payload. Definitions of templates have no values, and are left out. A value that cannot be read costs only
+/// itself: its metric is null, and has a [`problem`](Metric::problem).
 ///
 /// # Errors
 /// Why it is no Sparkplug B, or which metric the birth does not explain.
@@ -34,11 +44,7 @@ pub fn decode(payload: &Bytes, birth: &Birth) -> Result<Vec<Metric>, String> {
     Decoder::new(birth).walk(payload, &mut |decoder, found, metric| {
         let (name, data_type) = found?;
         if metric.template.is_none() {
-            metrics.push(
-                decoder
-                    .metric(&name, data_type, metric)
-                    .map_err(|why| format!("the metric {name:?}: {why}"))?,
-            );
+            metrics.push(decoder.metric(name, data_type, metric)?);
         }
         Ok(())
     })?;
@@ -52,19 +58,35 @@ type Visit<'v> = dyn FnMut(&mut Decoder<'_>, Result<(Arc<str>, DataType), String
 pub(crate) struct Decoder<'a> {
     birth: &'a Birth,
     left: usize,
+    /// Whether the payload is a birth, so that no other can give a missing type.
+    is_birth: bool,
+    /// The quality of the template whose members are being read.
+    inherited_quality: Option<i32>,
 }
 
 impl<'a> Decoder<'a> {
     pub(crate) fn new(birth: &'a Birth) -> Self {
-        Self { birth, left: BUDGET }
+        Self { birth, left: BUDGET, is_birth: false, inherited_quality: None }
+    }
+
+    pub(crate) fn of_birth(empty: &'a Birth) -> Self {
+        Self { is_birth: true, ..Self::new(empty) }
+    }
+
+    /// The payload, or the one that it has in compressed form.
+    pub(crate) fn payload(&mut self, bytes: &Bytes) -> Result<wire::Payload, String> {
+        let outer: wire::Payload = self.read(bytes)?;
+        if outer.uuid() != COMPRESSED {
+            return Ok(outer);
+        }
+        let inner: wire::Payload = self.read(&inflated(outer.body())?)?;
+        Ok(wire::Payload { seq: inner.seq.or(outer.seq), ..inner })
     }
 
     /// Visits all metrics, each template before its members.
     pub(crate) fn walk(mut self, bytes: &Bytes, visit: &mut Visit<'_>) -> Result<(), String> {
-        let mut payload: wire::Payload = self.read(bytes)?;
-        if payload.uuid() == COMPRESSED {
-            payload = self.read(&inflated(payload.body())?)?;
-        }
+        let payload = self.payload(bytes)?;
+
         self.members(
             &payload.metrics,
             ("", &wire::Metric { time: payload.time, ..wire::Metric::default() }),
@@ -90,7 +112,12 @@ impl<'a> Decoder<'a> {
             if template.is_definition() {
                 continue;
             }
-            let found = self.birth.identify(prefix, &metric);
+            let lacks_birth =
+                !self.is_birth && self.birth.is_empty() && metric.data_type() == 0 && !metric.is_null();
+            let found = self.birth.identify(prefix, &metric).and_then(|found| match lacks_birth {
+                true => Err(format!("the metric {:?}: no known birth gives its type", found.0)),
+                false => Ok(found),
+            });
             self.charge(found.as_ref().map_or_else(String::len, |(name, _)| name.len()))?;
             let inner = found
                 .as_ref()
@@ -98,26 +125,43 @@ impl<'a> Decoder<'a> {
                 .filter(|_| !template.members.is_empty())
                 .map(|(name, _)| format!("{name}/"));
             visit(self, found, &metric)?;
-            inner.map_or(Ok(()), |prefix| {
-                self.members(&template.members, (&prefix, &metric), depth + 1, visit)
-            })?;
+            if let Some(prefix) = inner {
+                let outer = self.inherited_quality;
+                self.inherited_quality = self.own_properties(&metric).map_or(outer, |(_, quality)| quality);
+                self.members(&template.members, (&prefix, &metric), depth + 1, visit)?;
+                self.inherited_quality = outer;
+            }
         }
         Ok(())
     }
 
-    fn metric(
-        &mut self,
-        name: &Arc<str>,
-        data_type: DataType,
-        metric: &wire::Metric,
-    ) -> Result<Metric, String> {
-        let wire::Metric { int, long, float, double, boolean, time, .. } = *metric;
-        if time > Some(LATEST) {
-            return Err("its time is not in milliseconds since 1970".to_owned());
+    fn metric(&mut self, name: Arc<str>, data_type: DataType, sent: &wire::Metric) -> Result<Metric, String> {
+        let mut metric = Metric {
+            is_historical: sent.is_historical(),
+            is_transient: sent.is_transient(),
+            ..Metric::null(name, data_type)
+        };
+        (metric.time, metric.problem) = sent.time.filter(|time| *time > 0).map_or((None, None), milliseconds);
+        match self.own_properties(sent).and_then(|properties| Ok((properties, self.value(data_type, sent)?)))
+        {
+            Ok(read) => ((metric.properties, metric.quality), metric.value) = read,
+            Err(why) => (metric.quality, metric.problem) = (Some(BAD), Some(why)),
         }
+        // This also fails if the problem was that the budget is used up.
+        self.charge(ITEM + metric.problem.as_ref().map_or(0, String::len)).map(|()| metric)
+    }
+
+    fn value(&mut self, data_type: DataType, metric: &wire::Metric) -> Result<Value, String> {
+        let wire::Metric { int, long, float, double, boolean, .. } = *metric;
         let other = || format!("its value is no {data_type:?}");
-        let value = match (data_type, &metric.bytes, &metric.data_set) {
+        Ok(match (data_type, &metric.bytes, &metric.data_set) {
+            _ if metric.name().is_empty() && metric.alias.is_none() => {
+                return Err("it has neither a name nor an alias".to_owned());
+            }
             _ if metric.is_null() => Value::Null,
+            (DataType::Unknown, ..) => {
+                return Err("it has no type of Sparkplug, and its birth gives none".to_owned());
+            }
             (_, None, None) => Value::of_scalar(
                 data_type,
                 Scalar { int, long, float, double, boolean, text: metric.text.clone() },
@@ -129,18 +173,22 @@ impl<'a> Decoder<'a> {
                 Value::of_array(element, bytes).ok_or_else(other)?
             }
             _ => return Err(other()),
-        };
-        let properties =
-            metric.properties.as_ref().map_or(Ok(Value::Null), |bytes| self.properties(bytes, 0))?;
-        Ok(Metric {
-            name: Arc::clone(name),
-            time: time.filter(|time| *time > 0),
-            data_type,
-            value,
-            is_historical: metric.is_historical(),
-            is_transient: metric.is_transient(),
-            properties,
         })
+    }
+
+    /// The properties of a metric, and its quality among them.
+    fn own_properties(&mut self, metric: &wire::Metric) -> Result<(Value, Option<i32>), String> {
+        if metric.properties.is_none() && self.inherited_quality.is_none() {
+            return Ok((Value::Null, None));
+        }
+        let mut all = self.property_list(&metric.properties.clone().unwrap_or_default(), 0)?;
+        let quality = match all.iter().find(|(key, _)| key == QUALITY) {
+            Some((_, value)) => value.json().parse::<i64>().ok().map(|code| code as i32),
+            None => self
+                .inherited_quality
+                .inspect(|code| all.push((QUALITY.to_owned(), Value::Number(code.to_string())))),
+        };
+        Ok((Value::object(all), quality))
     }
 
     fn data_set(&mut self, bytes: &Bytes) -> Result<Value, String> {
@@ -158,17 +206,21 @@ impl<'a> Decoder<'a> {
         };
         let rows = rows.iter().map(row).collect::<Result<Vec<_>, _>>()?;
         Ok(Value::object([
-            ("columns", Value::list(columns.into_iter().map(Value::Text))),
+            ("columns", Value::list(columns.iter().map(|name| Value::Text(text_of(name).into_owned())))),
             ("rows", Value::list(rows)),
         ]))
     }
 
     fn properties(&mut self, bytes: &Bytes, depth: usize) -> Result<Value, String> {
+        self.property_list(bytes, depth).map(Value::object)
+    }
+
+    fn property_list(&mut self, bytes: &Bytes, depth: usize) -> Result<Vec<(String, Value)>, String> {
         check_depth(depth)?;
         let wire::PropertySet { keys, values } = self.read(bytes)?;
         let values =
             values.iter().map(|bytes| self.property(bytes, depth + 1)).collect::<Result<Vec<_>, _>>()?;
-        Ok(Value::object(keys.iter().map(String::as_str).zip(values)))
+        Ok(keys.iter().map(|key| text_of(key).into_owned()).zip(values).collect())
     }
 
     fn property(&mut self, bytes: &Bytes, depth: usize) -> Result<Value, String> {
@@ -194,7 +246,7 @@ impl<'a> Decoder<'a> {
         }
     }
 
-    fn read<M: Message + Default>(&mut self, bytes: &Bytes) -> Result<M, String> {
+    pub(crate) fn read<M: Message + Default>(&mut self, bytes: &Bytes) -> Result<M, String> {
         if bytes.len() > LARGEST {
             return Err(format!("a payload of Sparkplug has at most {LARGEST} bytes"));
         }
@@ -203,11 +255,27 @@ impl<'a> Decoder<'a> {
     }
 
     fn charge(&mut self, bytes: usize) -> Result<(), String> {
-        self.left = self
-            .left
-            .checked_sub(bytes)
-            .ok_or_else(|| format!("the metrics would take more than {BUDGET} bytes"))?;
-        Ok(())
+        self.left = self.left.saturating_sub(bytes);
+        if self.left > 0 { Ok(()) } else { Err(format!("the metrics would take more than {BUDGET} bytes")) }
+    }
+}
+
+/// A time in milliseconds, and what was wrong with it.
+fn milliseconds(sent: u64) -> (Option<u64>, Option<String>) {
+    let units = [("seconds", 1), ("microseconds", 1_000_000), ("nanoseconds", 1_000_000_000)];
+    match units.into_iter().find(|(_, in_a_second)| SECONDS.contains(&(sent / in_a_second))) {
+        Some((unit, in_a_second)) => {
+            let time = sent / in_a_second * 1000 + sent % in_a_second * 1000 / in_a_second;
+            (Some(time), Some(format!("its time {sent} is read as {unit}")))
+        }
+        None if sent <= LATEST => (Some(sent), None),
+        None => (
+            None,
+            Some(format!(
+                "its time {} is no date since 1970, so it has that of publishing",
+                sent.cast_signed()
+            )),
+        ),
     }
 }
 

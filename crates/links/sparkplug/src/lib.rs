@@ -10,6 +10,7 @@ mod birth;
 mod data_type;
 mod decode;
 mod metric;
+mod outline;
 mod value;
 pub mod wire;
 
@@ -17,4 +18,5 @@ pub use birth::Birth;
 pub use data_type::DataType;
 pub use decode::decode;
 pub use metric::Metric;
+pub use outline::{Outline, rebirth_request};
 pub use value::Value;

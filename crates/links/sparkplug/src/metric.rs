@@ -24,9 +24,29 @@ pub struct Metric {
     pub is_transient: bool,
     /// A JSON object, or null.
     pub properties: Value,
+    /// Its property `Quality`, or that of its template.
+    pub quality: Option<i32>,
+    /// Why its value could not be read, or its time not as it was sent.
+    pub problem: Option<String>,
 }
 
 impl Metric {
+    /// A metric without a value.
+    #[must_use]
+    pub fn null(name: Arc<str>, data_type: DataType) -> Self {
+        Self {
+            name,
+            time: None,
+            data_type,
+            value: Value::Null,
+            is_historical: false,
+            is_transient: false,
+            properties: Value::Null,
+            quality: None,
+            problem: None,
+        }
+    }
+
     /// The metric as a JSON object. If it has no time, it gets `published`.
     #[must_use]
     pub fn json(&self, topic: SparkplugTopic<'_>, published: u64) -> String {
@@ -40,6 +60,9 @@ impl Metric {
         json.extend(self.is_transient.then_some(r#","transient":true"#));
         if let Value::Json(properties) = &self.properties {
             json.extend([r#","properties":"#, properties]);
+        }
+        if let Some(problem) = &self.problem {
+            json.extend([r#","problem":"#, &quoted(problem)]);
         }
         json + "}"
     }

@@ -1,5 +1,7 @@
 //! The typed value of a metric.
 
+use std::borrow::Cow;
+
 use crate::DataType;
 use crate::wire::Scalar;
 
@@ -30,7 +32,9 @@ impl Value {
                 .or(double.map(|number| format!("{number:?}")))
                 .map(Self::Number),
             DataType::Boolean => boolean.map(Self::Boolean),
-            DataType::String | DataType::Text | DataType::UUID => text.map(Self::Text),
+            DataType::String | DataType::Text | DataType::UUID => {
+                text.map(|bytes| Self::Text(text_of(&bytes).into_owned()))
+            }
             DataType::Int64 if long.is_none() => int.map(|bits| Self::of_bits(DataType::Int32, bits.into())),
             _ => {
                 data_type.width().and(long.or(int.map(u64::from))).map(|bits| Self::of_bits(data_type, bits))
@@ -67,7 +71,7 @@ impl Value {
                 ))
             }
             (None, _) => Some(Self::list(
-                str::from_utf8(bytes).ok()?.split_terminator('\0').map(|text| Self::Text(text.to_owned())),
+                text_of(bytes).split_terminator('\0').map(|text| Self::Text(text.to_owned())),
             )),
         }
     }
@@ -76,10 +80,10 @@ impl Value {
         Self::joined('[', values.into_iter().map(|value| value.json()), ']')
     }
 
-    pub(crate) fn object<'a>(members: impl IntoIterator<Item = (&'a str, Self)>) -> Self {
+    pub(crate) fn object(members: impl IntoIterator<Item = (impl AsRef<str>, Self)>) -> Self {
         Self::joined(
             '{',
-            members.into_iter().map(|(key, value)| format!("{}:{}", quoted(key), value.json())),
+            members.into_iter().map(|(key, value)| format!("{}:{}", quoted(key.as_ref()), value.json())),
             '}',
         )
     }
@@ -102,6 +106,11 @@ impl Value {
             Self::Json(json) => json.clone(),
         }
     }
+}
+
+/// Bytes that are not UTF-8 are read as Latin-1. That is what most PLCs mean, and it loses nothing.
+pub(crate) fn text_of(bytes: &[u8]) -> Cow<'_, str> {
+    str::from_utf8(bytes).map_or_else(|_| bytes.iter().copied().map(char::from).collect(), Cow::Borrowed)
 }
 
 pub(crate) fn quoted(text: &str) -> String {

@@ -1,5 +1,5 @@
 //! The Protocol Buffers of Sparkplug B, by their field numbers. A nested message stays bytes until it is read, so the reader can count
-//! levels and memory first.
+//! levels and memory first. Text is bytes too: PLCs send Latin-1.
 #![expect(missing_docs, reason = "the specification explains the fields")]
 
 use bytes::Bytes;
@@ -23,8 +23,8 @@ pub struct Payload {
 /// One value.
 #[derive(Clone, PartialEq, Message)]
 pub struct Metric {
-    #[prost(string, optional, tag = 1)]
-    pub name: Option<String>,
+    #[prost(bytes = "bytes", optional, tag = 1)]
+    pub name: Option<Bytes>,
     #[prost(uint64, optional, tag = 2)]
     pub alias: Option<u64>,
     #[prost(uint64, optional, tag = 3)]
@@ -49,8 +49,8 @@ pub struct Metric {
     pub double: Option<f64>,
     #[prost(bool, optional, tag = 14)]
     pub boolean: Option<bool>,
-    #[prost(string, optional, tag = 15)]
-    pub text: Option<String>,
+    #[prost(bytes = "bytes", optional, tag = 15)]
+    pub text: Option<Bytes>,
     #[prost(bytes = "bytes", optional, tag = 16)]
     pub bytes: Option<Bytes>,
     #[prost(bytes = "bytes", optional, tag = 17)]
@@ -71,8 +71,8 @@ pub struct Template {
 /// A table.
 #[derive(Clone, PartialEq, Message)]
 pub struct DataSet {
-    #[prost(string, repeated, tag = 2)]
-    pub columns: Vec<String>,
+    #[prost(bytes = "bytes", repeated, tag = 2)]
+    pub columns: Vec<Bytes>,
     #[prost(uint32, repeated, tag = 3)]
     pub types: Vec<u32>,
     #[prost(bytes = "bytes", repeated, tag = 4)]
@@ -99,15 +99,15 @@ pub struct Scalar {
     pub double: Option<f64>,
     #[prost(bool, optional, tag = 5)]
     pub boolean: Option<bool>,
-    #[prost(string, optional, tag = 6)]
-    pub text: Option<String>,
+    #[prost(bytes = "bytes", optional, tag = 6)]
+    pub text: Option<Bytes>,
 }
 
 /// The properties of a metric.
 #[derive(Clone, PartialEq, Message)]
 pub struct PropertySet {
-    #[prost(string, repeated, tag = 1)]
-    pub keys: Vec<String>,
+    #[prost(bytes = "bytes", repeated, tag = 1)]
+    pub keys: Vec<Bytes>,
     #[prost(bytes = "bytes", repeated, tag = 2)]
     pub values: Vec<Bytes>,
 }
@@ -129,8 +129,8 @@ pub struct Property {
     pub double: Option<f64>,
     #[prost(bool, optional, tag = 7)]
     pub boolean: Option<bool>,
-    #[prost(string, optional, tag = 8)]
-    pub text: Option<String>,
+    #[prost(bytes = "bytes", optional, tag = 8)]
+    pub text: Option<Bytes>,
     #[prost(bytes = "bytes", optional, tag = 9)]
     pub set: Option<Bytes>,
     #[prost(bytes = "bytes", optional, tag = 10)]

@@ -17,7 +17,7 @@ fn payload(metrics: impl IntoIterator<Item = Metric>) -> Bytes {
 }
 
 fn named(name: &str, data_type: DataType) -> Metric {
-    Metric { name: Some(name.into()), data_type: Some(data_type as u32), ..Metric::default() }
+    Metric { name: Some(name.to_owned().into()), data_type: Some(data_type as u32), ..Metric::default() }
 }
 
 fn alias(alias: u64) -> Metric {
@@ -73,7 +73,12 @@ fn values_have_the_width_and_sign_of_their_type() {
         array(BooleanArray, b"\xff\xff\xff\xff"),
         array(Int8, b"1"),
     ] {
-        assert!(shown(&payload([metric]), &Birth::default()).contains("its value is no"));
+        let both = decode(&payload([metric, int(Int8, 1)]), &Birth::default()).expect("metrics");
+        assert!(both[0].problem.as_ref().is_some_and(|why| why.contains("its value is no")));
+        assert_eq!(
+            (both[0].value.json(), both[0].quality, both[1].value.json()),
+            ("null".into(), Some(0), "1".into())
+        );
     }
 }
 
@@ -106,7 +111,7 @@ fn nesting_names_and_compression_are_bounded() {
     assert!(shown(&nested(5000), &Birth::default()).contains("more than 16 levels"));
     let long = Birth::read(&payload([Metric { alias: Some(1), ..named(&"n".repeat(1 << 20), Int8) }]))
         .expect("a birth");
-    assert!(shown(&payload(vec![alias(1); 100]), &long).contains("would take more than"));
+    assert!(shown(&payload(vec![alias(1); 200]), &long).contains("would take more than"));
     let compressed = |inner: &[u8]| {
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
         let body = encoder.write_all(inner).and_then(|()| encoder.finish()).expect("GZIP");
@@ -120,5 +125,40 @@ fn nesting_names_and_compression_are_bounded() {
         )
     };
     assert_eq!(compressed(&nested(0)), "x=null");
-    assert!(compressed(&vec![0; 9 << 20]).contains("at most"));
+    assert!(compressed(&vec![0; 11 << 20]).contains("at most"));
+}
+
+#[test]
+fn odd_text_types_and_times_cost_no_other_metric() {
+    let latin =
+        Metric { name: Some(b"\xb0C"[..].into()), text: Some(b"St\xf6rung"[..].into()), ..named("", String) };
+    let sent = payload([latin, Metric { alias: Some(1), ..named("new", Unknown) }]);
+    let birth = Birth::read(&sent).and_then(|birth| Birth::read(&birth.to_bytes())).expect("a birth");
+    assert_eq!(shown(&sent, &birth), r#"°C="Störung" new=null"#);
+    assert_eq!(shown(&payload([Metric { int: Some(1), ..alias(1) }]), &birth), "new=null");
+
+    let now = 1_800_000_000_000;
+    for (sent, time) in
+        [(now, Some(now)), (now / 1000, Some(now)), (now * 1000, Some(now)), (u64::MAX - now, None)]
+    {
+        let metrics =
+            decode(&payload([Metric { time: Some(sent), ..named("m", Int8) }]), &birth).expect("metrics");
+        assert_eq!((metrics[0].time, metrics[0].problem.is_none()), (time, sent == now));
+    }
+}
+
+#[test]
+fn members_have_the_quality_of_their_template() {
+    let stale = wire::Property { data_type: Some(Int32 as u32), int: Some(500), ..Default::default() };
+    let properties =
+        Some(bytes(wire::PropertySet { keys: vec!["Quality".into()], values: vec![bytes(stale)] }));
+    let sent = payload([
+        holding(named("rpm", Int8), Metric { properties, ..named("motor", Template) }),
+        named("next", Int8),
+    ]);
+    let metrics = decode(&sent, &Birth::default()).expect("metrics");
+    assert_eq!(
+        (metrics[0].quality, metrics[0].properties.json(), metrics[1].quality),
+        (Some(500), r#"{"Quality":500}"#.into(), None)
+    );
 }

@@ -38,7 +38,8 @@ impl NewestBirths {
             if as_json {
                 metric.json(topic, now)
             } else {
-                format!("{} = {}", escaped(&metric.name), metric.value.json())
+                let problem = metric.problem.as_ref().map(|why| format!(" ({why})")).unwrap_or_default();
+                format!("{} = {}{problem}", escaped(&metric.name), metric.value.json())
             }
         });
         Ok(lines.map(|line| Publish { payload: line.into(), ..publish.clone() }).collect())
