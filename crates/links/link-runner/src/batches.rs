@@ -231,6 +231,7 @@ impl<T: BatchTarget> Carrier<'_, T> {
         if matches!(answer, Answer::Partly) {
             self.runner.progress.carried(0);
         }
+        self.runner.progress.note_odd_metric(records);
         self.batches.set_time(self.runner.progress.age());
         self.batches.staged(answer, began.elapsed());
         Ok(())

@@ -1,7 +1,10 @@
 //! Turns the events of a link's session into records that are ready for its shape.
 
-use quartet_broker::{DropNote, RelaySource, Spans};
-use quartet_link::{Births, Record, SessionEvent};
+use std::sync::Arc;
+
+use quartet_broker::{Capability, DropNote, RelaySource, Spans};
+use quartet_link::sparkplug::{Births, Scope, rebirth};
+use quartet_link::{Record, SessionEvent};
 
 use crate::relay::relay_all;
 use crate::{LinkLost, LinkSession, Runner};
@@ -10,15 +13,26 @@ pub(crate) struct Intake<'a> {
     runner: &'a Runner,
     /// Present if the link decodes Sparkplug.
     births: Option<Births>,
+    /// Present if it has done so, and may still get messages that it does not write.
+    former_scope: Option<Scope>,
 }
 
 impl<'a> Intake<'a> {
     /// Call it after the link is taken. Only then can no earlier runner add a note.
     pub(crate) fn new(runner: &'a Runner, session: &dyn LinkSession) -> Self {
-        Self {
-            runner,
-            births: runner.plan.shape.decodes.then(|| Births::new(session.notes(Births::PREFIX, usize::MAX))),
+        let definition = &runner.plan.definition;
+        let scope = session.scope(definition.from_stream.as_deref());
+        if !runner.plan.shape.decodes {
+            return Self {
+                runner,
+                births: None,
+                former_scope: Some(scope).filter(Scope::is_wider_than_filters),
+            };
         }
+        // A runner of 0.5.0 keeps no `seq`, and its turn would look like a break.
+        let checks_seq = !definition.no_seq_check && Capability::LinkHistory.is_in(session.cluster_version());
+        let births = Births::new(scope, checks_seq, |prefix| session.notes(prefix, usize::MAX));
+        Self { runner, births: Some(births), former_scope: None }
     }
 
     pub(crate) async fn records(
@@ -28,22 +42,39 @@ impl<'a> Intake<'a> {
     ) -> Result<Vec<Record>, LinkLost> {
         let record = |event| if let SessionEvent::Record(record) = event { Some(record) } else { None };
         let mut records = Vec::from_iter(events.into_iter().filter_map(record));
-        if let Some(births) = &mut self.births {
-            let has_missed = !session.notes(DropNote::PREFIX, 1).is_empty();
-            for record in &mut records {
-                births.explain(record, |topic| {
-                    if has_missed {
-                        Spans::read(&session.note(&DropNote::Birth(topic).key()))
-                    } else {
-                        Spans::default()
-                    }
-                });
+        if let Some(scope) = &self.former_scope {
+            records
+                .iter_mut()
+                .for_each(|record| record.context = scope.is_only_context(record).then(Arc::default));
+        }
+        let Some(births) = &mut self.births else { return Ok(records) };
+        let has_dropped = !session.notes(DropNote::PREFIX, 1).is_empty();
+        for record in &mut records {
+            let wanted = births.explain(record, &|note| {
+                if has_dropped { Spans::read(&session.note(&note.key())) } else { Spans::default() }
+            });
+            let Some(wanted) = wanted else { continue };
+            let Some(handle) =
+                session.certificate(&wanted.birth).filter(|handle| wanted.numbers.contains(&handle.number()))
+            else {
+                continue;
+            };
+            if births.has(&wanted, handle.number(), record) {
+                births.recover(record, handle.number(), None);
+            } else if let Some(payload) = session.payload(handle).await {
+                births.recover(record, handle.number(), Some(&payload));
             }
-            let steps = births
-                .take_changes(session.view()?.first_open)
-                .into_iter()
-                .map(|note| RelaySource::Note(note).into());
-            relay_all(session, &self.runner.progress, steps.collect()).await?;
+        }
+        let steps = births
+            .take_changes(session.view()?.first_open)
+            .into_iter()
+            .map(|note| RelaySource::Note(note).into());
+        relay_all(session, &self.runner.progress, steps.collect()).await?;
+        if self.runner.plan.definition.rebirth
+            && let Some(step) = rebirth::step(&records, &session.note(rebirth::NOTE), session.date())
+        {
+            // If a limit refuses the requests, the next data asks again.
+            session.relay(vec![step]).await?;
         }
         Ok(records)
     }

@@ -71,6 +71,7 @@ pub(crate) async fn publish_some(
         let (messages, bytes) = plan.messages(&runner.plan.shape, record)?;
         messages.iter().try_for_each(|message| check(runner, session, message)).map(|()| (messages, bytes))
     });
+    runner.progress.note_odd_metric(&batch);
     let (mut parts, mut steps, mut limit) = (parts.into_iter(), VecDeque::new(), None);
     for (Item { record, source, refusal }, disposition) in items.iter_mut().zip(&dispositions) {
         let messages = if *disposition == Disposition::Written {

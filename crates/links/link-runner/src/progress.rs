@@ -5,7 +5,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use parking_lot::Mutex;
 use quartet_link::kafka::OffsetRange;
-use quartet_link::one_line;
+use quartet_link::{Record, one_line};
 
 /// The rate is the average of about this time.
 const RATE_SPAN: Duration = Duration::from_secs(10);
@@ -136,6 +136,15 @@ impl LinkProgress {
         tally.report.refused += 1;
         let is_first = tally.report.refused == 1;
         if let Some(error) = tally.note(&format!("a message was refused: {why}"), is_first) {
+            tracing::warn!(link = self.link, error, "link continues");
+        }
+    }
+
+    /// Tells of an odd metric among these records. Not every target has a place for its problem.
+    pub(crate) fn note_odd_metric(&self, records: &[Record]) {
+        if let Some(problem) = records.iter().find_map(|record| record.context.as_ref()?.problem.get())
+            && let Some(error) = self.tally.lock().note(problem, false)
+        {
             tracing::warn!(link = self.link, error, "link continues");
         }
     }

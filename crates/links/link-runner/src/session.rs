@@ -2,9 +2,10 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use quartet_broker::{Ack, LinkNote, LinkView, RelayStep, Relayed};
+use quartet_broker::{Ack, LinkNote, LinkView, MessageHandle, RelayStep, Relayed, Timestamp};
 use quartet_link::SessionEvent;
 use quartet_link::mqtt::BridgeCommand;
+use quartet_link::sparkplug::Scope;
 use quartet_packet::{PacketId, PublishProperties, Topic};
 
 /// This runner does not own the link any more.
@@ -45,6 +46,18 @@ pub trait LinkSession: Send {
     fn note(&self, key: &str) -> Bytes {
         self.notes(key, 1).pop().filter(|note| note.key == key).map(|note| note.value).unwrap_or_default()
     }
+
+    /// The date of the cluster.
+    fn date(&self) -> Timestamp;
+
+    /// The link's filters over time. It may read this stream.
+    fn scope(&self, stream: Option<&str>) -> Scope;
+
+    /// The cluster's certificate for the topic of a Sparkplug birth.
+    fn certificate(&self, birth: &str) -> Option<MessageHandle>;
+
+    /// Reads the payload of a message, unless that is gone.
+    fn payload(&self, handle: MessageHandle) -> BoxFuture<'static, Option<Bytes>>;
 
     /// Proposes steps, and waits until the log has decided on them.
     fn relay(&mut self, steps: Vec<RelayStep>) -> BoxFuture<'_, Result<Relayed, LinkLost>>;

@@ -44,6 +44,8 @@ pub struct Shape {
     body: Option<Expression>,
     /// Whether each metric of Sparkplug is a part.
     pub decodes: bool,
+    /// Whether a death without metrics is a part too.
+    shows_deaths: bool,
 }
 
 /// A message, or one element of its array, or one of its metrics.
@@ -87,14 +89,24 @@ impl Shape {
             condition: parse("where", &definition.condition)?,
             each: parse("each", &definition.each)?,
             body: parse("body", &definition.body)?,
+            shows_deaths: false,
             decodes: match (&definition.decode, &definition.each) {
                 (Some(_), Some(_)) => {
                     return Err("--decode divides a message already; leave --each out".to_owned());
                 }
                 (Some(format), None) => choice("--decode ", format, &[("sparkplug", true)])?,
+                (None, _) if definition.rebirth || definition.no_seq_check => {
+                    return Err("--rebirth and --no-seq-check need --decode sparkplug".to_owned());
+                }
                 (None, _) => false,
             },
         })
+    }
+
+    /// The shape for a table that has a row for each death.
+    #[must_use]
+    pub fn with_deaths(&self) -> Self {
+        Self { shows_deaths: true, ..self.clone() }
     }
 
     pub(crate) fn expressions(&self) -> impl Iterator<Item = &Expression> {
@@ -103,7 +115,8 @@ impl Shape {
 
     /// The shape for a receiver that retains. An empty retained message has to delete its copy, although jq can make nothing of it.
     pub(crate) fn for_retaining(&self, record: &Record) -> &Self {
-        const PLAIN: &Shape = &Shape { condition: None, each: None, body: None, decodes: false };
+        const PLAIN: &Shape =
+            &Shape { condition: None, each: None, body: None, decodes: false, shows_deaths: false };
         let is_deletion = record.message.retain && record.message.payload.is_empty() && self.each.is_none();
         if is_deletion && self.apply(record, |_| Ok(((), 0))).is_err() { PLAIN } else { self }
     }
@@ -117,7 +130,7 @@ impl Shape {
         record: &Record,
         make: impl FnMut(&Part<'_>) -> Result<(T, usize), String>,
     ) -> Result<(Vec<T>, usize), String> {
-        if record.message.is_lost() {
+        if record.message.is_lost() || record.context.as_ref().is_some_and(|context| !context.is_written) {
             return Ok((Vec::new(), 0));
         }
         // A fault of ours or of a library costs this message, and not the link.
@@ -142,7 +155,7 @@ impl Shape {
         let (whole, mut all, mut sum) = (part(None, None), Vec::new(), 0);
         let (elements, growth): (Vec<_>, _) = match &self.each {
             _ if self.decodes => (
-                crate::sparkplug::metrics(record)?
+                crate::sparkplug::metrics(record, self.shows_deaths)?
                     .map(|(topic, metric)| Element::Metric(topic, metric, OnceCell::new()))
                     .collect(),
                 METRICS_GROWTH,
@@ -190,6 +203,13 @@ impl Shape {
         if self.decodes && !self.holds(&part)? {
             return Ok(None);
         }
+        if let Some((_, Metric { name, problem: Some(problem), .. })) = part.metric()
+            && let Some(context) = &part.record.context
+        {
+            context.problem.get_or_init(|| {
+                format!("the metric {name:?} on {:?}: {problem}", part.record.message.topic.as_str())
+            });
+        }
         let Some(body) = &self.body else { return Ok(Some(part)) };
         let body = body.value(&part).map_err(|why| format!("--body: {why}"))?.map(|value| match value {
             FieldValue::Json(json) if !json.starts_with('"') => Body::Json(json),
@@ -210,6 +230,13 @@ impl Part<'_> {
     #[must_use]
     pub fn time(&self) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_millis(self.milliseconds())
+    }
+
+    /// Whether the part is a metric's present value, whatever the clock of its edge node says.
+    #[must_use]
+    pub fn is_live(&self) -> bool {
+        self.metric().is_some_and(|(_, metric)| !metric.is_historical)
+            && self.record.context.as_ref().is_some_and(|context| !context.is_late)
     }
 
     fn milliseconds(&self) -> u64 {

@@ -32,6 +32,10 @@ pub struct LinkDefinition {
     pub since: Option<String>,
     /// `sparkplug`: each metric is carried on its own.
     pub decode: Option<String>,
+    /// Sparkplug: whether the link asks an edge node for a rebirth when its data is in doubt.
+    pub rebirth: bool,
+    /// Sparkplug: whether a birth stays in force across a break in `seq`.
+    pub no_seq_check: bool,
     /// An expression of jq that chooses among them.
     #[serde(rename = "where")]
     pub condition: Option<String>,
@@ -149,7 +153,7 @@ impl LinkDefinition {
     pub fn new_option(&self) -> Option<(String, u16)> {
         let is_local = self.to.starts_with("local:");
         let since = |name: &str| match name {
-            "patience" => Some(Capability::LinkHistory.since()),
+            "patience" | "rebirth" | "no_seq_check" => Some(Capability::LinkHistory.since()),
             "decode" | "linger" => Some(Capability::LinkNotes.since()),
             _ => (!OLD_OPTIONS.contains(&name) || is_local).then_some(Capability::Relay.since()),
         };

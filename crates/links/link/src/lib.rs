@@ -24,7 +24,7 @@ mod patience;
 mod plan;
 pub mod postgres;
 mod record;
-mod sparkplug;
+pub mod sparkplug;
 mod url;
 
 pub use batches::{Answer, BatchHistory, BatchStep, Batches, Disposition};
@@ -35,5 +35,4 @@ pub use fault::{Hint, Rejection};
 pub use notes::{Loss, Losses, note, read_note};
 pub use plan::{LinkPlan, TargetPlan};
 pub use record::{Record, SessionEvent};
-pub use sparkplug::{Births, MetricField};
 pub use url::{Host, TargetUrl};

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use quartet_broker::{Message, PublishedBy};
+use quartet_packet::sparkplug::is_of_broker;
 use quartet_packet::{QoS, RESERVED_LEVELS, Topic};
 
 use crate::content::{Body, MAXIMUM_PARTS};
@@ -65,7 +66,9 @@ impl LocalPlan {
     pub fn messages(&self, shape: &Shape, record: &Record) -> Result<(Vec<Message>, usize), String> {
         let original = &*record.message;
         let by = original.published_by.as_deref().cloned().unwrap_or_default();
-        if by.is_republished {
+        // A certificate has that mark too. A decoding link writes only those that were there before it.
+        let is_certificate = shape.decodes && is_of_broker(&original.topic);
+        if by.is_republished && !is_certificate {
             return Ok((Vec::new(), 0));
         }
         let published_by = self.republishes.then(|| Arc::new(PublishedBy { is_republished: true, ..by }));
@@ -82,8 +85,11 @@ impl LocalPlan {
                     false => Ok(value),
                 }
             })?;
-            let (topic, qos, retain) =
-                (check_topic(&topic)?, original.qos.min(self.maximum_qos), original.retain && self.retains);
+            let (topic, qos, retain) = (
+                check_topic(&topic)?,
+                original.qos.min(self.maximum_qos),
+                original.retain && self.retains && !is_certificate,
+            );
             let message = Message {
                 topic,
                 qos,

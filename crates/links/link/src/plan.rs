@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use quartet_broker::Capability;
+use quartet_packet::sparkplug::whole_nodes_of;
 use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 
 use crate::content::Expression;
@@ -35,7 +37,7 @@ pub struct LinkPlan {
     pub definition: LinkDefinition,
     /// Where the target is.
     pub url: TargetUrl,
-    /// The filters of the link's session.
+    /// The filters of the messages that the link writes.
     pub filters: Vec<TopicFilter>,
     /// How the link filters and transforms the content of messages.
     pub shape: Shape,
@@ -156,6 +158,18 @@ impl LinkPlan {
     #[must_use]
     pub fn window(&self) -> u16 {
         2 * self.batch.max(HTTP_BATCH)
+    }
+
+    /// The filters of its session, without those for certificates. A runner of 0.5.0 would write all that it gets.
+    #[must_use]
+    pub fn subscriptions(&self, cluster_version: u16) -> Vec<TopicFilter> {
+        // With a wider filter, `last:N` would count other messages.
+        let counts = self.definition.since.as_ref().is_some_and(|since| since.starts_with("last"));
+        let is_wide = self.shape.decodes && !counts && Capability::LinkHistory.is_in(cluster_version);
+        self.filters
+            .iter()
+            .map(|filter| if is_wide { whole_nodes_of(filter) } else { filter.clone() })
+            .collect()
     }
 
     /// The options of its session's subscriptions.

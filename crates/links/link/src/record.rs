@@ -5,7 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use quartet_broker::{Ack, AckKind, LinkDelivery, Message, MessageHandle, ServerPacket, Timestamp};
 use quartet_packet::{PacketId, ReasonCode};
-use quartet_sparkplug::Birth;
+
+use crate::sparkplug::Context;
 
 /// What a link's session gives to its runner.
 #[derive(Clone, Debug)]
@@ -23,8 +24,8 @@ pub struct Record {
     pub delivery: LinkDelivery,
     /// The message as it was published.
     pub message: Arc<Message>,
-    /// In a link that decodes Sparkplug: the birth that was in force at this message, or why none is known.
-    pub birth: Option<Result<Arc<Birth>, &'static str>>,
+    /// In a link that decodes Sparkplug: the birth that was in force at this message, and what else is known.
+    pub context: Option<Arc<Context>>,
     /// Whether this cluster has judged the message's idempotency key.
     pub is_key_judged: bool,
 }
@@ -37,7 +38,7 @@ impl Record {
         Self {
             delivery: LinkDelivery { handle, packet_id, position, time, dup: false, message_expiry },
             message: message.into(),
-            birth: None,
+            context: None,
             is_key_judged: false,
         }
     }

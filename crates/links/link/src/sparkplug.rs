@@ -1,104 +1,112 @@
-//! `--decode sparkplug`: the metrics of a record, and their columns.
+//! `--decode sparkplug`: what a link knows about each record, and the record's metrics.
+//!
+//! ```text
+//!   record ── Births ──► its Context ──► metrics ──► columns
+//!               ├ Scope: what the link has subscribed to, and what it writes
+//!               ├ Timeline: births, deaths and breaks
+//!               └ Sequences: the last seq of each edge node
+//! ```
 
 mod births;
+mod carried;
+mod columns;
+pub mod rebirth;
+mod scope;
+mod sequences;
+mod timeline;
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use std::sync::{Arc, OnceLock};
+
 use quartet_broker::Message;
-use quartet_packet::sparkplug::{SparkplugTopic, is_host_state, is_of_broker};
-use quartet_packet::{PublishProperties, PublishProperty, Utf8String};
-use quartet_sparkplug::{Birth, Metric, Value};
+use quartet_packet::sparkplug::{CERTIFICATES, SparkplugTopic, is_host_state, is_of_broker};
+use quartet_sparkplug::{Birth, DataType, Metric};
 
-pub use births::Births;
+pub use births::{Births, Drops, WantedCertificate};
+pub(crate) use carried::with_birth;
+pub(crate) use columns::COLUMNS;
+pub use columns::{MetricField, STATE_COLUMNS};
+pub use scope::Scope;
 
 use crate::Record;
 
-/// A dead letter carries its part of its birth in user properties of this name, since another birth may be in force at its retry.
-const BIRTH_PROPERTY: &str = "quartet.birth";
-/// In Base64 so many bytes fit into one property.
-const PROPERTY_BYTES: usize = 48_000;
-
-/// Reads one column of a metric.
-pub type MetricField = fn(SparkplugTopic<'_>, &Metric) -> Option<String>;
-
-/// The columns of a table of metrics, beside `position` and `time`. `device_id` is never NULL, so that it can be part of a key.
-pub(crate) const COLUMNS: [(&str, &str, MetricField); 11] = [
-    ("group_id", "text", |topic, _| Some(topic.group.to_owned())),
-    ("node_id", "text", |topic, _| Some(topic.node.to_owned())),
-    ("device_id", "text", |topic, _| Some(topic.device.unwrap_or_default().to_owned())),
-    ("kind", "text", |topic, _| Some(topic.kind.to_owned())),
-    ("name", "text", |_, metric| Some((*metric.name).to_owned())),
-    ("type", "text", |_, metric| Some(format!("{:?}", metric.data_type))),
-    ("value_number", "numeric", |_, metric| {
-        if let Value::Number(number) = &metric.value { Some(number.clone()) } else { None }
-    }),
-    ("value_boolean", "boolean", |_, metric| {
-        matches!(metric.value, Value::Boolean(_)).then(|| metric.value.json())
-    }),
-    // PLCs pad their strings with NUL, which PostgreSQL does not take.
-    ("value_text", "text", |_, metric| {
-        if let Value::Text(text) = &metric.value {
-            Some(text.trim_end_matches('\0').to_owned())
-        } else {
-            None
-        }
-    }),
-    ("value_json", "jsonb", |_, metric| matches!(metric.value, Value::Json(_)).then(|| metric.value.json())),
-    ("historical", "boolean", |_, metric| Some(metric.is_historical.to_string())),
-];
-
-/// A certificate repeats a birth, so it has none.
-pub(crate) fn metrics(record: &Record) -> Result<impl Iterator<Item = (SparkplugTopic<'_>, Metric)>, String> {
-    let Message { topic, payload, .. } = &*record.message;
-    let parsed = SparkplugTopic::parse(topic.as_str());
-    let metrics = match (parsed, &record.birth) {
-        (None, _) if is_host_state(topic.as_str()) || is_of_broker(topic) => Vec::new(),
-        (None, _) => return Err("its topic is not spBv1.0/GROUP/KIND/NODE[/DEVICE]".to_owned()),
-        (Some(topic), Some(Err(why))) if topic.is_data() => {
-            return Err(format!("no known birth: {why} {}; ask the edge node for a rebirth", topic.birth()));
-        }
-        (Some(_), Some(Ok(birth))) => quartet_sparkplug::decode(payload, birth)?,
-        (Some(_), _) => quartet_sparkplug::decode(payload, &Birth::default())?,
-    };
-    Ok(parsed.into_iter().cycle().zip(metrics))
+/// What the other messages of its edge node say about a record. The default is that of a record that is not written.
+#[derive(Debug, Default)]
+pub struct Context {
+    birth: Arc<Birth>,
+    /// Why the birth cannot explain this record.
+    doubt: Option<Doubt>,
+    pub(crate) is_written: bool,
+    /// Whether the record was retained or is retried, so that newer ones may have come before it.
+    pub is_late: bool,
+    /// Whether the record is a death, and has ended its birth.
+    pub is_death: bool,
+    /// The problem of the first odd metric that the link has made something of.
+    pub problem: OnceLock<String>,
 }
 
-/// The properties with which a record becomes a dead letter.
-pub(crate) fn with_birth(record: &Record) -> PublishProperties {
-    let Some(birth) = &record.birth else { return record.message.properties.clone() };
-    let part = birth
-        .as_ref()
-        .ok()
-        .and_then(|birth| birth.part_for(&record.message.payload).ok())
-        .unwrap_or_default()
-        .to_bytes();
-    let text = |text: &str| Utf8String::try_from(text).unwrap_or_default();
-    let pieces = part.chunks(PROPERTY_BYTES).chain(part.is_empty().then_some(&[][..]));
-    let added = Vec::from_iter(
-        pieces
-            .map(|piece| PublishProperty::UserProperty(text(BIRTH_PROPERTY), text(&STANDARD.encode(piece)))),
-    );
-    PublishProperties::new(Vec::from_iter(record.message.properties.iter().chain(added.clone())))
-        .or_else(|_| PublishProperties::new(added))
-        .unwrap_or_default()
+/// Why a link does not know the birth that is in force.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Doubt {
+    Missing,
+    NoRoom,
+    Unusable,
+    Dead,
+    Break,
+    Dropped,
+    Shed,
+    Unseen,
+    UnknownAlias,
 }
 
-/// Takes the birth out of a record that was a dead letter.
-fn take_birth(record: &mut Record) -> Option<Birth> {
-    let (mut pieces, mut others) = (Vec::new(), Vec::new());
-    for property in record.message.properties.iter() {
-        match property {
-            PublishProperty::UserProperty(name, piece) if name.as_str() == BIRTH_PROPERTY => {
-                pieces.push(STANDARD.decode(piece.as_bytes()).unwrap_or_default())
+impl Doubt {
+    fn ends_with_rebirth(self) -> bool {
+        !matches!(self, Self::NoRoom | Self::Unusable | Self::Unseen)
+    }
+
+    fn explain(self, topic: SparkplugTopic<'_>) -> String {
+        let why = match self {
+            Self::Missing => "the link has not got",
+            Self::NoRoom => "the link has not got, or had no room for,",
+            Self::Unusable => "the link could not read, or had no room for, the last",
+            Self::Dead => "a death has ended the last",
+            Self::Break => "seq, bdSeq or an unknown alias shows that messages are missing since the last",
+            Self::Dropped => "a full queue or disk has dropped the last",
+            Self::Shed => "a limit of the link's queue may have dropped the last",
+            Self::Unseen => "the link's filters or its stream have left out",
+            Self::UnknownAlias => "an alias names no single metric in the last",
+        };
+        let remedy = match self {
+            Self::NoRoom => "divide the plant among several links".to_owned(),
+            Self::Unusable => {
+                "if it is too large or no Sparkplug B, quartet link refused lists it".to_owned()
             }
-            other => others.push(other),
-        }
+            Self::Unseen => "add the births there, or set sparkplug_aware".to_owned(),
+            _ => format!(
+                "ask the edge node for a rebirth, with --rebirth or quartet link rebirth {}/{}",
+                topic.group, topic.node
+            ),
+        };
+        format!("no known birth: {why} {}; {remedy}", topic.birth())
     }
-    pieces.first()?;
-    record.message = Message {
-        properties: PublishProperties::new(others).unwrap_or_default(),
-        ..Message::clone(&record.message)
+}
+
+/// The metrics of a record. If the target `shows_deaths`, one without metrics gets a nameless one.
+pub(crate) fn metrics(
+    record: &Record,
+    shows_deaths: bool,
+) -> Result<impl Iterator<Item = (SparkplugTopic<'_>, Metric)>, String> {
+    let (Message { topic, payload, .. }, unknown) = (&*record.message, Context::default());
+    let (text, context) = (topic.as_str(), record.context.as_deref().unwrap_or(&unknown));
+    let parsed =
+        SparkplugTopic::parse(text.strip_prefix(CERTIFICATES).filter(|_| context.is_late).unwrap_or(text));
+    let mut metrics = match (parsed, context.doubt) {
+        (None, _) if is_host_state(text) || is_of_broker(topic) => Vec::new(),
+        (None, _) => return Err("its topic is not spBv1.0/GROUP/KIND/NODE[/DEVICE]".to_owned()),
+        (Some(topic), Some(doubt)) => return Err(doubt.explain(topic)),
+        (Some(_), None) => quartet_sparkplug::decode(payload, &context.birth)?,
+    };
+    if metrics.is_empty() && context.is_death && shows_deaths {
+        metrics.push(Metric::null("".into(), DataType::Unknown));
     }
-    .into();
-    Some(Birth::read(&pieces.concat().into()).unwrap_or_default())
+    Ok(parsed.into_iter().cycle().zip(metrics))
 }

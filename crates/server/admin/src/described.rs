@@ -53,6 +53,8 @@ pub(crate) struct LinkDefinition {
     linger: Option<String>,
     patience: Option<String>,
     decode: Option<String>,
+    rebirth: Option<bool>,
+    no_seq_check: Option<bool>,
     table: Option<String>,
     kafka_topic: Option<String>,
     kafka_key: Option<String>,

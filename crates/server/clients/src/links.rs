@@ -8,6 +8,7 @@
 mod placement;
 mod secrets;
 pub mod session;
+pub mod sparkplug;
 pub mod supervisor;
 
 use std::collections::BTreeMap;

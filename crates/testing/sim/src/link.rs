@@ -138,7 +138,7 @@ impl NodeProcess {
                 runner.inbox.push(Record {
                     delivery,
                     message: message.into_message(),
-                    birth: None,
+                    context: None,
                     is_key_judged: false,
                 });
             }

@@ -1,196 +1,349 @@
-//! [`Births`]: which birth is in force at each position of a link.
+//! [`Births`]: which birth is in force at each record. A birth counts only while the link can know that.
 //!
-//! A birth becomes a note of the link before its record goes on. The note stays until a later birth and all records before that one are
-//! acknowledged. So a record finds the same birth, however often it is sent and by whichever runner.
+//! | what has happened since the birth | its aliases |
+//! | --- | --- |
+//! | a death, or an NBIRTH of its edge node | have ended |
+//! | messages are missing that never reached this cluster | are in doubt until the next birth |
+//! | the link's own queue may have dropped a birth | are in doubt, but the cluster's certificate can tell |
 
-use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quartet_broker::{LinkNote, Spans};
+use quartet_broker::{DropNote, LinkNote, Spans};
 use quartet_packet::sparkplug::{CERTIFICATES, SparkplugTopic};
-use quartet_sparkplug::Birth;
-use serde::{Deserialize, Serialize};
+use quartet_sparkplug::{Birth, Outline};
 
+use super::sequences::{self, Sequences};
+use super::timeline::{self, Event, EventKind, Timeline};
+use super::{Context, Doubt, Scope, carried};
 use crate::Record;
 
-/// Most bytes of memory for the births of one link: some two million metrics. Their notes, which every node has, take less.
-const MAXIMUM_BYTES: usize = 256 << 20;
-/// The cost of a birth beside its topic and its metrics.
-const OVERHEAD: usize = 2048;
+/// An NDEATH whose `bdSeq` is ahead by no more than this is of a session whose birth is missing. Any other is a late will.
+const MISSED_SESSIONS: u8 = 3;
 
-/// The births that the open records of a link may need.
-#[derive(Debug, Default)]
-pub struct Births {
-    /// By topic and position.
-    known: BTreeMap<(String, u64), Known>,
-    /// The topics of those whose predecessors are not forgotten yet, by position.
-    recent: BTreeMap<u64, String>,
-    bytes: usize,
-    changes: Vec<LinkNote>,
-}
+/// A certificate that the link has already is noted again only after so many milliseconds, since its note may be large.
+const NOTED_FOR: u64 = 10_000;
 
+/// Reads a note about what the link's queue has dropped.
+pub type Drops<'a> = &'a dyn Fn(DropNote<'_>) -> Spans;
+
+/// What a link knows of its edge nodes.
 #[derive(Debug)]
-struct Known {
-    head: Head,
-    birth: Arc<Birth>,
+pub struct Births {
+    scope: Scope,
+    checks_seq: bool,
+    timeline: Timeline,
+    sequences: Sequences,
+    /// The highest message number that the link has seen.
+    newest: u64,
 }
 
-/// The first line of a note. The birth follows it.
-#[derive(Debug, Serialize, Deserialize)]
-struct Head {
-    topic: String,
-    position: u64,
-    time: u64,
-    origin: Origin,
+/// The certificate that would explain a record.
+#[derive(Debug)]
+pub struct WantedCertificate {
+    /// The topic of its birth.
+    pub birth: String,
+    /// Its message must have one of these numbers: it is older than the record, and newer than each death and break.
+    pub numbers: Range<u64>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-enum Origin {
-    Birth,
-    /// Certificates come in any order, so that of a node does not end those of its devices.
-    Certificate,
-    /// A birth that cannot be used. It only ends the birth before it.
-    Unusable,
+/// A record, and the topics of the events that concern it.
+struct Subject<'a> {
+    record: &'a Record,
+    topic: SparkplugTopic<'a>,
+    outline: Outline,
+    own: String,
+    node: String,
+    breaks: String,
+}
+
+impl<'a> Subject<'a> {
+    fn of(record: &'a Record) -> Option<Self> {
+        let text = record.message.topic.as_str();
+        let topic = SparkplugTopic::parse(text).or_else(|| {
+            SparkplugTopic::parse(text.strip_prefix(CERTIFICATES)?).filter(|topic| topic.is_birth())
+        })?;
+        let outline = Outline::read(&record.message.payload);
+        Some(Self {
+            record,
+            topic,
+            outline,
+            own: topic.birth(),
+            node: topic.of_node("NBIRTH"),
+            breaks: topic.of_node("BREAK"),
+        })
+    }
+
+    fn event(&self, kind: EventKind, number: u64) -> Event {
+        let topic = if kind == EventKind::Break { &self.breaks } else { &self.own }.clone();
+        Event {
+            topic,
+            position: self.record.position(),
+            time: self.record.delivery.time.0,
+            kind,
+            number,
+            session: None,
+            birth: Arc::default(),
+        }
+    }
 }
 
 impl Births {
-    /// The keys of its notes begin with this.
-    pub const PREFIX: &str = "birth/";
+    /// Continues from the notes of earlier runners, which `notes` finds by the prefix of their keys.
+    pub fn new(scope: Scope, checks_seq: bool, notes: impl Fn(&str) -> Vec<LinkNote>) -> Self {
+        Self {
+            scope,
+            checks_seq,
+            timeline: Timeline::new(notes(timeline::PREFIX)),
+            sequences: Sequences::new(&notes(sequences::PREFIX)),
+            newest: 0,
+        }
+    }
 
-    /// Continues from the notes of earlier runners.
+    /// Learns from a record, and gives it its context. If that lacks a birth, a certificate may [`recover`](Self::recover) it.
+    pub fn explain(&mut self, record: &mut Record, drops: Drops<'_>) -> Option<WantedCertificate> {
+        let (context, wanted) = match (carried::take(record, self.checks_seq), Subject::of(record)) {
+            (Some(context), _) => (context, None),
+            (None, Some(subject)) => self.follow(&subject, drops),
+            (None, None) => {
+                (Context { is_written: !self.scope.is_only_context(record), ..Context::default() }, None)
+            }
+        };
+        record.context = Some(context.into());
+        wanted
+    }
+
+    /// Whether the link has the wanted certificate with this number, so that its payload is not needed.
     #[must_use]
-    pub fn new(notes: Vec<LinkNote>) -> Self {
-        let read = |LinkNote { value, .. }| {
-            let end = value.iter().position(|byte| *byte == b'\n')?;
-            Some(Known {
-                head: serde_json::from_slice(&value[..end]).ok()?,
-                birth: Birth::read(&value.slice(end + 1..)).unwrap_or_default().into(),
-            })
-        };
-        let mut births = Self::default();
-        notes.into_iter().filter_map(read).for_each(|known| births.insert(known));
-        births
+    pub fn has(&self, wanted: &WantedCertificate, number: u64, record: &Record) -> bool {
+        self.timeline.latest(&wanted.birth, record.position()).is_some_and(|own| own.number == number)
     }
 
-    /// Gives a record its birth, and learns from it if it is one. `missed` is asked with the topic of a birth.
-    pub fn explain(&mut self, record: &mut Record, missed: impl FnOnce(&str) -> Spans) {
-        if let Some(own) = super::take_birth(record) {
-            record.birth = Some(Ok(own.into()));
-            return;
-        }
-        let text = record.message.topic.as_str();
-        let original = text.strip_prefix(CERTIFICATES);
-        let Some(topic) = SparkplugTopic::parse(original.unwrap_or(text)) else { return };
-        match original {
-            None if topic.is_birth() => self.learn(topic, record, Origin::Birth),
-            Some(_) if topic.is_birth() && self.latest(topic, u64::MAX).is_none() => {
-                self.learn(topic, record, Origin::Certificate)
-            }
-            _ => {}
-        }
-        record.birth = Some(self.in_force(topic, record.position()).and_then(|Known { head, birth }| {
-            match missed(&head.topic).any_between(head.time, record.delivery.time.0) {
-                true => Err("a full queue or disk has dropped the last"),
-                false => Ok(Arc::clone(birth)),
-            }
-        }));
-    }
-
-    /// Forgets the births that no record from `first_open` on needs. Returns the notes that the log must have before records go on.
-    pub fn take_changes(&mut self, first_open: u64) -> Vec<LinkNote> {
-        let open = self.recent.split_off(&first_open);
-        for (position, topic) in std::mem::replace(&mut self.recent, open) {
-            let is_certificate = self
-                .known
-                .get(&(topic.clone(), position))
-                .is_none_or(|known| known.head.origin == Origin::Certificate);
-            if let Some(node) =
-                SparkplugTopic::parse(&topic).filter(|topic| topic.device.is_none() && !is_certificate)
+    /// Explains a record by the certificate that was wanted for it.
+    pub fn recover(&mut self, record: &mut Record, number: u64, payload: Option<&Bytes>) {
+        let Some(subject) = Subject::of(record) else { return };
+        match (payload, self.latest(&subject.own, &subject)) {
+            (Some(payload), _) => self.learn(&subject, EventKind::Certificate, number, payload),
+            (None, Some(own))
+                if own.kind == EventKind::Birth
+                    || (own.kind == EventKind::Certificate
+                        && own.time + NOTED_FOR <= record.delivery.time.0) =>
             {
-                let devices = SparkplugTopic { device: Some(""), ..node }.birth();
-                self.forget(&devices, |other| other.starts_with(&devices), position);
+                let again = Event {
+                    session: own.session,
+                    birth: Arc::clone(&own.birth),
+                    ..subject.event(EventKind::Certificate, number)
+                };
+                self.timeline.add(again, true);
             }
-            self.forget(&topic, |other| other == topic, position);
+            (None, _) => {}
         }
-        std::mem::take(&mut self.changes)
+        if self.latest(&subject.own, &subject).is_some_and(|own| own.number == number) {
+            self.check_aliases(&subject);
+            record.context =
+                Some(self.context(&subject, self.in_force(&subject, record.position()), None).into());
+        }
     }
 
-    fn in_force(&self, topic: SparkplugTopic<'_>, position: u64) -> Result<&Known, &'static str> {
-        let of_node = self
-            .latest(SparkplugTopic { device: None, ..topic }, position)
-            .filter(|known| known.head.origin != Origin::Certificate);
-        match self
-            .latest(topic, position)
-            .filter(|own| of_node.is_none_or(|node| node.head.position <= own.head.position))
-        {
-            Some(known) if known.head.origin == Origin::Unusable => {
-                Err("the link could not read, or had no room for, the last")
+    /// Returns the notes that the log must have, in this order, before records go on. All records before `first_open` are done.
+    pub fn take_changes(&mut self, first_open: u64) -> Vec<LinkNote> {
+        self.timeline.take_changes(first_open).into_iter().chain(self.sequences.take_changes()).collect()
+    }
+
+    fn latest(&self, topic: &str, subject: &Subject<'_>) -> Option<&Event> {
+        self.timeline.latest(topic, subject.record.position())
+    }
+
+    fn follow(&mut self, subject: &Subject<'_>, drops: Drops<'_>) -> (Context, Option<WantedCertificate>) {
+        let Subject { record, topic, .. } = *subject;
+        let (number, position) = (record.delivery.handle.number(), record.position());
+        let is_certificate = record.message.topic.is_dollar();
+        let is_live = !is_certificate && !self.scope.is_replayed(record);
+        self.newest = self.newest.max(number);
+        if topic.is_birth() {
+            // The certificate of a birth is the next message.
+            let number = number + u64::from(!is_certificate);
+            if is_live {
+                self.learn(subject, EventKind::Birth, number, &record.message.payload);
+            } else if self.is_news(subject, number) {
+                self.learn(subject, EventKind::Certificate, number, &record.message.payload);
             }
-            None if self.bytes > MAXIMUM_BYTES / 8 * 7 => Err("the link has not got, or had no room for,"),
-            found => found.ok_or("the link has not got"),
         }
+        if is_live && !matches!(topic.kind, "NCMD" | "DCMD" | "NDEATH") {
+            self.check_seq(subject, drops);
+        }
+        if is_live && topic.is_death() {
+            self.bury(subject);
+        }
+        let is_event = self.latest(&subject.own, subject).is_some_and(|own| own.position == position);
+        let in_force = self.in_force(subject, position - u64::from(topic.is_death()));
+        let gap = in_force.ok().filter(|_| !is_event).and_then(|own| self.own_gap(subject, own, drops));
+        if gap.is_none() && is_live && topic.is_data() {
+            self.check_aliases(subject);
+        }
+        let mut context =
+            self.context(subject, self.in_force(subject, position - u64::from(topic.is_death())), gap);
+        context.is_death = is_event && topic.is_death();
+        if topic.is_birth() && !is_live {
+            context.is_written = is_event
+                && self.scope.is_replayed(record)
+                && self.scope.names(&subject.own, record.delivery.time);
+        }
+        let wanted = (context.doubt.is_some() && topic.is_data()).then(|| WantedCertificate {
+            birth: subject.own.clone(),
+            numbers: self.oldest_certificate(subject, gap)..number,
+        });
+        (context, wanted)
     }
 
-    fn latest(&self, topic: SparkplugTopic<'_>, position: u64) -> Option<&Known> {
-        let key = (topic.birth(), position);
-        self.known
-            .range(..=&key)
-            .next_back()
-            .map(|(_, known)| known)
-            .filter(|known| known.head.topic == key.0)
+    /// Whether a retained birth with this number is newer than all that the link knows.
+    fn is_news(&self, subject: &Subject<'_>, number: u64) -> bool {
+        let is_unordered = |own: &Event| own.number == 0 && self.scope.is_replayed(subject.record);
+        !self.latest(&subject.own, subject).is_some_and(is_unordered) && number > self.newest_event(subject)
     }
 
-    fn learn(&mut self, topic: SparkplugTopic<'_>, record: &Record, origin: Origin) {
-        let (position, earlier) = (record.position(), self.latest(topic, record.position()));
-        // New topics leave an eighth, so that the known ones can be born again.
-        let room = if earlier.is_some() { MAXIMUM_BYTES } else { MAXIMUM_BYTES / 8 * 7 };
-        if earlier.map_or(self.bytes > room, |known| known.head.position == position) {
-            return;
-        }
-        let birth =
-            Birth::read(&record.message.payload).ok().filter(|birth| self.bytes + birth.size() <= room);
-        let head = Head {
-            topic: topic.birth(),
-            position,
-            time: record.delivery.time.0,
-            origin: if birth.is_some() { origin } else { Origin::Unusable },
+    fn newest_event(&self, subject: &Subject<'_>) -> u64 {
+        [&subject.own, &subject.node, &subject.breaks]
+            .iter()
+            .filter_map(|topic| Some(self.latest(topic, subject)?.number))
+            .max()
+            .unwrap_or(0)
+    }
+
+    /// If nothing is known to be missing, the certificate of the link's own birth shows that this is still in force.
+    fn oldest_certificate(&self, subject: &Subject<'_>, gap: Option<Doubt>) -> u64 {
+        let newest = self.newest_event(subject);
+        let confirms = |own: &Event| {
+            own.number == newest && (gap != Some(Doubt::Dropped) || own.kind == EventKind::Certificate)
         };
-        let birth = birth.unwrap_or_default();
-        self.changes.push(note(
-            position,
-            [&serde_json::to_vec(&head).unwrap_or_default()[..], b"\n", &birth.to_bytes()].concat().into(),
-        ));
-        self.insert(Known { head, birth: birth.into() });
+        newest + u64::from(gap.is_none() || !self.latest(&subject.own, subject).is_some_and(confirms))
     }
 
-    fn insert(&mut self, known: Known) {
-        self.bytes += known.size();
-        self.recent.insert(known.head.position, known.head.topic.clone());
-        self.known.insert((known.head.topic.clone(), known.head.position), known);
+    fn learn(&mut self, subject: &Subject<'_>, kind: EventKind, number: u64, payload: &Bytes) {
+        let session = subject.topic.device.is_none().then(|| Outline::read(payload).session).flatten();
+        let (kind, birth) =
+            Birth::read(payload).map_or((EventKind::Unusable, Birth::default()), |birth| (kind, birth));
+        self.newest = self.newest.max(number);
+        let matters = subject.topic.device.is_none() && self.sequences.get(&subject.node).is_some();
+        self.timeline.add(Event { session, birth: birth.into(), ..subject.event(kind, number) }, matters);
     }
 
-    /// Forgets the births before a position, in a run of topics that begins with `first`.
-    fn forget(&mut self, first: &str, is_in_run: impl Fn(&str) -> bool, before: u64) {
-        let run = self
-            .known
-            .range((first.to_owned(), 0)..)
-            .map(|(key, _)| key)
-            .take_while(|(topic, _)| is_in_run(topic));
-        for key in Vec::from_iter(run.filter(|(_, position)| *position < before).cloned()) {
-            self.bytes -= self.known.remove(&key).map_or(0, |known| known.size());
-            self.changes.push(note(key.1, Bytes::new()));
+    fn check_seq(&mut self, subject: &Subject<'_>, drops: Drops<'_>) {
+        let Subject { record, topic, node, .. } = subject;
+        let is_known = self.sequences.get(node).is_some()
+            || self.latest(&subject.own, subject).is_some()
+            || self.latest(node, subject).is_some();
+        let gap = (self.checks_seq && is_known)
+            .then(|| self.sequences.follow(node, record, subject.outline.seq))
+            .flatten();
+        let Some(before) = gap.filter(|_| topic.kind != "NBIRTH") else { return };
+        let now = record.delivery.time.0;
+        let sees_all = [("NDATA", ""), ("DBIRTH", "/+"), ("DDATA", "/+"), ("DDEATH", "/+")]
+            .iter()
+            .all(|(kind, device)| self.scope.has_seen(&(topic.of_node(kind) + device), before.time, now));
+        // What the link's own queue has dropped is judged by `own_gap`.
+        let is_own = drops(DropNote::Arrivals).any_between(before.time, now)
+            || has_shed(drops, (before.position, before.time), record);
+        if sees_all && !is_own {
+            self.timeline.add(subject.event(EventKind::Break, record.delivery.handle.number()), true);
+        }
+    }
+
+    /// An unknown alias is a sign of a missing birth, unless `seq` has shown all along that nothing is missing.
+    fn check_aliases(&mut self, subject: &Subject<'_>) {
+        let Subject { record, outline, .. } = subject;
+        let is_outdated = self.in_force(subject, record.position()).is_ok_and(|own| {
+            (own.kind == EventKind::Certificate || outline.seq.is_none())
+                && !outline.aliases.iter().all(|alias| own.birth.has_alias(*alias))
+                && !self.is_broken(subject, own)
+        });
+        if is_outdated && self.checks_seq {
+            self.timeline.add(subject.event(EventKind::Break, record.delivery.handle.number()), true);
+        }
+    }
+
+    fn bury(&mut self, subject: &Subject<'_>) {
+        let (is_node, cursor) = (subject.topic.device.is_none(), self.sequences.get(&subject.node));
+        // A will has the number of its CONNECT.
+        let number =
+            self.newest.max(self.newest_event(subject)).max(cursor.map_or(0, |cursor| cursor.number + 1));
+        let born = self.latest(&subject.node, subject).and_then(|node| node.session).filter(|_| is_node);
+        let kind = match born.zip(subject.outline.session).map(|(born, dead)| dead.wrapping_sub(born) as u8) {
+            None | Some(0) => EventKind::Death,
+            Some(1..=MISSED_SESSIONS) if self.checks_seq => EventKind::Break,
+            Some(_) => return,
+        };
+        let matters = is_node && (cursor.is_some() || born.is_some());
+        self.timeline.add(subject.event(kind, number), matters);
+    }
+
+    /// The last birth up to this position, unless it has ended.
+    fn in_force(&self, subject: &Subject<'_>, position: u64) -> Result<&Event, Doubt> {
+        let [own, node] = [&subject.own, &subject.node].map(|topic| self.timeline.latest(topic, position));
+        match own.filter(|own| node.is_none_or(|node| !node.ends(own))) {
+            Some(own) if own.kind == EventKind::Unusable => Err(Doubt::Unusable),
+            Some(own) if own.kind == EventKind::Death => Err(Doubt::Dead),
+            Some(own)
+                if subject.topic.is_data()
+                    && self.scope.is_replayed(subject.record)
+                    && subject.record.delivery.handle.number() < own.number =>
+            {
+                Err(Doubt::Missing)
+            }
+            Some(own) => Ok(own),
+            None if node.is_some_and(|node| node.kind == EventKind::Death) => Err(Doubt::Dead),
+            None if self.timeline.takes_new_topics() => Err(Doubt::Missing),
+            None => Err(Doubt::NoRoom),
+        }
+    }
+
+    fn is_broken(&self, subject: &Subject<'_>, own: &Event) -> bool {
+        self.checks_seq && self.latest(&subject.breaks, subject).is_some_and(|last| last.number >= own.number)
+    }
+
+    /// Why the link itself may have missed a later birth than its own.
+    fn own_gap(&self, subject: &Subject<'_>, own: &Event, drops: Drops<'_>) -> Option<Doubt> {
+        let now = subject.record.delivery.time.0;
+        if self.is_broken(subject, own) {
+            None
+        } else if [&subject.own, &subject.node]
+            .iter()
+            .any(|topic| drops(DropNote::Birth(topic)).any_between(own.time, now))
+        {
+            Some(Doubt::Dropped)
+        } else if has_shed(drops, (own.position, own.time), subject.record) {
+            Some(Doubt::Shed)
+        } else {
+            (!self.scope.has_seen_births(&subject.own, own.time, now)).then_some(Doubt::Unseen)
+        }
+    }
+
+    fn context(&self, subject: &Subject<'_>, in_force: Result<&Event, Doubt>, gap: Option<Doubt>) -> Context {
+        let Subject { record, topic, outline, .. } = subject;
+        let has_aliases = !outline.aliases.is_empty();
+        let doubt = match in_force {
+            Ok(own) if has_aliases && self.is_broken(subject, own) => Some(Doubt::Break),
+            Ok(own) if has_aliases => gap.or(outline
+                .aliases
+                .iter()
+                .any(|alias| !own.birth.has_alias(*alias))
+                .then_some(Doubt::UnknownAlias)),
+            Ok(_) => None,
+            Err(doubt) => (has_aliases || outline.lacks_types).then_some(doubt),
+        };
+        Context {
+            birth: in_force.map(|own| Arc::clone(&own.birth)).unwrap_or_default(),
+            doubt: doubt.filter(|_| !topic.is_birth()),
+            is_written: !self.scope.is_only_context(record),
+            is_late: record.message.topic.is_dollar() || self.scope.is_replayed(record),
+            ..Context::default()
         }
     }
 }
 
-impl Known {
-    fn size(&self) -> usize {
-        OVERHEAD + 3 * self.head.topic.len() + self.birth.size()
-    }
-}
-
-fn note(position: u64, value: Bytes) -> LinkNote {
-    LinkNote { key: format!("{}{position}", Births::PREFIX), value }
+/// Whether the link's queue has lost waiting messages between a position with its date, and a record.
+fn has_shed(drops: Drops<'_>, (position, time): (u64, u64), record: &Record) -> bool {
+    drops(DropNote::Oldest).any_between(position + 1, record.position())
+        || drops(DropNote::Newest).any_between(time, record.delivery.time.0)
 }

@@ -29,6 +29,12 @@ pub(super) struct DefinitionFlags {
     /// Payload decoder: sparkplug forwards each Sparkplug B metric separately, with the name and type from its birth message
     #[arg(long, value_name = "FORMAT")]
     decode: Option<String>,
+    /// With --decode: ask an edge node for a rebirth when its data lacks a birth, at most every 30 s
+    #[arg(long)]
+    rebirth: bool,
+    /// With --decode: trust a birth across a break in seq, for edge nodes that count wrongly; a lost birth then gives wrong names
+    #[arg(long)]
+    no_seq_check: bool,
     /// Forward only messages for which this jq expression is true, such as '.celsius > 90'
     #[arg(long = "where", value_name = "JQ")]
     condition: Option<String>,
@@ -188,6 +194,8 @@ impl DefinitionFlags {
             linger: self.linger.map(|linger| format!("{}ms", linger.as_millis())),
             patience: self.patience.map(|time| format!("{}s", time.as_millis().div_ceil(1000))),
             decode: self.decode,
+            rebirth: self.rebirth,
+            no_seq_check: self.no_seq_check,
             table: self.table,
             columns: self.column,
             upsert: self.upsert,

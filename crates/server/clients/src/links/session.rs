@@ -3,15 +3,17 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::{
-    Ack, Acknowledge, COPIES_IN_AN_ENTRY, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex,
-    Message, MessageHandle, Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
+    Ack, Acknowledge, Broker, COPIES_IN_AN_ENTRY, ClusterCommand, ConnectionCommand, LinkNote, LinkView,
+    LogIndex, Message, MessageHandle, Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink, Timestamp,
 };
 use quartet_connection::Connection;
 use quartet_edge::limits::payloads::{LARGE, Purpose};
 use quartet_link::mqtt::BridgeCommand;
+use quartet_link::sparkplug::Scope;
 use quartet_link::{Record, SessionEvent};
 use quartet_link_runner::{LinkLost, LinkSession};
 use quartet_packet::{PacketId, PublishProperties, Topic};
@@ -168,7 +170,7 @@ impl LinkSession for TakenLink {
                         Ok(SessionEvent::Record(Record {
                             delivery,
                             message,
-                            birth: None,
+                            context: None,
                             is_key_judged: replica.uses_keys(),
                         }))
                     }
@@ -205,6 +207,32 @@ impl LinkSession for TakenLink {
         self.context.replica.read(|broker| {
             broker.receivers().notes().with_prefix(self.link.slot, prefix).take(most).collect()
         })
+    }
+
+    fn date(&self) -> Timestamp {
+        self.context.replica.read(Broker::date)
+    }
+
+    fn scope(&self, stream: Option<&str>) -> Scope {
+        let (epochs, filters) = self.context.replica.read(|broker| {
+            let stream = stream.and_then(|name| broker.receivers().stream(name));
+            let filters = stream
+                .map(|stream| stream.rules.filters.iter().map(|filter| filter.as_str().to_owned()).collect());
+            (broker.receivers().link_epochs(self.link.slot), filters)
+        });
+        Scope::new(&epochs, filters)
+    }
+
+    fn certificate(&self, birth: &str) -> Option<MessageHandle> {
+        self.context.replica.read(|broker| super::sparkplug::certificate(broker, birth))
+    }
+
+    fn payload(&self, handle: MessageHandle) -> BoxFuture<'static, Option<Bytes>> {
+        let replica = self.context.replica.clone();
+        let read = tokio::task::spawn_blocking(move || {
+            Some(replica.find_messages(&[handle]).pop()??.payload.clone())
+        });
+        read.map(|payload| payload.ok().flatten()).boxed()
     }
 
     fn relay(&mut self, steps: Vec<RelayStep>) -> BoxFuture<'_, Result<Relayed, LinkLost>> {

@@ -14,7 +14,7 @@ use tokio::runtime::{Builder, Runtime};
 use tokio_util::task::AbortOnDropHandle;
 
 use super::session::TakenLink;
-use super::{RunningLinks, placement, stream_name};
+use super::{RunningLinks, placement, sparkplug, stream_name};
 use crate::context::ClientContext;
 use quartet_configuration::for_node::NodeConfig;
 
@@ -55,12 +55,17 @@ impl Supervisor {
 
     async fn supervise(mut self) {
         let mut has_links = self.context.replica.has_links();
-        // A link that is changed gets another key, which drops its runner.
-        let mut supervised: BTreeMap<(Utf8String, LogIndex), Supervised> = BTreeMap::new();
+        // A link that is changed gets another key, which drops its runner. So does an upgrade, for a link that decodes.
+        let mut supervised: BTreeMap<(Utf8String, LogIndex, Option<u16>), Supervised> = BTreeMap::new();
         while !supervised.is_empty() || has_links.wait_for(|has| *has).await.is_ok() {
             let (status, mut before) = (self.context.replica.status(), std::mem::take(&mut supervised));
             for link in self.context.replica.read(|broker| broker.inspect().links().collect::<Vec<_>>()) {
-                let key = (link.name.clone(), link.link.changed_at);
+                let version = link
+                    .link
+                    .definition
+                    .contains(r#""decode":"#)
+                    .then(|| self.context.replica.cluster_version());
+                let key = (link.name.clone(), link.link.changed_at, version);
                 let mut part = before.remove(&key).unwrap_or_default();
                 self.check(link, &mut part, &status);
                 supervised.insert(key, part);
@@ -101,6 +106,12 @@ impl Supervisor {
         let task = async move {
             let plan = LinkDefinition::from_json(&link.link.definition)
                 .and_then(|definition| LinkPlan::new(&name, definition));
+            if let Some(command) =
+                context.replica.read(|broker| sparkplug::widening(broker, &link, plan.as_ref().ok()?))
+            {
+                context.replica.propose_cluster(&command);
+                return Err(LinkLost);
+            }
             let mut session = TakenLink::hold(context, link).await?;
             match plan {
                 Ok(plan) => running.runner(name, stream, plan, progress).run(&mut session).await,

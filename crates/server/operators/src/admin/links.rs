@@ -289,21 +289,27 @@ fn define(replica: &Replica, request: &ChangeLink, before: Option<&LinkView>) ->
         Some(_) => {}
         None => replica.read(|broker| check_room(broker, name))?,
     }
+    let filters = plan.subscriptions(replica.cluster_version());
     Ok(LinkChange::Define {
         definition: plan.definition.to_json().into(),
         options: plan.options(),
         filters: match &plan.definition.from_stream {
-            Some(stream) => vec![replica.read(|broker| stream_filter(broker, stream, &plan))?],
+            Some(stream) => vec![replica.read(|broker| stream_filter(broker, stream, &plan, before))?],
             None if plan.shape.decodes && replica.read(|broker| broker.settings().sparkplug_aware) => {
-                plan.filters.iter().filter_map(certificates_of).chain(plan.filters.clone()).collect()
+                filters.iter().filter_map(certificates_of).chain(filters.clone()).collect()
             }
-            None => plan.filters,
+            None => filters,
         },
     })
 }
 
 /// The filter with which a link reads a stream.
-fn stream_filter(broker: &Broker, name: &str, plan: &LinkPlan) -> Result<TopicFilter, Status> {
+fn stream_filter(
+    broker: &Broker,
+    name: &str,
+    plan: &LinkPlan,
+    before: Option<&LinkView>,
+) -> Result<TopicFilter, Status> {
     let next =
         super::streams::find(broker, name).map_err(|status| refused(status.message()))?.positions().end;
     let text = plan.definition.since.as_deref().unwrap_or("earliest");
@@ -313,10 +319,14 @@ fn stream_filter(broker: &Broker, name: &str, plan: &LinkPlan) -> Result<TopicFi
         }
         start => start.ok_or_else(|| format!("since: {text:?} is no start; write {STARTS}")),
     };
-    let (start, filter) = (
-        Some(start.map_err(Status::invalid_argument)?),
-        plan.filters.first().map_or("#", TopicFilter::as_str),
-    );
+    // Another filter would read the past again.
+    let kept = before.and_then(|view| broker.receivers().link_epochs(view.slot).pop()?.subscriptions.pop());
+    let (start, new) =
+        (Some(start.map_err(Status::invalid_argument)?), plan.subscriptions(broker.cluster_version()));
+    let filter = kept
+        .as_deref()
+        .and_then(StreamRequest::parse)
+        .map_or(new.first().map_or("#", TopicFilter::as_str), |kept| kept.filter);
     topic_filter(&StreamRequest { name, start, notifies: false, filter }.text())
 }
 

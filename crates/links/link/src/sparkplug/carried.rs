@@ -1,0 +1,59 @@
+//! A dead letter carries its part of its birth in user properties, since another birth may be in force at its retry.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use quartet_broker::Message;
+use quartet_packet::{PublishProperties, PublishProperty, Utf8String};
+use quartet_sparkplug::Birth;
+
+use super::{Context, Doubt};
+use crate::Record;
+
+const BIRTH: &str = "quartet.birth";
+
+/// The birth from before a break in `seq`. It counts only if an operator has turned the check off.
+const DOUBTED_BIRTH: &str = "quartet.birth-in-doubt";
+
+/// In Base64 so many bytes fit into one property.
+const PROPERTY_BYTES: usize = 48_000;
+
+/// The properties with which a record becomes a dead letter.
+pub(crate) fn with_birth(record: &Record) -> PublishProperties {
+    let Some(context) = &record.context else { return record.message.properties.clone() };
+    let part = || context.birth.part_for(&record.message.payload).unwrap_or_default();
+    let (name, part) = match context.doubt {
+        None => (BIRTH, part().to_bytes()),
+        Some(Doubt::Break) => (DOUBTED_BIRTH, part().to_bytes()),
+        Some(_) => (BIRTH, Default::default()),
+    };
+    let text = |text: &str| Utf8String::try_from(text).unwrap_or_default();
+    let pieces = part.chunks(PROPERTY_BYTES).chain(part.is_empty().then_some(&[][..]));
+    let added = Vec::from_iter(
+        pieces.map(|piece| PublishProperty::UserProperty(text(name), text(&STANDARD.encode(piece)))),
+    );
+    PublishProperties::new(Vec::from_iter(record.message.properties.iter().chain(added.clone())))
+        .or_else(|_| PublishProperties::new(added))
+        .unwrap_or_default()
+}
+
+/// Takes the birth out of a record that was a dead letter.
+pub(super) fn take(record: &mut Record, checks_seq: bool) -> Option<Context> {
+    let (mut pieces, mut others, mut doubt) = (Vec::new(), Vec::new(), None);
+    for property in record.message.properties.iter() {
+        match property {
+            PublishProperty::UserProperty(name, piece) if [BIRTH, DOUBTED_BIRTH].contains(&name.as_str()) => {
+                doubt = (checks_seq && name.as_str() == DOUBTED_BIRTH).then_some(Doubt::Break);
+                pieces.push(STANDARD.decode(piece.as_bytes()).unwrap_or_default());
+            }
+            other => others.push(other),
+        }
+    }
+    pieces.first()?;
+    record.message = Message {
+        properties: PublishProperties::new(others).unwrap_or_default(),
+        ..Message::clone(&record.message)
+    }
+    .into();
+    let birth = Birth::read(&pieces.concat().into()).unwrap_or_default().into();
+    Some(Context { birth, doubt, is_written: true, is_late: true, ..Context::default() })
+}

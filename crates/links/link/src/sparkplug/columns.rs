@@ -1,0 +1,63 @@
+//! The columns of a table of metrics.
+
+use quartet_packet::sparkplug::SparkplugTopic;
+use quartet_sparkplug::{Metric, Value};
+
+/// The columns that tables of 0.5.0 lack. Users may have their own of these names, so a table gets them only if it has all three.
+pub const STATE_COLUMNS: [&str; 3] = ["quality", "online", "problem"];
+
+/// Reads one column of a metric.
+pub type MetricField = fn(SparkplugTopic<'_>, &Metric) -> Option<String>;
+
+/// The columns of a table of metrics, beside `position` and `time`. `device_id` is never NULL, so that it can be part of a key.
+pub(crate) const COLUMNS: [(&str, &str, MetricField); 14] =
+    [
+        ("group_id", "text", |topic, _| Some(topic.group.to_owned())),
+        ("node_id", "text", |topic, _| Some(topic.node.to_owned())),
+        ("device_id", "text", |topic, _| Some(topic.device.unwrap_or_default().to_owned())),
+        ("kind", "text", |topic, _| Some(topic.kind.to_owned())),
+        ("name", "text", |_, metric| Some(up_to_nul(&metric.name))),
+        ("type", "text", |_, metric| Some(format!("{:?}", metric.data_type))),
+        ("value_number", "numeric", |_, metric| {
+            if let Value::Number(number) = &metric.value { Some(number.clone()) } else { None }
+        }),
+        ("value_boolean", "boolean", |_, metric| {
+            matches!(metric.value, Value::Boolean(_)).then(|| metric.value.json())
+        }),
+        ("value_text", "text", |_, metric| {
+            if let Value::Text(text) = &metric.value { Some(up_to_nul(text)) } else { None }
+        }),
+        ("value_json", "jsonb", |_, metric| {
+            if let Value::Json(json) = &metric.value { Some(strings_up_to_nul(json)) } else { None }
+        }),
+        ("historical", "boolean", |_, metric| Some(metric.is_historical.to_string())),
+        ("quality", "integer", |_, metric| metric.quality.map(|code| code.to_string())),
+        ("online", "boolean", |topic, _| Some((!topic.is_death()).to_string())),
+        ("problem", "text", |_, metric| metric.problem.clone()),
+    ];
+
+/// PLCs end a string with NUL, and leave the rest of its buffer behind that. PostgreSQL takes no NUL.
+fn up_to_nul(text: &str) -> String {
+    text.split('\0').next().unwrap_or_default().to_owned()
+}
+
+/// The same for each string in JSON.
+fn strings_up_to_nul(json: &str) -> String {
+    let (mut kept, mut is_cut, mut is_escaped) = (String::with_capacity(json.len()), false, false);
+    for (at, letter) in json.char_indices() {
+        if !is_escaped {
+            is_cut = letter != '"' && (is_cut || json[at..].starts_with("\\u0000"));
+        }
+        is_escaped = !is_escaped && letter == '\\';
+        kept.extend((!is_cut).then_some(letter));
+    }
+    kept
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn each_string_ends_at_its_nul() {
+        assert_eq!(super::strings_up_to_nul(r#"["a\u0000\"b\\","\\u0000",1]"#), r#"["a","\\u0000",1]"#);
+    }
+}

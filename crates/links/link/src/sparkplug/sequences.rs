@@ -1,0 +1,80 @@
+//! The last `seq` of each edge node. It is a note of the link, since a failover is just when messages get lost.
+
+use std::collections::{BTreeSet, HashMap};
+
+use quartet_broker::{LinkNote, text_digest};
+use serde::{Deserialize, Serialize};
+
+use crate::{Record, note, read_note};
+
+/// The keys of these notes begin with this.
+pub(super) const PREFIX: &str = "seq/";
+
+/// The edge nodes of which a link has known a birth, by the topic of their NBIRTH. Each has an event in the timeline, which bounds them.
+#[derive(Debug, Default)]
+pub(super) struct Sequences {
+    by_node: HashMap<String, Cursor>,
+    changed: BTreeSet<String>,
+}
+
+/// The last message of an edge node that had a `seq`.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(super) struct Cursor {
+    pub(super) position: u64,
+    pub(super) time: u64,
+    pub(super) number: u64,
+    seq: u8,
+    /// The messages since then without one. Each may have used up a number.
+    unnumbered: u8,
+    /// Whether `seq` has ever changed. Simple programs always send the same.
+    counts: bool,
+    /// A hash of its topic and payload. A bridge may bring it twice.
+    content: u64,
+}
+
+impl Sequences {
+    pub(super) fn new(notes: &[LinkNote]) -> Self {
+        let read =
+            |note: &LinkNote| Some((note.key.strip_prefix(PREFIX)?.to_owned(), read_note(&note.value)?));
+        Self { by_node: notes.iter().filter_map(read).collect(), changed: BTreeSet::new() }
+    }
+
+    pub(super) fn get(&self, node: &str) -> Option<&Cursor> {
+        self.by_node.get(node)
+    }
+
+    /// Takes the next message of an edge node. Returns the one before it, if others are missing between them.
+    pub(super) fn follow(&mut self, node: &str, record: &Record, seq: Option<u8>) -> Option<Cursor> {
+        let (before, position) = (self.get(node).copied(), record.position());
+        if before.is_some_and(|before| before.position >= position) {
+            return None;
+        }
+        let next = match seq {
+            None => {
+                before.map(|before| Cursor { unnumbered: before.unnumbered.saturating_add(1), ..before })?
+            }
+            Some(seq) => Cursor {
+                position,
+                time: record.delivery.time.0,
+                number: record.delivery.handle.number(),
+                seq,
+                unnumbered: 0,
+                counts: before.is_some_and(|before| before.counts || before.seq != seq),
+                content: text_digest(record.message.topic.as_str())
+                    ^ u64::from(crc32fast::hash(&record.message.payload)),
+            },
+        };
+        self.by_node.insert(node.to_owned(), next);
+        self.changed.insert(node.to_owned());
+        before.filter(|before| match next.seq.wrapping_sub(before.seq) {
+            0 => next.counts && next.content != before.content,
+            step => step - 1 > before.unnumbered,
+        })
+    }
+
+    pub(super) fn take_changes(&mut self) -> impl Iterator<Item = LinkNote> {
+        std::mem::take(&mut self.changed)
+            .into_iter()
+            .map(|node| note(&[PREFIX, &node].concat(), &self.get(&node)))
+    }
+}
