@@ -6,6 +6,7 @@
 //! A pooler may give each transaction another connection. So no statement has a name, and all settings end with their transaction.
 
 mod connection;
+mod deaths;
 mod rows;
 mod statements;
 mod tables;
@@ -21,6 +22,7 @@ use crate::batches::BatchTarget;
 use crate::failure::{Failure, WRITE_TIMEOUT, explained, step};
 use crate::hosts::first_open;
 use connection::Connection;
+use deaths::Deaths;
 use rows::Rows;
 use tables::{Layout, Tables};
 
@@ -43,6 +45,7 @@ pub(crate) struct PostgresTarget<'a> {
     number: i64,
     position: i64,
     careful_batches: u32,
+    deaths: Deaths,
 }
 
 impl<'a> PostgresTarget<'a> {
@@ -74,7 +77,16 @@ impl<'a> PostgresTarget<'a> {
         let position = claimed.first().ok_or_else(shut_out)?.try_get(0)?;
         connection.client.batch_execute("COMMIT").await?;
         connection.is_open = false;
-        Ok(Self { runner, connection, tables, layout, number, position, careful_batches: 0 })
+        Ok(Self {
+            runner,
+            connection,
+            tables,
+            layout,
+            number,
+            position,
+            careful_batches: 0,
+            deaths: Deaths::default(),
+        })
     }
 
     /// Writes rows, and returns those that have failed. `None` if the table is not as it was when they were made.
@@ -115,6 +127,7 @@ impl BatchTarget for PostgresTarget<'_> {
     }
 
     async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure> {
+        self.deaths.note(records);
         // The caller's time-out ends this if the table never stops changing.
         loop {
             let (rows, mut dispositions) = Rows::of(&self.runner.plan.shape, &self.layout, records);
@@ -159,7 +172,9 @@ impl BatchTarget for PostgresTarget<'_> {
     }
 
     async fn reopen(&mut self) -> Result<(), Failure> {
-        Self::open(self.runner, self.tables.plan, self.number).await.map(|new| *self = new)
+        Self::open(self.runner, self.tables.plan, self.number)
+            .await
+            .map(|new| *self = Self { deaths: std::mem::take(&mut self.deaths), ..new })
     }
 
     async fn undo(&mut self) -> Result<(), Failure> {
@@ -171,6 +186,7 @@ impl BatchTarget for PostgresTarget<'_> {
 
     async fn commit(&mut self, until: u64, refused: &[(Record, Refusal)]) -> Result<(), Failure> {
         self.connection.begin().await?;
+        self.deaths.mark(&self.connection.client, &self.tables.rows, self.layout.deaths, until).await?;
         let (until, notes) = (until.cast_signed(), Rows::of_refused(refused, self.connection.has_utf8));
         let mut parameters = if refused.is_empty() { Vec::new() } else { notes.parameters() };
         let statement = statements::finish(&self.tables, parameters.len());

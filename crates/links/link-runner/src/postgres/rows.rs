@@ -6,17 +6,19 @@ use quartet_link::message_json::PropertiesJson;
 use quartet_link::{Disposition, Field, Hint, Part, Record, Refusal, Rejection, Shape};
 use tokio_postgres::types::{ToSql, Type};
 
+use super::deaths::DeathsShown;
 use super::tables::Layout;
 use crate::batches::Shaped;
 
 /// The names of the arrays before those of the fields. `place` is that of the record in its batch.
-pub(super) const ARRAYS: [(&str, &str); 6] = [
+pub(super) const ARRAYS: [(&str, &str); 7] = [
     ("place", "integer"),
     ("position", "bigint"),
     ("time", "timestamptz"),
     ("topic", "text"),
     ("payload", "bytea"),
     ("properties", "text"),
+    ("is_live", "boolean"),
 ];
 
 #[derive(Default)]
@@ -27,12 +29,14 @@ pub(super) struct Rows {
     topics: Vec<String>,
     payloads: Vec<Vec<u8>>,
     properties: Vec<String>,
+    are_live: Vec<bool>,
     fields: Vec<Vec<Option<String>>>,
 }
 
 /// What differs between the rows of one record.
 struct Row {
     time: SystemTime,
+    is_live: bool,
     payload: Option<Vec<u8>>,
     /// The values, or why one does not fit its column.
     values: Result<Vec<Option<String>>, String>,
@@ -41,6 +45,8 @@ struct Row {
 impl Rows {
     /// The rows of the first records, and the disposition of each if the database takes them.
     pub(super) fn of(shape: &Shape, layout: &Layout, records: &[Record]) -> (Self, Vec<Disposition>) {
+        let with_deaths = (layout.deaths == DeathsShown::AsRows).then(|| shape.with_deaths());
+        let shape = with_deaths.as_ref().unwrap_or(shape);
         let Shaped { mut dispositions, parts } = Shaped::new(shape, records, |part| row(layout, part));
         let mut rows = Self { fields: vec![Vec::new(); layout.fields.len()], ..Self::default() };
         let (has_topic, has_properties) = (layout.has("topic"), layout.has("properties"));
@@ -50,7 +56,8 @@ impl Rows {
                 continue;
             }
             let record = &records[place];
-            for Row { time, payload, values } in parts {
+            for Row { time, is_live, payload, values } in parts {
+                rows.are_live.extend(shape.decodes.then_some(is_live));
                 rows.push(place, record, time);
                 rows.topics.extend(has_topic.then(|| record.message.topic.as_str().to_owned()));
                 rows.properties.extend(has_properties.then(|| properties(record)));
@@ -96,13 +103,14 @@ impl Rows {
 
     /// The arrays, in the order of [`ARRAYS`] and then of the fields.
     pub(super) fn parameters(&self) -> Vec<(&(dyn ToSql + Sync), Type)> {
-        let standard: [(&(dyn ToSql + Sync), Type); 6] = [
+        let standard: [(&(dyn ToSql + Sync), Type); 7] = [
             (&self.places, Type::INT4_ARRAY),
             (&self.positions, Type::INT8_ARRAY),
             (&self.times, Type::TIMESTAMPTZ_ARRAY),
             (&self.topics, Type::TEXT_ARRAY),
             (&self.payloads, Type::BYTEA_ARRAY),
             (&self.properties, Type::TEXT_ARRAY),
+            (&self.are_live, Type::BOOL_ARRAY),
         ];
         standard.into_iter().chain(self.fields.iter().map(|column| (column as _, Type::TEXT_ARRAY))).collect()
     }
@@ -117,6 +125,7 @@ fn row(layout: &Layout, part: &Part<'_>) -> Result<(Row, usize), String> {
         .map(|(column, value)| column.column_type.text(value, matches!(column.field, Field::Time)));
     let row = Row {
         time: part.time(),
+        is_live: part.is_live(),
         payload: layout.has("payload").then(|| part.bytes().to_vec()),
         values: texts.collect(),
     };

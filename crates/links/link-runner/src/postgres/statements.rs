@@ -46,16 +46,25 @@ fn insert(tables: &Tables<'_>, layout: &Layout, source: &str) -> String {
     let key = list(tables.plan.upsert.iter().map(|name| quoted(name)));
     // A message that is retried comes late, and must not replace a newer one.
     let age = |table: &str| comparable(&format!("{table}.\"time\""), &layout.time_type);
-    let is_newer = format!(" WHERE ({} > {}) IS NOT TRUE", age("stored"), age("excluded"));
+    let mut is_newer = format!(" WHERE ({} > {}) IS NOT TRUE", age("stored"), age("excluded"));
+    // The clock of an edge node may be set back. So a live metric replaces whatever an earlier message has written.
+    let trusts_order = tables.plan.has_metrics && layout.has("time");
+    let live = if trusts_order { "CASE WHEN is_live THEN place END" } else { "NULL::integer" };
+    if trusts_order {
+        let new_key = list(tables.plan.upsert.iter().map(|name| format!("excluded.{}", quoted(name))));
+        is_newer +=
+            &format!(" OR ({new_key}) IN (SELECT {key} FROM quartet_made WHERE quartet_live IS NOT NULL)");
+    }
     // For a unique index, keys with NULL all differ.
     let (distinct, newest) =
-        (format!("{key}, CASE WHEN num_nulls({key}) > 0 THEN quartet_nth END"), age("made"));
+        (format!("{key}, CASE WHEN num_nulls({key}) > 0 THEN quartet_nth END"), age("quartet_made"));
     format!(
-        "{into} SELECT DISTINCT ON ({distinct}) {} FROM (SELECT {}, nth AS quartet_nth FROM {source}) AS made
-         ORDER BY {distinct}, {newest} DESC NULLS LAST, quartet_nth DESC
+        "WITH quartet_made AS (SELECT {}, nth AS quartet_nth, {live} AS quartet_live FROM {source})
+         {into} SELECT DISTINCT ON ({distinct}) {} FROM quartet_made
+         ORDER BY {distinct}, quartet_live DESC NULLS LAST, {newest} DESC NULLS LAST, quartet_nth DESC
          ON CONFLICT ({key}) DO UPDATE SET {}{is_newer}",
-        list(names()),
         select(layout),
+        list(names()),
         list(names().map(|name| format!("{name} = excluded.{name}")))
     )
 }

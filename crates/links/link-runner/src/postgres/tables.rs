@@ -2,9 +2,11 @@
 
 use quartet_link::Field;
 use quartet_link::postgres::{Column, ColumnType, PostgresPlan};
+use quartet_link::sparkplug::STATE_COLUMNS;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Error};
 
+use super::deaths::DeathsShown;
 use super::statements::quoted;
 use crate::failure::Failure;
 
@@ -51,6 +53,7 @@ pub(super) struct Layout {
     standard: Vec<&'static str>,
     /// The type of the column `time`; empty if there is none.
     pub(super) time_type: String,
+    pub(super) deaths: DeathsShown,
 }
 
 pub(super) struct FieldColumn {
@@ -131,10 +134,13 @@ impl<'a> Tables<'a> {
         }
         let found = self.columns(client).await?;
         let has = |name: &str| found.iter().any(|column| column.name == name);
-        let has_metrics =
-            plan.has_metrics && plan.columns.iter().all(|column| !is_of_metrics(column) || has(&column.name));
+        let has_metrics = plan.has_metrics
+            && plan
+                .columns
+                .iter()
+                .all(|column| !is_of_metrics(column) || is_of_state(column) || has(&column.name));
         if has_metrics || STANDARD.iter().all(|(name, _)| has(name)) {
-            let new = own().filter(|(column, _)| !has(&column.name));
+            let new = own().filter(|(column, _)| !has(&column.name) && !is_of_state(column));
             statements.extend(
                 new.map(|(_, sql)| format!("ALTER TABLE {} ADD COLUMN IF NOT EXISTS {sql}", self.rows)),
             );
@@ -167,7 +173,13 @@ impl<'a> Tables<'a> {
             }
         }
         if missing.iter().any(|statement| statement.contains(&format!(" {} ", self.rows))) {
-            let own = self.plan.columns.iter().map(|column| (column.name.as_str(), column.sql_type));
+            let is_new = found.is_empty();
+            let own = self
+                .plan
+                .columns
+                .iter()
+                .filter(|column| is_new || !is_of_state(column))
+                .map(|column| (column.name.as_str(), column.sql_type));
             for (name, sql_type) in own.chain(self.standard()) {
                 let sql_type = sql_type
                     .replace("timestamptz", "timestamp with time zone")
@@ -236,12 +248,30 @@ impl<'a> Tables<'a> {
                 "the table {table} has no column \"payload\"; name its columns with --column"
             ));
         }
+        let has_state = plan.has_metrics && !STATE_COLUMNS.into_iter().any(lacks);
+        let is_standard = |name: &str, sql_type: &str| {
+            found.iter().any(|column| column.name == name && column.column_type.name == sql_type)
+                && plan.columns.iter().all(|column| column.name != name || is_of_metrics(column))
+        };
+        let can_mark = is_standard("online", "boolean")
+            && is_standard("position", "bigint")
+            && ["group_id", "node_id", "device_id"].iter().all(|name| is_standard(name, "text"));
+        // With the time in its key, a table is a history too.
+        let is_history = plan.upsert.is_empty() || plan.upsert.iter().any(|key| key == "time");
+        layout.deaths = match (has_state, is_history) {
+            (true, true) => DeathsShown::AsRows,
+            (true, false) if can_mark => DeathsShown::AsMarks,
+            _ => DeathsShown::Not,
+        };
         for Found { name, column_type, is_required } in found {
             if name == "time" {
                 layout.time_type.clone_from(&column_type.name);
             }
-            let own =
-                plan.columns.iter().find(|column| column.name == name).map(|column| column.field.clone());
+            let own = plan
+                .columns
+                .iter()
+                .find(|column| column.name == name && (has_state || !is_of_state(column)))
+                .map(|column| column.field.clone());
             let value = if let Some(field) =
                 own.or((name == "payload" && column_type.name != "bytea").then_some(Field::Payload))
             {
@@ -281,4 +311,8 @@ async fn exists(client: &Client, table: &str) -> Result<bool, Error> {
 /// A table that exists gets those of these columns that it has.
 fn is_of_metrics(column: &Column) -> bool {
     matches!(column.field, Field::Metric(_))
+}
+
+fn is_of_state(column: &Column) -> bool {
+    is_of_metrics(column) && STATE_COLUMNS.contains(&column.name.as_str())
 }

@@ -1,0 +1,68 @@
+//! Shows the deaths of Sparkplug in a table of metrics.
+
+use std::collections::BTreeMap;
+
+use quartet_link::Record;
+use quartet_packet::Topic;
+use quartet_packet::sparkplug::SparkplugTopic;
+use tokio_postgres::types::{ToSql, Type};
+use tokio_postgres::{Client, Error};
+
+/// How a table shows deaths.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum DeathsShown {
+    #[default]
+    Not,
+    /// A history has a row for each.
+    AsRows,
+    /// In a table of latest values, the rows of the dead get `online = false`.
+    AsMarks,
+}
+
+/// The deaths that are not committed, by their positions. The link's window bounds them.
+#[derive(Default)]
+pub(super) struct Deaths(BTreeMap<u64, Topic>);
+
+impl Deaths {
+    pub(super) fn note(&mut self, records: &[Record]) {
+        let deaths =
+            records.iter().filter(|record| record.context.as_ref().is_some_and(|context| context.is_death));
+        self.0.extend(deaths.map(|record| (record.position(), record.message.topic.clone())));
+    }
+
+    /// Marks the rows of the deaths up to a position, apart from those that later messages of this transaction have written.
+    pub(super) async fn mark(
+        &mut self,
+        client: &Client,
+        table: &str,
+        shown: DeathsShown,
+        until: u64,
+    ) -> Result<(), Error> {
+        let later = self.0.split_off(&(until + 1));
+        let due = std::mem::replace(&mut self.0, later);
+        if due.is_empty() || shown != DeathsShown::AsMarks {
+            return Ok(());
+        }
+        let (positions, groups, nodes, devices): (Vec<_>, Vec<_>, Vec<_>, Vec<_>) = due
+            .iter()
+            .filter_map(|(position, topic)| {
+                SparkplugTopic::parse(topic.as_str())
+                    .map(|topic| (position.cast_signed(), topic.group, topic.node, topic.device))
+            })
+            .collect();
+        let statement = format!(
+            "UPDATE {table} AS stored SET online = false FROM unnest($1, $2, $3, $4) AS death (at, group_id, node_id, device_id)
+             WHERE (stored.group_id, stored.node_id) = (death.group_id, death.node_id)
+                 AND stored.device_id = coalesce(death.device_id, stored.device_id)
+                 AND stored.online IS NOT FALSE AND stored.position NOT BETWEEN death.at AND $5"
+        );
+        let parameters: [(&(dyn ToSql + Sync), _); 5] = [
+            (&positions, Type::INT8_ARRAY),
+            (&groups, Type::TEXT_ARRAY),
+            (&nodes, Type::TEXT_ARRAY),
+            (&devices, Type::TEXT_ARRAY),
+            (&until.cast_signed(), Type::INT8),
+        ];
+        client.query_typed(&statement, &parameters).await.map(drop)
+    }
+}
