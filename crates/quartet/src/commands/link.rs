@@ -12,7 +12,7 @@ use std::process::ExitCode;
 use anyhow::{Context, anyhow, ensure};
 use clap::{Args, Subcommand};
 use quartet_admin::links::{
-    ChangeLink, ChangedLink, DismissLosses, Link, LinkAction, Links, LinksHere, SkipMessages,
+    AskRebirth, ChangeLink, ChangedLink, DismissLosses, Link, LinkAction, Links, LinksHere, SkipMessages,
 };
 use quartet_admin::members::{self, Member};
 use quartet_admin::{Error, Operation, everywhere};
@@ -95,6 +95,20 @@ pub(crate) enum Command {
     ///   quartet link dismiss readings
     #[command(verbatim_doc_comment)]
     Dismiss(NamedLink),
+    /// Ask a Sparkplug edge node to send its births again; all links and hosts get them
+    ///
+    /// Exit codes: 0 the request is published, whether or not the edge node is connected; 1 it is not.
+    ///
+    /// Examples:
+    ///   quartet link rebirth plant/edge-1
+    #[command(verbatim_doc_comment)]
+    Rebirth {
+        /// The edge node with its group
+        #[arg(value_name = "GROUP/NODE")]
+        edge_node: String,
+        #[command(flatten)]
+        flags: LinkFlags,
+    },
     /// Remove a link; nothing at its target is changed
     ///
     /// Exit codes: 0 removed; 1 the link still has messages, there is no such link, or this was not committed.
@@ -151,6 +165,14 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Dismiss(link) => {
             let changed = link.ask(DismissLosses { name: link.name.clone() }).await?;
             link.text(&changed.link, format!("the losses of the link {} are dismissed", link.name))
+        }
+        Command::Rebirth { edge_node, flags } => {
+            let asked = ask(&flags.target.newest().await?, AskRebirth { edge_node }).await?;
+            if flags.json {
+                json!(asked).to_string()
+            } else {
+                format!("the request is published on {}", asked.topic)
+            }
         }
         Command::Add(arguments) => add::run(*arguments).await?,
         Command::List(flags) => {

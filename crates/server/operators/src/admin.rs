@@ -29,6 +29,7 @@ mod session;
 mod sessions;
 mod settings;
 mod sites;
+mod sparkplug;
 mod status;
 mod streams;
 mod tokens;

@@ -32,6 +32,8 @@ operations! {
     DismissLosses => ChangedLink: route(POST, "/links/{name}/dismiss", Writer).refuses(404).refuses(409)
         .audited(|it| Some(("link dismiss", it.name.clone())));
     TestLink => LinkTested: route(POST, "/links/{name}/test", Writer).within(LINK_TIMEOUT).refuses(404);
+    AskRebirth => RebirthAsked: route(POST, "/sparkplug/rebirth", Writer).refuses(409)
+        .audited(|it| Some(("link rebirth", it.edge_node.clone())));
     LinksHere => Links: call("Links", Reader);
     ChangeLink => ChangedLink: call("ChangeLink", Writer)
         .audited(|it| Some((it.action().command(), it.name.clone())));
@@ -282,6 +284,21 @@ pub struct SkipMessages {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 pub struct DismissLosses {
     pub name: String,
+}
+
+/// Ask a Sparkplug edge node to send its births again
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct AskRebirth {
+    /// GROUP/NODE
+    #[schemars(pattern(r"^[^/+#]+/[^/+#]+$"))]
+    pub edge_node: String,
+}
+
+/// The request is published
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RebirthAsked {
+    /// The topic of the command
+    pub topic: String,
 }
 
 /// Check a link's target from this node, and show what a message would become. Nothing is written

@@ -4,6 +4,7 @@ use quartet_acl::{AccessList, Subject};
 use quartet_admin::access::{Action, Decision, TestAccess};
 use quartet_broker::ClientRights;
 use quartet_connection::without_key;
+use quartet_packet::sparkplug::is_of_broker;
 use quartet_packet::{Topic, TopicFilter};
 use quartet_replica::Replica;
 use tonic::Status;
@@ -12,6 +13,15 @@ use super::service::{topic_filter, topic_name};
 
 /// What the ACL says.
 pub(super) fn by_acl(replica: &Replica, request: &TestAccess) -> Result<Decision, Status> {
+    if matches!(request.action, Action::Publish)
+        && is_of_broker(&published_topic(replica, &request.topic)?)
+        && replica.read(|broker| broker.settings().sparkplug_aware)
+    {
+        return Ok(Decision {
+            allowed: false,
+            reason: "by the setting sparkplug_aware: only the cluster publishes there".to_owned(),
+        });
+    }
     let list = replica.access().borrow().list.clone();
     let decision = ask(replica, &list, request)?;
     Ok(Decision { allowed: decision.allowed, reason: list.reason(decision) })

@@ -29,7 +29,7 @@ impl Perform<TestLink> for Service {
             )
             .map_err(Status::invalid_argument)?;
         let position = link.as_ref().map_or(0, |link| link.last_position + link.queued) + 1;
-        let record = message(body)
+        let mut record = message(body)
             .map_err(Status::invalid_argument)?
             .map(|message| Record::outside(position, self.replica().read(Broker::date), message));
         let is_wanted = |record: &Record| {
@@ -48,7 +48,13 @@ impl Perform<TestLink> for Service {
         let runner = self.handle.links.runner(name.clone(), stream, plan, Arc::new(LinkProgress::new(&name)));
         // Not on the threads of clients: jq may take a tenth of a second.
         let runtime = tokio::runtime::Handle::current();
-        let work = move || runtime.block_on(runner.try_out(record.as_ref().filter(|_| matches_filters)));
+        let replica = self.replica().clone();
+        let work = move || {
+            if let Some(record) = record.as_mut().filter(|_| runner.plan.shape.decodes) {
+                super::sparkplug::explain(&replica, &name, record);
+            }
+            runtime.block_on(runner.try_out(record.as_ref().filter(|_| matches_filters)))
+        };
         let Trial { target, outputs } = tokio::task::spawn_blocking(work).await.map_err(refused)?;
         let target = target.map(|found| match earlier {
             Some(link) => format!(

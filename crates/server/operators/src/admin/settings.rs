@@ -13,6 +13,7 @@ use tokio::time::{Instant, timeout};
 use tonic::Status;
 
 use super::service::{Service, refused};
+use super::sparkplug::remove_certificates;
 use crate::backlog::lowering;
 use quartet_configuration::settings;
 
@@ -89,6 +90,10 @@ async fn change(
         }
         tracing::warn!("settings: an operator has accepted that {loss}");
     }
+    // An earlier release or an interrupted change may have left some.
+    if wanted.sparkplug_aware && !before.sparkplug_aware {
+        remove_certificates(replica).await?;
+    }
     if timeout(MAXIMUM_WAIT, propose(replica, &wanted)).await.is_err() {
         return Err(refused(format!(
             "the change was not committed within {} s and may still come: see quartet cluster status, then quartet \
@@ -98,6 +103,9 @@ async fn change(
     }
     for setting in listed(&wanted, &before).into_iter().filter(|setting| setting.changed) {
         tracing::info!("settings: {} = {}", setting.key, setting.value.as_deref().unwrap_or("never"));
+    }
+    if before.sparkplug_aware && !wanted.sparkplug_aware {
+        remove_certificates(replica).await?;
     }
     Ok((wanted, before))
 }

@@ -1,0 +1,93 @@
+//! Rebirths and certificates of Sparkplug.
+
+use quartet_admin::Perform;
+use quartet_admin::links::{AskRebirth, RebirthAsked};
+use quartet_broker::{Broker, PublishOutcome, Spans};
+use quartet_clients::links::sparkplug::certificate;
+use quartet_link::Record;
+use quartet_link::sparkplug::{Births, Scope, rebirth};
+use quartet_packet::Topic;
+use quartet_packet::sparkplug::CERTIFICATES;
+use quartet_replica::Replica;
+use tonic::Status;
+
+use super::publish::HttpPublisher;
+use super::scan::in_turn;
+use super::service::{Service, refused, topic_filter};
+
+/// The certificates that one log entry removes.
+const PAGE: usize = 1000;
+
+impl Perform<AskRebirth> for Service {
+    async fn perform(&self, AskRebirth { edge_node }: AskRebirth) -> Result<RebirthAsked, Status> {
+        let request = edge_node
+            .split_once('/')
+            .and_then(|(group, node)| rebirth::request(group, node, self.replica().read(Broker::date)));
+        let request = request.ok_or_else(|| {
+            Status::invalid_argument(format!(
+                "{edge_node:?} is no edge node; write GROUP/NODE, as in plant/edge-1"
+            ))
+        })?;
+        let topic = request.topic.as_str().to_owned();
+        match self.publish(&HttpPublisher::Operator(String::new()), None, request).await? {
+            Some(PublishOutcome::Published | PublishOutcome::Repeated) => Ok(RebirthAsked { topic }),
+            _ => Err(refused(
+                "the cluster has not confirmed the request; see quartet cluster status, and try again",
+            )),
+        }
+    }
+}
+
+/// Gives a test message the birth that the link has, or else that of the certificate. This may read the disk.
+pub(super) fn explain(replica: &Replica, link: &str, record: &mut Record) {
+    let notes = |prefix: &str| {
+        replica
+            .read(|broker| {
+                Some(
+                    broker
+                        .receivers()
+                        .notes()
+                        .with_prefix(broker.inspect().link(link)?.slot, prefix)
+                        .collect(),
+                )
+            })
+            .unwrap_or_default()
+    };
+    let mut births = Births::new(Scope::default(), false, notes);
+    if let Some(wanted) = births.explain(record, &|_| Spans::default())
+        && let Some(handle) = replica
+            .read(|broker| certificate(broker, &wanted.birth))
+            .filter(|handle| handle.number() >= wanted.numbers.start)
+        && let Some(message) = replica.message(handle)
+    {
+        births.recover(record, handle.number(), Some(&message.payload));
+    }
+}
+
+/// Removes the certificates that this cluster has made. While it is not Sparkplug Aware, no birth would replace them.
+pub(super) async fn remove_certificates(replica: &Replica) -> Result<(), Status> {
+    let mut next = Some(String::new());
+    while let Some(from) = next {
+        let (filter, reader) = (topic_filter(&format!("{CERTIFICATES}#"))?, replica.clone());
+        let page = replica.inspect(move |broker| broker.inspect().retained_page(&filter, &from, PAGE)).await;
+        next = page.next;
+        let own = page
+            .items
+            .into_iter()
+            .filter(move |item| is_own(&reader, &item.topic))
+            .map(|item| (item.topic, item.number));
+        let own = in_turn(move || Vec::from_iter(own)).await?;
+        if !own.is_empty() {
+            replica.remove_retained(own).await.map_err(refused)?;
+        }
+    }
+    Ok(())
+}
+
+/// Clients, bridges and imports may have retained messages there too.
+fn is_own(replica: &Replica, topic: &Topic) -> bool {
+    let message = replica
+        .read(|broker| Some(broker.retained(topic)?.handle))
+        .and_then(|handle| replica.message(handle));
+    message.is_some_and(|message| message.published_by.as_ref().is_some_and(|by| by.is_republished))
+}
