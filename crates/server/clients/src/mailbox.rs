@@ -135,6 +135,8 @@ struct MailboxItems {
 #[derive(Debug)]
 struct Waiting {
     item: MailboxItem,
+    /// The size of its message. Reading that from the message would keep the lock through a cache miss.
+    size: usize,
     /// Reserved beyond the connection's own share: for this item, and for its message, which other mailboxes may share.
     parts: Option<(Charge, Option<Arc<Charge>>)>,
 }
@@ -199,6 +201,7 @@ impl Mailbox {
         reservation: &mut MessageReservation,
         was_empty: impl FnOnce(),
     ) -> PushOutcome {
+        let mut size = item.message().map_or(0, |message| message.size() as usize);
         let mut items = self.items.lock();
         if items.overflowed {
             return PushOutcome::Overflowed;
@@ -214,7 +217,7 @@ impl Mailbox {
         }
         let (mut parts, is_end) = (None, item.is_end());
         if item.is_qos0() {
-            let cost = cost(&item);
+            let cost = cost(size);
             if items.qos0_bytes + cost > SHARE {
                 if !backlog.admits(items.qos0_bytes, cost) {
                     items.dropped += 1;
@@ -227,11 +230,15 @@ impl Mailbox {
         } else if items.queue.len() - items.qos0 >= self.capacity {
             (items.overflowed, items.ends) = (true, 1);
             items.queue.clear();
-            items.queue.push_back(Waiting { item: MailboxItem::Stop(StopReason::SlowPeer), parts: None });
+            items.queue.push_back(Waiting {
+                item: MailboxItem::Stop(StopReason::SlowPeer),
+                size: 0,
+                parts: None,
+            });
             drop(items);
             self.arrived.raise();
             return PushOutcome::Overflowed;
-        } else if let Some(size) = item.message().map(|message| message.size() as usize) {
+        } else if size > 0 {
             let most = match item {
                 MailboxItem::Packet { packet: ServerPacket::Linked(_), .. } => KEPT_FOR_LINK,
                 _ if size >= LARGE => 0,
@@ -240,10 +247,10 @@ impl Mailbox {
             if items.kept_bytes + size <= most {
                 items.kept_bytes += size;
             } else {
-                item = item.without_message();
+                (item, size) = (item.without_message(), 0);
             }
         }
-        items.queue.push_back(Waiting { item, parts });
+        items.queue.push_back(Waiting { item, size, parts });
         items.ends += usize::from(is_end);
         let first = items.queue.len() == 1;
         drop(items);
@@ -264,16 +271,16 @@ impl Mailbox {
         into.extend(std::iter::repeat_with(routed).take(std::mem::take(&mut items.routed)));
         let mut taken = 0;
         while taken < TAKEN
-            && let Some(Waiting { item, parts }) = items.queue.pop_front()
+            && let Some(Waiting { item, size, parts }) = items.queue.pop_front()
         {
             drop(parts);
-            let cost = cost(&item);
+            let cost = cost(size);
             taken += cost;
             if item.is_qos0() {
                 items.qos0 -= 1;
                 items.qos0_bytes -= cost;
-            } else if let Some(message) = item.message() {
-                items.kept_bytes = items.kept_bytes.saturating_sub(message.size() as usize);
+            } else {
+                items.kept_bytes = items.kept_bytes.saturating_sub(size);
             }
             items.ends -= usize::from(item.is_end());
             into.push_back(item);
@@ -350,7 +357,7 @@ impl MessageReservation {
         match &self.0 {
             Some((paid, part)) if Arc::ptr_eq(paid, message) => Some(Arc::clone(part)),
             _ => {
-                let part = Arc::new(backlog.part(message_cost(message)));
+                let part = Arc::new(backlog.part(message_cost(message.size() as usize)));
                 self.0 = Some((Arc::clone(message), Arc::clone(&part)));
                 Some(part)
             }
@@ -358,14 +365,13 @@ impl MessageReservation {
     }
 }
 
-/// The memory of an item: its slot, topic, properties and payload.
-fn cost(item: &MailboxItem) -> usize {
-    size_of::<Waiting>() + item.message().map_or(0, |message| message_cost(message))
+/// The memory of an item whose message has this size; 0 if it has none.
+fn cost(size: usize) -> usize {
+    size_of::<Waiting>() + if size > 0 { message_cost(size) } else { 0 }
 }
 
-fn message_cost(message: &Message) -> usize {
-    let bytes = message.topic.as_bytes().len() + message.properties.as_bytes().len() + message.payload.len();
-    size_of::<Message>() + BLOCKS + bytes
+fn message_cost(size: usize) -> usize {
+    size_of::<Message>() + BLOCKS + size
 }
 
 #[cfg(test)]
