@@ -208,3 +208,113 @@ fn certificates_are_the_newest_births_and_pass_both_gates() -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn a_link_for_one_device_of_a_running_plant_asks_tahu_for_its_births() -> Result<()> {
+    on_stage(async |stage| {
+        let tahu = output(Command::new(package().join("clients/setup.sh")).arg("tahu")).await?;
+        let (mut host, mut reader) = (stage.client().await?, stage.client().await?);
+        host.subscribe(1, &[("spBv1.0/plant/DBIRTH/#", 0)]).await?;
+        reader.subscribe(1, &[("tags/#", 0)]).await?;
+        let _edge = Command::new("node")
+            .envs([("NODE_PATH", &*format!("{tahu}/node_modules")), ("BIRTHS_ON_REQUEST", "1")])
+            .arg(package().join("links/sparkplug/edges.cjs"))
+            .arg(stage.cluster.address(1).to_string())
+            .kill_on_drop(true)
+            .spawn()?;
+        host.take().await?;
+        let flags = "--decode sparkplug --rebirth --filter spBv1.0/plant/DDATA/edge-0/press --to local://";
+        stage.run(&format!("link add tags {flags} --topic tags/{{.kind}}/{{.name}} --body .value")).await?;
+        for _ in 0..2 {
+            host.take().await?;
+            for _ in 0..200 {
+                let found = reader.take().await?;
+                let value: f64 = str::from_utf8(&found.payload)?.parse()?;
+                ensure!(found.topic == format!("tags/DDATA/m{}", value % 10.0), "{found:?}");
+            }
+            stage.run("link rebirth plant/edge-0").await?;
+        }
+        let aside = stage.set_aside("tags").await?;
+        ensure!(
+            !aside.is_empty() && aside.iter().all(|one| one.to_string().contains("has not got")),
+            "{aside:?}"
+        );
+        stage.try_run("link rebirth plant/#").await?.expect_code(1).map(drop)
+    })
+}
+
+#[test]
+fn the_certificate_stands_in_for_a_birth_that_a_limit_has_dropped() -> Result<()> {
+    on_stage(async |stage| {
+        let mut client = stage.client().await?;
+        client.subscribe(1, &[("tags/#", 1)]).await?;
+        stage.run("settings set sparkplug_aware=true").await?;
+        stage
+            .add("tags", "--decode sparkplug --filter spBv1.0/+/NDATA/+ --to local:// --topic tags/{.name}")
+            .await?;
+        stage.send("spBv1.0/g/NBIRTH/n", [birth('a')]).await?;
+        stage.link_where("tags", |link| link["position"] == 2).await?;
+        stage.run("link pause tags").await?;
+        stage.run("backlog limit --link tags --messages 2 --when-full drop-oldest").await?;
+        stage.send("spBv1.0/g/NBIRTH/n", [birth('b')]).await?;
+        stage.send("spBv1.0/g/NDATA/n", [DATA; 3]).await?;
+        stage.run("link resume tags").await?;
+        ensure!(client.take().await?.topic == "tags/b");
+        let test = json!({ "message": { "topic": "spBv1.0/g/NDATA/n", "payload": DATA } });
+        let (_, tested) = stage.api("POST", "links/tags/test", &test).await?;
+        ensure!(tested["outputs"][0]["topic"] == "tags/b", "{tested}");
+        stage.run("settings set sparkplug_aware=false").await?;
+        eventually("the certificates are gone", SOON, || async {
+            Ok((!stage.run("retained list $sparkplug/#").await?.contains("NBIRTH")).then_some(()))
+        })
+        .await
+    })
+}
+
+#[test]
+fn new_tables_show_deaths_and_odd_metrics_and_old_ones_stay_as_they_are() -> Result<()> {
+    on_stage(async |stage| {
+        let _database = start(&stage).await?;
+        let flags = format!(
+            "--decode sparkplug --filter spBv1.0/# --password-secret right --to {}",
+            url(&stage, 5432)
+        );
+        stage.run("settings set sparkplug_aware=true").await?;
+        stage.send("spBv1.0/g/DBIRTH/n/oven", [birth('a')]).await?;
+        stage.add("latest", &format!("{flags} --upsert group_id,node_id,device_id,name")).await?;
+        for name in ["history", "old"] {
+            stage.add(name, &flags).await?;
+        }
+        sql(&stage, "ALTER TABLE old DROP quality, DROP online, DROP problem").await?;
+        stage.add("old", &format!("{flags} --batch 5")).await?;
+        stage.run("link pause latest").await?;
+        // The oven's clock is set back to 1970, and the saw sends text for a number.
+        for (topic, payload) in [
+            ("DDATA/n/oven", format!("\x08\x05{DATA}")),
+            ("DDEATH/n/oven", "\x08\x05".to_owned()),
+            ("DBIRTH/n/saw", birth('b')),
+            ("DDEATH/n/saw", "\x08\x05".to_owned()),
+            ("DBIRTH/n/saw", birth('b')),
+            ("DDATA/n/saw", "\x12\x05\x10\x01\x7a\x01x".to_owned()),
+        ] {
+            stage.send(&format!("spBv1.0/g/{topic}"), [payload]).await?;
+        }
+        stage.run("link resume latest").await?;
+        for (query, expected) in [
+            (
+                "SELECT device_id, value_number, online, quality, problem FROM latest ORDER BY 1",
+                "oven|7|f||\nsaw||t|0|its value is no Int8",
+            ),
+            ("SELECT count(*), count(*) FILTER (WHERE NOT online) FROM history", "7|2"),
+            ("SELECT count(*), bool_or(to_jsonb(old) ? 'online') FROM old", "5|f"),
+        ] {
+            eventually("the table has its rows", SOON, || async {
+                let found = sql(&stage, query).await?;
+                ensure!(found == expected, "{query}: {found}");
+                Ok(Some(()))
+            })
+            .await?;
+        }
+        Ok(())
+    })
+}

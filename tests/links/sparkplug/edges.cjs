@@ -26,12 +26,13 @@ function edge(address, number) {
     client.publishNodeBirth(payload(0, true));
     client.publishDeviceBirth("press", payload(3, true));
   };
-  client.on("birth", birth).on("ncmd", birth).on("error", console.error);
+  client.on("birth", birth).on("error", console.error);
+  client.on("ncmd", ({ metrics }) => metrics.some(({ name, value }) => name === "Node Control/Rebirth" && value) && birth());
   setInterval(() => {
     if (!client.connected) return;
     client.publishNodeData(payload(0));
     client.publishDeviceData("press", payload(3));
-    if (++sent % 25 === 0) birth();
+    if (++sent % 25 === 0 && !process.env.BIRTHS_ON_REQUEST) birth();
   }, 40);
 }
 

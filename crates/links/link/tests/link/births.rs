@@ -1,101 +1,189 @@
-//! Each record of Sparkplug is read by the birth of its own position.
+//! Each record of Sparkplug is read by the birth of its own position, or not at all.
 
 use std::collections::BTreeMap;
 
-use quartet_broker::{LinkNote, Message, RelaySource, Spans, Timestamp};
-use quartet_link::{Births, DeadLetter, Record, Refusal};
+use quartet_broker::{LinkEpoch, LinkNote, Message, MessageHandle, RelaySource, Spans, Timestamp};
+use quartet_link::sparkplug::{Births, Scope, rebirth};
+use quartet_link::{DeadLetter, Record, Refusal};
 use serde_json::{Value, json};
 
 use crate::{plan, record_on};
 
-/// A birth gives the alias 1 this name. Without a name it is data.
-fn message(position: u16, topic: &str, name: &str) -> Record {
-    let metric = if name.is_empty() {
-        "\x10\x01\x50\x07".to_owned()
-    } else {
-        format!("\x0a\x01{name}\x10\x01\x20\x03")
+/// The notes of a link.
+#[derive(Default)]
+pub(crate) struct Notes(BTreeMap<String, LinkNote>);
+
+impl Notes {
+    /// A new runner of a link with this filter, which was added before the message `first_message`.
+    pub(crate) fn runner(&self, filter: &str, first_message: u64, checks_seq: bool) -> Births {
+        let plan = plan("http://a", json!({ "decode": "sparkplug", "filters": [filter] })).expect("a link");
+        let wide = plan.subscriptions(6)[0].as_str().to_owned();
+        let subscriptions = vec![format!("$sparkplug/certificates/{wide}"), wide];
+        let epoch = LinkEpoch {
+            first_message,
+            definition: plan.definition.to_json(),
+            subscriptions,
+            ..LinkEpoch::default()
+        };
+        Births::new(Scope::new(&[epoch], None), checks_seq, |prefix| {
+            self.0.values().filter(|note| note.key.starts_with(prefix)).cloned().collect()
+        })
+    }
+
+    pub(crate) fn apply(&mut self, changes: impl IntoIterator<Item = LinkNote>) {
+        self.0.extend(changes.into_iter().map(|note| (note.key.clone(), note)));
+        self.0.retain(|_, note| !note.value.is_empty());
+    }
+}
+
+/// A payload. Its words are `#SEQ`, `bdSEQ`, `NAME=ALIAS` for an Int32 with both, and `ALIAS` alone.
+pub(crate) fn payload(words: &str) -> bytes::Bytes {
+    let number = |text: &str| text.parse::<u8>().expect("a number");
+    let metric = |bytes: &[u8]| [&[0x12, bytes.len() as u8], bytes].concat();
+    let field = |word: &str| match (word.strip_prefix('#'), word.strip_prefix("bd"), word.split_once('=')) {
+        (Some(seq), ..) => vec![0x18, number(seq) | 0x80, number(seq) >> 7],
+        (_, Some(session), _) => metric(&[&b"\x0a\x05bdSeq\x20\x04\x58"[..], &[number(session)]].concat()),
+        (.., Some((name, alias))) => metric(&[0x0a, 1, name.as_bytes()[0], 0x10, number(alias), 0x20, 3]),
+        _ => metric(&[0x10, number(word), 0x50, 7]),
     };
-    record_on(
-        &topic.replace('~', "spBv1.0/g/"),
-        position,
-        &format!("\x12{}{metric}", char::from(metric.len() as u8)),
-    )
+    words.split_whitespace().flat_map(field).collect()
 }
 
-/// The name of its metric, or why it is set aside.
-fn name(births: &mut Births, record: &mut Record, missed: &[u8]) -> String {
-    births.explain(record, |_| Spans::read(missed));
-    let shape = plan("http://a", json!({ "decode": "sparkplug" })).expect("a link").shape;
-    let made =
-        shape.apply(record, |part| Ok((serde_json::from_slice::<Value>(part.bytes()).expect("JSON"), 0)));
-    made.map_or_else(
-        |why| why,
-        |(metrics, _)| metrics.iter().filter_map(|metric| metric["name"].as_str()).collect(),
-    )
+/// The message with this number. A topic is `KIND/NODE[/DEVICE]`, and has `$` before it for a certificate.
+pub(crate) fn message(position: u16, number: u64, topic: &str, words: &str) -> Record {
+    let (prefix, topic) =
+        topic.strip_prefix('$').map_or(("", topic), |topic| ("$sparkplug/certificates/", topic));
+    let mut record = record_on(&format!("{prefix}spBv1.0/g/{topic}"), position, "");
+    record.message =
+        Message { payload: payload(words), retain: !prefix.is_empty(), ..Message::clone(&record.message) }
+            .into();
+    (record.delivery.handle, record.delivery.time) = (MessageHandle(number), Timestamp(100 * number));
+    record
 }
 
-/// Topic, the name in a birth, and the beginning of the result.
-const HISTORY: [(&str, &str, &str); 13] = [
-    ("~DDATA/n/d", "", "no known birth"),
-    ("$sparkplug/certificates/~DBIRTH/n/d", "a", ""),
-    ("$sparkplug/certificates/~NBIRTH/n", "m", ""),
-    ("~DDATA/n/d", "", "a"),
-    ("~DBIRTH/n/d", "b", "b"),
-    ("$sparkplug/certificates/~DBIRTH/n/d", "x", ""),
-    ("~DDATA/n/d", "", "b"),
-    ("~NDATA/n", "", "m"),
-    ("~NBIRTH/n", "o", "o"),
-    ("~DDATA/n/d", "", "no known birth"),
-    ("~DBIRTH/n/d", "c", "c"),
-    ("~DDATA/n/d", "", "c"),
-    ("~NDATA/n", "", "o"),
+/// The names of its metrics, or why it is set aside.
+pub(crate) fn names(record: &Record) -> Result<String, String> {
+    let mut shape = quartet_link::Shape::default();
+    shape.decodes = true;
+    let (metrics, _) =
+        shape.apply(record, |part| Ok((serde_json::from_slice::<Value>(part.bytes()).expect("JSON"), 0)))?;
+    Ok(metrics.iter().filter_map(|metric| metric["name"].as_str().filter(|name| *name != "bdSeq")).collect())
+}
+
+fn explained(births: &mut Births, record: &mut Record) -> Result<String, String> {
+    births.explain(record, &|_| Spans::default());
+    names(record)
+}
+
+/// Topic, payload, and the names or a word of the refusal. The link is added after the first two, which it gets in the order of their topics.
+const HISTORY: [(&str, &str, Result<&str, &str>); 23] = [
+    ("$DBIRTH/n/d", "#1 a=1", Ok("a")),
+    ("$NBIRTH/n", "#0 bd4 m=1", Ok("m")),
+    ("DDATA/n/d", "#254 1", Ok("a")),
+    ("DDATA/n/e", "#255 1", Err("has not got")),
+    ("DDATA/n/e", "#0 x=1", Ok("x")),
+    ("DBIRTH/n/d", "#1 b=1", Ok("b")),
+    ("$DBIRTH/n/d", "#1 b=1", Ok("")),
+    ("NDEATH/n", "bd3", Ok("")),
+    ("DCMD/n/d", "#9 1", Ok("b")),
+    ("NDATA/n", "#2 1", Ok("m")),
+    ("NDATA/n", "#2 1", Ok("m")),
+    ("DDATA/n/d", "#4 1", Err("are missing")),
+    ("DBIRTH/n/d", "#6 c=1", Ok("c")),
+    ("DDATA/n/d", "#7 1", Ok("c")),
+    ("NDATA/n", "#8 1", Err("are missing")),
+    ("NBIRTH/n", "#0 bd4 o=1", Ok("o")),
+    ("DDATA/n/d", "#1 1", Err("has not got")),
+    ("DBIRTH/n/d", "#2 d=1", Ok("d")),
+    ("DDEATH/n/d", "#3", Ok("")),
+    ("DDATA/n/d", "#4 1", Err("a death")),
+    ("NDATA/n", "#5 1", Ok("o")),
+    ("NDEATH/n", "bd4", Ok("")),
+    ("NDATA/n", "#6 1", Err("a death")),
 ];
 
 #[test]
 fn a_runner_may_die_anywhere() {
+    let all = HISTORY.len();
     for (acknowledged, read) in
-        (0..=13).flat_map(|read| (0..=read).map(move |acknowledged| (acknowledged, read)))
+        (0..=all).flat_map(|read| (0..=read).map(move |acknowledged| (acknowledged, read)))
     {
-        let mut notes = BTreeMap::<String, LinkNote>::new();
-        for (from, to, done) in [(0, read, acknowledged), (acknowledged, 13, 13)] {
-            let mut births = Births::new(notes.values().cloned().collect());
-            for (position, (topic, given, expected)) in (1..).zip(HISTORY).take(to).skip(from) {
-                let found = name(&mut births, &mut message(position, topic, given), &[]);
-                assert_eq!(
-                    found.split(':').next(),
-                    Some(expected),
-                    "{position}, after {acknowledged} of {read}"
-                );
+        let mut notes = Notes::default();
+        for (from, to, done) in [(0, read, acknowledged), (acknowledged, all, all)] {
+            let mut births = notes.runner("spBv1.0/#", 3, true);
+            for (position, (topic, words, expected)) in (1..).zip(HISTORY).take(to).skip(from) {
+                let number = if position < 3 { 3 - position } else { position };
+                let found = explained(&mut births, &mut message(position, number.into(), topic, words));
+                let is_right = match (&found, expected) {
+                    (Err(why), Err(word)) => why.contains(word),
+                    (found, expected) => found.as_deref().ok() == expected.ok(),
+                };
+                assert!(is_right, "{position}, after {acknowledged} of {read}: {found:?}");
             }
-            notes.extend(
-                births.take_changes(done as u64 + 1).into_iter().map(|note| (note.key.clone(), note)),
-            );
-            notes.retain(|_, note| !note.value.is_empty());
+            notes.apply(births.take_changes(done as u64 + 1));
         }
-        assert!(notes.keys().eq(["birth/11", "birth/9"]), "{:?}", notes.keys());
+        assert!(
+            notes.0.keys().eq(["birth/13/break", "birth/22", "seq/spBv1.0/g/NBIRTH/n"]),
+            "{:?}",
+            notes.0.keys()
+        );
     }
 }
 
 #[test]
-fn a_retried_message_keeps_its_birth_and_replaces_none() {
-    let mut births = Births::default();
-    let mut records = [
-        message(1, "~NDATA/n", ""),
-        message(2, "~NBIRTH/n", "a"),
-        message(3, "~NDATA/n", ""),
-        message(4, "~NBIRTH/n", "b"),
+fn the_notes_of_0_5_0_stay_in_force() {
+    let mut notes = Notes::default();
+    let head = r#"{"topic":"spBv1.0/g/DBIRTH/n/d","position":1,"time":5,"origin":"birth"}"#;
+    notes.apply([LinkNote {
+        key: "birth/1".into(),
+        value: [head.as_bytes(), b"\n", &payload("a=1")].concat().into(),
+    }]);
+    let mut births = notes.runner("#", 0, true);
+    assert_eq!(explained(&mut births, &mut message(2, 2, "DDATA/n/d", "#77 1")).as_deref(), Ok("a"));
+    assert!(explained(&mut births, &mut message(3, 3, "DDATA/n/d", "#79 1")).is_err());
+}
+
+#[test]
+fn a_retried_message_keeps_its_birth_and_its_doubt() {
+    let story = [
+        ("NDATA/n", "1"),
+        ("NBIRTH/n", "#0 a=1"),
+        ("NDATA/n", "#1 1"),
+        ("NDATA/n", "#5 1"),
+        ("NBIRTH/n", "#0 b=1"),
     ];
-    records.iter_mut().for_each(|record| drop(name(&mut births, record, &[])));
-    let outside =
-        |position, mut messages: Vec<Message>| Record::outside(position, Timestamp(1), messages.remove(0));
-    for (record, expected) in records.iter().zip(["no known birth gives the alias 1 to one metric", "a", "a"])
+    let (mut births, mut trusting) =
+        [true, false].map(|checks_seq| Notes::default().runner("#", 0, checks_seq)).into();
+    let mut records =
+        Vec::from_iter((1..).zip(story).map(|(at, (topic, words))| message(at, at.into(), topic, words)));
+    records.iter_mut().for_each(|record| drop(explained(&mut births, record)));
+    let outside = |mut messages: Vec<Message>| Record::outside(6, Timestamp(1), messages.remove(0));
+    for (record, expected) in
+        records.iter().zip([[None, None], [Some("a"); 2], [Some("a"); 2], [None, Some("a")]])
     {
-        let kept = outside(1, Refusal::skipped().step(record, RelaySource::Retained).messages);
-        let mut again = outside(record.position() + 4, DeadLetter::retry(&kept).expect("a step").messages);
-        assert_eq!(name(&mut births, &mut again, &[]), expected);
-        assert_eq!(again.message, record.message);
+        let kept = outside(Refusal::skipped().step(record, RelaySource::Retained).messages);
+        for (births, expected) in [&mut births, &mut trusting].into_iter().zip(expected) {
+            let mut again = outside(DeadLetter::retry(&kept).expect("a step").messages);
+            assert_eq!(explained(births, &mut again).ok().as_deref(), expected);
+            assert_eq!(again.message, record.message);
+        }
     }
-    assert_eq!(name(&mut births, &mut message(9, "~NDATA/n", ""), &[]), "b");
-    let missed = [1500_u64.to_be_bytes(); 2].concat();
-    assert!(name(&mut births, &mut message(10, "~NDATA/n", ""), &missed).contains("has dropped"));
+    assert_eq!(explained(&mut births, &mut message(9, 9, "NDATA/n", "#1 1")).as_deref(), Ok("b"));
+}
+
+#[test]
+fn rebirths_are_asked_for_at_a_bounded_rate() {
+    let mut births = Notes::default().runner("#", 0, true);
+    let mut records =
+        Vec::from_iter((2..1000).map(|at| message(at, 200, &format!("NDATA/n{}", at / 2), "1")));
+    records.iter_mut().for_each(|record| drop(explained(&mut births, record)));
+    let step = rebirth::step(&records, &[], Timestamp(10_000)).expect("requests");
+    assert_eq!((step.messages.len(), step.messages[1].topic.as_str()), (300, "spBv1.0/g/NCMD/n2"));
+    let RelaySource::Note(note) = step.source else { panic!("no note") };
+    let asks = |now| rebirth::step(&records, &note.value, Timestamp(now)).is_some();
+    assert_eq!(
+        [39_000, 40_000, 50_000].map(asks),
+        [false, true, false],
+        "too soon, in time, and the data is old"
+    );
 }

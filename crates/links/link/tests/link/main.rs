@@ -7,6 +7,7 @@ mod content;
 mod definitions;
 mod outputs;
 mod patience;
+mod plant;
 mod values;
 
 use quartet_broker::{Message, Timestamp};
