@@ -225,7 +225,7 @@ fn in_words(warning: &QueueWarning, name: &str, rules: &WorkRules) -> String {
             rules.key
         ),
         QueueWarning::EarlierJobsFirst => {
-            "new jobs wait until all jobs from before the present key have ended".to_owned()
+            "new jobs wait until all jobs from before the present key have ended; quartet queue jobs lists those".to_owned()
         }
     }
 }

@@ -35,14 +35,15 @@ impl Receivers {
 }
 
 impl WorkQueues<'_> {
-    /// A queue has got its key. The jobs that it has already come first.
+    /// A queue has got its key. The jobs that it has already come first, unless the key promises no order.
     pub(crate) fn add_barrier(&mut self, slot: SessionSlot) {
         if self.cluster.has(Capability::QueueChanges)
             && let Some(link) = self.receivers.sessions.get(slot)
             && let Some(queue) = self.receivers.collectors.queue_mut(slot)
-            && queue.rules.key != JobKey::None
-            && queue.jobs() + link.outbound.queue().len() > 0
         {
+            if queue.rules.key == JobKey::None || queue.jobs() + link.outbound.queue().len() == 0 {
+                return queue.barriers.clear();
+            }
             queue.barriers.truncate(MOST_BARRIERS - 1);
             queue.barriers.push(Barrier {
                 place: link.outbound.next_place(),

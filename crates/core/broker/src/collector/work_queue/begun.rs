@@ -7,12 +7,17 @@ use alloc::vec::Vec;
 
 use quartet_packet::PacketId;
 
+use super::KeyQueueName;
 use crate::views::WorkQueues;
 use crate::{Capability, MessageHandle, SessionSlot};
 
-/// The job that a worker is at: its sequence and its message.
+/// The job that a worker is at.
 #[derive(Clone, Copy)]
-pub(super) struct CurrentJob(u64, Option<MessageHandle>);
+pub(super) struct CurrentJob {
+    id: PacketId,
+    sequence: u64,
+    message: Option<MessageHandle>,
+}
 
 impl WorkQueues<'_> {
     /// A worker has answered jobs up to this sequence, or has lost some.
@@ -43,9 +48,35 @@ impl WorkQueues<'_> {
         let later = session
             .outbound
             .inflight()
-            .values()
-            .filter(|sent| sent.is_job() && Some(sent.sequence) > answered);
-        later.min_by_key(|sent| sent.sequence).map(|sent| CurrentJob(sent.sequence, sent.step.handle()))
+            .iter()
+            .filter(|(_, sent)| sent.is_job() && Some(sent.sequence) > answered);
+        later.min_by_key(|(_, sent)| sent.sequence).map(|(id, sent)| CurrentJob {
+            id: *id,
+            sequence: sent.sequence,
+            message: sent.step.handle(),
+        })
+    }
+
+    /// Whether a worker is at a job that has ended, while another has timed out behind that for the second time. It may have left both
+    /// unanswered on purpose. Only a new connection can tell, and then the other job is its first.
+    pub(super) fn is_at_ended_job(
+        &self,
+        worker: SessionSlot,
+        (slot, key): KeyQueueName,
+        current: Option<CurrentJob>,
+    ) -> bool {
+        let key_queue = self.receivers.collectors.queue(slot).and_then(|queue| queue.key_queues.get(&key));
+        let late = key_queue
+            .into_iter()
+            .flat_map(|key_queue| &key_queue.handling.late)
+            .filter(|(at, _)| *at == worker);
+        late.count() > 1
+            && current.is_some_and(|CurrentJob { id, .. }| {
+                self.receivers.collectors.queues().any(|(_, queue)| {
+                    queue.unanswered.contains_key(&(worker, id))
+                        && !queue.indexes.late.contains_key(&(worker, id))
+                })
+            })
     }
 
     /// A further attempt of the current job counts too: many libraries can fail a job only by leaving it unanswered.
@@ -57,7 +88,7 @@ impl WorkQueues<'_> {
     ) -> bool {
         let sent =
             self.receivers.sessions.get(worker).and_then(|session| session.outbound.inflight().get(&id));
-        sent.zip(current).is_none_or(|(sent, CurrentJob(sequence, message))| {
+        sent.zip(current).is_none_or(|(sent, CurrentJob { sequence, message, .. })| {
             sent.sequence <= sequence || sent.step.handle() == message
         })
     }

@@ -21,7 +21,10 @@ impl Broker {
         queues.sort_unstable();
         // A time-out in one queue changes the room that its worker has for the others.
         for (_, slot, steps) in &mut queues {
-            self.work_queues().follow_job_deadlines(*slot, steps, effects);
+            for stuck in self.work_queues().follow_job_deadlines(*slot, steps, effects) {
+                self.close(stuck, CloseReason::JobsUnanswered, effects);
+                *steps = 0;
+            }
             self.work_queues().expire_jobs(*slot, steps, effects);
             self.work_queues().expire_in_doubt(*slot);
         }

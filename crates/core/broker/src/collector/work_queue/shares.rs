@@ -83,12 +83,16 @@ impl WorkQueues<'_> {
             else {
                 return;
             };
-            let jobs = self.receivers.sessions.change(worker, |session| session.outbound.make_jobs_of(group));
+            let jobs = self.receivers.sessions.change(worker, |session| {
+                session.unpumped |= !session.outbound.owed().is_empty();
+                session.outbound.make_jobs_of(group)
+            });
             for (packet_id, qos, job) in jobs.unwrap_or_default() {
-                self.store.messages.refer(job.handle, job.size, 1);
+                self.store.messages.refer(job.handle, job.size, packet_id.is_some().into());
                 let deadline = queue.rules.deadline(now).filter(|_| qos == QoS::AtLeastOnce);
                 queue.change(JobKey::own(job.handle), |key_queue| {
                     key_queue.push(Delivery { link_time: now, ..job });
+                    let Some(packet_id) = packet_id else { return };
                     key_queue.handling.since = Some(now);
                     key_queue.stage = Stage::Open(OpenJob {
                         worker,

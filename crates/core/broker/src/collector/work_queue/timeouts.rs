@@ -11,7 +11,7 @@ use super::answers::Retry;
 use super::begun::CurrentJob;
 use super::{ALL_IDS, KeyQueueName};
 use crate::views::WorkQueues;
-use crate::{Effects, JobFailure, KeyQueue, Mutant, OpenJob, SessionSlot, Stage, Timestamp};
+use crate::{ConnectionId, Effects, JobFailure, KeyQueue, Mutant, OpenJob, SessionSlot, Stage, Timestamp};
 
 impl KeyQueue {
     fn set_deadline(&mut self, at: Option<Timestamp>) {
@@ -57,8 +57,14 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Ends pauses, and attempts without an answer.
-    pub(super) fn follow_job_deadlines(&mut self, slot: SessionSlot, steps: &mut u32, effects: &mut Effects) {
+    /// Ends pauses, and attempts without an answer. Returns the workers that have to be closed.
+    pub(super) fn follow_job_deadlines(
+        &mut self,
+        slot: SessionSlot,
+        steps: &mut u32,
+        effects: &mut Effects,
+    ) -> Vec<ConnectionId> {
+        let mut stuck = Vec::new();
         while *steps > 0
             && let Some(queue) = self.receivers.collectors.queue(slot)
             && let Some((_, key)) =
@@ -67,7 +73,7 @@ impl WorkQueues<'_> {
             *steps -= 1;
             match queue.key_queues.get(&key).map(|key_queue| key_queue.stage) {
                 Some(Stage::Open(open)) if self.cluster.has_fix_for(Mutant::TimeoutWhileAnswering) => {
-                    self.judge_clocks(slot, open.worker, steps, effects)
+                    stuck.extend(self.judge_clocks(slot, open.worker, steps, effects))
                 }
                 Some(Stage::Open(open)) => self.time_out((slot, key), open, None, effects),
                 _ => {
@@ -78,21 +84,21 @@ impl WorkQueues<'_> {
                 }
             }
         }
+        stuck
     }
 
-    /// Gives each job of a worker at least the deadline of the one before it, and ends the attempts that are late even so.
+    /// Gives each job of a worker at least the deadline of the one before it, and ends the attempts that are late even so. Returns
+    /// its connection if that has to be closed.
     fn judge_clocks(
         &mut self,
         slot: SessionSlot,
         worker: SessionSlot,
         steps: &mut u32,
         effects: &mut Effects,
-    ) {
-        let Some((queue, session)) =
-            self.receivers.collectors.queue(slot).zip(self.receivers.sessions.get(worker))
-        else {
-            return;
-        };
+    ) -> Option<ConnectionId> {
+        let (queue, session) =
+            self.receivers.collectors.queue(slot).zip(self.receivers.sessions.get(worker))?;
+        let (connection, mut is_stuck) = (self.cluster.live(session), false);
         let mut jobs =
             Vec::from_iter(queue.open_at(worker, ALL_IDS).filter(|(_, open)| open.deadline.is_some()));
         jobs.sort_by_key(|(_, open)| session.outbound.sequence_of(open.packet_id));
@@ -102,10 +108,13 @@ impl WorkQueues<'_> {
             deadline = deadline.max(open.deadline);
             if deadline <= Some(self.cluster.time) {
                 self.time_out((slot, key), open, current, effects);
+                is_stuck |= !self.can_have_begun(worker, open.packet_id, current)
+                    && self.is_at_ended_job(worker, (slot, key), current);
             } else if deadline != open.deadline {
                 self.change_key_queue((slot, key), |key_queue| key_queue.set_deadline(deadline));
             }
         }
+        connection.filter(|_| is_stuck)
     }
 
     /// The worker keeps such a job in its window, and may still acknowledge it.

@@ -70,7 +70,7 @@ impl WorkQueue {
         let load = match (worker.other_jobs, self.indexes.open_counts(worker.slot)) {
             (Some(other), own) => {
                 let (jobs, at_qos2) = (own.iter().chain(&other).sum(), own[1] + other[1]);
-                session.outbound.takes_job(jobs, self.rules.one_in_doubt.then_some(at_qos2)).then_some(jobs)
+                session.outbound.takes_job(jobs, at_qos2, self.rules.one_in_doubt).then_some(jobs)
             }
             (None, _) if self.rules.one_in_doubt => session.outbound.load(),
             (None, _) => session.outbound.load_for_job(),

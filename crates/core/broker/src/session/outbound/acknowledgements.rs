@@ -133,7 +133,8 @@ impl Outbound {
     }
 
     /// Marks the messages in flight from a group as first attempts. Returns each with its identifier and its QoS here.
-    pub(crate) fn make_jobs_of(&mut self, group: GroupId) -> Vec<(PacketId, QoS, Delivery)> {
+    /// One at QoS 1 that this connection has not got yet leaves the window instead, with its reference.
+    pub(crate) fn make_jobs_of(&mut self, group: GroupId) -> Vec<(Option<PacketId>, QoS, Delivery)> {
         let of_group = self
             .sent
             .inflight
@@ -142,13 +143,16 @@ impl Outbound {
         let mut jobs = Vec::new();
         for packet_id in Vec::from_iter(of_group.map(|(packet_id, _)| *packet_id)) {
             let Some(mut message) = self.take(packet_id) else { continue };
+            let stays = !(message.owed && message.is_returnable());
             if let (Some(from), Inflight::AwaitingPubAck(sent) | Inflight::AwaitingPubRec(sent)) =
                 (message.from.take(), &mut message.step)
             {
-                jobs.push((packet_id, sent.qos, sent.clone().for_group(from)));
+                jobs.push((stays.then_some(packet_id), sent.qos, sent.clone().for_group(from)));
                 sent.mark = Mark::Attempt(1);
             }
-            self.put(packet_id, message);
+            if stays {
+                self.put(packet_id, message);
+            }
         }
         jobs
     }

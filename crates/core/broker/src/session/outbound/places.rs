@@ -120,14 +120,17 @@ impl Outbound {
         (self.nothing_waits() && self.places_for_jobs() > 0).then(|| self.at_work())
     }
 
-    /// Whether a worker with so many jobs has a place for another. `at_qos2` of them count towards the limit that follows the reader.
-    /// While its other messages wait, jobs get half of the places.
-    pub(crate) fn takes_job(&self, jobs: u64, at_qos2: Option<u64>) -> bool {
-        let is_their_turn =
-            self.nothing_waits() || (self.sent.owed.is_empty() && jobs < u64::from(self.window / 2));
-        is_their_turn
-            && self.places_for_jobs() > 0
-            && at_qos2.zip(self.places.at_qos2).is_none_or(|(open, most)| open < most.get().into())
+    /// Whether a worker with so many jobs, `at_qos2` of them at QoS 2, has a place for another. While its other messages wait, jobs get half
+    /// of each limit.
+    pub(crate) fn takes_job(&self, jobs: u64, at_qos2: u64, follows_reader: bool) -> bool {
+        let most_at_qos2 = self.places.at_qos2.map_or(u64::MAX, |most| most.get().into());
+        let is_below = match self.nothing_waits() {
+            true => !follows_reader || at_qos2 < most_at_qos2,
+            false => {
+                self.sent.owed.is_empty() && jobs < u64::from(self.window / 2) && at_qos2 < most_at_qos2 / 2
+            }
+        };
+        is_below && self.places_for_jobs() > 0
     }
 
     pub(crate) fn at_work(&self) -> u64 {

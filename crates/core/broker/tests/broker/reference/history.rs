@@ -269,7 +269,9 @@ impl History {
                 }
                 Seen::Closed(reason) => {
                     require(
-                        self.model.withdrawn.contains(&client) || self.model.is_stuck(client, &["a", "b"]),
+                        self.model.withdrawn.contains(&client)
+                            || self.model.is_stuck(client, &["a", "b"])
+                            || self.model.repeats_in_vain(client),
                         "a client is closed for a reason",
                         reason,
                     )?;

@@ -262,6 +262,10 @@ impl Model {
         self.queues.insert(name, window);
         for debt in self.debts.iter_mut().filter(|debt| debt.owner == Owner::Group(name)) {
             (debt.owner, debt.by, debt.job.clock) = (Owner::Queue(name), Feature::Job, self.now);
+            debt.holder.take_if(|(client, id, qos)| {
+                let member = &self.sessions[*client];
+                *qos == 1 && member.is_connected && member.inbox.iter().all(|sent| sent.id != *id)
+            });
         }
         for client in 0..RUNNER {
             self.sessions[client]
@@ -286,6 +290,14 @@ impl Model {
                 .is_some_and(|window| timed_out().filter(|sent| sent.is_of(name)).count() >= *window)
         };
         timed_out().count() >= session.window || names.iter().any(fill)
+    }
+
+    /// Whether a job has timed out twice at a worker that is at another one.
+    pub(crate) fn repeats_in_vain(&self, client: usize) -> bool {
+        self.debts.iter().any(|debt| {
+            debt.job.late.iter().filter(|late| late.0 == client).count() > 1
+                && !self.can_have_begun(client, debt)
+        })
     }
 
     /// When the broker has done all that it wants to, no job waits beside a worker that could take it.
