@@ -26,7 +26,7 @@ impl Item {
     pub(crate) fn of_session(record: Record, skipped: u64) -> Self {
         Self {
             source: RelaySource::Message(record.delivery.packet_id),
-            refusal: (record.position() <= skipped).then(Refusal::skipped),
+            refusal: (record.position() <= skipped && !record.is_only_context()).then(Refusal::skipped),
             record,
         }
     }

@@ -182,7 +182,7 @@ impl Batches {
             return self.acks.push(if is_dead_lettered { record.ack(false) } else { record.ack_filtered() });
         } else if is_dead_lettered {
             State::DeadLetter(Refusal::earlier())
-        } else if position <= self.marks.skipped {
+        } else if position <= self.marks.skipped && !record.is_only_context() {
             State::AtFault(Refusal::skipped())
         } else {
             State::Fresh

@@ -130,7 +130,7 @@ impl Shape {
         record: &Record,
         make: impl FnMut(&Part<'_>) -> Result<(T, usize), String>,
     ) -> Result<(Vec<T>, usize), String> {
-        if record.message.is_lost() || record.context.as_ref().is_some_and(|context| !context.is_written) {
+        if record.message.is_lost() || record.is_only_context() {
             return Ok((Vec::new(), 0));
         }
         // A fault of ours or of a library costs this message, and not the link.

@@ -43,6 +43,12 @@ impl Record {
         }
     }
 
+    /// Whether the link has got the record only to understand others, and does not write it.
+    #[must_use]
+    pub fn is_only_context(&self) -> bool {
+        self.context.as_ref().is_some_and(|context| !context.is_written)
+    }
+
     /// The record's position in the link's stream.
     #[must_use]
     pub fn position(&self) -> u64 {

@@ -69,7 +69,7 @@ impl Doubt {
             Self::NoRoom => "the link has not got, or had no room for,",
             Self::Unusable => "the link could not read, or had no room for, the last",
             Self::Dead => "a death has ended the last",
-            Self::Break => "seq, bdSeq or an unknown alias shows that messages are missing since the last",
+            Self::Break => "messages are missing, as in a break in seq, since the last",
             Self::Dropped => "a full queue or disk has dropped the last",
             Self::Shed => "a limit of the link's queue may have dropped the last",
             Self::Unseen => "the link's filters or its stream have left out",

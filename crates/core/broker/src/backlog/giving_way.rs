@@ -83,7 +83,10 @@ impl Queues<'_> {
     ) {
         if dropped > 0 && !mutant!(self.cluster.mutants, GivingWayUncounted) {
             let is_oldest = self.ledger().limits(loser).when_full == WhenQueueFull::DropOldest;
-            self.note_drop(loser, if is_oldest { DropNote::Oldest } else { DropNote::Newest });
+            // A reader gets these messages from its stream again.
+            if self.ledger().session(loser).is_some_and(|session| session.outbound.cursors.0.is_empty()) {
+                self.note_drop(loser, if is_oldest { DropNote::Oldest } else { DropNote::Newest });
+            }
             self.count_overflow(loser, limit, dropped);
             self.count_undelivered(loser, Undelivered::QueueFull, dropped, effects);
         }

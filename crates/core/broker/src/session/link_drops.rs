@@ -79,7 +79,7 @@ impl Spans {
     pub fn add(&mut self, note: DropNote<'_>, [from, at]: [u64; 2]) -> bool {
         let (Self(spans), is_birth) = (self, matches!(note, DropNote::Birth(_)));
         match spans.last_mut() {
-            Some([_, last]) if *last == at && !is_birth => return false,
+            Some([first, last]) if *first <= from && *last == at && !is_birth => return false,
             Some([_, last]) if note == DropNote::Arrivals && (*last..*last + RUN).contains(&at) => *last = at,
             _ => spans.push([from, at]),
         }
@@ -97,11 +97,16 @@ impl Spans {
 impl Queues<'_> {
     /// Notes a drop, if the receiver is a link.
     pub(crate) fn note_drop(&mut self, receiver: QueueName, note: DropNote<'_>) {
-        self.note_drop_since(receiver, note, None);
+        self.note_drop_within(receiver, note, None);
     }
 
-    /// The same for a drop at some time since an earlier position.
-    pub(crate) fn note_drop_since(&mut self, receiver: QueueName, note: DropNote<'_>, since: Option<u64>) {
+    /// The same for a drop within these positions.
+    pub(crate) fn note_drop_within(
+        &mut self,
+        receiver: QueueName,
+        note: DropNote<'_>,
+        span: Option<[u64; 2]>,
+    ) {
         let needed =
             if matches!(note, DropNote::Birth(_)) { Capability::LinkNotes } else { Capability::LinkHistory };
         if let QueueName::Session(slot) = receiver
@@ -122,7 +127,7 @@ impl Queues<'_> {
             );
             let mut spans =
                 self.receivers.notes.get(slot, &key).map(|value| Spans::read(value)).unwrap_or_default();
-            if spans.add(note, [since.unwrap_or(at), at]) {
+            if spans.add(note, span.unwrap_or([at; 2])) {
                 let value = spans.0.into_iter().flatten().flat_map(u64::to_be_bytes).collect();
                 self.receivers.notes.set(slot, LinkNote { key, value });
             }

@@ -155,9 +155,9 @@ impl Broker {
             RetainedMessages::step
         };
         let mut context = PumpContext { now, retained, search, messages, work: &mut work, effects };
-        let mut position = 0;
+        let mut positions = [0; 2];
         let holds_qos0 = self.receivers.sessions.change(slot, |session| {
-            position = session.outbound.next_sequence() + 1;
+            positions[0] = session.outbound.next_sequence() + 1;
             session.unpumped = live.is_some_and(|to| {
                 let client = ClientIdentity {
                     principal: &session.principal,
@@ -169,6 +169,7 @@ impl Broker {
                 let mut pulls = Pulls::new(slot, &subscriber, groups);
                 session.outbound.pump(to, &subscriber, &mut pulls, &mut context)
             });
+            positions[1] = session.outbound.next_sequence() + 1;
             session.settle_cursors(&self.receivers.collectors);
             session.outbound.holds_qos0()
         });
@@ -183,8 +184,9 @@ impl Broker {
             work.skipped,
             effects,
         );
-        if work.expired > 0 {
-            self.queues().note_drop_since(QueueName::Session(slot), DropNote::Oldest, Some(position));
+        let expired = (work.expired > 0).then_some(positions);
+        for span in work.gaps.iter().map(|position| [*position; 2]).chain(expired) {
+            self.queues().note_drop_within(QueueName::Session(slot), DropNote::Oldest, Some(span));
         }
         self.queues().count_expired(QueueName::Session(slot), work.expired, effects);
         for id in work.expired_in_groups {

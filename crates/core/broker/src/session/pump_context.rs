@@ -36,6 +36,8 @@ pub(crate) struct WorkBudget {
     pub(crate) skipped: u64,
     /// Messages that were sent at QoS 0.
     pub(crate) sent_once: u64,
+    /// The positions of a link before which messages of its stream were deleted, or had expired.
+    pub(crate) gaps: Vec<u64>,
 }
 
 /// The session that gets messages, as far as retained messages and groups need it.

@@ -107,7 +107,9 @@ impl Field {
             Self::Position => Some(record.position().to_string()),
             Self::MessageId => message.id.map(|id| id.to_string()),
             Self::Time => Some(humantime::format_rfc3339_millis(part.time()).to_string()),
-            Self::Metric(read) => part.metric().and_then(|(topic, metric)| read(topic, metric)),
+            Self::Metric(read) => {
+                part.metric().and_then(|(topic, metric)| read(topic, metric, record.context.as_ref()?))
+            }
             Self::Client => client(part).map(str::to_owned),
             Self::User => user(part).map(str::to_owned),
             Self::Jq(expression) => return Ok(expression.value(part)?.unwrap_or(FieldValue::Missing)),

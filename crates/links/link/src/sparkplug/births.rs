@@ -1,6 +1,6 @@
 //! [`Births`]: which birth is in force at each record. A birth counts only while the link can know that.
 //!
-//! | what has happened since the birth | its aliases |
+//! | what has happened since the birth | its aliases and types |
 //! | --- | --- |
 //! | a death, or an NBIRTH of its edge node | have ended |
 //! | messages are missing that never reached this cluster | are in doubt until the next birth |
@@ -84,6 +84,7 @@ impl<'a> Subject<'a> {
             kind,
             number,
             session: None,
+            former_session: None,
             birth: Arc::default(),
         }
     }
@@ -96,7 +97,7 @@ impl Births {
             scope,
             checks_seq,
             timeline: Timeline::new(notes(timeline::PREFIX)),
-            sequences: Sequences::new(&notes(sequences::PREFIX)),
+            sequences: Sequences::new(&notes(sequences::PREFIX), checks_seq),
             newest: 0,
         }
     }
@@ -173,7 +174,10 @@ impl Births {
         if is_live && !matches!(topic.kind, "NCMD" | "DCMD" | "NDEATH") {
             self.check_seq(subject, drops);
         }
-        if is_live && topic.is_death() {
+        // A retained will has the number of its CONNECT, and so looks replayed. Replays come before all live messages.
+        let follows_live = topic.kind == "NDEATH"
+            && self.sequences.get(&subject.node).is_some_and(|last| last.position < position);
+        if (is_live || follows_live) && topic.is_death() {
             self.bury(subject);
         }
         let is_event = self.latest(&subject.own, subject).is_some_and(|own| own.position == position);
@@ -225,8 +229,14 @@ impl Births {
         let (kind, birth) =
             Birth::read(payload).map_or((EventKind::Unusable, Birth::default()), |birth| (kind, birth));
         self.newest = self.newest.max(number);
+        let former_session = self
+            .latest(&subject.own, subject)
+            .and_then(|own| if own.session == session { own.former_session } else { own.session });
         let matters = subject.topic.device.is_none() && self.sequences.get(&subject.node).is_some();
-        self.timeline.add(Event { session, birth: birth.into(), ..subject.event(kind, number) }, matters);
+        self.timeline.add(
+            Event { session, former_session, birth: birth.into(), ..subject.event(kind, number) },
+            matters,
+        );
     }
 
     fn check_seq(&mut self, subject: &Subject<'_>, drops: Drops<'_>) {
@@ -268,10 +278,13 @@ impl Births {
         // A will has the number of its CONNECT.
         let number =
             self.newest.max(self.newest_event(subject)).max(cursor.map_or(0, |cursor| cursor.number + 1));
-        let born = self.latest(&subject.node, subject).and_then(|node| node.session).filter(|_| is_node);
+        let node = self.latest(&subject.node, subject).filter(|_| is_node);
+        let (born, former) = node.map_or((None, None), |node| (node.session, node.former_session));
         let kind = match born.zip(subject.outline.session).map(|(born, dead)| dead.wrapping_sub(born) as u8) {
             None | Some(0) => EventKind::Death,
-            Some(1..=MISSED_SESSIONS) if self.checks_seq => EventKind::Break,
+            Some(1..=MISSED_SESSIONS) if self.checks_seq && former != subject.outline.session => {
+                EventKind::Break
+            }
             Some(_) => return,
         };
         let matters = is_node && (cursor.is_some() || born.is_some());
@@ -315,7 +328,9 @@ impl Births {
         } else if has_shed(drops, (own.position, own.time), subject.record) {
             Some(Doubt::Shed)
         } else {
-            (!self.scope.has_seen_births(&subject.own, own.time, now)).then_some(Doubt::Unseen)
+            // 0.5.0 has learnt only from the first certificate.
+            let has_seen = if own.number == 0 { Scope::has_seen } else { Scope::has_seen_births };
+            (!has_seen(&self.scope, &subject.own, own.time, now)).then_some(Doubt::Unseen)
         }
     }
 
@@ -323,14 +338,14 @@ impl Births {
         let Subject { record, topic, outline, .. } = subject;
         let has_aliases = !outline.aliases.is_empty();
         let doubt = match in_force {
-            Ok(own) if has_aliases && self.is_broken(subject, own) => Some(Doubt::Break),
-            Ok(own) if has_aliases => gap.or(outline
+            Err(doubt) => (has_aliases || outline.lacks_types).then_some(doubt),
+            Ok(_) if !(has_aliases || (outline.lacks_types && topic.is_data())) => None,
+            Ok(own) if self.is_broken(subject, own) => Some(Doubt::Break),
+            Ok(own) => gap.or(outline
                 .aliases
                 .iter()
                 .any(|alias| !own.birth.has_alias(*alias))
                 .then_some(Doubt::UnknownAlias)),
-            Ok(_) => None,
-            Err(doubt) => (has_aliases || outline.lacks_types).then_some(doubt),
         };
         Context {
             birth: in_force.map(|own| Arc::clone(&own.birth)).unwrap_or_default(),

@@ -11,7 +11,7 @@ use crate::Record;
 
 const BIRTH: &str = "quartet.birth";
 
-/// The birth from before a break in `seq`. It counts only if an operator has turned the check off.
+/// The birth from before messages went missing. It counts only if an operator has turned the check off.
 const DOUBTED_BIRTH: &str = "quartet.birth-in-doubt";
 
 /// In Base64 so many bytes fit into one property.
@@ -23,7 +23,7 @@ pub(crate) fn with_birth(record: &Record) -> PublishProperties {
     let part = || context.birth.part_for(&record.message.payload).unwrap_or_default();
     let (name, part) = match context.doubt {
         None => (BIRTH, part().to_bytes()),
-        Some(Doubt::Break) => (DOUBTED_BIRTH, part().to_bytes()),
+        Some(Doubt::Break | Doubt::Shed) => (DOUBTED_BIRTH, part().to_bytes()),
         Some(_) => (BIRTH, Default::default()),
     };
     let text = |text: &str| Utf8String::try_from(text).unwrap_or_default();

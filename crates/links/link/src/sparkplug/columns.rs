@@ -3,37 +3,42 @@
 use quartet_packet::sparkplug::SparkplugTopic;
 use quartet_sparkplug::{Metric, Value};
 
+use super::Context;
+
 /// The columns that tables of 0.5.0 lack. Users may have their own of these names, so a table gets them only if it has all three.
 pub const STATE_COLUMNS: [&str; 3] = ["quality", "online", "problem"];
 
 /// Reads one column of a metric.
-pub type MetricField = fn(SparkplugTopic<'_>, &Metric) -> Option<String>;
+pub type MetricField = fn(SparkplugTopic<'_>, &Metric, &Context) -> Option<String>;
 
 /// The columns of a table of metrics, beside `position` and `time`. `device_id` is never NULL, so that it can be part of a key.
 pub(crate) const COLUMNS: [(&str, &str, MetricField); 14] =
     [
-        ("group_id", "text", |topic, _| Some(topic.group.to_owned())),
-        ("node_id", "text", |topic, _| Some(topic.node.to_owned())),
-        ("device_id", "text", |topic, _| Some(topic.device.unwrap_or_default().to_owned())),
-        ("kind", "text", |topic, _| Some(topic.kind.to_owned())),
-        ("name", "text", |_, metric| Some(up_to_nul(&metric.name))),
-        ("type", "text", |_, metric| Some(format!("{:?}", metric.data_type))),
-        ("value_number", "numeric", |_, metric| {
+        ("group_id", "text", |topic, _, _| Some(topic.group.to_owned())),
+        ("node_id", "text", |topic, _, _| Some(topic.node.to_owned())),
+        ("device_id", "text", |topic, _, _| Some(topic.device.unwrap_or_default().to_owned())),
+        ("kind", "text", |topic, _, _| Some(topic.kind.to_owned())),
+        ("name", "text", |_, metric, _| Some(up_to_nul(&metric.name))),
+        ("type", "text", |_, metric, _| Some(format!("{:?}", metric.data_type))),
+        ("value_number", "numeric", |_, metric, _| {
             if let Value::Number(number) = &metric.value { Some(number.clone()) } else { None }
         }),
-        ("value_boolean", "boolean", |_, metric| {
+        ("value_boolean", "boolean", |_, metric, _| {
             matches!(metric.value, Value::Boolean(_)).then(|| metric.value.json())
         }),
-        ("value_text", "text", |_, metric| {
+        ("value_text", "text", |_, metric, _| {
             if let Value::Text(text) = &metric.value { Some(up_to_nul(text)) } else { None }
         }),
-        ("value_json", "jsonb", |_, metric| {
+        ("value_json", "jsonb", |_, metric, _| {
             if let Value::Json(json) = &metric.value { Some(strings_up_to_nul(json)) } else { None }
         }),
-        ("historical", "boolean", |_, metric| Some(metric.is_historical.to_string())),
-        ("quality", "integer", |_, metric| metric.quality.map(|code| code.to_string())),
-        ("online", "boolean", |topic, _| Some((!topic.is_death()).to_string())),
-        ("problem", "text", |_, metric| metric.problem.clone()),
+        ("historical", "boolean", |_, metric, _| Some(metric.is_historical.to_string())),
+        ("quality", "integer", |_, metric, _| metric.quality.map(|code| code.to_string())),
+        ("online", "boolean", |topic, _, context| {
+            let is_alive = !context.is_late && (topic.is_birth() || topic.is_data());
+            (is_alive || context.is_death).then(|| is_alive.to_string())
+        }),
+        ("problem", "text", |_, metric, _| metric.problem.clone()),
     ];
 
 /// PLCs end a string with NUL, and leave the rest of its buffer behind that. PostgreSQL takes no NUL.

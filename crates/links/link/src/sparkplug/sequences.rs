@@ -33,10 +33,16 @@ pub(super) struct Cursor {
 }
 
 impl Sequences {
-    pub(super) fn new(notes: &[LinkNote]) -> Self {
+    /// Notes that are not followed get stale, and are removed.
+    pub(super) fn new(notes: &[LinkNote], is_followed: bool) -> Self {
         let read =
             |note: &LinkNote| Some((note.key.strip_prefix(PREFIX)?.to_owned(), read_note(&note.value)?));
-        Self { by_node: notes.iter().filter_map(read).collect(), changed: BTreeSet::new() }
+        let by_node = HashMap::from_iter(notes.iter().filter_map(read));
+        if is_followed {
+            Self { by_node, ..Self::default() }
+        } else {
+            Self { changed: by_node.into_keys().collect(), ..Self::default() }
+        }
     }
 
     pub(super) fn get(&self, node: &str) -> Option<&Cursor> {
@@ -73,8 +79,11 @@ impl Sequences {
     }
 
     pub(super) fn take_changes(&mut self) -> impl Iterator<Item = LinkNote> {
-        std::mem::take(&mut self.changed)
-            .into_iter()
-            .map(|node| note(&[PREFIX, &node].concat(), &self.get(&node)))
+        std::mem::take(&mut self.changed).into_iter().map(|node| {
+            match ([PREFIX, &node].concat(), self.get(&node)) {
+                (key, Some(cursor)) => note(&key, cursor),
+                (key, None) => LinkNote { key, value: Default::default() },
+            }
+        })
     }
 }

@@ -47,6 +47,9 @@ pub(super) struct Event {
     /// The `bdSeq` of an NBIRTH.
     #[serde(default)]
     pub(super) session: Option<u64>,
+    /// That of the session before, whose will may still come. An edge node that restarts may count from 0 again.
+    #[serde(default)]
+    pub(super) former_session: Option<u64>,
     #[serde(skip)]
     pub(super) birth: Arc<Birth>,
 }

@@ -141,6 +141,33 @@ fn the_notes_of_0_5_0_stay_in_force() {
     let mut births = notes.runner("#", 0, true);
     assert_eq!(explained(&mut births, &mut message(2, 2, "DDATA/n/d", "#77 1")).as_deref(), Ok("a"));
     assert!(explained(&mut births, &mut message(3, 3, "DDATA/n/d", "#79 1")).is_err());
+
+    // A link without the births in its filter has kept its first certificate.
+    let subscriptions = vec!["$sparkplug/#".to_owned(), "spBv1.0/g/DDATA/#".to_owned()];
+    let scope = Scope::new(&[LinkEpoch { subscriptions, ..LinkEpoch::default() }], None);
+    let mut narrow = Births::new(scope, true, |_| notes.0.values().cloned().collect());
+    assert!(
+        narrow.explain(&mut message(2, 2, "DDATA/n/d", "1"), &|_| Spans::default()).is_some(),
+        "it wants the present one"
+    );
+}
+
+#[test]
+fn a_late_will_ends_nothing_and_that_of_a_missed_session_casts_doubt() {
+    let mut births = Notes::default().runner("#", 0, true);
+    let story = [
+        ("NBIRTH/n", "bd2"),
+        ("NBIRTH/n", "bd0 a=1"),
+        ("NDEATH/n", "bd2"),
+        ("NDATA/n", "1"),
+        ("NDEATH/n", "bd1"),
+        ("NDATA/n", "1"),
+    ];
+    let found =
+        Vec::from_iter((1..).zip(story).map(|(at, (topic, words))| {
+            explained(&mut births, &mut message(at, at.into(), topic, words)).ok()
+        }));
+    assert_eq!((found[3].as_deref(), found[5].as_deref()), (Some("a"), None));
 }
 
 #[test]

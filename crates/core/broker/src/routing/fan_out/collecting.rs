@@ -7,8 +7,8 @@ use quartet_packet::{QoS, Topic};
 use super::{Custody, FanOutRun, Matched};
 use crate::routing::routes::{MatchedSubscriptions, MessageCopy, merge};
 use crate::{
-    BacklogId, Broker, Collector, Cursor, Delivery, Effect, Label, Limit, Loss, Mark, Mutant, PublishedBy,
-    QueueName, RouteChange, SessionSlot, TopicSignature, Undelivered, WhenQueueFull,
+    BacklogId, Broker, Capability, Collector, Cursor, Delivery, Effect, Label, Limit, Loss, Mark, Mutant,
+    PublishedBy, QueueName, RouteChange, SessionSlot, TopicSignature, Undelivered, WhenQueueFull,
 };
 
 /// Why a session gets a copy.
@@ -106,6 +106,9 @@ impl FanOutRun<'_> {
         let stream = self.broker.receivers.collectors.stream(stream).filter(|_| self.is_kept());
         let Some((stream, position)) = stream.map(|stream| (stream.items.id, stream.positions().end - 1))
         else {
+            if self.broker.cluster.has(Capability::LinkHistory) {
+                self.note_drop(QueueName::Session(slot));
+            }
             return;
         };
         let Some((mark, session)) = self

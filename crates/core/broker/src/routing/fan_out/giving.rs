@@ -41,6 +41,10 @@ impl FanOutRun<'_> {
 
     pub(super) fn drop_copy(&mut self, receiver: QueueName, reason: Undelivered) {
         self.broker.queues().count_undelivered(receiver, reason, 1, self.effects);
+        self.note_drop(receiver);
+    }
+
+    pub(super) fn note_drop(&mut self, receiver: QueueName) {
         self.broker.queues().note_drop(receiver, DropNote::Arrivals);
         if let Some(topic) = self.birth {
             self.broker.queues().note_drop(receiver, DropNote::Birth(topic.as_str()));
@@ -109,7 +113,7 @@ impl FanOutRun<'_> {
         let custody = match qos {
             QoS::AtMostOnce => Custody::Nobody,
             _ if session.surely_keeps(self.size) => Custody::Kept,
-            _ => Custody::Uncertain,
+            QoS::AtLeastOnce | QoS::ExactlyOnce => Custody::Uncertain,
         };
         let waits = to.is_none() || !session.outbound.sends_at_once();
         if waits && self.broker.cluster.expires_at_once(self.expires_at) {

@@ -55,6 +55,7 @@ impl Outbound {
             if !(if qos == QoS::AtMostOnce { step.takes(size) } else { self.has_place() }) {
                 return ReplayPause::Waits;
             }
+            let is_end = matches!(next, Past::CaughtUp(_));
             let found = match reading.ahead.pop_front() {
                 Some(Past::Message(delivery)) => {
                     Some(delivery).filter(|delivery| !delivery.expired(context.now))
@@ -68,7 +69,10 @@ impl Outbound {
                     })
                 }
             };
-            let Some(found) = found else { continue };
+            let Some(found) = found else {
+                context.work.gaps.extend((self.is_link && !is_end).then_some(self.next_sequence + 1));
+                continue;
+            };
             let (handle, delivery) = (found.handle, Delivery { qos, ..found.for_consumer(subscription) });
             context.work.replayed += 1;
             context.messages.refer(handle, delivery.size, 1);
