@@ -4,7 +4,7 @@
 //! is then sent again unchanged until the link's patience is spent. That happens once for an outage. A *place* of the target, a topic or a
 //! URL, whose messages fail while others succeed is *sick*, and is not waited for.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -22,7 +22,10 @@ const STEADY: u32 = 100;
 /// What was learnt about the target holds for the link's patience, and at least this long.
 const SHORTEST_MEMORY: Duration = Duration::from_secs(600);
 
-/// Most sick places, at about 50 bytes each. Further ones get all tries.
+/// A place stays sick for this long while no message of its topic succeeds. Some devices report once a day.
+const LONGEST_SICKNESS: Duration = Duration::from_hours(48);
+
+/// Most sick places, and most of their topics, at about 50 bytes each. Further ones get all tries.
 const MOST_SICK: usize = 65_536;
 
 /// The pause between two tries doubles from the first to the second.
@@ -61,6 +64,8 @@ pub(crate) struct Patience {
     successes: u32,
     /// For each place and code: the messages that were at fault, and the time of the last.
     sick: BTreeMap<(u64, u16), (u32, Duration)>,
+    /// The topics of those messages, until one of theirs succeeds.
+    sick_topics: BTreeSet<u64>,
     /// The number of times that the target has said "later".
     pub(crate) postponements: u64,
 }
@@ -69,7 +74,8 @@ pub(crate) struct Patience {
 struct FailedBatch {
     last: u64,
     code: u16,
-    /// The place of its first message.
+    /// The topic and the place of its first message.
+    topic: u64,
     place: u64,
 }
 
@@ -83,22 +89,36 @@ impl Patience {
         count.filter(|(_, last)| at < *last + self.memory()).map_or(0, |(count, _)| *count)
     }
 
-    /// The target has rejected the batch with these positions, which goes to these places.
+    /// The messages of a place that were at fault with this code.
+    fn faults(&self, topic: u64, place: u64, code: u16) -> u32 {
+        let memory = self.memory().max(if self.sick_topics.contains(&topic) {
+            LONGEST_SICKNESS
+        } else {
+            Duration::ZERO
+        });
+        self.sick
+            .get(&(place, code))
+            .filter(|(_, last)| self.now < *last + memory)
+            .map_or(0, |(count, _)| *count)
+    }
+
+    /// The target has rejected the batch with these positions, and these hashes of topics.
     pub(crate) fn rejected(
         &mut self,
         positions: RangeInclusive<u64>,
-        places: &[u64],
+        topics: &[u64],
         rejection: &Rejection,
     ) -> Verdict {
         let (&Rejection { hint, code, says_later, .. }, (first, last)) = (rejection, positions.into_inner());
-        let Some((code, place)) =
-            code.zip(places.first().copied()).filter(|_| !self.limit.is_zero() && hint != Hint::Message)
+        let Some((code, topic)) =
+            code.zip(topics.first().copied()).filter(|_| !self.limit.is_zero() && hint != Hint::Message)
         else {
             return Verdict::Search;
         };
-        self.failed.insert(first, FailedBatch { last, code, place });
+        let place = |topic| rejection.place.unwrap_or(topic);
+        self.failed.insert(first, FailedBatch { last, code, topic, place: place(topic) });
         (self.successes, self.postponements) = (0, self.postponements + u64::from(says_later));
-        match places.iter().map(|place| self.recent(self.sick.get(&(*place, code)), self.now)).max() {
+        match topics.iter().map(|topic| self.faults(*topic, place(*topic), code)).max() {
             Some(2..) => return Verdict::SearchQuickly,
             Some(1) => return Verdict::Search,
             Some(0) | None => {}
@@ -141,9 +161,12 @@ impl Patience {
     }
 
     /// The target has taken the batch with these positions.
-    pub(crate) fn succeeded(&mut self, positions: RangeInclusive<u64>) {
+    pub(crate) fn succeeded(&mut self, positions: RangeInclusive<u64>, topics: impl Iterator<Item = u64>) {
+        if !self.sick_topics.is_empty() {
+            topics.for_each(|topic| _ = self.sick_topics.remove(&topic));
+        }
         (self.failing, self.successes) = (None, self.successes.saturating_add(1));
-        if let Some(FailedBatch { last, code, place }) = self.failed.remove(positions.start())
+        if let Some(FailedBatch { last, code, place, .. }) = self.failed.remove(positions.start())
             && positions.contains(&last)
         {
             self.failed.clear();
@@ -160,16 +183,20 @@ impl Patience {
     /// The message at this position is at fault.
     pub(crate) fn blamed(&mut self, position: u64) {
         (self.failing, self.has_blamed) = (None, true);
-        let Some(FailedBatch { code, place, .. }) = self.failed.remove(&position) else { return };
-        let faults = self.recent(self.sick.get(&(place, code)), self.now);
+        let Some(FailedBatch { code, topic, place, .. }) = self.failed.remove(&position) else { return };
+        let faults = self.faults(topic, place, code);
         // A place is sick only when the whole patience was in vain.
         if faults == 0 && self.now >= self.spent {
             return;
         }
         if faults == 0 {
-            let (now, memory) = (self.now, self.memory());
+            let (now, memory) = (self.now, self.memory().max(LONGEST_SICKNESS));
             self.sick.retain(|_, (_, last)| now < *last + memory);
         }
+        if self.sick_topics.len() >= MOST_SICK {
+            self.sick_topics.pop_first();
+        }
+        self.sick_topics.insert(topic);
         if faults > 0 || self.sick.len() < MOST_SICK {
             self.sick.insert((place, code), (faults.saturating_add(1), self.now));
         }
@@ -181,5 +208,28 @@ impl Patience {
         if until >= self.waited && !self.has_blamed {
             (self.spent, self.grace_spent) = Default::default();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_device_that_reports_seldom_is_waited_for_again_only_after_a_success() {
+        let mut patience = Patience { limit: Duration::from_mins(15), ..Patience::default() };
+        let waits = |patience: &mut Patience, position, minute| {
+            patience.now = Duration::from_mins(minute);
+            matches!(
+                patience.rejected(position..=position, &[7], &Rejection::later("busy")),
+                Verdict::Wait(..)
+            )
+        };
+        assert!(waits(&mut patience, 1, 0) && !waits(&mut patience, 1, 15));
+        patience.blamed(1);
+        assert!(!waits(&mut patience, 2, 600));
+        patience.blamed(2);
+        patience.succeeded(3..=3, [7].into_iter());
+        assert!(waits(&mut patience, 4, 700));
     }
 }

@@ -1,5 +1,6 @@
 //! What the answer of a target means for each record of a batch.
 
+use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
@@ -47,7 +48,7 @@ impl Batches {
             dispositions.len(),
         );
         if let Some(positions) = last_written.and(self.positions(count)) {
-            self.history.patience.succeeded(positions);
+            self.history.patience.succeeded(positions, topics(&self.pending, &self.sent[..count]));
         }
         let mut has_failed = false;
         for (nth, (disposition, place)) in dispositions.into_iter().zip(&self.sent).enumerate() {
@@ -83,15 +84,10 @@ impl Batches {
 
     fn whole(&mut self, count: usize, mut rejection: Rejection, took: Duration) {
         let Some((&place, positions)) = self.sent.first().zip(self.positions(count)) else { return };
-        let topics =
-            self.sent.iter().take(count).map(|sent| self.pending[*sent].record.message.topic.as_str());
-        let (places, last) = (
-            Vec::from_iter(topics.map(|topic| rejection.place.unwrap_or_else(|| text_digest(topic)))),
-            *positions.end(),
-        );
+        let (topics, last) = (Vec::from_iter(topics(&self.pending, &self.sent[..count])), *positions.end());
         // The records behind these have had no try.
         self.history.until = self.history.until.min(last);
-        match self.history.patience.rejected(positions, &places, &rejection) {
+        match self.history.patience.rejected(positions, &topics, &rejection) {
             Verdict::Wait(pause, why) => {
                 (self.repeated, self.postponement) = (last, Some(BatchStep::Postpone(pause, why)));
                 return;
@@ -159,11 +155,16 @@ impl Batches {
         self.history.advance();
         (self.searched, self.failed_alone) = (0, 0);
         if let Some(positions) = self.positions(1) {
-            self.history.patience.succeeded(positions);
+            self.history.patience.succeeded(positions, std::iter::empty());
         }
         if let Some(pending) = self.sent.first().map(|place| &mut self.pending[*place]) {
             self.history.suspects.forget(pending.record.position());
             (pending.failed_alone, pending.first_tries, pending.last_tries) = (None, 0, 0);
         }
     }
+}
+
+/// The hashes of the topics at these places.
+fn topics(pending: &VecDeque<Pending>, places: &[usize]) -> impl Iterator<Item = u64> {
+    places.iter().map(|place| text_digest(pending[*place].record.message.topic.as_str()))
 }
