@@ -14,6 +14,7 @@ mod handshakes;
 mod keys;
 mod packets;
 mod queues;
+mod sparkplug;
 mod stored;
 mod stored_since_0_4;
 mod tokens;
@@ -71,7 +72,7 @@ const FORGETFUL: &str = "[storage]\ncheckpoint_after = \"64 KiB\"\nlog_kept = \"
 /// Waits until the leader's log lacks what a node does that has just stopped; under load.
 async fn forgotten(cluster: &Cluster) -> Result<()> {
     let leader = cluster.leader().await?;
-    // From 0.4.0 on, a leader keeps its log for a follower until that is silent for 2 s, and its last snapshot is 5 s old.
+    // From 0.4.0 on, a leader keeps its log for a follower until that is silent for 2 s.
     tokio::time::sleep(Duration::from_secs(5)).await;
     let mut passed = cluster.status_number(leader, "applied").await? as f64;
     // The log is purged after each checkpoint, so the first one's is when the second is there.
@@ -142,6 +143,7 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_while_it_can() -> Result<()> {
         let mut traveller = Traveller::begin(cluster.address(0)).await?;
         let begun = Instant::now();
 
+        let mut kept_until = [begun; 3];
         // Node by node; the second one goes back once.
         for (node, binary) in [(0, None), (1, None), (1, Some(&old)), (1, None), (2, None)] {
             for load in &mut loads {
@@ -153,11 +155,14 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_while_it_can() -> Result<()> {
                 cluster.command(&["transfer-leader", "node-1"]).await?.expect_code(0)?;
             }
             stop(&mut cluster, node).await?;
+            tokio::time::sleep_until(kept_until[node]).await;
             forgotten(&cluster).await?;
             start(&mut cluster, node, binary.cloned())?;
             cluster.node_serves(node).await?;
             let sent = cluster.metric(node, "quartet_snapshots_installed_total").await?;
             ensure!(sent > 0.0, "node {} was not sent the state", node + 1);
+            // A leader keeps its log for 30 s after a snapshot, and `forgotten` waits for five of them.
+            kept_until[node] = Instant::now() + Duration::from_secs(26);
             cluster.healthy().await?;
             // Through the node that has just changed, and one that has not.
             traveller.visit(cluster.address(node)).await?;

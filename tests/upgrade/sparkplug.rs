@@ -1,0 +1,63 @@
+//! A link of 0.5.0 whose filter lacks the births.
+
+use anyhow::{Result, ensure};
+use quartet_tests::{
+    AckKind, Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story, unique, until,
+};
+
+use super::{release, start, stop, upgrade};
+
+/// Each birth gives the alias 1 to a name of one letter. Data has that alias and a `seq`.
+async fn send(cluster: &Cluster, name: Option<char>, seq: u8) -> Result<()> {
+    let (kind, metric) = name.map_or(("NDATA", "\x12\x04\x10\x01\x50\x07".to_owned()), |name| {
+        ("NBIRTH", format!("\x12\x07\x0a\x01{name}\x10\x01\x20\x01"))
+    });
+    let mut edge = Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("edge"))).await?;
+    edge.publish(&format!("spBv1.0/g/{kind}/n"), format!("{metric}\x18{}", char::from(seq)), 1, 1).await?;
+    edge.receive_ack(AckKind::PubAck, 1).await.map(drop)
+}
+
+async fn next_topic(cluster: &Cluster, seq: u8) -> Result<String> {
+    let mut reader =
+        Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("reader"))).await?;
+    reader.subscribe(1, &[("tags/#", 1)]).await?;
+    send(cluster, None, seq).await?;
+    Ok(reader.take().await?.topic)
+}
+
+#[test]
+fn an_old_link_gets_the_right_names_and_then_sees_breaks() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, ..ClusterOptions::default() })?;
+        start(&mut cluster, 0, Some(release("0.5.0")?))?;
+        cluster.serves().await?;
+        let add = "link add tags --decode sparkplug --filter spBv1.0/g/NDATA/# --to local:// --topic tags/{.kind}/{.name}";
+        let run = async |cluster: &Cluster, words: &str| {
+            anyhow::Ok(cluster.run(0, &Vec::from_iter(words.split(' '))).await?.expect_code(0)?.stdout)
+        };
+        for words in ["settings set sparkplug_aware=true", add] {
+            run(&cluster, words).await?;
+        }
+        for name in ['a', 'b'] {
+            send(&cluster, Some(name), 0).await?;
+        }
+        ensure!(next_topic(&cluster, 1).await? == "tags/NDATA/a", "0.5.0 keeps the first birth");
+
+        stop(&mut cluster, 0).await?;
+        start(&mut cluster, 0, None)?;
+        cluster.serves().await?;
+        ensure!(next_topic(&cluster, 2).await? == "tags/NDATA/b");
+        upgrade(&cluster).await?;
+        until("the link gets all messages of its edge nodes", || async {
+            Ok(run(&cluster, "session show $link/tags").await?.matches("spBv1.0/g/+/#").count() == 2)
+        })
+        .await?;
+        run(&cluster, add).await?;
+        ensure!(next_topic(&cluster, 3).await? == "tags/NDATA/b");
+        send(&cluster, None, 9).await?;
+        send(&cluster, Some('c'), 0).await?;
+        ensure!(next_topic(&cluster, 1).await? == "tags/NDATA/c");
+        ensure!(run(&cluster, "link refused tags --all --json").await?.contains("a break in seq"));
+        Ok(())
+    })
+}
