@@ -65,6 +65,7 @@ pub struct Part<'a> {
 }
 
 #[derive(Debug)]
+#[expect(clippy::large_enum_variant, reason = "a box would cost each metric an allocation")]
 enum Element<'a> {
     Json(Val),
     /// With its value for jq, once that is needed.

@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use quartet_broker::{Ack, AckKind, LinkDelivery, Message, MessageHandle, ServerPacket, Timestamp};
 use quartet_packet::{PacketId, ReasonCode};
 
-use crate::sparkplug::Context;
+use crate::sparkplug::context::Context;
 
 /// What a link's session gives to its runner.
 #[derive(Clone, Debug)]

@@ -14,9 +14,11 @@ use quartet_broker::{DropNote, LinkNote, Spans};
 use quartet_packet::sparkplug::{CERTIFICATES, SparkplugTopic};
 use quartet_sparkplug::{Birth, Outline};
 
+use super::carried;
+use super::context::{Context, Doubt};
+use super::scope::Scope;
 use super::sequences::{self, Sequences};
 use super::timeline::{self, Event, EventKind, Timeline};
-use super::{Context, Doubt, Scope, carried};
 use crate::Record;
 
 /// An NDEATH whose `bdSeq` is ahead by no more than this is of a session whose birth is missing. Any other is a late will.

@@ -6,7 +6,7 @@ use quartet_broker::Message;
 use quartet_packet::{PublishProperties, PublishProperty, Utf8String};
 use quartet_sparkplug::Birth;
 
-use super::{Context, Doubt};
+use super::context::{Context, Doubt};
 use crate::Record;
 
 const BIRTH: &str = "quartet.birth";

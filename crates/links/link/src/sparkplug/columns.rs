@@ -3,7 +3,7 @@
 use quartet_packet::sparkplug::SparkplugTopic;
 use quartet_sparkplug::{Metric, Value};
 
-use super::Context;
+use super::context::Context;
 
 /// The columns that tables of 0.5.0 lack. Users may have their own of these names, so a table gets them only if it has all three.
 pub const STATE_COLUMNS: [&str; 3] = ["quality", "online", "problem"];

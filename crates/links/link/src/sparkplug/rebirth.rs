@@ -6,7 +6,7 @@ use quartet_broker::{Message, RelaySource, RelayStep, Timestamp, text_digest};
 use quartet_packet::QoS;
 use quartet_packet::sparkplug::SparkplugTopic;
 
-use super::Doubt;
+use super::context::Doubt;
 use crate::{Record, note, read_note};
 
 /// The key of the note that has the last requests. So the bounds hold across restarts and failovers.
