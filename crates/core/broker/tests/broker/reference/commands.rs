@@ -119,13 +119,26 @@ pub(crate) fn request(requester: ConnectionId, note: Note, user: Option<usize>) 
     .into()
 }
 
-pub(crate) fn subscribe((connection, session): Peer, way: Way, qos: QoS) -> Command {
-    let text = match way {
+fn filter_of(way: Way) -> String {
+    match way {
         Way::Plain(name) => format!("{name}/#"),
         Way::Shared(name) => format!("$share/{name}/{name}/#"),
         Way::Worker(name) => format!("$queue/{name}"),
         Way::Reader => "$stream/s@earliest/#".to_owned(),
-    };
+    }
+}
+
+pub(crate) fn unsubscribe((connection, session): Peer, way: Way) -> Command {
+    ConnectionCommand::Unsubscribe(Unsubscribe {
+        connection,
+        session,
+        packet_id: PacketId::MAX,
+        filters: vec![text(&filter_of(way))],
+    })
+    .into()
+}
+
+pub(crate) fn subscribe((connection, session): Peer, way: Way, qos: QoS) -> Command {
     let subscription_identifier =
         (1..).zip(WAYS).find(|(_, other)| *other == way).and_then(|(id, _)| std::num::NonZeroU32::new(id));
     ConnectionCommand::Subscribe(Subscribe {
@@ -133,7 +146,7 @@ pub(crate) fn subscribe((connection, session): Peer, way: Way, qos: QoS) -> Comm
         session,
         packet_id: PacketId::MAX,
         subscription_identifier,
-        filters: vec![FilterRequest::Admit(filter(&text), SubscriptionOptions::new(qos))],
+        filters: vec![FilterRequest::Admit(filter(&filter_of(way)), SubscriptionOptions::new(qos))],
     })
     .into()
 }
@@ -143,6 +156,7 @@ pub(crate) fn answer((connection, session): Peer, sent: Sent, answer: Answer) ->
     let first = if sent.qos == 1 { AckKind::PubAck } else { AckKind::PubRec };
     let (kind, reason) = match answer {
         Answer::Done => (first, ReasonCode::Success),
+        Answer::Filtered => (first, Ack::FILTERED),
         Answer::Refused => (first, ReasonCode::UnspecifiedError),
         Answer::Withheld => (AckKind::Withheld, ReasonCode::NotAuthorized),
         Answer::LeftOut => (AckKind::LeftOut, ReasonCode::NotAuthorized),

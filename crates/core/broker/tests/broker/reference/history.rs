@@ -36,7 +36,7 @@ pub(crate) struct History {
     has_restarts: bool,
     /// Whether new connections may have tokens that the cluster knows. Every fourth seed has them, until the end.
     has_grants: bool,
-    /// Whether an operator changes the queue, the stream and the link meanwhile. Every third seed has that.
+    /// Whether an operator changes the queue, the stream and the link meanwhile, and clients unsubscribe. Every third seed has that.
     has_changes: bool,
     random: u64,
     notes: usize,
@@ -162,6 +162,7 @@ impl History {
                 let action = self.pick(&[JobAction::Retry, JobAction::Purge]);
                 self.take_failed(action)
             }
+            95 if self.has_changes && client == RUNNER => self.purge_all(),
             96.. if self.has_changes => self.change_definition(),
             roll if !self.model.sessions[client].is_connected => {
                 if roll < 50 {
@@ -171,6 +172,12 @@ impl History {
                 }
             }
             24..=28 => self.disconnect(client),
+            40 if is_client && self.has_changes => {
+                let way =
+                    self.pick(&[Way::Plain("a"), Way::Plain("dead"), Way::Worker("a"), Way::Worker("b")]);
+                self.model.unsubscribe(client, way);
+                self.run(commands::unsubscribe(self.peers[client], way))
+            }
             29..=40 if is_client => {
                 let way = self.pick(&WAYS);
                 self.subscribe(client, way)
@@ -178,7 +185,8 @@ impl History {
             41..=46 if is_client && self.has_restarts => self.publish_again(client),
             41..=68 => self.publish(client),
             _ => {
-                let answer = self.pick(&[Answer::Done, Answer::Done, Answer::Done, Answer::Refused]);
+                let first = if is_client { Answer::Done } else { Answer::Filtered };
+                let answer = self.pick(&[first, Answer::Done, Answer::Done, Answer::Refused]);
                 // A worker may skip the acknowledgement of a job.
                 let skipped = self.pick(&[0, 0, 0, 1, 2]);
                 self.model.sessions[client]

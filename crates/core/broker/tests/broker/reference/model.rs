@@ -206,6 +206,15 @@ impl Model {
         self.follow_acl();
     }
 
+    /// What is queued stays, but a replay of retained messages ends.
+    pub(crate) fn unsubscribe(&mut self, client: usize, way: Way) {
+        self.sessions[client].ways.remove(&way);
+        self.debts.retain(|debt| {
+            (debt.owner, debt.by, debt.holder) != (Owner::Session(client), Feature::Retained, None)
+                || !matches!(way, Way::Plain(name) if debt.note.topic.starts_with(name))
+        });
+    }
+
     pub(crate) fn is_streamed(&self, topic: &str) -> bool {
         topic != "b/2" && !(topic == DEAD_LETTERS && self.stream_lacks_letters)
     }
@@ -524,6 +533,8 @@ impl Model {
 pub(crate) enum Answer {
     Done,
     Refused,
+    /// A link has filtered it out.
+    Filtered,
     /// Its node did not send it.
     Withheld,
     /// The same at QoS 2, when an earlier connection may have got it.

@@ -46,6 +46,22 @@ impl History {
         }
     }
 
+    /// Jobs at connected workers stay. Those at absent ones would leave half a handshake, which the model lacks.
+    pub(super) fn purge_all(&mut self) -> Outcome {
+        let queue = self.pick(&["a", "b"]);
+        let mut holders = self
+            .model
+            .debts
+            .iter()
+            .filter(|debt| debt.owner == Owner::Queue(queue))
+            .filter_map(|debt| debt.holder);
+        if holders.any(|(client, ..)| !self.model.sessions[client].is_connected) {
+            return Ok(());
+        }
+        self.model.debts.retain(|debt| debt.owner != Owner::Queue(queue) || debt.holder.is_some());
+        self.change(&CollectorKind::Queue.link(queue), LinkChange::Jobs(1, JobChange::PurgeAll))
+    }
+
     pub(super) fn take_failed(&mut self, action: JobAction) -> Outcome {
         let kept = self.subject.kept();
         require(kept == self.model.kept(), "an operator sees the jobs that have failed", kept)?;
