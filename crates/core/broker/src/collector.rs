@@ -331,7 +331,11 @@ impl Broker {
                 if knows_shares {
                     queue.remember_filter(&rules.filter);
                 }
-                if mem::replace(&mut queue.rules, rules).key != queue.rules.key {
+                let before = mem::replace(&mut queue.rules, rules);
+                if self.cluster.has(Capability::QueueChanges) {
+                    queue.follow_new_times(&before, self.cluster.time);
+                }
+                if before.key != queue.rules.key {
                     self.work_queues().add_barrier(slot);
                 }
             }

@@ -11,12 +11,34 @@ use super::answers::Retry;
 use super::begun::CurrentJob;
 use super::{ALL_IDS, KeyQueueName};
 use crate::views::WorkQueues;
-use crate::{ConnectionId, Effects, JobFailure, KeyQueue, Mutant, OpenJob, SessionSlot, Stage, Timestamp};
+use crate::{
+    ConnectionId, Effects, JobFailure, KeyQueue, Mutant, OpenJob, SessionSlot, Stage, Timestamp, WorkQueue,
+    WorkRules,
+};
 
 impl KeyQueue {
     fn set_deadline(&mut self, at: Option<Timestamp>) {
         if let Stage::Open(open @ OpenJob { deadline: Some(_), .. }) = &mut self.stage {
             open.deadline = at;
+        }
+    }
+}
+
+impl WorkQueue {
+    /// A new time-out begins now for the jobs at workers, and a shorter pause holds for those that wait.
+    pub(crate) fn follow_new_times(&mut self, before: &WorkRules, now: Timestamp) {
+        let rules = self.rules.clone();
+        if (rules.timeout, rules.pause) == (before.timeout, before.pause) {
+            return;
+        }
+        for key in Vec::from_iter(self.key_queues.keys().copied()) {
+            self.change(key, |KeyQueue { stage, attempts, .. }| match stage {
+                Stage::Open(open) if open.qos == QoS::AtLeastOnce && rules.timeout != before.timeout => {
+                    open.deadline = rules.deadline(now)
+                }
+                Stage::Paused(until) => *until = rules.next_attempt(*attempts, now).min(*until),
+                Stage::Ready | Stage::Open(_) | Stage::Withheld(_) | Stage::Dead(_) => {}
+            });
         }
     }
 }
