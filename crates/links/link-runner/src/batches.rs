@@ -213,7 +213,11 @@ impl<T: BatchTarget> Carrier<'_, T> {
     /// Whatever the failure, a record may be its cause.
     async fn stage(&mut self, records: &[Record]) -> Result<(), Failure> {
         if let Some(pause) = Some(self.batches.pause()).filter(|pause| !pause.is_zero()) {
+            let why =
+                (pause >= LATE).then(|| format!("the target has asked for a wait of {} s", pause.as_secs()));
+            self.runner.progress.stalled(why.as_deref());
             sleep(pause).await;
+            self.runner.progress.stalled(None);
         }
         self.repair().await?;
         let began = Instant::now();

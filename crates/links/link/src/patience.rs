@@ -38,7 +38,9 @@ pub(crate) enum Verdict {
     Wait(Duration, String),
     /// Find out whose fault it is.
     Search,
-    /// The same without repetitions and pauses, or a sick place would fill the link.
+    /// The same for messages that were waited for: that has been their repetitions.
+    SearchNow,
+    /// The same without pauses, or a sick place would fill the link.
     SearchQuickly,
 }
 
@@ -120,7 +122,8 @@ impl Patience {
         (self.successes, self.postponements) = (0, self.postponements + u64::from(says_later));
         match topics.iter().map(|topic| self.faults(*topic, place(*topic), code)).max() {
             Some(2..) => return Verdict::SearchQuickly,
-            Some(1) => return Verdict::Search,
+            Some(1) => return Verdict::SearchNow,
+            _ if first <= self.waited && self.now < self.spent => return Verdict::SearchNow,
             Some(0) | None => {}
         }
         let (since, tries) = self.failing.unwrap_or((self.now, 0));
@@ -137,6 +140,7 @@ impl Patience {
             (self.waited, self.grace_spent) = (last, self.now + self.memory());
             if is_believed {
                 (self.spent, self.has_blamed) = (self.grace_spent, false);
+                return Verdict::SearchNow;
             }
             return Verdict::Search;
         }
@@ -152,8 +156,9 @@ impl Patience {
             (false, true) => "the target is flaky",
             (false, false) => "the target may be flaky",
         };
+        let asked = if hint.wait().is_zero() { "" } else { ", and as long as its Retry-After asks" };
         let text = format!(
-            "{}; {why}, so the messages wait in their order, for up to {}",
+            "{}; {why}, so the messages wait in their order, for up to {}{asked}",
             rejection.answer,
             humantime::format_duration(longest)
         );

@@ -93,6 +93,13 @@ impl Batches {
                 return;
             }
             Verdict::SearchQuickly => rejection.hint = Hint::Open,
+            // A later record has succeeded, so the wait that the target asks for would only hold up others.
+            Verdict::SearchNow
+                if self.history.suspects.has_last_try(last) && !rejection.hint.wait().is_zero() =>
+            {
+                rejection.hint = Hint::Busy(Duration::ZERO)
+            }
+            Verdict::SearchNow => self.searched = self.searched.max(last),
             Verdict::Search => {}
         }
         if took > SLOW && rejection.hint == Hint::Busy(Duration::ZERO) {

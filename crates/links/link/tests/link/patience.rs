@@ -57,7 +57,7 @@ fn run(
                 BatchStep::Undo | BatchStep::Wait | BatchStep::Fail(_) => break,
             }
         }
-        outcome.took += Duration::from_secs(1);
+        outcome.took += batches.wait().max(Duration::from_secs(1));
         batches.take_acks().iter().for_each(|ack| assert!(open.remove(&ack.packet_id.get())));
         history = batches.into_history();
     }
@@ -67,6 +67,7 @@ fn run(
 fn rejection(code: u16) -> Rejection {
     let plain = match code {
         503 => Rejection::later("busy"),
+        429 => Rejection { hint: Hint::Busy(Duration::from_mins(1)), ..Rejection::later("in a minute") },
         500 => Rejection::new(Hint::Target, "broken"),
         _ => Rejection::new(Hint::Open, "no"),
     };
@@ -124,6 +125,12 @@ fn sick_devices_cost_the_patience_once() {
         );
         assert!((PATIENCE..PATIENCE * 6 / 5).contains(&outcome.took), "{seed}: {:?}", outcome.took);
     }
+}
+
+#[test]
+fn the_retry_after_of_a_sick_device_ends_with_the_patience() {
+    let outcome = run(PATIENCE, (100, 1), |positions, _| if positions[0] % 10 == 3 { 429 } else { 200 });
+    assert!(outcome.written.len() == 90 && outcome.took < PATIENCE * 3 / 2, "{:?}", outcome.took);
 }
 
 #[test]
