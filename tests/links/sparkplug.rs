@@ -294,6 +294,7 @@ fn new_tables_show_deaths_and_odd_metrics_and_old_ones_stay_as_they_are() -> Res
             ("DDEATH/n/oven", "\x08\x05".to_owned()),
             ("DBIRTH/n/saw", birth('b')),
             ("DDEATH/n/saw", "\x08\x05".to_owned()),
+            ("DBIRTH/n/saw", birth('c')),
             ("DBIRTH/n/saw", birth('b')),
             ("DDATA/n/saw", "\x12\x05\x10\x01\x7a\x01x".to_owned()),
         ] {
@@ -302,11 +303,11 @@ fn new_tables_show_deaths_and_odd_metrics_and_old_ones_stay_as_they_are() -> Res
         stage.run("link resume latest").await?;
         for (query, expected) in [
             (
-                "SELECT device_id, value_number, online, quality, problem FROM latest ORDER BY 1",
-                "oven|7|f||\nsaw||t|0|its value is no Int8",
+                "SELECT device_id, value_number, online, quality, problem FROM latest ORDER BY name",
+                "oven|7|f||\nsaw||t|0|its value is no Int8\nsaw|1|f||",
             ),
-            ("SELECT count(*), count(*) FILTER (WHERE NOT online) FROM history", "7|2"),
-            ("SELECT count(*), bool_or(to_jsonb(old) ? 'online') FROM old", "5|f"),
+            ("SELECT count(*), count(*) FILTER (WHERE NOT online) FROM history", "8|2"),
+            ("SELECT count(*), bool_or(to_jsonb(old) ? 'online') FROM old", "6|f"),
         ] {
             eventually("the table has its rows", SOON, || async {
                 let found = sql(&stage, query).await?;

@@ -182,7 +182,7 @@ impl<T: BatchTarget> Carrier<'_, T> {
                     sleep(pause).await;
                 }
                 BatchStep::Wait => {
-                    let events = self.session.receive().await?;
+                    let events = self.intake.receive(self.session).await?;
                     self.take_in(events).await?;
                 }
                 BatchStep::Doubt => match timeout(DOUBT, self.session.receive()).await {

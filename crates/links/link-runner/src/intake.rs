@@ -1,13 +1,18 @@
 //! Turns the events of a link's session into records that are ready for its shape.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use quartet_broker::{Capability, DropNote, RelaySource, Spans};
-use quartet_link::sparkplug::{Births, Scope, rebirth};
+use quartet_link::sparkplug::rebirth::{self, Rebirths};
+use quartet_link::sparkplug::{Births, Scope};
 use quartet_link::{Record, SessionEvent};
 
 use crate::relay::relay_all;
 use crate::{LinkLost, LinkSession, Runner};
+
+/// How often an idle link looks whether a rebirth may be asked for.
+const REBIRTH_POLL: Duration = Duration::from_secs(1);
 
 pub(crate) struct Intake<'a> {
     runner: &'a Runner,
@@ -15,6 +20,7 @@ pub(crate) struct Intake<'a> {
     births: Option<Births>,
     /// Present if it has done so, and may still get messages that it does not write.
     former_scope: Option<Scope>,
+    rebirths: Rebirths,
 }
 
 impl<'a> Intake<'a> {
@@ -26,13 +32,22 @@ impl<'a> Intake<'a> {
             return Self {
                 runner,
                 births: None,
+                rebirths: Rebirths::default(),
                 former_scope: Some(scope).filter(Scope::is_wider_than_filters),
             };
         }
         // A runner of 0.5.0 keeps no `seq`, and its turn would look like a break.
         let checks_seq = !definition.no_seq_check && Capability::LinkHistory.is_in(session.cluster_version());
         let births = Births::new(scope, checks_seq, |prefix| session.notes(prefix, usize::MAX));
-        Self { runner, births: Some(births), former_scope: None }
+        Self { runner, births: Some(births), rebirths: Rebirths::default(), former_scope: None }
+    }
+
+    /// Waits for events. There may be none, if [`records`](Self::records) has other work.
+    pub(crate) async fn receive(&self, session: &mut dyn LinkSession) -> Result<Vec<SessionEvent>, LinkLost> {
+        if self.rebirths.is_empty() {
+            return session.receive().await;
+        }
+        tokio::time::timeout(REBIRTH_POLL, session.receive()).await.unwrap_or(Ok(Vec::new()))
     }
 
     pub(crate) async fn records(
@@ -70,8 +85,12 @@ impl<'a> Intake<'a> {
             .into_iter()
             .map(|note| RelaySource::Note(note).into());
         relay_all(session, &self.runner.progress, steps.collect()).await?;
-        if self.runner.plan.definition.rebirth
-            && let Some(step) = rebirth::step(&records, &session.note(rebirth::NOTE), session.date())
+        if self.runner.plan.definition.rebirth {
+            let now = session.date();
+            records.iter().for_each(|record| self.rebirths.follow(record, now));
+        }
+        if !self.rebirths.is_empty()
+            && let Some(step) = self.rebirths.step(&session.note(rebirth::NOTE), session.date())
         {
             // If a limit refuses the requests, the next data asks again.
             session.relay(vec![step]).await?;

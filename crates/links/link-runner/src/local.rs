@@ -42,7 +42,7 @@ pub(crate) async fn carry(
     runner.progress.carried(0);
     let (mut intake, skipped) = (Intake::new(runner, session), session.view()?.link.marks.skipped);
     loop {
-        let events = session.receive().await?;
+        let events = intake.receive(session).await?;
         let mut items: VecDeque<_> = intake
             .records(session, events)
             .await?

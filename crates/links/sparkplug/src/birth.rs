@@ -17,8 +17,8 @@ const OVERHEAD: usize = 96;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Birth {
     types: BTreeMap<Arc<str>, DataType>,
-    /// `None` if several metrics have this alias.
-    aliases: BTreeMap<u64, Option<(Arc<str>, DataType)>>,
+    /// The name is empty if several metrics have this alias, or one without a name.
+    aliases: BTreeMap<u64, (Arc<str>, DataType)>,
 }
 
 impl Birth {
@@ -49,10 +49,10 @@ impl Birth {
 
     fn add(&mut self, name: Arc<str>, alias: Option<u64>, data_type: DataType) {
         if let Some(alias) = alias {
-            self.aliases
-                .entry(alias)
-                .or_insert_with(|| Some((Arc::clone(&name), data_type)))
-                .take_if(|(other, _)| *other != name);
+            let known = self.aliases.entry(alias).or_insert_with(|| (Arc::clone(&name), data_type));
+            if known.0 != name {
+                *known = Default::default();
+            }
         }
         self.types.insert(name, data_type);
     }
@@ -61,10 +61,10 @@ impl Birth {
         self.types.is_empty()
     }
 
-    /// Whether one metric has this alias.
+    /// Whether a metric has this alias.
     #[must_use]
     pub fn has_alias(&self, alias: u64) -> bool {
-        self.aliases.get(&alias).is_some_and(Option::is_some)
+        self.aliases.contains_key(&alias)
     }
 
     /// The name and type of a metric. What it says itself counts first. `prefix` names its template.
@@ -78,7 +78,6 @@ impl Birth {
                 .aliases
                 .get(&alias)
                 .cloned()
-                .flatten()
                 .ok_or_else(|| format!("no known birth gives the alias {alias} to one metric"))?,
             (name, _) => {
                 let name: Arc<str> = [prefix, &text_of(name)].concat().into();
@@ -108,10 +107,8 @@ impl Birth {
             };
             metrics.push(metric.encode_to_vec().into());
         };
-        for (alias, (name, data_type)) in
-            self.aliases.iter().filter_map(|(alias, known)| Some((*alias, known.as_ref()?)))
-        {
-            add(name, Some(alias), *data_type);
+        for (alias, (name, data_type)) in &self.aliases {
+            add(name, Some(*alias), *data_type);
             plain.remove(name);
         }
         plain.iter().for_each(|(name, data_type)| add(name, None, *data_type));
@@ -121,11 +118,7 @@ impl Birth {
     /// About the bytes of memory that it takes.
     #[must_use]
     pub fn size(&self) -> usize {
-        let of_aliases = self
-            .aliases
-            .values()
-            .map(|known| known.as_ref().map_or(0, |(name, _)| name.len()) + OVERHEAD)
-            .sum();
+        let of_aliases = self.aliases.values().map(|(name, _)| name.len() + OVERHEAD).sum();
         self.types.keys().map(|name| name.len() + OVERHEAD).sum::<usize>().max(of_aliases)
     }
 }

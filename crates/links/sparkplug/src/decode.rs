@@ -118,6 +118,7 @@ impl<'a> Decoder<'a> {
                 true => Err(format!("the metric {:?}: no known birth gives its type", found.0)),
                 false => Ok(found),
             });
+            let found = if self.is_birth { Ok(found.unwrap_or_default()) } else { found };
             self.charge(found.as_ref().map_or_else(String::len, |(name, _)| name.len()))?;
             let inner = found
                 .as_ref()
@@ -144,6 +145,10 @@ impl<'a> Decoder<'a> {
         (metric.time, metric.problem) = sent.time.filter(|time| *time > 0).map_or((None, None), milliseconds);
         match self.own_properties(sent).and_then(|properties| Ok((properties, self.value(data_type, sent)?)))
         {
+            _ if metric.name.is_empty() => {
+                (metric.quality, metric.problem) =
+                    (Some(BAD), Some("neither it nor its birth gives it one name".to_owned()))
+            }
             Ok(read) => ((metric.properties, metric.quality), metric.value) = read,
             Err(why) => (metric.quality, metric.problem) = (Some(BAD), Some(why)),
         }
@@ -155,9 +160,6 @@ impl<'a> Decoder<'a> {
         let wire::Metric { int, long, float, double, boolean, .. } = *metric;
         let other = || format!("its value is no {data_type:?}");
         Ok(match (data_type, &metric.bytes, &metric.data_set) {
-            _ if metric.name().is_empty() && metric.alias.is_none() => {
-                return Err("it has neither a name nor an alias".to_owned());
-            }
             _ if metric.is_null() => Value::Null,
             (DataType::Unknown, ..) => {
                 return Err("it has no type of Sparkplug, and its birth gives none".to_owned());

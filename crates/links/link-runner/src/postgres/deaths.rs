@@ -19,14 +19,16 @@ pub(super) enum DeathsShown {
     AsMarks,
 }
 
-/// The deaths that are not committed, by their positions. The link's window bounds them.
+/// The deaths that are not committed, by their positions. The link's window bounds them. A birth counts as the death of the devices and
+/// metrics that it leaves out.
 #[derive(Default)]
 pub(super) struct Deaths(BTreeMap<u64, Topic>);
 
 impl Deaths {
     pub(super) fn note(&mut self, records: &[Record]) {
-        let deaths =
-            records.iter().filter(|record| record.context.as_ref().is_some_and(|context| context.is_death));
+        let deaths = records
+            .iter()
+            .filter(|record| record.context.as_ref().is_some_and(|context| context.ends_values));
         self.0.extend(deaths.map(|record| (record.position(), record.message.topic.clone())));
     }
 
@@ -53,7 +55,6 @@ impl Deaths {
         let statement = format!(
             "UPDATE {table} AS stored SET online = false FROM unnest($1, $2, $3, $4) AS death (at, group_id, node_id, device_id)
              WHERE (stored.group_id, stored.node_id) = (death.group_id, death.node_id)
-                 AND stored.device_id = coalesce(death.device_id, stored.device_id)
                  AND stored.online IS NOT FALSE AND stored.position NOT BETWEEN death.at AND $5"
         );
         let parameters: [(&(dyn ToSql + Sync), _); 5] = [
@@ -63,6 +64,10 @@ impl Deaths {
             (&devices, Type::TEXT_ARRAY),
             (&until.cast_signed(), Type::INT8),
         ];
-        client.query_typed(&statement, &parameters).await.map(drop)
+        // Two statements, so that each can use the table's key.
+        for which in ["death.device_id IS NULL", "death.device_id = stored.device_id"] {
+            client.query_typed(&format!("{statement} AND {which}"), &parameters).await?;
+        }
+        Ok(())
     }
 }

@@ -1,6 +1,7 @@
 //! The SQL that writes a batch. Names are always quoted, and values are always parameters.
 
 use super::OF_THE_SERVER;
+use super::deaths::DeathsShown;
 use super::rows::ARRAYS;
 use super::tables::{Layout, Tables};
 
@@ -47,14 +48,23 @@ fn insert(tables: &Tables<'_>, layout: &Layout, source: &str) -> String {
     // A message that is retried comes late, and must not replace a newer one.
     let age = |table: &str| comparable(&format!("{table}.\"time\""), &layout.time_type);
     let mut is_newer = format!(" WHERE ({} > {}) IS NOT TRUE", age("stored"), age("excluded"));
-    // The clock of an edge node may be set back. So a live metric replaces whatever an earlier message has written.
+    // The clock of an edge node may be set back. So a live metric replaces whatever an earlier message has written, and a late one from
+    // the future replaces nothing.
     let trusts_order = tables.plan.has_metrics && layout.has("time");
     let live = if trusts_order { "CASE WHEN is_live THEN place END" } else { "NULL::integer" };
     if trusts_order {
+        if layout.time_type == "timestamp with time zone" {
+            is_newer += " AND excluded.\"time\" < now() + interval '1 minute'";
+        }
         let new_key = list(tables.plan.upsert.iter().map(|name| format!("excluded.{}", quoted(name))));
         is_newer +=
             &format!(" OR ({new_key}) IN (SELECT {key} FROM quartet_made WHERE quartet_live IS NOT NULL)");
     }
+    // A late row does not know whether its device lives.
+    let update = |name: String| match layout.deaths == DeathsShown::AsMarks && name == quoted("online") {
+        true => format!("{name} = coalesce(excluded.{name}, stored.{name})"),
+        false => format!("{name} = excluded.{name}"),
+    };
     // For a unique index, keys with NULL all differ.
     let (distinct, newest) =
         (format!("{key}, CASE WHEN num_nulls({key}) > 0 THEN quartet_nth END"), age("quartet_made"));
@@ -65,7 +75,7 @@ fn insert(tables: &Tables<'_>, layout: &Layout, source: &str) -> String {
          ON CONFLICT ({key}) DO UPDATE SET {}{is_newer}",
         select(layout),
         list(names()),
-        list(names().map(|name| format!("{name} = excluded.{name}")))
+        list(names().map(update))
     )
 }
 

@@ -21,7 +21,8 @@ use super::sequences::{self, Sequences};
 use super::timeline::{self, Event, EventKind, Timeline};
 use crate::Record;
 
-/// An NDEATH whose `bdSeq` is ahead by no more than this is of a session whose birth is missing. Any other is a late will.
+/// An NDEATH whose `bdSeq` is ahead by no more than this ends the birth too: a later one is missing, or the library counts its deaths.
+/// Any other is a late will.
 const MISSED_SESSIONS: u8 = 3;
 
 /// A certificate that the link has already is noted again only after so many milliseconds, since its note may be large.
@@ -66,6 +67,10 @@ impl<'a> Subject<'a> {
         let topic = SparkplugTopic::parse(text).or_else(|| {
             SparkplugTopic::parse(text.strip_prefix(CERTIFICATES)?).filter(|topic| topic.is_birth())
         })?;
+        // That only deletes a retained message.
+        if record.message.retain && record.message.payload.is_empty() {
+            return None;
+        }
         let outline = Outline::read(&record.message.payload);
         Some(Self {
             record,
@@ -191,6 +196,9 @@ impl Births {
         let mut context =
             self.context(subject, self.in_force(subject, position - u64::from(topic.is_death())), gap);
         context.is_death = is_event && topic.is_death();
+        context.ends_values = context.is_death || (is_live && topic.is_birth() && context.is_written);
+        context.follows_break =
+            self.latest(&subject.breaks, subject).is_some_and(|last| last.position == position);
         if topic.is_birth() && !is_live {
             context.is_written = is_event
                 && self.scope.is_replayed(record)
@@ -282,15 +290,12 @@ impl Births {
             self.newest.max(self.newest_event(subject)).max(cursor.map_or(0, |cursor| cursor.number + 1));
         let node = self.latest(&subject.node, subject).filter(|_| is_node);
         let (born, former) = node.map_or((None, None), |node| (node.session, node.former_session));
-        let kind = match born.zip(subject.outline.session).map(|(born, dead)| dead.wrapping_sub(born) as u8) {
-            None | Some(0) => EventKind::Death,
-            Some(1..=MISSED_SESSIONS) if self.checks_seq && former != subject.outline.session => {
-                EventKind::Break
-            }
-            Some(_) => return,
-        };
+        let ahead = born.zip(subject.outline.session).map_or(0, |(born, dead)| dead.wrapping_sub(born) as u8);
+        if ahead > MISSED_SESSIONS || (ahead > 0 && former == subject.outline.session) {
+            return;
+        }
         let matters = is_node && (cursor.is_some() || born.is_some());
-        self.timeline.add(subject.event(kind, number), matters);
+        self.timeline.add(subject.event(EventKind::Death, number), matters);
     }
 
     /// The last birth up to this position, unless it has ended.

@@ -15,7 +15,11 @@ pub struct Context {
     /// Whether the record was retained or is retried, so that newer ones may have come before it.
     pub is_late: bool,
     /// Whether the record is a death, and has ended its birth.
-    pub is_death: bool,
+    pub(super) is_death: bool,
+    /// Whether the earlier values of its device or edge node are no longer current: it is such a death, or a birth that has all of them.
+    pub ends_values: bool,
+    /// Whether messages are missing just before it.
+    pub(super) follows_break: bool,
     /// The problem of the first odd metric that the link has made something of.
     pub problem: OnceLock<String>,
 }
@@ -49,7 +53,7 @@ impl Doubt {
             Self::Dropped => "a full queue or disk has dropped the last",
             Self::Shed => "a limit of the link's queue may have dropped the last",
             Self::Unseen => "the link's filters or its stream have left out",
-            Self::UnknownAlias => "an alias names no single metric in the last",
+            Self::UnknownAlias => "an alias is not in the last",
         };
         let remedy = match self {
             Self::NoRoom => "divide the plant among several links".to_owned(),

@@ -1,6 +1,6 @@
 //! Asks edge nodes for their births. All hosts get those, so the rate is bounded.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quartet_broker::{Message, RelaySource, RelayStep, Timestamp, text_digest};
 use quartet_packet::QoS;
@@ -17,6 +17,9 @@ const INTERVAL: u64 = 30_000;
 
 /// Most edge nodes that are asked in that time.
 const MOST: usize = 300;
+
+/// Most bytes for the names of the edge nodes that wait for their turn: some 100,000. Further ones are asked at their next data.
+const WAITING_BYTES: usize = 16 << 20;
 
 /// The NCMD for an edge node. `None` if these are no names of one.
 #[must_use]
@@ -35,31 +38,60 @@ pub fn request(group: &str, node: &str, now: Timestamp) -> Option<Message> {
     })
 }
 
-/// The step that asks the edge nodes whose data is in doubt. `noted` is the value of [`NOTE`].
-#[must_use]
-pub fn step(records: &[Record], noted: &[u8], now: Timestamp) -> Option<RelayStep> {
-    let is_recent = |time: u64| now.0.abs_diff(time) < INTERVAL;
-    let mut in_doubt = records
-        .iter()
-        .filter(|record| {
-            let context = record.context.as_ref().filter(|context| context.is_written && !context.is_late);
-            context.is_some_and(|context| context.doubt.is_some_and(Doubt::ends_with_rebirth))
-                && is_recent(record.delivery.time.0)
-        })
-        .filter_map(|record| {
-            SparkplugTopic::parse(record.message.topic.as_str()).filter(|topic| topic.is_data())
-        })
-        .peekable();
-    in_doubt.peek()?;
-    let (mut asked, mut messages) = (read_note::<BTreeMap<u64, u64>>(noted).unwrap_or_default(), Vec::new());
-    asked.retain(|_, time| is_recent(*time));
-    for topic in in_doubt {
-        if asked.len() < MOST {
-            asked.entry(text_digest(&topic.of_node("NCMD"))).or_insert_with(|| {
-                messages.extend(request(topic.group, topic.node, now));
-                now.0
-            });
+/// The edge nodes that have to be asked. One that reports by exception may send nothing more, so its request must not be forgotten.
+#[derive(Debug, Default)]
+pub struct Rebirths {
+    /// Each with its group.
+    waiting: BTreeSet<(String, String)>,
+    bytes: usize,
+}
+
+fn size((group, node): &(String, String)) -> usize {
+    128 + group.len() + node.len()
+}
+
+impl Rebirths {
+    /// Whether no edge node waits for its turn.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Takes the link's next record.
+    pub fn follow(&mut self, record: &Record, now: Timestamp) {
+        let live = record.context.as_ref().filter(|context| !context.is_late);
+        let Some((context, topic)) = live.zip(SparkplugTopic::parse(record.message.topic.as_str())) else {
+            return;
+        };
+        let is_in_doubt =
+            topic.is_data() && context.is_written && context.doubt.is_some_and(Doubt::ends_with_rebirth);
+        let name = || (topic.group.to_owned(), topic.node.to_owned());
+        if topic.kind == "NBIRTH" {
+            self.bytes -= self.waiting.take(&name()).as_ref().map_or(0, size);
+        } else if (is_in_doubt || context.follows_break)
+            && now.0.abs_diff(record.delivery.time.0) < INTERVAL
+            && self.bytes < WAITING_BYTES
+            && self.waiting.insert(name())
+        {
+            self.bytes += size(&name());
         }
     }
-    (!messages.is_empty()).then(|| RelayStep { messages, ..RelaySource::Note(note(NOTE, &asked)).into() })
+
+    /// The step that asks those whose turn it is. `noted` is the value of [`NOTE`].
+    pub fn step(&mut self, noted: &[u8], now: Timestamp) -> Option<RelayStep> {
+        let (mut asked, mut messages) =
+            (read_note::<BTreeMap<u64, u64>>(noted).unwrap_or_default(), Vec::new());
+        asked.retain(|_, time| now.0.abs_diff(*time) < INTERVAL);
+        let key = |(group, node): &(String, String)| text_digest(&format!("{group}/{node}"));
+        let due = self
+            .waiting
+            .extract_if(.., |name| !asked.contains_key(&key(name)))
+            .take(MOST.saturating_sub(asked.len()));
+        for name in Vec::from_iter(due) {
+            self.bytes -= size(&name);
+            asked.insert(key(&name), now.0);
+            messages.extend(request(&name.0, &name.1, now));
+        }
+        (!messages.is_empty()).then(|| RelayStep { messages, ..RelaySource::Note(note(NOTE, &asked)).into() })
+    }
 }

@@ -153,7 +153,7 @@ fn the_notes_of_0_5_0_stay_in_force() {
 }
 
 #[test]
-fn a_late_will_ends_nothing_and_that_of_a_missed_session_casts_doubt() {
+fn a_late_will_ends_nothing_and_that_of_a_missed_session_does() {
     let mut births = Notes::default().runner("#", 0, true);
     let story = [
         ("NBIRTH/n", "bd2"),
@@ -204,13 +204,14 @@ fn rebirths_are_asked_for_at_a_bounded_rate() {
     let mut records =
         Vec::from_iter((2..1000).map(|at| message(at, 200, &format!("NDATA/n{}", at / 2), "1")));
     records.iter_mut().for_each(|record| drop(explained(&mut births, record)));
-    let step = rebirth::step(&records, &[], Timestamp(10_000)).expect("requests");
-    assert_eq!((step.messages.len(), step.messages[1].topic.as_str()), (300, "spBv1.0/g/NCMD/n2"));
+    let mut rebirths = rebirth::Rebirths::default();
+    records.iter().for_each(|record| rebirths.follow(record, Timestamp(50_000)));
+    assert!(rebirths.is_empty(), "the data is old");
+    records.iter().for_each(|record| rebirths.follow(record, Timestamp(20_000)));
+    let step = rebirths.step(&[], Timestamp(20_000)).expect("requests");
+    assert_eq!((step.messages.len(), step.messages[1].topic.as_str()), (300, "spBv1.0/g/NCMD/n10"));
     let RelaySource::Note(note) = step.source else { panic!("no note") };
-    let asks = |now| rebirth::step(&records, &note.value, Timestamp(now)).is_some();
-    assert_eq!(
-        [39_000, 40_000, 50_000].map(asks),
-        [false, true, false],
-        "too soon, in time, and the data is old"
-    );
+    rebirths.follow(&records[0], Timestamp(21_000));
+    let asks = |now| rebirths.step(&note.value, Timestamp(now)).map(|step| step.messages.len());
+    assert_eq!([49_000, 50_000, 90_000].map(asks), [None, Some(200), None]);
 }

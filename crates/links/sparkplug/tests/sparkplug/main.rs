@@ -90,15 +90,21 @@ fn a_birth_names_aliases_and_members_also_after_it_was_stored() {
         holding(named("rpm", Int16), with(2, named("motor", Template))),
         with(3, named("b", Int8)),
         with(3, named("c", Int8)),
+        alias(4),
     ]))
     .expect("a birth");
     let member = Metric { name: Some("rpm".into()), int: Some(9), ..Metric::default() };
-    let data = payload([Metric { int: Some(255), ..alias(1) }, holding(member, alias(2))]);
+    let data = payload([
+        Metric { int: Some(255), ..alias(1) },
+        holding(member, alias(2)),
+        Metric { int: Some(1), ..alias(3) },
+        alias(4),
+    ]);
     for birth in [Birth::read(&birth.to_bytes()), birth.part_for(&data), Ok(birth)]
         .map(|birth| birth.expect("a birth"))
     {
-        assert_eq!(shown(&data, &birth), "a=-1 motor/rpm=9");
-        assert_eq!(shown(&payload([alias(3)]), &birth), "no known birth gives the alias 3 to one metric");
+        assert_eq!(shown(&data, &birth), "a=-1 motor/rpm=9 =null =null");
+        assert_eq!(shown(&payload([alias(5)]), &birth), "no known birth gives the alias 5 to one metric");
     }
 }
 
