@@ -7,9 +7,12 @@ use core::cmp::Reverse;
 use core::ops::Range;
 
 use super::Ledger;
-use super::largest::ASKED;
+use super::largest::{ASKED, clearly_above};
 use super::slices::{SharedBytes, Slice};
 use crate::{QueueName, WhenQueueFull};
+
+/// The steps of a search that takes some microseconds.
+const SHORT_SEARCH: u64 = 256;
 
 /// From whom an owner may take room.
 #[derive(Clone, Copy, Debug)]
@@ -107,6 +110,13 @@ impl Ledger<'_> {
                     drops[*at].1.push((loser.name, slice.places));
                 }
             }
+        }
+        // After a short search it costs little to search again, so the clearly smaller receivers need not lose yet.
+        if steps < SHORT_SEARCH {
+            let weight =
+                |drop: &JointDrop| drop.first().map_or(0, |(largest, _)| self.size(*largest).weight());
+            let most = drops.iter().map(|(_, drop)| weight(drop)).max().unwrap_or(0);
+            drops.retain(|(_, drop)| clearly_above(weight(drop)) >= most);
         }
         drops.sort_by_key(|(depth, _)| *depth);
         (drops.into_iter().map(|(_, drop)| drop).collect(), steps)

@@ -26,7 +26,7 @@ use quartet_broker::Mutants;
 const USUAL_HISTORIES: u64 = 1000;
 
 /// Histories of longer runs that have found a fault.
-const RARE: [u64; 3] = [11_101, 28_091, 82_613];
+const RARE: [u64; 4] = [11_101, 17_088, 28_091, 82_613];
 
 fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().expect("a number"))

@@ -398,10 +398,14 @@ impl Model {
                 && (debt.owner, debt.by, debt.note.topic, debt.position)
                     == (owner, by, sent.topic, sent.position)
         };
-        let Some(at) = self.debts.iter().position(is_it) else {
+        // A client that subscribes again is owed a retained message twice.
+        let holder = Some((client, sent.id, sent.qos));
+        let fitting =
+            self.debts.iter().position(|debt| is_it(debt) && debt.holder == holder.filter(|_| sent.dup));
+        let Some(at) = fitting.or_else(|| self.debts.iter().position(is_it)) else {
             return require(false, "nobody gets a message that is not owed", sent);
         };
-        let (debt, holder) = (&self.debts[at], Some((client, sent.id, sent.qos)));
+        let debt = &self.debts[at];
         require(
             debt.holder == holder.filter(|_| sent.dup),
             "a message is at one client at a time",
