@@ -169,6 +169,11 @@ fn certificates_are_the_newest_births_and_pass_both_gates() -> Result<()> {
         stage.run(&format!("acl load {}", stage.file("acl").display())).await?;
         stage.send("spBv1.0/before/NBIRTH/n", ["unaware"]).await?;
         stage.run("settings set sparkplug_aware=true maximum_retained_bytes=1000").await?;
+        for (action, group, code) in [("publish", "z", 1), ("receive", "hidden", 1), ("receive", "z", 0)] {
+            let words = format!("acl test - c {action} $sparkplug/certificates/spBv1.0/{group}/NBIRTH/n");
+            let said = stage.try_run(&words).await?.expect_code(code)?.stdout;
+            ensure!(said.starts_with("denied") == (code == 1), "{said}");
+        }
         let (mut edge, mut host) = (stage.client().await?, stage.client().await?);
         host.subscribe(1, &[("spBv1.0/z/#", 0), ("$sparkplug/certificates/+/hidden/#", 0)]).await?;
         let large = "x".repeat(2000);

@@ -8,6 +8,7 @@ use anyhow::{Context, bail};
 use clap::{Args, ValueEnum};
 use quartet_acl::{Decision, Subject};
 use quartet_admin::Error;
+use quartet_admin::settings::GetSettings;
 use quartet_admin::users::GetUser;
 use quartet_admin::work_queues::GetWorkQueue;
 use quartet_broker::{ClientRights, NEWEST_CLUSTER_VERSION, QUEUE_PREFIX, queue_named_by};
@@ -65,6 +66,7 @@ enum ClientAction {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let mut groups: Vec<Box<str>> = arguments.groups.iter().map(|group| group.as_str().into()).collect();
     let (mut jobs, mut cluster_version) = (None, NEWEST_CLUSTER_VERSION);
+    let mut has_certificates = false;
     let list = match &arguments.file {
         Some(file) => super::read(file)?,
         None => {
@@ -92,6 +94,12 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
                     Err(error) => bail!("{} {error}", member.name),
                 }
             }
+            if arguments.topic.contains("$sparkplug/") {
+                let settings = member.ask(GetSettings {}).await?.settings;
+                has_certificates = settings
+                    .iter()
+                    .any(|one| one.key == "sparkplug_aware" && one.value.as_deref() == Some("true"));
+            }
             cluster_version = member
                 .status
                 .iter()
@@ -101,15 +109,39 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         }
     };
     let subject = arguments.subject().in_groups(&groups);
-    let decision = arguments.ask(ClientRights { list: &list, subject, cluster_version }, jobs)?;
-    let (word, style) = if decision.allowed { ("allowed", GOOD) } else { ("denied", BAD) };
-    writeln!(anstream::stdout(), "{style}{word}{style:#} {}", list.reason(decision))?;
-    Ok(if decision.allowed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    let rights = || ClientRights { list: &list, subject, cluster_version };
+    let (is_of_queue, decision) = (jobs.is_some(), arguments.ask(rights(), jobs)?);
+    let denial = arguments
+        .denial_of_certificates(rights())
+        .filter(|_| has_certificates && decision.allowed && !is_of_queue);
+    let is_allowed = decision.allowed && denial.is_none();
+    let (word, style) = if is_allowed { ("allowed", GOOD) } else { ("denied", BAD) };
+    writeln!(
+        anstream::stdout(),
+        "{style}{word}{style:#} {}",
+        denial.unwrap_or_else(|| list.reason(decision))
+    )?;
+    Ok(if is_allowed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 impl Arguments {
     fn subject(&self) -> Subject<'_> {
         Subject::new(if self.user == "-" { "" } else { &self.user }, &self.client_id)
+    }
+
+    /// Why a Sparkplug Aware cluster would deny the action, though the ACL allows its topic.
+    fn denial_of_certificates(&self, rights: ClientRights<'_>) -> Option<String> {
+        let filter = TopicFilter::try_from(self.topic.as_str()).ok()?;
+        match self.action {
+            ClientAction::Publish => self
+                .topic
+                .starts_with("$sparkplug/")
+                .then(|| "by the setting sparkplug_aware: only the cluster publishes there".to_owned()),
+            ClientAction::Subscribe if !filter.is_shared() => None,
+            ClientAction::Receive | ClientAction::Subscribe => {
+                Some(format!("for its birth, {}", rights.list.reason(rights.denied_birth(&filter)?)))
+            }
+        }
     }
 
     /// `jobs` is the filter of the cluster's work queue that the topic names.
