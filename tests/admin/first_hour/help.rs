@@ -48,7 +48,7 @@ fn wrong_guesses_are_answered() -> Result<()> {
             ("start", "'quartet dev'"),
             ("users", "'quartet user list'"),
             ("clients", "'quartet client list'"),
-            ("link delete x", "dismiss, remove"),
+            ("link delete x", "dismiss, rebirth, remove"),
             ("doctr", "'doctor'"),
             ("subscription list --access", "--access <TOPIC>"),
         ] {
