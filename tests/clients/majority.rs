@@ -110,8 +110,10 @@ fn defaults_over_a_loss_of_majority() -> Result<()> {
         let before: Vec<usize> = gateways.iter().map(|(gateway, ..)| gateway.times("closed")).collect();
         dev.kill_node(1).await?;
         dev.kill_node(2).await?;
+        let mut connections = Vec::new();
         for ((gateway, ..), before) in gateways.iter().zip(before) {
             gateway.says("closed", before + 1).await?;
+            connections.push(gateway.times("connected"));
         }
         dev.serves().await?;
 
@@ -121,7 +123,9 @@ fn defaults_over_a_loss_of_majority() -> Result<()> {
         }
 
         let mut sent = Vec::new();
-        for (gateway, own, name) in &gateways {
+        for ((gateway, own, name), before) in gateways.iter().zip(connections) {
+            // MQTT.js first repeats its stored messages, one round trip at a time. Only then it says `connected` and subscribes.
+            gateway.says("connected", before + 1).await?;
             until_heard(&dev, &format!("{own}/orders"), "stop", gateway, "order stop").await?;
             gateway.says("sent ", 1).await?;
             let said = gateway.said();

@@ -14,7 +14,7 @@
 const mqtt = require('mqtt')
 
 const [port, version, topic, name] = process.argv.slice(2)
-const PACE = 50 // milliseconds between messages
+const PACE = 100 // milliseconds between messages
 const NOT_FOUND = 0x92
 
 const url = `mqtt://127.0.0.1:${port}`
