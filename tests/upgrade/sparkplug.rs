@@ -1,9 +1,7 @@
 //! A link of 0.5.0 whose filter lacks the births.
 
 use anyhow::{Result, ensure};
-use quartet_tests::{
-    AckKind, Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story, unique, until,
-};
+use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story, unique, until};
 
 use super::{release, start, stop, upgrade};
 
@@ -13,8 +11,7 @@ async fn send(cluster: &Cluster, name: Option<char>, seq: u8) -> Result<()> {
         ("NBIRTH", format!("\x12\x07\x0a\x01{name}\x10\x01\x20\x01"))
     });
     let mut edge = Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("edge"))).await?;
-    edge.publish(&format!("spBv1.0/g/{kind}/n"), format!("{metric}\x18{}", char::from(seq)), 1, 1).await?;
-    edge.receive_ack(AckKind::PubAck, 1).await.map(drop)
+    edge.publish(&format!("spBv1.0/g/{kind}/n"), format!("{metric}\x18{}", char::from(seq)), 1, 1).await
 }
 
 async fn next_topic(cluster: &Cluster, seq: u8) -> Result<String> {
