@@ -351,12 +351,12 @@ impl Peer for PeerService {
         let proto::FinishRequest { boot, serial } = request.into_inner();
         let connection = ConnectionId { node: formed.node(), boot: Boot(boot), serial };
         let mut finished = std::pin::pin!(formed.member.wait(|ticket| Input::Finish(ticket, connection)));
-        // The answer has to come before the peer gives up.
-        let is_late =
-            tokio::time::timeout(quartet_replica_core::DRAIN_TIMEOUT * 2 / 3, &mut finished).await.is_err();
-        let is_busy = is_late && formed.member.is_finishing(serial);
-        if is_late && !is_busy {
-            finished.await;
+        // The answer has to come long before the peer gives up: a busy node may be late by a second.
+        let mut is_busy = false;
+        while !is_busy
+            && tokio::time::timeout(quartet_replica_core::DRAIN_TIMEOUT / 6, &mut finished).await.is_err()
+        {
+            is_busy = formed.member.is_finishing(serial);
         }
         Ok(formed
             .peers
