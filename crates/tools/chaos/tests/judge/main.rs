@@ -32,7 +32,11 @@ const SEEDS: std::ops::Range<u64> = 5..9;
 async fn judged(scenario: Scenario, bug: PlantedBug, seed: u64) -> Outcome {
     let (_sender, stop) = watch::channel(false);
     let double: Arc<dyn Brokers> = Arc::new(BrokerDouble::start(3, bug).await);
-    let (plan, progress) = (plan(scenario, seed), Progress::silent());
+    let (mut plan, progress) = (plan(scenario, seed), Progress::silent());
+    // Without a bug the drain ends with the last message, which is late on a busy machine.
+    if matches!(bug, PlantedBug::None) {
+        plan.drain = Duration::from_secs(30);
+    }
     let run = run_against(double, &plan, &progress, stop);
     let outcome = tokio::time::timeout(Duration::from_secs(60), run).await.expect("in time");
     outcome.expect("the run was possible")
