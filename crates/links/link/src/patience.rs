@@ -194,7 +194,7 @@ impl Patience {
         if faults == 0 && self.now >= self.spent {
             return;
         }
-        if faults == 0 {
+        if faults == 0 && self.sick.len() >= MOST_SICK {
             let (now, memory) = (self.now, self.memory().max(LONGEST_SICKNESS));
             self.sick.retain(|_, (_, last)| now < *last + memory);
         }
