@@ -24,6 +24,9 @@ pub const DRAIN_TIMEOUT: Duration = Duration::from_millis(1800);
 /// A node that did not answer is not asked again for this time: otherwise all clients that leave it would wait.
 const SILENT: Duration = Duration::from_secs(2);
 
+/// A node that has said that it is busy may answer late for this time. That is as long as a leader waits for a silent node by default.
+const BUSY: Duration = Duration::from_secs(10);
+
 /// Identifies a wait. A later wait has a higher number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
@@ -39,6 +42,8 @@ pub enum PeerAnswer {
     Unknown,
     /// The peer cannot be reached.
     Failed,
+    /// The call was sent, and has no answer in time.
+    Late,
 }
 
 /// What is waited for.
@@ -58,6 +63,8 @@ pub(crate) struct TakeoverDrain {
     by_awaited: BTreeSet<(Awaited, Ticket)>,
     /// The nodes that did not answer, and since when. Each member has at most one entry.
     silent: BTreeMap<NodeId, Moment>,
+    /// When each member last said that it is busy.
+    busy: BTreeMap<NodeId, Moment>,
 }
 
 impl TakeoverDrain {
@@ -89,7 +96,11 @@ impl TakeoverDrain {
                 return self.wait(ticket, until, Awaited::Entry(index.0));
             }
             PeerAnswer::Failed => self.silent.extend([(node, now)]),
-            PeerAnswer::Busy => return outputs.push(Output::AskAgain(ticket)),
+            PeerAnswer::Late => return outputs.push(self.unanswered(now, ticket, node)),
+            PeerAnswer::Busy => {
+                self.busy.insert(node, now);
+                return outputs.push(Output::AskAgain(ticket));
+            }
             PeerAnswer::Unknown => {}
         }
         outputs.push(Output::WaitOver { ticket, is_complete: false });
@@ -137,11 +148,19 @@ impl TakeoverDrain {
             && until <= now
         {
             self.remove(ticket);
-            if let Awaited::Peer(node) = awaited {
-                self.silent.insert(node, now);
-            }
-            outputs.push(Output::WaitOver { ticket, is_complete: false });
+            outputs.push(match awaited {
+                Awaited::Peer(node) => self.unanswered(now, ticket, node),
+                _ => Output::WaitOver { ticket, is_complete: false },
+            });
         }
+    }
+
+    fn unanswered(&mut self, now: Moment, ticket: Ticket, node: NodeId) -> Output {
+        if self.busy.get(&node).is_some_and(|said| now - *said < BUSY) {
+            return Output::AskAgain(ticket);
+        }
+        self.silent.insert(node, now);
+        Output::WaitOver { ticket, is_complete: false }
     }
 
     fn wait(&mut self, ticket: Ticket, until: Moment, awaited: Awaited) {

@@ -255,6 +255,20 @@ fn a_node_that_did_not_answer_is_not_waited_for_again() {
 }
 
 #[test]
+fn a_busy_node_may_answer_late_for_a_while() {
+    let mut bench = Bench::led_by(OTHER.node);
+    let mut ask = |pause, answer| {
+        bench.pass(pause);
+        bench.tell(Input::AwaitTakeoverDrain(Ticket(1), connection(OTHER)));
+        bench.tell(Input::PeerAnswered(Ticket(1), answer)) == [Output::AskAgain(Ticket(1))]
+    };
+    assert_eq!(
+        [ask(0, PeerAnswer::Busy), ask(9000, PeerAnswer::Late), ask(1000, PeerAnswer::Late)],
+        [true, true, false]
+    );
+}
+
+#[test]
 fn a_leader_ends_silent_boots_and_upgrades_when_all_have_been_ready_for_long() {
     let mut bench = Bench::led_by(OWN.node);
     let mut check = |milliseconds, silent| {

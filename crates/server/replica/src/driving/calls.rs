@@ -51,6 +51,7 @@ pub(super) async fn finish(formed: &Formed, owner: ConnectionId) -> PeerAnswer {
         Ok(Ok(proto::FinishResponse { is_busy: true, .. })) => PeerAnswer::Busy,
         Ok(Ok(proto::FinishResponse { applied, .. })) => PeerAnswer::Applied(LogIndex(applied)),
         Ok(Err(status)) if status.code() == Code::Unimplemented => PeerAnswer::Unknown,
-        Ok(Err(_)) | Err(_) => PeerAnswer::Failed,
+        Ok(Err(_)) => PeerAnswer::Failed,
+        Err(_) => PeerAnswer::Late,
     }
 }
