@@ -4,7 +4,6 @@ use anyhow::{Result, ensure};
 use futures::{StreamExt, TryStreamExt};
 use quartet_tests::{
     AckKind, Client, Cluster, ClusterOptions, Connect, Event, LIMIT, Packet, SOON, Version, frame, story,
-    until,
 };
 
 use crate::security::users::Plant;
@@ -56,12 +55,6 @@ fn a_reconnect_at_any_node_waits_for_the_goodbye_behind_broadcasts() -> Result<(
         for node in [0, 1] {
             let connect = Connect::clean(Version::V311, format!("backend-{node}"));
             let mut backend = plant.connect(0, &connect).await?;
-            // A node can ask only for a connection that it knows of.
-            let connected = plant.cluster.status_number(0, "applied").await?;
-            until("the node has applied the first CONNECT", || async {
-                Ok(plant.cluster.status_number(node, "applied").await? >= connected)
-            })
-            .await?;
             let update = |number| {
                 frame::publish_with(Version::V311, "n", format!("{node} {number}"), 0, None, false, true, &[])
             };

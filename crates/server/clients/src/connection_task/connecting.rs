@@ -10,6 +10,7 @@
 //! `connection/presence.rs` says when it may still take over a session.
 
 use std::net::IpAddr;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -51,6 +52,8 @@ pub(super) struct PendingConnect {
 pub(super) struct ConnectPermit {
     permit: ProposalPermit,
     place: Option<AddressSlot>,
+    /// The owner of the session that the CONNECT has waited for.
+    finished: Option<ConnectionId>,
 }
 
 /// Waits until the CONNECT may be proposed.
@@ -127,20 +130,32 @@ impl ClientContext {
     }
 
     /// Waits until the input of other connections with this client id is proposed. Commands that wait for their turn may take any time.
-    async fn finish_others(&self, client_id: &Utf8String, before: Option<RecentConnection>) {
+    /// Returns the last owner of the session that it has waited for.
+    async fn finish_others(
+        &self,
+        client_id: &Utf8String,
+        before: Option<RecentConnection>,
+    ) -> Option<ConnectionId> {
         let is_finishing_here = || {
             let owner =
                 self.replica.owner_of(client_id).filter(|owner| Some(owner.origin()) == self.origin());
             owner.is_some_and(|owner| self.replica.is_finishing(owner.serial))
         };
-        while tokio::time::timeout(FINISH_TIMEOUT, self.ask_others(client_id, before.as_ref()))
-            .await
-            .unwrap_or_else(|_| is_finishing_here())
-        {}
+        loop {
+            match tokio::time::timeout(FINISH_TIMEOUT, self.ask_others(client_id, before.as_ref())).await {
+                Ok(ControlFlow::Break(finished)) => return finished,
+                Err(_) if !is_finishing_here() => return self.replica.owner_of(client_id),
+                Ok(ControlFlow::Continue(())) | Err(_) => {}
+            }
+        }
     }
 
-    /// One round of that wait. Returns whether another node has to be asked again.
-    async fn ask_others(&self, client_id: &Utf8String, before: Option<&RecentConnection>) -> bool {
+    /// One round of that wait. The wait continues if another node has to be asked again.
+    async fn ask_others(
+        &self,
+        client_id: &Utf8String,
+        before: Option<&RecentConnection>,
+    ) -> ControlFlow<Option<ConnectionId>> {
         let here = before.map(|seen| seen.serial);
         if let Some(seen) = before {
             seen.finish.request().await;
@@ -157,11 +172,11 @@ impl ClientContext {
                 }
                 self.replica.wait_for_turns(owner.serial, 0).await;
             } else if self.replica.finish_connection(owner).await {
-                return true;
+                return ControlFlow::Continue(());
             }
             finished = Some(owner);
         }
-        false
+        ControlFlow::Break(finished)
     }
 }
 
@@ -253,9 +268,9 @@ impl Task {
                     }
                 }
             };
-            context.finish_others(&client_id, before).await;
+            let finished = context.finish_others(&client_id, before).await;
             let permit = context.replica.permit(Connection::permit_size(will)).await;
-            Ok(ConnectPermit { permit, place })
+            Ok(ConnectPermit { permit, place, finished })
         })
     }
 
@@ -265,7 +280,7 @@ impl Task {
         transport: &mut impl Transport,
         way: Result<ConnectPermit, ConnectRefusal>,
     ) {
-        let ConnectPermit { mut permit, place } = match way {
+        let ConnectPermit { mut permit, place, finished } = match way {
             Ok(way) => way,
             Err(refusal) => return self.input(Input::ConnectRefused(refusal)),
         };
@@ -273,6 +288,9 @@ impl Task {
         let applied = self.context.replica.applied();
         if self.has_left(transport) {
             return self.input(Input::PeerClosed);
+        }
+        if self.waits_for_later_owner(finished) {
+            return;
         }
         let Some(connecting) = &mut self.connecting else { return };
         if !self.context.serves() {
@@ -288,6 +306,19 @@ impl Task {
         }
         self.input(Input::ConnectProposed);
         self.propose_connect(&mut permit);
+    }
+
+    /// The log refuses a CONNECT for an owner that it cannot have known. One that was applied just after the wait needs another wait.
+    fn waits_for_later_owner(&mut self, finished: Option<ConnectionId>) -> bool {
+        let has_later_owner = |pending: &mut Box<PendingConnect>| {
+            self.context
+                .replica
+                .owner_of(&pending.connect.client_id)
+                .is_some_and(|owner| Some(owner) != finished)
+        };
+        let Some(connecting) = self.connecting.take_if(has_later_owner) else { return false };
+        self.wait_again(connecting);
+        true
     }
 
     fn propose_connect(&mut self, permit: &mut ProposalPermit) {
@@ -312,12 +343,16 @@ impl Task {
 
     /// Returns whether a CONNECT that was superseded waits for another try.
     pub(super) fn tries_again(&mut self) -> bool {
-        let Some(mut connecting) = self.connecting.take() else { return false };
+        let Some(connecting) = self.connecting.take() else { return false };
         if !self.connection.tries_connect_again(!self.buffer.is_empty()) {
             return false;
         }
+        self.wait_again(connecting);
+        true
+    }
+
+    fn wait_again(&mut self, mut connecting: Box<PendingConnect>) {
         connecting.waiting = Some(self.way(&connecting.connect, connecting.before.clone(), Ok(None)));
         self.connecting = Some(connecting);
-        true
     }
 }
