@@ -7,6 +7,7 @@ pub(crate) mod acknowledge;
 pub(crate) mod cluster;
 pub(crate) mod connect;
 pub(crate) mod disconnect;
+mod guess_ids;
 pub(crate) mod link;
 pub(crate) mod publish;
 pub(crate) mod publish_due;
@@ -138,6 +139,14 @@ impl ConnectionCommand {
         {
             let without = Self::Connect(Connect { grants: AccessList::default(), ..connect.clone() });
             return Cow::Owned(without.known_to(cluster_version).into_owned());
+        }
+        if let Self::Acknowledge(answers) = self
+            && !Capability::GuessedIds.is_in(cluster_version)
+            && answers.acks.iter().any(|ack| ack.kind == AckKind::Overdue)
+        {
+            let mut answers = answers.clone();
+            answers.acks.retain(|ack| ack.kind != AckKind::Overdue);
+            return Cow::Owned(Self::Acknowledge(answers));
         }
         if Capability::Deduplication.is_in(cluster_version) {
             return Cow::Borrowed(self);

@@ -112,6 +112,10 @@ capabilities! {
     6 QueueChanges,
     /// A link's notes have its earlier definitions, and where its queue has dropped messages.
     6 LinkHistory,
+    /// A client that does not answer the PUBRELs after a fork is served without them.
+    6 GuessedIds,
+    /// Forks have a rank and may yield, saved messages keep what they were, and the layout and the lag of standbys are remembered.
+    6 RankedForks,
 }
 
 impl Capability {

@@ -215,7 +215,7 @@ pub use session::link::{
 pub use session::link_drops::{DropNote, Spans};
 pub use session::link_history::LinkEpoch;
 pub use session::link_notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, LinkNotes, VERSION_NOTE};
-pub use session::outbound::freeing::UnfreedIds;
+pub use session::outbound::freeing::{FreeingAnswers, UnfreedIds};
 pub use session::outbound::places::{Places, SMALLEST_READER_WINDOW};
 pub use session::queue::full::{FullQueue, QueueName};
 pub use session::queue::{Delivery, QueueItem};

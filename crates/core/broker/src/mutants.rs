@@ -34,6 +34,10 @@ mutants! {
         35 ForkKeepsHeldIds,
         /// After a fork, identifiers are used that a subscriber may still hold.
         35 ForkReusesIds,
+        /// A restore frees no identifiers.
+        35 RestoreReusesIds,
+        /// A client that does not answer the PUBRELs after a fork waits for ever.
+        35 FreeingNeverEnds,
         /// A resumed session does not send its open messages again.
         3 InflightNotResent,
         /// A refusal also meets the PUBLISH of an open handshake.

@@ -49,6 +49,12 @@ impl Acknowledgements {
 }
 
 impl Connection {
+    pub(crate) fn wake_freed_ids(&mut self, now: MonotonicTime) {
+        if self.freed_ids.take_overdue(now) {
+            self.acknowledgements.push(AckKind::Overdue, PacketId::MIN, ReasonCode::Success);
+        }
+    }
+
     pub(crate) fn flush_acknowledgements(&mut self, session: SessionSlot, outputs: &mut Vec<Output>) {
         let reader_window = self.reader_window.as_mut().and_then(|window| window.take_change());
         self.acknowledgements.flush(self.id, session, reader_window, outputs);

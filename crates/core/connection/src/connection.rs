@@ -17,6 +17,7 @@ use crate::authentication::AuthenticationExchange;
 use crate::backed_up::BackedUp;
 use crate::client::Client;
 use crate::deferred::DeferredMessages;
+use crate::freed_ids::FreedIds;
 use crate::grants::CredentialLimits;
 use crate::in_flight::{self, InFlight};
 use crate::inbound_alias::InboundAliases;
@@ -76,6 +77,7 @@ pub struct Connection {
     pub(crate) follows_reader: bool,
     /// Measures that, from the first QoS 2 message on.
     pub(crate) reader_window: Option<Box<ReaderWindow>>,
+    pub(crate) freed_ids: FreedIds,
     pub(crate) pause: ReadPause,
     pub(crate) backed_up: BackedUp,
     pub(crate) deferred: DeferredMessages,
@@ -134,6 +136,7 @@ impl Connection {
             in_flight: InFlight::new(config.receive_maximum.get()),
             follows_reader: false,
             reader_window: None,
+            freed_ids: FreedIds::default(),
             pause: ReadPause::default(),
             backed_up: BackedUp::default(),
             deferred: DeferredMessages::default(),
@@ -476,6 +479,7 @@ impl Connection {
         self.may_hold_packets |= self.pause.goes_on(now);
         if self.is_connected() {
             self.deferred.wake(now, outputs);
+            self.wake_freed_ids(now);
             self.wake_reader_window(now, drained, outputs);
         }
         if self.deadline().is_none_or(|deadline| now < deadline) {
@@ -555,9 +559,15 @@ impl Connection {
                 let exchange = self.exchange.as_ref().and_then(|exchange| exchange.deadline());
                 let keep_alive = self.keep_alive.deadline();
                 let reader_window = self.reader_window.as_ref().and_then(|window| window.deadline());
-                let others = [self.grants.until, self.pause.until, self.deferred.due, reader_window]
-                    .into_iter()
-                    .flatten();
+                let others = [
+                    self.grants.until,
+                    self.pause.until,
+                    self.deferred.due,
+                    reader_window,
+                    self.freed_ids.deadline(),
+                ]
+                .into_iter()
+                .flatten();
                 exchange.into_iter().chain(keep_alive).chain(others).min()
             }
             Phase::AwaitConnAck => self.connack_deadline,

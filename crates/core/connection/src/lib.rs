@@ -36,6 +36,7 @@ mod connection;
 mod deferred;
 mod disconnect_reason;
 mod error;
+mod freed_ids;
 mod grants;
 mod identity;
 mod in_flight;

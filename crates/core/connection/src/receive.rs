@@ -39,6 +39,9 @@ impl Connection {
         };
         if let Some((packet_id, is_end)) = answer {
             self.backed_up.read_acknowledgement();
+            if is_end {
+                self.freed_ids.completed(now, packet_id);
+            }
             self.reader_window.iter_mut().for_each(|window| window.answered(now, packet_id, is_end));
         }
         let result = match packet {

@@ -60,6 +60,7 @@ impl Connection {
                 self.write(&Packet::PubRel(PubRel::with_reason(packet_id, reason)))
             }
             ServerPacket::FreeId(packet_id) => {
+                self.freed_ids.wrote(now, packet_id);
                 self.backed_up.wrote_request();
                 self.write(&Packet::PubRel(PubRel::new(packet_id)))
             }

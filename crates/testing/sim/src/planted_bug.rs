@@ -33,14 +33,11 @@ const STAND_IN: [(StandInBug, u8); 3] = [
     (StandInBug::EmptyUnderOldId, 17),
 ];
 
-/// [`repetitions`](crate::repetitions) has the clients that find the first two. `tests/fork.rs` finds the next two. The last is no bug.
-const NOT_PLANTED: [Mutant; 5] = [
-    Mutant::RepeatsByDoubt,
-    Mutant::FreeWithoutOrder,
-    Mutant::ForkKeepsHeldIds,
-    Mutant::ForkReusesIds,
-    Mutant::AlikeContents,
-];
+/// [`repetitions`](crate::repetitions) has the clients that find the first two. The last is no bug.
+const NOT_PLANTED: [Mutant; 3] = [Mutant::RepeatsByDoubt, Mutant::FreeWithoutOrder, Mutant::AlikeContents];
+
+/// The invariants of sites and forks, which have simulations of their own.
+const OF_SITES: [u8; 2] = [34, 35];
 
 impl PlantedBug {
     /// All bugs that this build can plant.
@@ -50,7 +47,10 @@ impl PlantedBug {
 
     fn listed() -> impl Iterator<Item = (Self, &'static str, u8)> {
         let shipped = Mutant::ALL.iter().filter(|(mutant, _, invariant)| {
-            HAS_MUTANTS && !Mutant::OF_REFERENCE_MODEL.contains(invariant) && !NOT_PLANTED.contains(mutant)
+            HAS_MUTANTS
+                && !OF_SITES.contains(invariant)
+                && !Mutant::OF_REFERENCE_MODEL.contains(invariant)
+                && !NOT_PLANTED.contains(mutant)
         });
         let shipped = shipped.map(|&(mutant, home, invariant)| (Self::Shipped(mutant), home, invariant));
         shipped.chain(STAND_IN.map(|(bug, invariant)| (Self::StandIn(bug), "stand-in for a disk", invariant)))

@@ -37,6 +37,8 @@ pub enum AckKind {
     LeftOut,
     /// The front end has written a batch at QoS 0 ([`ServerPacket::Replaying`]). The identifier has no meaning.
     Replayed,
+    /// The client has not answered a [`ServerPacket::FreeId`] for long. The identifier has no meaning.
+    Overdue,
 }
 
 /// One acknowledgement.
@@ -68,6 +70,7 @@ impl Acknowledge {
         if !broker.admits(self.connection, self.session) {
             return;
         }
+        broker.guess_if_passed_over(&self, effects);
         let (to, now) = (self.connection, broker.cluster.time);
         let rules = Rules {
             mutants: broker.cluster.mutants,
@@ -163,7 +166,10 @@ impl Acknowledge {
 
     /// The identifier and the sequence of the message that was sent first, among those that are answered here.
     fn earliest(&self, session: &Session) -> Option<(PacketId, u64)> {
-        let answers = self.acks.iter().filter(|ack| !matches!(ack.kind, AckKind::PubRel | AckKind::Replayed));
+        let answers = self
+            .acks
+            .iter()
+            .filter(|ack| !matches!(ack.kind, AckKind::PubRel | AckKind::Replayed | AckKind::Overdue));
         answers
             .filter_map(|ack| Some((ack.packet_id, session.outbound.sequence_of(ack.packet_id)?)))
             .min_by_key(|(_, sequence)| *sequence)
@@ -234,7 +240,7 @@ impl Ack {
             _ if !self.reason.is_error() => None,
             AckKind::Discard | AckKind::LeftOut => Some(Undelivered::of_code(self.reason)),
             AckKind::PubAck | AckKind::PubRec => Some(Undelivered::Refused),
-            AckKind::PubRel | AckKind::PubComp | AckKind::Replayed => None,
+            AckKind::PubRel | AckKind::PubComp | AckKind::Replayed | AckKind::Overdue => None,
         }
     }
 
@@ -245,6 +251,9 @@ impl Ack {
     fn step(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
         let Rules { mutants, passes_on, confirms_repeated_pubrel } = rules;
         let outbound = &mut session.outbound;
+        if self.kind == AckKind::PubComp {
+            outbound.freeing_answers.closes = 0;
+        }
         let acked = match self.kind {
             AckKind::PubRel => {
                 let (connected, faults) = (session.last_connect, &mut outbound.faults);
@@ -263,6 +272,7 @@ impl Ack {
             }
             // The acknowledgement answers a message of the lost cluster.
             AckKind::PubAck | AckKind::PubRec if outbound.is_freeing(self.packet_id) => return Step::Nothing,
+            AckKind::Overdue => return outbound.probe(now).map_or(Step::Nothing, Step::Answer),
             AckKind::PubAck => outbound.puback(self.packet_id),
             AckKind::PubRec => outbound.pubrec(self.packet_id, self.reason),
             AckKind::PubComp => {

@@ -55,6 +55,9 @@ impl Disconnect {
                 inbound.deduplication_mut().map(Deduplication::disconnect)
             });
         }
+        if self.will_due {
+            broker.guess_if_it_keeps_closing(self.connection, self.session, effects);
+        }
         let unknown = if self.will_due { "connection-lost" } else { "normal" };
         broker.detach(
             self.session,

@@ -36,6 +36,8 @@ pub struct SessionView {
     pub reader_window: Option<u16>,
     /// QoS 2 handshakes that have ended on a later connection than their PUBREC came on.
     pub resumed_handshakes: u32,
+    /// Whether its packet identifiers are a guess, since it did not answer the PUBRELs after a fork.
+    pub has_guessed_ids: bool,
     /// Whether resumed handshakes alone fill the window of its connection.
     pub is_stuck: bool,
     /// QoS 2 identifiers of received messages that the client has not released.
@@ -114,6 +116,7 @@ impl<'a> Inspector<'a> {
             expires_at: session.expires_at,
             window: outbound.window(),
             reader_window: outbound.places.at_qos2.map(core::num::NonZeroU16::get),
+            has_guessed_ids: outbound.freeing_answers.is_guessed,
             resumed_handshakes: session.outbound.resumed_handshakes,
             is_stuck: self.cluster.live(session).is_some() && outbound.is_stuck(),
             unreleased: session.inbound.iter().collect(),

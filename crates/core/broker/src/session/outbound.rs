@@ -72,6 +72,7 @@ pub(crate) struct Outbound {
     next_packet_id: PacketId,
     /// How many identifiers the client may hold from before a fork (`freeing.rs`).
     unfreed: u16,
+    pub(crate) freeing_answers: freeing::FreeingAnswers,
     next_sequence: u64,
     queue: Queue,
     replays: LazyBox<Replays>,
@@ -114,6 +115,7 @@ impl Outbound {
             resumed_handshakes: 0,
             next_packet_id: PacketId::MIN,
             unfreed: 0,
+            freeing_answers: Default::default(),
             next_sequence: 0,
             queue: Queue::default(),
             replays: LazyBox::default(),
@@ -254,6 +256,7 @@ impl Outbound {
         }
         self.replays.set_writing(false);
         self.places = Places::default();
+        self.freeing_answers.probe = None;
     }
 
     /// Adds a replay for a filter after the queued items, in place of its earlier one. It shows retained messages with numbers below
@@ -532,7 +535,7 @@ impl Outbound {
         dup: bool,
         now: Timestamp,
     ) -> ServerPacket {
-        if self.is_freeing(packet_id) {
+        if self.is_freeing(packet_id) && self.freeing_answers.probe != Some(packet_id) {
             return ServerPacket::FreeId(packet_id);
         }
         let (handle, message_expiry) = (delivery.handle, delivery.remaining(now));

@@ -257,6 +257,7 @@ impl BrokerBuilder {
         session.outbound.places = part.places;
         session.outbound.resumed_handshakes = part.resumed_handshakes;
         session.outbound.cursors.0 = part.cursors.into();
+        session.outbound.freeing_answers = part.freeing_answers;
         session.outbound.set_unfreed_ids(part.unfreed_ids);
         if let Some(link) = part.link {
             let name = link_name(session.client_id.as_str()).and_then(|name| Utf8String::try_from(name).ok());

@@ -214,6 +214,7 @@ pub(crate) fn part(slot: SessionSlot, session: &Session) -> SessionPart {
         login: session.login,
         grants: session.grants.as_ref().map(|grants| grants.list.clone()).unwrap_or_default(),
         deferred: session.deferred,
+        freeing_answers: outbound.freeing_answers,
         unfreed_ids: outbound.unfreed_ids(),
         cursors: outbound.cursors.0.to_vec(),
         replays: outbound.replays().iter().map(|(f, replay)| (f.clone(), replay.clone())).collect(),

@@ -196,6 +196,8 @@ pub struct SessionPart {
     pub cursors: Vec<Cursor>,
     /// The identifiers that its client may hold from before a fork.
     pub unfreed_ids: crate::UnfreedIds,
+    /// How the client has met their PUBRELs.
+    pub freeing_answers: crate::FreeingAnswers,
     /// The session's replays, in order.
     pub replays: Vec<(TopicFilter, Replay)>,
     /// The session's connection has not confirmed yet that it has written the last batch at QoS 0.

@@ -264,10 +264,7 @@ pub(super) fn acknowledge(origin: Origin, reader: &mut Reader) -> Result<Acknowl
     let mut acks = Vec::with_capacity(count);
     while acks.len() < count {
         let head = reader.u8()?;
-        if head & !(7 | RUN | REASON) != 0 {
-            return Err(reader.malformed("unknown acknowledgement flags"));
-        }
-        let kind = match head & 7 {
+        let kind = match head & !(RUN | REASON) {
             0 => AckKind::PubAck,
             1 => AckKind::PubRec,
             2 => AckKind::PubRel,
@@ -275,7 +272,9 @@ pub(super) fn acknowledge(origin: Origin, reader: &mut Reader) -> Result<Acknowl
             4 => AckKind::Discard,
             5 => AckKind::Replayed,
             6 => AckKind::Withheld,
-            _ => AckKind::LeftOut,
+            7 => AckKind::LeftOut,
+            32 => AckKind::Overdue,
+            _ => return Err(reader.malformed("unknown acknowledgement flags")),
         };
         let mut packet_id = reader.packet_id()?;
         let more = if head & RUN == 0 { 0 } else { reader.u64()? };
@@ -303,6 +302,7 @@ fn ack_kind(kind: AckKind) -> u8 {
         AckKind::Replayed => 5,
         AckKind::Withheld => 6,
         AckKind::LeftOut => 7,
+        AckKind::Overdue => 32,
     }
 }
 

@@ -69,6 +69,7 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
         resumed_handshakes: _,
         cursors: _,
         unfreed_ids: _,
+        freeing_answers: _,
         undelivered: _,
         maximum_packet_size: _,
         left_at,
@@ -195,6 +196,7 @@ pub(crate) fn session(bytes: Bytes) -> Result<SessionPart, Malformed> {
         outcomes: Default::default(),
         cursors: Vec::new(),
         unfreed_ids: Default::default(),
+        freeing_answers: Default::default(),
     };
     additions(&mut reader, &mut session)?;
     Ok(session)

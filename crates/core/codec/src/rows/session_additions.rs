@@ -7,8 +7,8 @@ use core::num::{NonZeroU16, NonZeroU64};
 
 use bytes::BytesMut;
 use quartet_broker::{
-    Deduplication, DeduplicationTimes, IdCount, KnownMessage, LinkMarks, Login, Outcomes, Places, RecentIds,
-    SessionPart,
+    Deduplication, DeduplicationTimes, FreeingAnswers, IdCount, KnownMessage, LinkMarks, Login, Outcomes,
+    Places, RecentIds, SessionPart,
 };
 
 use super::backlog::{backlog, put_backlog};
@@ -39,6 +39,7 @@ const RESUMED_HANDSHAKES: u8 = 14;
 const OUTCOMES: u8 = 15;
 const HAD_GRANTS: u8 = 16;
 const MISSED_BEFORE: u8 = 17;
+const FREEING_ANSWERS: u8 = 18;
 
 pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     let mut bytes = BytesMut::new();
@@ -110,6 +111,12 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     if session.had_grants {
         out.u8(HAD_GRANTS);
     }
+    if session.freeing_answers != FreeingAnswers::default() {
+        let FreeingAnswers { closes, probe, is_guessed } = session.freeing_answers;
+        out.raw(&[FREEING_ANSWERS, closes]);
+        out.option(probe, Writer::packet_id);
+        out.bool(is_guessed);
+    }
     if session.missed_before > 0 {
         out.u8(MISSED_BEFORE);
         out.u64(session.missed_before);
@@ -140,6 +147,13 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
                     Places { for_resumed: reader.u16()?, at_qos2: NonZeroU16::new(reader.u16()?) }
             }
             RESUMED_HANDSHAKES => session.resumed_handshakes = reader.u32()?,
+            FREEING_ANSWERS => {
+                session.freeing_answers = FreeingAnswers {
+                    closes: reader.u8()?,
+                    probe: reader.option(Reader::packet_id)?,
+                    is_guessed: reader.bool()?,
+                }
+            }
             HAD_GRANTS => session.had_grants = true,
             MISSED_BEFORE => session.missed_before = reader.u64()?,
             OUTCOMES => session.outcomes = outcomes(reader)?,

@@ -48,6 +48,7 @@ fn of_connection(command: &ConnectionCommand, payloads: bool) -> Value {
                     AckKind::Withheld => "withheld",
                     AckKind::LeftOut => "left-out",
                     AckKind::Replayed => "written",
+                    AckKind::Overdue => "overdue",
                 };
                 json!({ "kind": kind, "packet_id": ack.packet_id.get(), "reason": ack.reason.value() })
             });

@@ -287,6 +287,7 @@ mod tests {
             }),
             resumed_handshakes: 0,
             open_resumed_handshakes: 0,
+            guessed_packet_ids: false,
             stuck: false,
             qos2_window: None,
         }

@@ -209,6 +209,10 @@ pub struct SessionState {
     #[prost(uint32, tag = 15)]
     #[serde(default)]
     pub open_resumed_handshakes: u32,
+    /// It did not answer the PUBRELs after a restore, a recovery or a promotion, and is served without them. Left out unless true
+    #[prost(bool, tag = 18)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub guessed_packet_ids: bool,
     /// Whether those fill the client's Receive Maximum, so that it gets no message at QoS 1 or 2
     #[prost(bool, tag = 16)]
     #[serde(default)]

@@ -48,6 +48,7 @@ impl HandshakeClock {
                         | AckKind::Discard
                         | AckKind::Withheld
                         | AckKind::LeftOut
+                        | AckKind::Overdue
                         | AckKind::Replayed => {}
                     }
                 }

@@ -48,7 +48,7 @@ impl SendWindow {
         let finishing = acknowledge.acks.iter().filter(|ack| match ack.kind {
             AckKind::PubAck | AckKind::PubComp | AckKind::Discard | AckKind::Withheld => true,
             AckKind::PubRec => ack.reason.is_error(),
-            AckKind::PubRel | AckKind::LeftOut | AckKind::Replayed => false,
+            AckKind::PubRel | AckKind::LeftOut | AckKind::Overdue | AckKind::Replayed => false,
         });
         let finished = finishing.count();
         // A client may acknowledge what it has not got. If that waited, it could finish a new message with the same identifier.

@@ -38,6 +38,7 @@ pub fn of_command(command: &ConnectionCommand) -> String {
                         Some(_) | None => "(not sent: it would refuse it)",
                     },
                     AckKind::Replayed => "(written)",
+                    AckKind::Overdue => "(PUBCOMP overdue)",
                 };
                 let refusal = if ack.reason.is_error() && !kind.starts_with('(') {
                     format!(" {}", code(ack.reason))

@@ -67,6 +67,7 @@ pub fn session(
         },
         handshakes: inbound.chain(outbound).take(MAXIMUM_LISTED).collect(),
         resumed_handshakes: view.resumed_handshakes,
+        guessed_packet_ids: view.has_guessed_ids,
         open_resumed_handshakes: view.inflight.iter().map(|(_, message)| u32::from(message.is_resumed)).sum(),
         stuck: view.is_stuck,
         qos2_window: view.reader_window.map(|most| most.min(view.window).into()),

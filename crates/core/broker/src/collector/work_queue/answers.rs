@@ -33,6 +33,12 @@ pub(super) enum Retry {
 }
 
 impl WorkQueues<'_> {
+    /// A message that a worker has not got yet has a new identifier.
+    pub(crate) fn renumber(&mut self, worker: SessionSlot, old: PacketId, packet_id: PacketId) {
+        let Some((name, open)) = self.open_jobs(worker, old..=old).next() else { return };
+        self.change_key_queue(name, |key_queue| key_queue.stage = Stage::Open(OpenJob { packet_id, ..open }));
+    }
+
     /// Ends the jobs that these acknowledgements have ended in a worker's session. `earliest` is the identifier and the
     /// sequence of the answered message that was sent first.
     pub(crate) fn jobs_answered(
@@ -42,7 +48,10 @@ impl WorkQueues<'_> {
         earliest: Option<(PacketId, u64)>,
         effects: &mut Effects,
     ) {
-        for ack in acks.iter().filter(|ack| !matches!(ack.kind, AckKind::PubRel | AckKind::Replayed)) {
+        for ack in acks
+            .iter()
+            .filter(|ack| !matches!(ack.kind, AckKind::PubRel | AckKind::Replayed | AckKind::Overdue))
+        {
             let is_over = self
                 .receivers
                 .sessions
