@@ -71,6 +71,7 @@ impl Broker {
                 time: Timestamp(0),
                 calendar: Calendar::default(),
                 era: None,
+                sites: Default::default(),
                 proposal_cursors: ProposalCursors::default(),
                 ended_boots: BTreeMap::new(),
                 votes: Votes::default(),
@@ -127,6 +128,9 @@ impl Broker {
     /// Applies one command and appends its effects, in order.
     pub fn apply(&mut self, command: impl Into<Command>, effects: &mut Effects) {
         let command = command.into();
+        if self.cluster.sites.standing.resolve != crate::Resolve::Stays && !self.lets_use(&command, effects) {
+            return;
+        }
         if let Some(connection) = command.connection() {
             self.judge_sender(connection, effects);
         }
@@ -168,6 +172,8 @@ impl Broker {
                 ClusterCommand::CancelDelayed(cancel_delayed) => cancel_delayed.apply(self),
                 ClusterCommand::RaiseBudget(raise_budget) => raise_budget.apply(self),
                 ClusterCommand::SetDate(set_date) => set_date.apply(self),
+                ClusterCommand::NoteSite(note) => note.apply(self),
+                ClusterCommand::PublishSaved(saved) => saved.apply(self, effects),
             },
         }
     }
@@ -512,6 +518,7 @@ impl Broker {
             ^ self.receivers.subscriptions.crowds.digest()
             ^ self.receivers.queue_rules.digest()
             ^ self.receivers.collectors.used_positions.digest()
+            ^ self.cluster.sites.digest()
             ^ self.cluster.era.map_or(0, |era| era.0.get());
         for (index, node, vote) in self.cluster.votes.iter() {
             digest ^= DigestHasher::new(DigestKind::Vote).word(index.0).word(node.0).word(vote).finish();

@@ -6,8 +6,10 @@ pub(crate) mod connection_id;
 pub(crate) mod limit;
 pub(crate) mod node_removal;
 pub(crate) mod settings;
+pub(crate) mod sites;
 pub(crate) mod stream;
 pub(crate) mod timestamp;
+pub(crate) mod value_dates;
 pub(crate) mod votes;
 
 use alloc::collections::BTreeMap;
@@ -32,6 +34,7 @@ pub(crate) struct ClusterState {
     /// Boots that have ended while sessions still name them as owner, and when they ended.
     pub(crate) ended_boots: BTreeMap<Origin, Timestamp>,
     pub(crate) votes: Votes,
+    pub(crate) sites: sites::SiteState,
     /// Guards removed by a test.
     pub(crate) mutants: Mutants,
 }

@@ -12,6 +12,7 @@ pub(crate) mod link;
 pub(crate) mod publish;
 pub(crate) mod publish_due;
 pub(crate) mod publish_once;
+pub(crate) mod publish_saved;
 pub(crate) mod relay;
 pub(crate) mod set_grants;
 pub(crate) mod subscribe;
@@ -112,6 +113,10 @@ pub enum ClusterCommand {
     RaiseBudget(crate::RaiseBudget),
     /// The leader corrects the date.
     SetDate(crate::SetDate),
+    /// A promoted cluster stays or yields, or a standby is behind.
+    NoteSite(crate::NoteSite),
+    /// An operator publishes the messages of a lost site.
+    PublishSaved(crate::PublishSaved),
 }
 
 impl ConnectionCommand {

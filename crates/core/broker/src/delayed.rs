@@ -14,6 +14,7 @@ use quartet_packet::Topic;
 
 use crate::backlog::ITEM_BYTES;
 use crate::cluster::ClusterState;
+use crate::cluster::value_dates::ValueName;
 use crate::gate::inbound::{Content, Publisher};
 use crate::routing::fan_out::FanOut;
 use crate::session::queue::room::GIVING_WAY;
@@ -34,7 +35,12 @@ pub struct CancelDelayed {
 
 impl CancelDelayed {
     pub(crate) fn apply(self, broker: &mut Broker) {
-        self.numbers.into_iter().for_each(|number| _ = broker.forget_delayed(number));
+        for number in self.numbers {
+            if let Some(key) = broker.store.delayed.get(number).and_then(|one| one.key) {
+                broker.cluster.end_value(ValueName::Timer(key));
+            }
+            broker.forget_delayed(number);
+        }
     }
 }
 
@@ -86,7 +92,7 @@ impl Broker {
     pub(crate) fn delay(
         &mut self,
         delay: &Delay,
-        message: Message,
+        mut message: Message,
         address: Option<IpAddr>,
         effects: &mut Effects,
     ) -> Result<(), Limit> {
@@ -105,7 +111,18 @@ impl Broker {
         key.and_then(|key| self.store.delayed.with_key(key))
             .into_iter()
             .for_each(|number| _ = self.forget_delayed(number));
-        let Some(due) = delay.due(self.cluster.time) else { return Ok(()) };
+        let saved_at = message.saved_at();
+        if let Some(key) = key {
+            self.cluster
+                .date_value(ValueName::Timer(key), saved_at.or(delay.cancels().then(|| self.cluster.date())));
+        }
+        let since = saved_at.map_or(self.cluster.time, |date| self.cluster.calendar.due_time(date));
+        let Some(due) = delay.due(since) else { return Ok(()) };
+        if let Some((by, sent)) = message.published_by.as_mut().zip(saved_at) {
+            // A saved timer that is not due yet will be published on time.
+            Arc::make_mut(by).saved_at =
+                delay.due(sent).max(saved_at).filter(|due| *due < self.cluster.date());
+        }
         let handle = self.store.messages.name().in_backlog();
         self.store.room.add(u64::from(size) + ITEM_BYTES);
         self.store.delayed.put(DelayedMessage {
@@ -118,13 +135,16 @@ impl Broker {
         });
         effects.push(Effect::Store {
             handle,
-            message: Message { id: self.cluster.message_id(handle), ..message },
+            message: Message { id: message.id.or(self.cluster.message_id(handle)), ..message },
         });
         Ok(())
     }
 
     /// Publishes a delayed message, unless that has happened.
     pub(crate) fn publish_delayed(&mut self, handle: MessageHandle, message: Message, effects: &mut Effects) {
+        if let Some(key) = self.store.delayed.get(handle.number()).and_then(|one| one.key) {
+            self.cluster.fire_timer(key, handle.number());
+        }
         let by = self.store.delayed.get(handle.number()).and_then(|one| one.by.as_deref());
         let (added, address) = by.map_or((None, None), |by| (by.added, by.address));
         if (self.forget_delayed(handle.number()) || mutant!(self.cluster.mutants, DelayedRepeated))

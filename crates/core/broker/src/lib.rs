@@ -113,8 +113,10 @@ pub use cluster::settings::{
     SETTINGS, Setting, SettingKind, Settings, WhenLinkQueueFull, WhenPublishDenied, WhenQueueFull,
     WhenSubscriptionDenied, WhenWillDenied,
 };
+pub use cluster::sites::{NoteSite, Resolve, SiteState, StandbyGap, Standing};
 pub use cluster::stream::{Admission, CommandNumber, CommandStream};
 pub use cluster::timestamp::{LogIndex, Timestamp};
+pub use cluster::value_dates::ValueDates;
 pub use cluster::votes::DigestVerdict;
 pub use collector::history::cursor::{Cursor, Loss};
 pub use collector::history::reading::{History, HistoryRequest, Past, Reading, is_notice};
@@ -143,6 +145,7 @@ pub use command::link::{ChangeLink, LinkChange, TakeLink};
 pub use command::publish::{Publish, PublishVerdict};
 pub use command::publish_due::{Due, DueMessage, PublishDue};
 pub use command::publish_once::{KeyScope, PublishOnce, PublishOutcome};
+pub use command::publish_saved::{PublishSaved, SavedMessage, SavedOutcome};
 pub use command::relay::{Relay, RelaySink, RelaySource, RelayStep, Relayed};
 pub use command::set_grants::SetGrants;
 pub use command::subscribe::{FilterRequest, Subscribe};
@@ -225,6 +228,7 @@ pub use shared::group::{GroupId, GroupSource};
 pub use stored::builder::BrokerBuilder;
 pub use stored::changes::Changes;
 pub use stored::error::Error;
+pub use stored::fork::ForkKind;
 pub use stored::frozen::FrozenBroker;
 pub use stored::import::{ImportedDelivery, ImportedLink, ImportedSession, ImportedState, ImportedTraffic};
 pub use stored::parts::{BrokerParts, GroupPart, RetainedPart, SessionPart, StateHeader};

@@ -52,6 +52,8 @@ pub struct PublishedBy {
     pub user: Utf8String,
     /// Whether a link has made it from another message of the cluster. No link republishes it again.
     pub is_republished: bool,
+    /// The date at which a lost site had published it.
+    pub saved_at: Option<crate::Timestamp>,
 }
 
 /// The topic of [`Message::lost`]. No client can publish there.
@@ -79,6 +81,12 @@ impl Message {
     #[must_use]
     pub fn is_lost(&self) -> bool {
         self.payload.is_empty() && self.topic.as_bytes() == LOST.as_bytes()
+    }
+
+    /// The date at which a lost site had published it, if it is a saved message.
+    #[must_use]
+    pub fn saved_at(&self) -> Option<crate::Timestamp> {
+        self.published_by.as_ref()?.saved_at
     }
 
     /// Bytes of topic, properties and payload, as they count towards the limits of queues.

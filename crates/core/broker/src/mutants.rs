@@ -38,6 +38,12 @@ mutants! {
         35 RestoreReusesIds,
         /// A client that does not answer the PUBRELs after a fork waits for ever.
         35 FreeingNeverEnds,
+        /// A promoted cluster that nobody has used fences a main site that has gone on.
+        34 UnusedPromotionStays,
+        /// A cluster accepts clients after it has yielded.
+        34 UsedAfterYielding,
+        /// A saved message loses its id and its date.
+        34 SavedPassesForNew,
         /// A resumed session does not send its open messages again.
         3 InflightNotResent,
         /// A refusal also meets the PUBLISH of an open handshake.
@@ -212,6 +218,18 @@ mutants! {
         31 SickLeaderStays,
         /// The date follows the clock of the leader.
         32 OwnClockTrusted,
+        /// Two clusters that were forked from the same one take each other for strangers.
+        34 SiblingsUnrelated,
+        /// A promoted cluster yields without its log.
+        34 YieldNotCommitted,
+        /// A node sets its data aside before it has the new state.
+        34 RetiredBeforeCopied,
+        /// A promotion compares only the logs of its own site.
+        34 NewerLogPassedOver,
+        /// A switch back gives votes only to the named site.
+        34 LayoutForgotten,
+        /// A node that rejoins saves only from its last cluster.
+        34 EarlierLogsNotSaved,
     }
     link {
         /// A runner writes records again that its target has.

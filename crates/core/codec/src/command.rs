@@ -9,7 +9,7 @@
 //!        22 ReportNode   23 PublishSystem   24 LoadAccess   25 ReportDisk
 //!        26 EndSession   27 RemoveRetained   28 ChangeLink   29 TakeLink   30 PublishOnce   31 ReportRefusal   32 Configure
 //!        33 Refill   34 ReportRoom   35 SetQueueRule   36 ChangeRegistry   37 History   38 PublishDue   39 CancelDelayed
-//!        40 RaiseBudget  41 SetDate   42 PublishOnce behind the scope of its key
+//!        40 RaiseBudget  41 SetDate   42 PublishOnce behind the scope of its key   43 NoteSite   44 PublishSaved
 //!            of the cluster
 //! ```
 //!
@@ -27,7 +27,7 @@ mod collector;
 mod connection;
 #[cfg(test)]
 mod golden;
-mod link;
+pub(crate) mod link;
 mod registry;
 pub(crate) mod relay;
 mod removal;
@@ -81,6 +81,8 @@ mod kind {
     pub(super) const RAISE_BUDGET: u8 = 40;
     pub(super) const SET_DATE: u8 = 41;
     pub(super) const PUBLISH_IN_SCOPE: u8 = 42;
+    pub(super) const NOTE_SITE: u8 = 43;
+    pub(super) const PUBLISH_SAVED: u8 = 44;
 }
 
 /// Whether an encoded command is a PUBLISH or a relay, the only kinds that may reach thousands of clients.
@@ -88,7 +90,13 @@ mod kind {
 pub fn is_publish(command: &[u8]) -> bool {
     matches!(
         command.first(),
-        Some(&(kind::PUBLISH | kind::RELAY | kind::PUBLISH_ONCE | kind::PUBLISH_IN_SCOPE))
+        Some(
+            &(kind::PUBLISH
+                | kind::RELAY
+                | kind::PUBLISH_ONCE
+                | kind::PUBLISH_IN_SCOPE
+                | kind::PUBLISH_SAVED)
+        )
     )
 }
 
@@ -106,7 +114,9 @@ pub fn session_of(command: Bytes) -> Option<SessionSlot> {
 pub fn is_bulky(command: &[u8]) -> bool {
     matches!(
         command.first(),
-        Some(&(kind::REFILL | kind::CHANGE_REGISTRY | kind::HISTORY | kind::PUBLISH_DUE))
+        Some(
+            &(kind::REFILL | kind::CHANGE_REGISTRY | kind::HISTORY | kind::PUBLISH_DUE | kind::PUBLISH_SAVED)
+        )
     )
 }
 
@@ -165,6 +175,14 @@ pub fn encode_cluster_command(command: &ClusterCommand, out: &mut BytesMut) {
         ClusterCommand::CancelDelayed(c) => collector::put_cancel_delayed(out, c),
         ClusterCommand::RaiseBudget(c) => backlog::put_raise_budget(out, c),
         ClusterCommand::SetDate(c) => cluster::put_set_date(out, c),
+        ClusterCommand::NoteSite(c) => {
+            out.u8(kind::NOTE_SITE);
+            crate::sites::put_note(out, *c);
+        }
+        ClusterCommand::PublishSaved(c) => {
+            out.u8(kind::PUBLISH_SAVED);
+            crate::sites::put_saved(out, c);
+        }
     }
 }
 

@@ -30,6 +30,7 @@ mod reader;
 mod registry;
 pub mod rows;
 mod settings;
+mod sites;
 mod writer;
 
 pub use reader::Malformed;

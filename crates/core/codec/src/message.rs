@@ -8,6 +8,7 @@
 //!   [properties] length, bytes as in a packet
 //!   payload    length, bytes
 //!   [publisher] client id and user, each length and bytes
+//!   [saved]    is-republished(1) date; a saved message has its publisher and this, with bit 6 and without bit 5
 //!   [id]       era(6) number
 //! ```
 
@@ -15,7 +16,7 @@ use alloc::sync::Arc;
 use core::num::NonZeroU64;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{Era, Message, MessageId, PublishedBy};
+use quartet_broker::{Era, Message, MessageId, PublishedBy, Timestamp};
 use quartet_packet::{PublishProperties, QoS};
 
 use super::{Malformed, Reader, Writer};
@@ -50,8 +51,8 @@ pub(crate) fn put_message(out: &mut Writer<'_>, message: &Message) {
         (*retain, RETAIN),
         (message_expiry.is_some(), EXPIRY),
         (!properties.is_empty(), PROPERTIES),
-        (published_by.is_some(), PUBLISHER),
-        (published_by.as_ref().is_some_and(|by| by.is_republished), REPUBLISHED),
+        (published_by.is_some() && message.saved_at().is_none(), PUBLISHER),
+        (published_by.as_ref().is_some_and(|by| by.is_republished || by.saved_at.is_some()), REPUBLISHED),
         (id.is_some(), ID),
     ] {
         if set {
@@ -70,6 +71,10 @@ pub(crate) fn put_message(out: &mut Writer<'_>, message: &Message) {
     if let Some(by) = published_by {
         out.bytes(by.client_id.as_bytes());
         out.bytes(by.user.as_bytes());
+        if let Some(date) = by.saved_at {
+            out.bool(by.is_republished);
+            out.u64(date.0);
+        }
     }
     if let Some(MessageId { era, number }) = id {
         put_era(out, *era);
@@ -88,10 +93,6 @@ pub(crate) fn era(reader: &mut Reader) -> Result<Era, Malformed> {
 
 pub(crate) fn message(reader: &mut Reader) -> Result<Message, Malformed> {
     let flags = reader.u8()?;
-    let of_publisher = if flags & PUBLISHER == 0 { 0 } else { PUBLISHER | REPUBLISHED };
-    if flags & !(3 | RETAIN | EXPIRY | PROPERTIES | ID | of_publisher) != 0 {
-        return Err(reader.malformed("unknown message flags"));
-    }
     let qos = QoS::from_u8(flags & 3).ok_or_else(|| reader.malformed("qos 3"))?;
     let topic = reader.topic()?;
     let message_expiry = if flags & EXPIRY == 0 { None } else { Some(reader.u32()?) };
@@ -103,11 +104,15 @@ pub(crate) fn message(reader: &mut Reader) -> Result<Message, Malformed> {
             .map_err(|_| reader.malformed("message properties are not valid"))?
     };
     let payload = reader.bytes()?;
-    let published_by = if flags & PUBLISHER == 0 {
+    let published_by = if flags & (PUBLISHER | REPUBLISHED) == 0 {
         None
     } else {
         let (client_id, user) = (reader.string()?, reader.string()?);
-        Some(Arc::new(PublishedBy { client_id, user, is_republished: flags & REPUBLISHED != 0 }))
+        let (is_republished, saved_at) = match flags & PUBLISHER {
+            0 => (reader.bool()?, Some(Timestamp(reader.u64()?))),
+            _ => (flags & REPUBLISHED != 0, None),
+        };
+        Some(Arc::new(PublishedBy { client_id, user, is_republished, saved_at }))
     };
     let id =
         if flags & ID == 0 { None } else { Some(MessageId { era: era(reader)?, number: reader.u64()? }) };

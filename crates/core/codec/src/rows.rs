@@ -306,6 +306,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         calendar,
         broadcasts,
         era,
+        sites,
         used_positions,
         key_counts,
         missed_by_crowds,
@@ -397,6 +398,9 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         for (filter, [at_qos0, above]) in missed_by_crowds {
             [filter, at_qos0, above].into_iter().for_each(|number| out.u64(*number));
         }
+        if **sites != quartet_broker::SiteState::default() {
+            crate::sites::put_state(out, sites);
+        }
     }
 }
 
@@ -435,6 +439,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         calendar: Calendar::default(),
         broadcasts: Broadcasts::default(),
         era: None,
+        sites: Box::default(),
         key_counts: KeyCounts::default(),
         missed_by_crowds: Default::default(),
         used_positions: Default::default(),
@@ -475,6 +480,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         header
             .missed_by_crowds
             .extend(reader.list(3, |reader| Ok((reader.u64()?, [reader.u64()?, reader.u64()?])))?);
+        *header.sites = reader.trailing(crate::sites::state)?.unwrap_or_default();
     }
     reader.end()?;
     Ok(header)

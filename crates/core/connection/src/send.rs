@@ -91,7 +91,10 @@ impl Connection {
                 Ok(())
             }
             // These go to links and to the HTTP API, never to a client.
-            ServerPacket::Linked(_) | ServerPacket::Published(_) | ServerPacket::Relayed(_) => Ok(()),
+            ServerPacket::Linked(_)
+            | ServerPacket::Published(_)
+            | ServerPacket::SavedPublished(_)
+            | ServerPacket::Relayed(_) => Ok(()),
             // Earlier packets are written, or wait for a slow socket. The driver takes nothing more from the mailbox while they wait.
             ServerPacket::Replaying => {
                 self.acknowledgements.push(AckKind::Replayed, PacketId::MIN, ReasonCode::Success);

@@ -17,7 +17,7 @@ mod warnings;
 
 use bytes::Bytes;
 use quartet_broker::{
-    Admission, Broker, ClusterCommand, Command, ConnectionCommand, Effect, Effects, LogIndex,
+    Admission, Broker, ClusterCommand, Command, CommandNumber, ConnectionCommand, Effect, Effects, LogIndex,
     NEWEST_CLUSTER_VERSION, NodeId, Origin, ServerPacket, SessionSlot, Upgrade, mutant,
 };
 use quartet_codec::Malformed;
@@ -157,7 +157,7 @@ impl<H: Host> Applying<'_, H> {
             let (number, bytes) = command?;
             match self.broker.admit(segment.origin, number) {
                 Admission::Next => {
-                    self.encoded(segment.origin, bytes, position)?;
+                    self.encoded(segment.origin, number, bytes, position)?;
                     if !self.host.sees_all() {
                         // Collect at once, while the effects and their messages are in the processor's cache.
                         self.collect_effects();
@@ -179,8 +179,14 @@ impl<H: Host> Applying<'_, H> {
         Ok(())
     }
 
-    fn encoded(&mut self, origin: Origin, bytes: Bytes, position: u32) -> Result<(), ApplyFailure> {
-        let command = match decode_connection_command(origin, bytes) {
+    fn encoded(
+        &mut self,
+        origin: Origin,
+        number: CommandNumber,
+        bytes: Bytes,
+        position: u32,
+    ) -> Result<(), ApplyFailure> {
+        let mut command = match decode_connection_command(origin, bytes) {
             Ok(command) => command,
             Err(malformed) => {
                 self.outcome.malformed.push((position, origin.node, malformed));
@@ -193,6 +199,9 @@ impl<H: Host> Applying<'_, H> {
             && self.own.is_some_and(|own| own.node != origin.node)
         {
             self.outcome.peers_qos0.push((publish.connection, publish.message.topic.clone()));
+        }
+        if let ConnectionCommand::Publish(publish) = &mut command {
+            publish.message.id = self.broker.naming_era().map(|era| era.of_command(origin, number));
         }
         let watched = WatchedPublish::new(&command, self.own, self.broker);
         self.command(command.into(), position)?;

@@ -78,6 +78,8 @@ impl QueuedCommand {
                 | ClusterCommand::ChangeLink(_)
                 | ClusterCommand::TakeLink(_)
                 | ClusterCommand::PublishOnce(_)
+                | ClusterCommand::PublishSaved(_)
+                | ClusterCommand::NoteSite(_)
                 | ClusterCommand::ReportRefusal(_)
                 | ClusterCommand::Refill(_)
                 | ClusterCommand::History(_)

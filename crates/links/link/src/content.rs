@@ -241,7 +241,7 @@ impl Part<'_> {
     }
 
     fn milliseconds(&self) -> u64 {
-        self.metric().and_then(|(_, metric)| metric.time).unwrap_or(self.record.delivery.time.0)
+        self.metric().and_then(|(_, metric)| metric.time).unwrap_or(self.record.date())
     }
 
     fn metric(&self) -> Option<(SparkplugTopic<'_>, &Metric)> {
@@ -256,7 +256,7 @@ impl Part<'_> {
         let element = self.element.as_ref()?;
         Some(self.json.get_or_init(|| match element {
             Element::Json(value) => json::text(value),
-            Element::Metric(topic, metric, _) => metric.json(*topic, self.record.delivery.time.0),
+            Element::Metric(topic, metric, _) => metric.json(*topic, self.record.date()),
         }))
     }
 

@@ -107,7 +107,7 @@ impl KafkaPlan {
         };
         let message = with_body(part.record, part.body());
         let value = Some(message.payload.clone()).filter(|value| !value.is_empty() || !self.has_tombstones);
-        let (key, time) = (self.key.fill(part, |value| value)?, part.record.delivery.time.0);
+        let (key, time) = (self.key.fill(part, |value| value)?, part.record.date());
         let record = KafkaRecord { topic, escaped_topic, key, value, headers: headers(part, &message), time };
         let size = record.size();
         Ok((record, size))

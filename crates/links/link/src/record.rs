@@ -55,10 +55,16 @@ impl Record {
         self.delivery.position
     }
 
-    /// When the message was published.
+    /// When the message was published, in milliseconds since 1970. A saved message is older than its delivery.
+    #[must_use]
+    pub fn date(&self) -> u64 {
+        self.message.saved_at().unwrap_or(self.delivery.time).0
+    }
+
+    /// The same as a time of the system.
     #[must_use]
     pub fn time(&self) -> SystemTime {
-        SystemTime::UNIX_EPOCH + Duration::from_millis(self.delivery.time.0)
+        SystemTime::UNIX_EPOCH + Duration::from_millis(self.date())
     }
 
     /// When the message was published, in the form of RFC 3339.

@@ -92,7 +92,7 @@ impl ForkRun {
     }
 
     fn promote(&mut self) {
-        self.standby.broker.fork(Timestamp(0));
+        self.standby.broker.fork(Timestamp(0), quartet_broker::ForkKind::Promotion);
         self.main = self.standby.clone();
         self.reconnect(PUBLISHER);
         self.reconnect(SUBSCRIBER);

@@ -18,6 +18,7 @@ impl Broker {
             self.end_boot(Origin { node, boot }, effects);
         }
         self.system.nodes.remove(&node);
+        self.cluster.sites.gaps.remove(&node);
         self.store.room.nodes.remove(&node);
     }
 

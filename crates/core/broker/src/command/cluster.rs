@@ -331,6 +331,7 @@ impl RemoveRetained {
         }
         for (topic, number) in self.messages {
             if let Some(handle) = broker.store.retained.remove_numbered(&topic, number) {
+                broker.cluster.end_value(crate::cluster::value_dates::ValueName::Retained(&topic));
                 broker.store.messages.release(handle, effects);
             }
         }

@@ -68,6 +68,25 @@ pub enum PublishOutcome {
     TooManyKeys,
 }
 
+impl KeyScope {
+    pub(super) fn keyed(
+        &self,
+        key: PublishKey,
+        user: Option<&str>,
+        message: &Message,
+        broker: &Broker,
+    ) -> Option<Keyed> {
+        match self {
+            Self::Earlier => None,
+            Self::Http => Some(broker.keyed_over_http(user, key, message)),
+            Self::Unkeyed => Some(broker.unkeyed(key)),
+            Self::Mqtt { user, key } => {
+                Some(broker.keyed_over_mqtt(user.as_str(), &[], key.as_bytes(), message))
+            }
+        }
+    }
+}
+
 impl PublishOnce {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         if !broker.cluster.has(Capability::Links) || self.valid_until < broker.cluster.time {
@@ -77,7 +96,7 @@ impl PublishOnce {
         let outcome = match self.earlier_use(broker) {
             Some(used) if used.content == self.content => PublishOutcome::Repeated,
             Some(_) => PublishOutcome::KeyInUse,
-            None => match self.keyed(broker) {
+            None => match self.scope.keyed(self.key, self.user(), &self.message, broker) {
                 Some(keyed) => self.publish_keyed(keyed, broker, effects),
                 None => self.publish_by_earlier_rules(broker, effects),
             },
@@ -100,17 +119,6 @@ impl PublishOnce {
             user.is_none_or(|user| user.added_at() <= broker.cluster.calendar.date_of(used.at))
         };
         broker.store.publish_keys.earlier.get(self.key).filter(is_own)
-    }
-
-    fn keyed(&self, broker: &Broker) -> Option<Keyed> {
-        match &self.scope {
-            KeyScope::Earlier => None,
-            KeyScope::Http => Some(broker.keyed_over_http(self.user(), self.key, &self.message)),
-            KeyScope::Unkeyed => Some(broker.unkeyed(self.key)),
-            KeyScope::Mqtt { user, key } => {
-                Some(broker.keyed_over_mqtt(user.as_str(), &[], key.as_bytes(), &self.message))
-            }
-        }
     }
 
     fn publish_keyed(self, keyed: Keyed, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
@@ -144,7 +152,8 @@ impl PublishOnce {
         outcome
     }
 
-    fn publish(self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
+    fn publish(mut self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
+        self.message.id = broker.naming_era().map(|era| era.of_request(self.requester, self.key));
         let publisher = self.login.map_or(Publisher::Http, |login| Publisher::HttpUser(*login));
         match broker.publish(publisher, Content::New(self.message), effects) {
             Ok(_) => PublishOutcome::Published,

@@ -141,7 +141,7 @@ impl DelayedMessages {
         self.size
     }
 
-    pub(super) fn with_key(&self, key: [u64; 2]) -> Option<u64> {
+    pub(crate) fn with_key(&self, key: [u64; 2]) -> Option<u64> {
         self.by_key.get(&key).copied()
     }
 

@@ -44,7 +44,8 @@ impl Delay {
     }
 
     /// When a message is due that comes now.
-    pub(super) fn due(&self, now: Timestamp) -> Option<Timestamp> {
+    #[must_use]
+    pub fn due(&self, now: Timestamp) -> Option<Timestamp> {
         self.when.map(|seconds| {
             Timestamp(if seconds < UNIX_TIME { now.0 + seconds * 1000 } else { seconds * 1000 })
         })
@@ -59,7 +60,7 @@ impl Delay {
     }
 
     /// The topic is a part of it, so nobody replaces a message that the ACL does not let it publish.
-    pub(super) fn key_hash(&self, seed: u64) -> Option<[u64; 2]> {
+    pub(crate) fn key_hash(&self, seed: u64) -> Option<[u64; 2]> {
         let key = self.key.as_ref()?;
         let half = |half| {
             DigestHasher::new(DigestKind::Delayed)

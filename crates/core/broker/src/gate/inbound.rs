@@ -39,6 +39,8 @@ pub(crate) enum Publisher {
     Http,
     /// A user's request over HTTP. The message names the user.
     HttpUser(Login),
+    /// A message of a lost site. It names its publisher. Unless it is delivered, it only becomes the retained value.
+    Saved { is_judged: bool, is_delivered: bool },
     /// A message of `$events`.
     Event,
     /// A value of `$SYS`.
@@ -122,6 +124,7 @@ impl Publisher {
             | Self::Moved { .. }
             | Self::Http
             | Self::HttpUser(_)
+            | Self::Saved { .. }
             | Self::Event
             | Self::Certificate { .. }
             | Self::System => None,
@@ -130,9 +133,12 @@ impl Publisher {
 
     fn at_full_queue(self, keeps_failed_jobs: bool) -> AtFullQueue {
         match self {
-            Self::Client(_) | Self::Link(_) | Self::Moved { .. } | Self::Http | Self::HttpUser(_) => {
-                AtFullQueue::Refuse
-            }
+            Self::Client(_)
+            | Self::Link(_)
+            | Self::Moved { .. }
+            | Self::Http
+            | Self::HttpUser(_)
+            | Self::Saved { .. } => AtFullQueue::Refuse,
             Self::DeadLetter if keeps_failed_jobs => AtFullQueue::Refuse,
             // The message was already acknowledged, and already took up room.
             Self::Delayed { .. } | Self::DeadLetter => AtFullQueue::Exceed,
@@ -168,8 +174,10 @@ impl Broker {
                     self.counts.counters.reached.count(limit);
                     return Err(Refusal::Limit(limit));
                 }
-                if matches!(publisher, Publisher::Client(_) | Publisher::Http | Publisher::HttpUser(_))
-                    && let Some(delay) = self.cluster.delay_of(&message.topic)
+                if matches!(
+                    publisher,
+                    Publisher::Client(_) | Publisher::Http | Publisher::HttpUser(_) | Publisher::Saved { .. }
+                ) && let Some(delay) = self.cluster.delay_of(&message.topic)
                 {
                     return self.let_wait(publisher, &delay, message, effects);
                 }
@@ -266,6 +274,9 @@ impl Broker {
                 self.registry.refusal(client_id.as_str(), user.as_str(), login, self.cluster.date()).is_none()
                     && self.rights().publishes(client, topic)
             }),
+            Publisher::Saved { is_judged, .. } => {
+                by.filter(|_| is_judged).is_none_or(|by| self.may_still_publish(by, None, None, topic))
+            }
             Publisher::Delayed { added, address } => {
                 self.named_client(by).is_none_or(|by| self.may_still_publish(by, added, address, topic))
             }
@@ -328,7 +339,7 @@ impl Broker {
                 .filter(|session| message.qos > QoS::AtMostOnce && session.version.is_v5())
                 .map(|session| session.user),
             Publisher::Link(_) | Publisher::Http => Some(ANONYMOUS),
-            Publisher::HttpUser(_) => Some(self.named_user(message)),
+            Publisher::HttpUser(_) | Publisher::Saved { .. } => Some(self.named_user(message)),
             // These free as much disk as they take.
             Publisher::Moved { .. } | Publisher::Delayed { .. } | Publisher::DeadLetter => None,
             Publisher::Will(_)
@@ -382,13 +393,19 @@ impl Broker {
     /// Finds the receivers.
     #[inline(always)]
     fn route(&self, publisher: Publisher, mut message: Message) -> FanOut {
-        // Only a message that a link sets aside or retries stays the same one. All others that come from a stored one are new.
-        message.id = message.id.filter(|_| matches!(publisher, Publisher::Moved { .. }));
+        // These make a new message from another one.
+        message.id = message.id.filter(|_| {
+            !matches!(publisher, Publisher::DeadLetter | Publisher::Link(_) | Publisher::Certificate { .. })
+        });
         match publisher {
             Publisher::Moved { to, time } => FanOut::for_link(self, message, to, time),
             Publisher::System => FanOut::of_system(self, message),
             Publisher::Certificate { user } => FanOut::of_message(self, message, None).retained_for(user),
-            Publisher::Delayed { .. } | Publisher::HttpUser(_) => {
+            Publisher::Saved { is_delivered: false, .. } => {
+                let user = self.named_user(&message);
+                FanOut::only_retained(self, message).retained_for(user)
+            }
+            Publisher::Delayed { .. } | Publisher::HttpUser(_) | Publisher::Saved { .. } => {
                 let user = self.named_user(&message);
                 FanOut::of_message(self, message, None).retained_for(user)
             }

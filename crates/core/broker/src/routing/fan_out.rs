@@ -22,6 +22,7 @@ use alloc::vec::Vec;
 
 use quartet_packet::{QoS, Topic, sparkplug};
 
+use crate::cluster::value_dates::ValueName;
 use crate::gate::certificate::Certificate;
 use crate::gate::inbound::Permit;
 use crate::message::retained::{self};
@@ -101,6 +102,15 @@ enum Retention {
 }
 
 impl Retention {
+    fn note_date(&self, message: Option<&Message>, Broker { cluster, .. }: &mut Broker) {
+        let (topic, ended) = match self {
+            Self::Unchanged => return,
+            Self::Deleted(topic) => (topic, Some(cluster.date())),
+            Self::Set { topic, .. } => (topic, None),
+        };
+        cluster.date_value(ValueName::Retained(topic), message.and_then(Message::saved_at).or(ended));
+    }
+
     fn of(
         broker: &Broker,
         (retain, has_payload): (bool, bool),
@@ -142,7 +152,8 @@ impl FanOut {
         }
         let retention =
             Retention::of(broker, (message.retain, !message.payload.is_empty()), &message.topic, publisher);
-        let is_aware = broker.cluster.settings.sparkplug_aware;
+        // Edge nodes are born again when they reach the new site, so a saved birth is never the one in force.
+        let is_aware = broker.cluster.settings.sparkplug_aware && message.saved_at().is_none();
         let birth = ((is_aware || matched.has_link) && sparkplug::is_birth(&message.topic)).then(|| {
             let user = publisher
                 .and_then(|slot| broker.receivers.sessions.get(slot))
@@ -165,6 +176,12 @@ impl FanOut {
         let matched = Matched { sessions: [(link, copy, CopyKind::Plain)].into(), ..Matched::default() };
         let qos = message.qos.max(QoS::AtLeastOnce);
         Self { qos, link_time: Some(time), ..Self::new(message, matched, Retention::Unchanged) }
+    }
+
+    /// A message that changes the retained value, and that nobody gets now.
+    pub(crate) fn only_retained(broker: &Broker, message: Message) -> Self {
+        let retention = Retention::of(broker, (true, !message.payload.is_empty()), &message.topic, None);
+        Self::new(message, Matched::default(), retention)
     }
 
     fn new(message: Message, matched: Matched, retention: Retention) -> Self {
@@ -245,6 +262,7 @@ impl FanOut {
             }
             MessageBytes::Stored(handle) => (handle, None, false),
         };
+        self.retention.note_date(unstored.as_ref(), broker);
         if !self.matched.faults.is_empty() {
             broker.counts.faults.add(&self.matched.faults);
         }

@@ -53,6 +53,7 @@ impl BrokerBuilder {
         broker.cluster.time = header.time;
         broker.cluster.calendar = header.calendar;
         broker.cluster.era = header.era;
+        broker.cluster.sites = *header.sites;
         broker.store.publish_keys.counts = header.key_counts;
         broker.receivers.subscriptions.crowds.missed = header.missed_by_crowds;
         broker.receivers.collectors.used_positions = header.used_positions;

@@ -46,6 +46,7 @@ pub(crate) enum DigestKind {
     Collector,
     Delayed,
     LinkNote,
+    Sites,
 }
 
 impl DigestKind {
@@ -82,6 +83,7 @@ impl DigestKind {
             Self::Collector => 29,
             Self::Delayed => 30,
             Self::LinkNote => 31,
+            Self::Sites => 32,
         }
     }
 }

@@ -92,6 +92,7 @@ impl Broker {
             calendar: self.cluster.calendar.clone(),
             broadcasts: self.receivers.broadcasts.clone(),
             era: self.cluster.era,
+            sites: self.cluster.sites.clone().into(),
             used_positions: self.receivers.collectors.used_positions.clone(),
             key_counts: self.store.publish_keys.counts,
             missed_by_crowds: self.receivers.subscriptions.crowds.missed.clone(),

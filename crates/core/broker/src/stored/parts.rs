@@ -94,6 +94,8 @@ pub struct StateHeader {
     pub broadcasts: Broadcasts,
     /// The first part of the ids of new messages.
     pub era: Option<crate::Era>,
+    /// What is known of forks and standbys.
+    pub sites: Box<crate::SiteState>,
     /// The positions of removed streams.
     pub used_positions: crate::UsedPositions,
     /// What idempotency keys have brought about.

@@ -12,7 +12,7 @@ use crate::{Broker, Capability, Deed, Effects, NodeId, SessionSlot, Timestamp};
 
 impl Broker {
     /// Pauses all links of a state that begins a new cluster: it may be a copy, which must not write to the targets of its original.
-    pub fn pause_links(&mut self) {
+    pub(super) fn pause_links(&mut self) {
         let with_runner = self.receivers.linked().filter(|(_, session)| session.kind().has_runner());
         for slot in Vec::from_iter(with_runner.map(|(slot, _)| slot)) {
             self.receivers
@@ -23,10 +23,8 @@ impl Broker {
 
     /// Continues at the date `now`, or at the state's own date if that is later, and removes all of `nodes`.
     pub fn restore(&mut self, now: Timestamp, nodes: impl IntoIterator<Item = NodeId>) {
-        self.leave_gaps(self.cluster.calendar.due_time(now).0.saturating_sub(self.cluster.time.0));
-        self.cluster.begin_era(now);
+        self.fork(now, crate::ForkKind::Restore);
         self.extend_sessions(now);
-        self.pause_links();
         nodes.into_iter().for_each(|node| self.remove_node(node, &mut Effects::all()));
     }
 

@@ -547,7 +547,8 @@ fn relays() {
         properties: Default::default(),
         payload: "p".into(),
         published_by: Some(
-            PublishedBy { client_id: text("c"), user: text("u"), is_republished: true }.into(),
+            PublishedBy { client_id: text("c"), user: text("u"), is_republished: true, saved_at: None }
+                .into(),
         ),
         id: None,
     };

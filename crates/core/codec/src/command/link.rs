@@ -115,14 +115,11 @@ const MQTT: u8 = 3;
 
 pub(super) fn put_publish_once(out: &mut Writer<'_>, command: &PublishOnce) {
     let PublishOnce { requester, key, content, valid_until, message, login, scope } = command;
-    match scope {
-        KeyScope::Earlier => out.u8(kind::PUBLISH_ONCE),
-        KeyScope::Http => out.raw(&[kind::PUBLISH_IN_SCOPE, HTTP]),
-        KeyScope::Unkeyed => out.raw(&[kind::PUBLISH_IN_SCOPE, UNKEYED]),
-        KeyScope::Mqtt { user, key } => {
-            out.raw(&[kind::PUBLISH_IN_SCOPE, MQTT]);
-            [user, key].into_iter().for_each(|text| out.bytes(text.as_bytes()));
-        }
+    if *scope == KeyScope::Earlier {
+        out.u8(kind::PUBLISH_ONCE);
+    } else {
+        out.u8(kind::PUBLISH_IN_SCOPE);
+        put_key_scope(out, scope);
     }
     put_connection(out, *requester);
     out.raw(&key.0);
@@ -132,7 +129,23 @@ pub(super) fn put_publish_once(out: &mut Writer<'_>, command: &PublishOnce) {
     login.iter().for_each(|login| put_login(out, **login));
 }
 
-pub(super) fn key_scope(reader: &mut Reader) -> Result<KeyScope, Malformed> {
+pub(crate) fn publish_key(reader: &mut Reader) -> Result<PublishKey, Malformed> {
+    reader.take(16)?[..].try_into().map(PublishKey).map_err(|_| reader.malformed("ends early"))
+}
+
+/// Before cluster version 6, all keys were those of HTTP.
+pub(crate) fn put_key_scope(out: &mut Writer<'_>, scope: &KeyScope) {
+    match scope {
+        KeyScope::Earlier | KeyScope::Http => out.u8(HTTP),
+        KeyScope::Unkeyed => out.u8(UNKEYED),
+        KeyScope::Mqtt { user, key } => {
+            out.u8(MQTT);
+            [user, key].into_iter().for_each(|text| out.bytes(text.as_bytes()));
+        }
+    }
+}
+
+pub(crate) fn key_scope(reader: &mut Reader) -> Result<KeyScope, Malformed> {
     Ok(match reader.u8()? {
         HTTP => KeyScope::Http,
         UNKEYED => KeyScope::Unkeyed,
@@ -145,7 +158,7 @@ pub(super) fn publish_once(scope: KeyScope, reader: &mut Reader) -> Result<Publi
     Ok(PublishOnce {
         scope,
         requester: connection(reader)?,
-        key: PublishKey(reader.take(16)?[..].try_into().map_err(|_| reader.malformed("ends early"))?),
+        key: publish_key(reader)?,
         content: reader.fixed_u64()?,
         valid_until: Timestamp(reader.u64()?),
         message: message(reader)?,
@@ -172,12 +185,12 @@ pub(super) fn report_refusal(reader: &mut Reader) -> Result<ReportRefusal, Malfo
     })
 }
 
-fn put_connection(out: &mut Writer<'_>, connection: ConnectionId) {
+pub(crate) fn put_connection(out: &mut Writer<'_>, connection: ConnectionId) {
     put_origin_fields(out, connection.origin());
     out.u64(connection.serial);
 }
 
-fn connection(reader: &mut Reader) -> Result<ConnectionId, Malformed> {
+pub(crate) fn connection(reader: &mut Reader) -> Result<ConnectionId, Malformed> {
     let Origin { node, boot } = origin(reader)?;
     Ok(ConnectionId { node, boot, serial: reader.u64()? })
 }

@@ -113,6 +113,7 @@ impl Births {
     pub fn explain(&mut self, record: &mut Record, drops: Drops<'_>) -> Option<WantedCertificate> {
         let (context, wanted) = match (carried::take(record, self.checks_seq), Subject::of(record)) {
             (Some(context), _) => (context, None),
+            (None, Some(subject)) if record.message.saved_at().is_some() => (self.of_saved(&subject), None),
             (None, Some(subject)) => self.follow(&subject, drops),
             (None, None) => {
                 (Context { is_written: !self.scope.is_only_context(record), ..Context::default() }, None)
@@ -161,6 +162,15 @@ impl Births {
 
     fn latest(&self, topic: &str, subject: &Subject<'_>) -> Option<&Event> {
         self.timeline.latest(topic, subject.record.position())
+    }
+
+    /// A message of a lost site comes late. It teaches nothing, and a birth that came after it does not explain it.
+    fn of_saved(&self, subject: &Subject<'_>) -> Context {
+        let record = subject.record;
+        let in_force = self
+            .in_force(subject, record.position())
+            .and_then(|own| (own.time <= record.date()).then_some(own).ok_or(Doubt::Unseen));
+        Context { is_late: true, ..self.context(subject, in_force, None) }
     }
 
     fn follow(&mut self, subject: &Subject<'_>, drops: Drops<'_>) -> (Context, Option<WantedCertificate>) {

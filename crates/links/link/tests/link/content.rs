@@ -44,6 +44,7 @@ fn the_publisher_is_a_field() {
         client_id: "c".try_into().expect("text"),
         user: "u".try_into().expect("text"),
         is_republished: false,
+        saved_at: None,
     };
     record.message = Message { published_by: Some(by.into()), ..Message::clone(&record.message) }.into();
     assert_eq!(made(template, &record).expect("a record")[0].0, r#"c|u|["c","u"]"#);

@@ -2,7 +2,7 @@
 
 use quartet_admin::backlog::QueueRule;
 use quartet_admin::name_of;
-use quartet_broker::{ClusterCommand, Origin, Refill};
+use quartet_broker::{ClusterCommand, NoteSite, Origin, Refill, Resolve};
 use quartet_operators::admin;
 use quartet_units::words;
 
@@ -71,6 +71,10 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
             let memory = if report.short_of_memory { ", and is short of memory" } else { "" };
             format!("· node {node} has {disk} of disk for backlogs{}{memory}", measured.unwrap_or_default())
         }
+        ClusterCommand::NoteSite(note) => format!("· {}", site_note(*note)),
+        ClusterCommand::PublishSaved(saved) => {
+            format!("· an operator publishes {}", words::count(saved.messages.len() as u64, "saved message"))
+        }
         ClusterCommand::SetDate(set) => format!(
             "· the date is {} {} the time of the log",
             words::span(set.date.0.abs_diff(set.at.0)),
@@ -113,6 +117,19 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
         ClusterCommand::RemoveRetained(remove) => {
             format!("· an operator removes {} retained messages", remove.messages.len())
         }
+    }
+}
+
+pub(super) fn site_note(note: NoteSite) -> String {
+    match note {
+        NoteSite::Decide(Resolve::Yielded) => {
+            "this promoted cluster yields, unless it has been used".to_owned()
+        }
+        NoteSite::Decide(_) => "this promoted cluster stays, unless it has yielded".to_owned(),
+        NoteSite::Gap(node, Some(gap)) => {
+            format!("standby node {} is behind, at entry {}", node.0, gap.reached.0)
+        }
+        NoteSite::Gap(node, None) => format!("standby node {} has caught up", node.0),
     }
 }
 

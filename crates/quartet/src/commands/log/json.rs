@@ -122,6 +122,12 @@ fn of_cluster(command: &ClusterCommand) -> Value {
         ClusterCommand::Refill(refill) => {
             json!({ "kind": "refill", "queues": refill.parts.len(), "messages": super::cluster::refilled(refill) })
         }
+        ClusterCommand::NoteSite(note) => {
+            json!({ "kind": "note-site", "text": super::cluster::site_note(*note) })
+        }
+        ClusterCommand::PublishSaved(saved) => {
+            json!({ "kind": "publish-saved", "messages": saved.messages.len() })
+        }
         ClusterCommand::SetDate(set) => json!({ "kind": "set-date", "at": set.at.0, "date": set.date.0 }),
         ClusterCommand::RaiseBudget(raise) => {
             json!({ "kind": "raise-budget", "node": raise.0.node.0, "disk_bytes": raise.0.disk })
@@ -181,6 +187,9 @@ pub(super) fn sent(packet: &ServerPacket, content: Option<&Message>, payloads: b
         ServerPacket::Linked(delivery) => json!({ "kind": "linked", "position": delivery.position }),
         ServerPacket::Relayed(relayed) => {
             json!({ "kind": "relayed", "steps": relayed.steps, "limit": relayed.limit.map(|limit| limit.name()) })
+        }
+        ServerPacket::SavedPublished(outcomes) => {
+            json!({ "kind": "saved-published", "messages": outcomes.len() })
         }
         ServerPacket::Published(outcome) => json!({ "kind": "published", "outcome": format!("{outcome:?}") }),
         ServerPacket::KeyNote(note) => json!({ "kind": "key-note", "note": format!("{note:?}") }),

@@ -128,6 +128,7 @@ pub fn of_packet(packet: &ServerPacket, content: Option<&Message>) -> String {
         ServerPacket::UnsubAck(of, reasons) => format!("→ UNSUBACK{} {}", id(Some(*of)), codes(reasons)),
         ServerPacket::Linked(delivery) => format!("· position {} goes to the link", delivery.position),
         ServerPacket::Relayed(relayed) => format!("· {} messages are relayed", relayed.steps),
+        ServerPacket::SavedPublished(outcomes) => format!("· {} saved messages are answered", outcomes.len()),
         ServerPacket::Published(outcome) => format!("· the request over HTTP is answered: {outcome:?}"),
         ServerPacket::KeyNote(KeyRefusal::Repeated) => {
             "· its idempotency key is known: the message is not published again".to_owned()

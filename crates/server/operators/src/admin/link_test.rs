@@ -96,6 +96,7 @@ fn message(LinkTest { message, client_id, user, .. }: LinkTest) -> Result<Option
     let name = |text: Option<String>| {
         Utf8String::try_from(text.unwrap_or_default()).map_err(|problem| problem.to_string())
     };
-    let by = PublishedBy { client_id: name(client_id)?, user: name(user)?, is_republished: false };
+    let by =
+        PublishedBy { client_id: name(client_id)?, user: name(user)?, is_republished: false, saved_at: None };
     Ok(Some(Message { published_by: Some(by.into()), ..message }))
 }

@@ -117,6 +117,7 @@ impl Service {
                     client_id: client_id.try_into().ok()?,
                     user: user.try_into().ok()?,
                     is_republished: false,
+                    saved_at: None,
                 }
                 .into(),
             )

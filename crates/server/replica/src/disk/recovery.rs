@@ -145,7 +145,7 @@ async fn fork(config: &Config, promoted_site: Option<&str>) -> Result<RecoveredC
             promoted_site: promoted_site.unwrap_or_default().to_owned(),
         });
     }
-    applier.broker.fork(wall_clock());
+    applier.broker.fork(wall_clock(), quartet_broker::ForkKind::Recovery { fenced_by: 0 });
     if promoted_site.is_some() {
         applier.broker.extend_sessions(wall_clock());
         applier.broker.record_restore("site promote", &config.name, wall_clock());
@@ -155,7 +155,6 @@ async fn fork(config: &Config, promoted_site: Option<&str>) -> Result<RecoveredC
     for node in new_cluster::members(&applier).into_iter().chain([own_id]) {
         applier.broker.remove_node(node, &mut Effects::of(None));
     }
-    applier.broker.pause_links();
     let members = next_members(config, applier.membership.membership(), own_id, promoted_site);
     let members = (node_id..)
         .zip(members.map(|member| MemberRecord { predecessors: predecessors.clone(), ..member }))

@@ -105,7 +105,13 @@ pub(crate) fn login(client: usize) -> Login {
 
 pub(crate) fn request(requester: ConnectionId, note: Note, user: Option<usize>) -> Command {
     let by = |user| {
-        PublishedBy { client_id: text(name(user)), user: text(name(user)), is_republished: false }.into()
+        PublishedBy {
+            client_id: text(name(user)),
+            user: text(name(user)),
+            is_republished: false,
+            saved_at: None,
+        }
+        .into()
     };
     ClusterCommand::PublishOnce(PublishOnce {
         login: user.map(|user| login(user).into()),

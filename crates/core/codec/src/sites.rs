@@ -1,0 +1,120 @@
+//! The commands and the state of sites.
+//!
+//! ```text
+//!   NoteSite       0 resolve(1) | 1 node [reached since]
+//!   PublishSaved   node boot serial valid-until count (place(16) [key(16) scope] is-judged message)*
+//!   state          rank inherited resolve(1) [cut first-retained first-message count (hash(8) date)*] count (node reached since)*
+//! ```
+
+use quartet_broker::{
+    LogIndex, NodeId, NoteSite, PublishSaved, Resolve, SavedMessage, SiteState, StandbyGap, Standing,
+    Timestamp, ValueDates,
+};
+
+use crate::command::link::{connection, key_scope, publish_key, put_connection, put_key_scope};
+use crate::message::{message, put_message};
+use crate::{Malformed, Reader, Writer};
+
+pub(crate) fn put_note(out: &mut Writer<'_>, note: NoteSite) {
+    match note {
+        NoteSite::Decide(resolve) => out.raw(&[0, resolve.number()]),
+        NoteSite::Gap(node, gap) => {
+            out.u8(1);
+            out.u64(node.0);
+            out.option(gap, put_gap);
+        }
+    }
+}
+
+pub(crate) fn note(reader: &mut Reader) -> Result<NoteSite, Malformed> {
+    match reader.u8()? {
+        0 => resolve(reader).map(NoteSite::Decide),
+        1 => Ok(NoteSite::Gap(NodeId(reader.u64()?), reader.option(gap)?)),
+        _ => Err(reader.malformed("no such note of a site")),
+    }
+}
+
+pub(crate) fn put_saved(
+    out: &mut Writer<'_>,
+    PublishSaved { requester, valid_until, messages }: &PublishSaved,
+) {
+    put_connection(out, *requester);
+    out.u64(valid_until.0);
+    out.length(messages.len());
+    for SavedMessage { place, key, is_judged, message } in messages {
+        out.raw(&place.0);
+        out.option(key.as_ref(), |out, (key, scope)| {
+            out.raw(&key.0);
+            put_key_scope(out, scope);
+        });
+        out.bool(*is_judged);
+        put_message(out, message);
+    }
+}
+
+pub(crate) fn saved(reader: &mut Reader) -> Result<PublishSaved, Malformed> {
+    let one = |reader: &mut Reader| {
+        Ok(SavedMessage {
+            place: publish_key(reader)?,
+            key: reader.option(|reader| Ok((publish_key(reader)?, key_scope(reader)?)))?,
+            is_judged: reader.bool()?,
+            message: message(reader)?,
+        })
+    };
+    Ok(PublishSaved {
+        requester: connection(reader)?,
+        valid_until: Timestamp(reader.u64()?),
+        messages: reader.list(20, one)?,
+    })
+}
+
+pub(crate) fn put_state(out: &mut Writer<'_>, SiteState { standing, values, gaps }: &SiteState) {
+    out.u64(standing.rank);
+    out.u64(standing.inherited);
+    out.u8(standing.resolve.number());
+    out.option(values.as_ref(), |out, ValueDates { cut, first_retained, first_message, dates }| {
+        [cut.0, *first_retained, *first_message].into_iter().for_each(|number| out.u64(number));
+        out.length(dates.len());
+        for (hash, date) in dates {
+            out.raw(&hash.to_be_bytes());
+            out.u64(date.0);
+        }
+    });
+    out.length(gaps.len());
+    for (node, gap) in gaps {
+        out.u64(node.0);
+        put_gap(out, *gap);
+    }
+}
+
+pub(crate) fn state(reader: &mut Reader) -> Result<SiteState, Malformed> {
+    let values = |reader: &mut Reader| {
+        Ok(ValueDates {
+            cut: Timestamp(reader.u64()?),
+            first_retained: reader.u64()?,
+            first_message: reader.u64()?,
+            dates: reader
+                .list(9, |reader| Ok((reader.fixed_u64()?, Timestamp(reader.u64()?))))?
+                .into_iter()
+                .collect(),
+        })
+    };
+    Ok(SiteState {
+        standing: Standing { rank: reader.u64()?, inherited: reader.u64()?, resolve: resolve(reader)? },
+        values: reader.option(values)?,
+        gaps: reader.list(3, |reader| Ok((NodeId(reader.u64()?), gap(reader)?)))?.into_iter().collect(),
+    })
+}
+
+fn put_gap(out: &mut Writer<'_>, StandbyGap { reached, since }: StandbyGap) {
+    out.u64(reached.0);
+    out.u64(since.0);
+}
+
+fn gap(reader: &mut Reader) -> Result<StandbyGap, Malformed> {
+    Ok(StandbyGap { reached: LogIndex(reader.u64()?), since: Timestamp(reader.u64()?) })
+}
+
+fn resolve(reader: &mut Reader) -> Result<Resolve, Malformed> {
+    Resolve::of_number(reader.u8()?).ok_or_else(|| reader.malformed("no such resolve of a cluster"))
+}
