@@ -33,6 +33,15 @@ pub struct HelloResponse {
     /// The clusters that its own has replaced, in the encoding of the log.
     #[prost(bytes = "bytes", repeated, tag = "10")]
     pub predecessors: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
+    /// Missing before 0.6.0, and for an empty disk.
+    #[prost(message, optional, tag = "11")]
+    pub greeting: ::core::option::Option<Greeting>,
+    /// The Raft id that its cluster keeps for the caller's name, if no disk has used that; else 0.
+    #[prost(uint64, tag = "12")]
+    pub free_id: u64,
+    /// A random number for each process.
+    #[prost(uint64, tag = "13")]
+    pub incarnation: u64,
 }
 /// Nested message and enum types in `HelloResponse`.
 pub mod hello_response {
@@ -82,6 +91,30 @@ pub mod hello_response {
         }
     }
 }
+/// See replica-core/sites/fence.rs.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Greeting {
+    /// In the encoding of the log.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub lineage: ::prost::bytes::Bytes,
+    #[prost(bool, tag = "2")]
+    pub is_led: bool,
+    #[prost(bool, tag = "3")]
+    pub leads: bool,
+    #[prost(bool, tag = "4")]
+    pub is_open: bool,
+    #[prost(uint64, tag = "5")]
+    pub date_at_start: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CopyStateRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PulseRequest {}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PulseResponse {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Placement {
     #[prost(string, tag = "1")]
@@ -95,6 +128,9 @@ pub struct Placement {
 pub struct FenceRequest {
     #[prost(bytes = "bytes", tag = "1")]
     pub predecessor: ::prost::bytes::Bytes,
+    /// The lineage of the cluster that has replaced theirs. Missing before 0.6.0.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub successor: ::prost::bytes::Bytes,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FenceResponse {}
@@ -612,7 +648,7 @@ pub mod peer_client {
             self.inner.unary(req, path, codec).await
         }
         /// AppendEntries, pipelined: answers come in the order of the requests, and end when the requests end. An answer that
-        /// equals the one before it may be left out.
+        /// equals the one before it may be left out. A caller that asks for pulses in the metadata also gets an empty answer each second.
         pub async fn append(
             &mut self,
             request: impl tonic::IntoStreamingRequest<Message = super::AppendRequest>,
@@ -805,6 +841,56 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("quartet.peer.v1.Peer", "FetchState"));
             self.inner.server_streaming(req, path, codec).await
         }
+        /// The same for a member that still runs on the data of a replaced cluster, and so has no identity here. Unknown before 0.6.0.
+        pub async fn copy_state(
+            &mut self,
+            request: impl tonic::IntoRequest<super::CopyStateRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::SnapshotRequest>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quartet.peer.v1.Peer/CopyState",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quartet.peer.v1.Peer", "CopyState"));
+            self.inner.server_streaming(req, path, codec).await
+        }
+        /// An answer each second, beside a long upload on the same connection. Unknown before 0.6.0.
+        pub async fn pulse(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PulseRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::PulseResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/quartet.peer.v1.Peer/Pulse",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("quartet.peer.v1.Peer", "Pulse"));
+            self.inner.server_streaming(req, path, codec).await
+        }
         /// A node with a damaged file asks for a range of the messages of backlogs. Unknown to release 0.3.0, which has no backlogs.
         pub async fn fetch_backlog(
             &mut self,
@@ -943,7 +1029,7 @@ pub mod peer_server {
             + std::marker::Send
             + 'static;
         /// AppendEntries, pipelined: answers come in the order of the requests, and end when the requests end. An answer that
-        /// equals the one before it may be left out.
+        /// equals the one before it may be left out. A caller that asks for pulses in the metadata also gets an empty answer each second.
         async fn append(
             &self,
             request: tonic::Request<tonic::Streaming<super::AppendRequest>>,
@@ -1001,6 +1087,28 @@ pub mod peer_server {
             &self,
             request: tonic::Request<super::FetchStateRequest>,
         ) -> std::result::Result<tonic::Response<Self::FetchStateStream>, tonic::Status>;
+        /// Server streaming response type for the CopyState method.
+        type CopyStateStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::SnapshotRequest, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// The same for a member that still runs on the data of a replaced cluster, and so has no identity here. Unknown before 0.6.0.
+        async fn copy_state(
+            &self,
+            request: tonic::Request<super::CopyStateRequest>,
+        ) -> std::result::Result<tonic::Response<Self::CopyStateStream>, tonic::Status>;
+        /// Server streaming response type for the Pulse method.
+        type PulseStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::PulseResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// An answer each second, beside a long upload on the same connection. Unknown before 0.6.0.
+        async fn pulse(
+            &self,
+            request: tonic::Request<super::PulseRequest>,
+        ) -> std::result::Result<tonic::Response<Self::PulseStream>, tonic::Status>;
         /// Server streaming response type for the FetchBacklog method.
         type FetchBacklogStream: tonic::codegen::tokio_stream::Stream<
                 Item = std::result::Result<super::BacklogBlock, tonic::Status>,
@@ -1628,6 +1736,98 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FetchStateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quartet.peer.v1.Peer/CopyState" => {
+                    #[allow(non_camel_case_types)]
+                    struct CopyStateSvc<T: Peer>(pub Arc<T>);
+                    impl<
+                        T: Peer,
+                    > tonic::server::ServerStreamingService<super::CopyStateRequest>
+                    for CopyStateSvc<T> {
+                        type Response = super::SnapshotRequest;
+                        type ResponseStream = T::CopyStateStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::CopyStateRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::copy_state(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = CopyStateSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.server_streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/quartet.peer.v1.Peer/Pulse" => {
+                    #[allow(non_camel_case_types)]
+                    struct PulseSvc<T: Peer>(pub Arc<T>);
+                    impl<
+                        T: Peer,
+                    > tonic::server::ServerStreamingService<super::PulseRequest>
+                    for PulseSvc<T> {
+                        type Response = super::PulseResponse;
+                        type ResponseStream = T::PulseStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::PulseRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::pulse(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = PulseSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

@@ -130,7 +130,8 @@ impl Broker {
             due,
             is_date: delay.is_date() && self.cluster.has(Capability::Calendar),
             size,
-            key,
+            // A saved timer that is overdue has fired in the lost site, so the next one does not replace it.
+            key: key.filter(|_| message.saved_at().is_none()),
             by,
         });
         effects.push(Effect::Store {

@@ -119,10 +119,8 @@ pub struct Report {
     pub followers: Vec<FollowerReport>,
     /// Whether this node is a standby.
     pub stands_by: bool,
-    /// Whether any member is one.
-    pub has_standby: bool,
-    /// On a leader: the last entry of the slowest standby that the log can still serve.
-    pub standby_reached: Option<LogIndex>,
+    /// The members that are, each with its last entry if this node leads and knows that.
+    pub standbys: Vec<(NodeId, Option<LogIndex>)>,
     /// Whether a node of the cluster is short of disk.
     pub is_short_of_disk: bool,
     /// What this node itself is short of.

@@ -34,6 +34,7 @@ mod moment;
 mod outbox;
 mod output;
 mod serving;
+pub mod sites;
 mod standby;
 mod state_facts;
 mod stream;

@@ -66,6 +66,8 @@ impl Member {
     pub fn new(config: Config, boot: Boot, broker: &Broker) -> Self {
         let mut facts = StateFacts::default();
         facts.follow(broker);
+        let mut standby = StandbyProgress::default();
+        standby.gaps.clone_from(&broker.sites().gaps);
         Self {
             facts,
             boot: OwnBoot::new(Origin { node: config.node, boot }),
@@ -77,7 +79,7 @@ impl Member {
             heard: None,
             serving: ServingRule::new(&config),
             peers: PeerVitals::default(),
-            standby: StandbyProgress::default(),
+            standby,
             declines_lead_until: None,
             digests: DigestVotes::new(config.log_at_start),
             checkpoints: CheckpointRule::default(),
@@ -220,8 +222,14 @@ impl Member {
 
     /// How long ago the first entry was applied that a standby lacks. `reached` is its last entry, if Raft knows it.
     #[must_use]
-    pub fn standby_lag(&self, reached: Option<LogIndex>, now: Moment) -> Duration {
-        self.standby.lag(reached, self.facts.applied, now)
+    pub fn standby_lag(&self, node: NodeId, reached: Option<LogIndex>, now: Moment) -> Duration {
+        self.standby.lag(node, reached, self.time(now).unwrap_or(self.facts.time))
+    }
+
+    /// Replicated time, once a leader has stamped an entry since this start.
+    fn time(&self, now: Moment) -> Option<Timestamp> {
+        let (stamp, ago) = self.last_stamp(now)?;
+        Some(Timestamp(stamp.0.saturating_add(ago.as_millis().try_into().ok()?)))
     }
 
     /// The time stamp of the last entry that was made since this start, and how long ago that was applied.
@@ -301,13 +309,35 @@ impl Member {
         }
         let own = self.own_state(now, report);
         let serving = self.serving.check(now, report, own, outputs);
-        self.standby.follow(
-            report.has_standby,
-            report.standby_reached.or(own.leader.and_then(|leader| leader.standby_reached)),
-        );
-        self.checkpoints.standby_reached = self.standby.reached;
+        self.check_standbys(now, report, own.leader);
         let checkpoints = self.checkpoints.check(report, self.facts.applied, &self.config, outputs);
         self.check_due = now.next_tick(Duration::min(serving, checkpoints));
+    }
+
+    fn check_standbys(&mut self, now: Moment, report: &Report, leader: Option<Vitals>) {
+        // One that has not answered this leader, and has no note, is still where the slowest was.
+        let is_known = report
+            .standbys
+            .iter()
+            .all(|(node, reached)| reached.is_some() || self.standby.gaps.contains_key(node));
+        let served = report
+            .standbys
+            .iter()
+            .filter_map(|(_, reached)| *reached)
+            .filter(|reached| *reached >= report.purged);
+        let takes_notes = Capability::RankedForks.is_in(self.facts.cluster_version);
+        let reached = served.min().filter(|_| is_known || !takes_notes);
+        self.standby.follow(
+            !report.standbys.is_empty(),
+            reached.or(leader.and_then(|leader| leader.standby_reached)),
+        );
+        self.checkpoints.standby_reached = self.standby.kept_after(report.purged);
+        if let Some(time) = self.time(now).filter(|_| takes_notes && self.leader.is_some()) {
+            self.standby
+                .notes(&report.standbys, time)
+                .into_iter()
+                .for_each(|note| self.propose(&ClusterCommand::NoteSite(note)));
+        }
     }
 
     fn vitals_of(&self, node: NodeId) -> Option<Vitals> {
@@ -395,7 +425,6 @@ impl Member {
     fn applied(&mut self, now: Moment, entry: &AppliedEntry<'_>, outputs: &mut Vec<Output>) {
         let broker = entry.broker;
         self.follow_state(now, broker, outputs);
-        self.standby.applied(broker.index(), now);
         if entry.has_own_gap {
             self.end_stream(now, StreamEnd::Gap, outputs);
         }
@@ -403,6 +432,7 @@ impl Member {
             self.heard = Some(HeardStamp { stamp: broker.time(), at: now });
         }
 
+        self.time(now).into_iter().for_each(|time| self.standby.applied(broker.index(), time));
         // Each broadcast changes the same sessions again. The bytes of their items say when these are due.
         let changed = broker.changed().saturating_sub(entry.grown_backlogs);
         self.checkpoints.applied(broker.index(), entry.bytes, changed + entry.released_messages);
@@ -430,6 +460,7 @@ impl Member {
     /// Reads from the state whether this node's boot is live, and how many of its commands are applied.
     fn follow_state(&mut self, now: Moment, broker: &Broker, outputs: &mut Vec<Output>) {
         self.facts.follow(broker);
+        self.standby.gaps.clone_from(&broker.sites().gaps);
         let (own, was_live) = (self.boot.origin, self.boot.is_live);
         let cursor = broker.cursor(own);
         self.boot.follow(cursor);

@@ -41,6 +41,8 @@ pub enum Serving {
     BootNotApplied,
     /// The node asks the other members whether another cluster has replaced this one.
     AskingMembers,
+    /// This cluster has given way to another, which the node is about to join.
+    Replaced,
     /// This node has formed the cluster, and the first settings are not in force yet.
     FirstRules,
     /// The configured ACL is not in force yet.
@@ -75,6 +77,7 @@ impl Serving {
             Self::Behind => "behind in applying the log",
             Self::BootNotApplied => "the start of this node is not committed yet",
             Self::AskingMembers => "asking the other members whether this cluster has been replaced",
+            Self::Replaced => "its cluster has given way to another, which it joins when it can",
             Self::FirstRules => "the first settings of this cluster are not committed yet",
             Self::AccessList => "the ACL that the configuration names is not in force yet",
             Self::Standby => "it is a standby: clients belong to the main site",
@@ -182,7 +185,9 @@ impl ServingRule {
             .standby
             .follow(report.stands_by, now)
             .is_some_and(|time| !self.has_clients || time >= self.beat * HANDING_OVER);
-        let serving = if silent >= self.leaderless {
+        let serving = if report.awaited == Some(Serving::Replaced) {
+            Serving::Replaced
+        } else if silent >= self.leaderless {
             if is_uncalled { Serving::Sick(Sickness::Uncalled) } else { Serving::NoLeader }
         } else if let Some(sickness) = shortage.or(delay) {
             Serving::Sick(sickness)
@@ -196,7 +201,9 @@ impl ServingRule {
         let before = core::mem::replace(&mut self.serving, serving);
         if before != serving {
             outputs.push(Output::Serving(serving));
-            if matches!(serving, Serving::NoLeader | Serving::Standby) && before != Serving::Forming {
+            if matches!(serving, Serving::NoLeader | Serving::Standby | Serving::Replaced)
+                && before != Serving::Forming
+            {
                 outputs.push(Output::CloseAll(CloseAllReason::NoLeader));
             } else if self.is_sick() {
                 outputs.push(Output::CloseAll(CloseAllReason::Sick));

@@ -114,6 +114,22 @@ pub struct LinkDefinition {
 }
 
 impl LinkDefinition {
+    /// The names of its secrets.
+    pub fn secrets(&self) -> impl Iterator<Item = &str> {
+        let single = [
+            &self.url_secret,
+            &self.password_secret,
+            &self.authority_secret,
+            &self.certificate_secret,
+            &self.key_secret,
+        ];
+        single
+            .into_iter()
+            .flatten()
+            .map(String::as_str)
+            .chain(self.header_secrets.iter().filter_map(|pair| Some(pair.split_once('=')?.1.trim())))
+    }
+
     /// Reads JSON.
     ///
     /// # Errors

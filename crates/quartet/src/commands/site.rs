@@ -1,8 +1,11 @@
 //! `quartet site …`.
 
+mod lost_changes;
+mod newest_lines;
 mod promote;
 mod publish;
 pub(super) mod rejoin;
+mod saved_files;
 
 use std::io::Write;
 use std::process::ExitCode;

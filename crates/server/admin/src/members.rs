@@ -119,14 +119,34 @@ pub fn roster(members: &[Member]) -> &[KnownMember] {
         .map_or(&[], |node| &node.members)
 }
 
+/// Whether the cluster has given way to another, and so serves nobody.
+pub fn is_replaced(members: &[Member]) -> bool {
+    members.iter().flat_map(|member| &member.status).any(|node| node.rank.is_replaced)
+}
+
 /// The cluster is that of the first node, unless another has replaced it.
 fn exclude_other_clusters(members: &mut [Member]) {
     let formed =
         || members.iter().flat_map(|member| &member.status).filter(|node| node.role() != Role::Forming);
-    let is_replaced = |node: &Node| {
-        formed().flat_map(|other| &other.predecessors).any(|old| old.cluster_id == node.cluster_id)
+    let ids = |node: &Node| {
+        Vec::from_iter(
+            node.predecessors.iter().map(|old| old.cluster_id.clone()).chain([node.cluster_id.clone()]),
+        )
     };
-    let Some(ours) = formed().find(|node| !is_replaced(node)).map(|node| node.cluster_id.clone()) else {
+    // A fork from before 0.6.0 has no rank.
+    let is_replaced = |node: &Node| {
+        formed()
+            .filter(|other| other.rank.rank == 0)
+            .flat_map(|other| &other.predecessors)
+            .any(|old| old.cluster_id == node.cluster_id)
+    };
+    let family = formed().min_by_key(|node| node.members.is_empty()).map(ids).unwrap_or_default();
+    let relatives =
+        formed().rev().filter(|node| !is_replaced(node) && ids(node).iter().any(|id| family.contains(id)));
+    let best = relatives.max_by_key(|node| {
+        (node.rank.claim, node.serving || node.standing_by, !node.rank.is_replaced, node.rank.rank)
+    });
+    let Some(ours) = best.map(|node| node.cluster_id.clone()) else {
         return;
     };
     for Member { status, .. } in members {

@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::LinkView;
-use quartet_link::{LinkPlan, Losses};
-use quartet_link_runner::{LinkProgress, Runner};
+use quartet_link::{LinkDefinition, LinkPlan, Losses};
+use quartet_link_runner::{LinkProgress, Runner, Secrets as _};
 use quartet_replica::Replica;
 
 use quartet_configuration::for_node::NodeConfig;
@@ -61,6 +61,14 @@ impl RunningLinks {
             hosts: Default::default(),
             progress,
         }
+    }
+
+    /// Why this node could not run a link for lack of a secret, if so. Blocks.
+    pub fn lacks_secret(&self, link: &LinkView) -> Option<String> {
+        LinkDefinition::from_json(&link.link.definition)
+            .ok()?
+            .secrets()
+            .find_map(|name| self.secrets.read(name).err())
     }
 
     /// The progress of a new runner. It is listed until it is dropped.

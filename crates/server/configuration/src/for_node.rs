@@ -178,7 +178,7 @@ impl Config {
             site: self.node.site.clone(),
             is_witness: self.node.role == NodeRole::Witness,
             is_standby: self.node.role == NodeRole::Standby,
-            is_preferred: false,
+            ..Placement::default()
         };
         replica.settings = self.settings.clone();
         replica.access_list = self.access.file.is_some();

@@ -23,6 +23,7 @@ pub(super) mod publish;
 mod registry;
 mod reload;
 mod retained;
+mod saved_messages;
 mod scan;
 mod service;
 mod session;

@@ -11,6 +11,7 @@ mod conditions;
 mod notices;
 mod readings;
 mod recent;
+mod sites;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -38,6 +39,8 @@ pub struct Alarms {
     pub access_file: Arc<ArcSwapOption<String>>,
     /// The stalled work queues, each with a position. Naming a key reads the disk, which a status must not wait for.
     stalls: Mutex<Vec<(Alarm, u64)>>,
+    /// The secrets that a standby lacks. They are files too.
+    missing_secrets: Mutex<Vec<Alarm>>,
 }
 
 impl Alarms {
@@ -49,6 +52,7 @@ impl Alarms {
             access_file: Arc::default(),
             recent: Mutex::default(),
             stalls: Mutex::default(),
+            missing_secrets: Mutex::default(),
         }
     }
 
@@ -70,6 +74,16 @@ impl Alarms {
                 .chain(conditions::of_settings(handle, &self.configured))
                 .map(|notice| notice.on(&self.node)),
         );
+        alarms.extend(sites::paused_links(handle, status, true));
+        notices.extend(sites::paused_links(handle, status, false));
+        alarms.extend(
+            self.missing_secrets
+                .lock()
+                .iter()
+                .cloned()
+                .chain(sites::stranger(status))
+                .map(|alarm| alarm.on(&self.node)),
+        );
         [alarms, notices]
     }
 
@@ -87,7 +101,20 @@ impl Alarms {
 
 /// Looks at the counters and the work queues until dropped.
 pub async fn watch(handle: Handle) {
-    tokio::join!(watch_counters(&handle), watch_queues(&handle));
+    tokio::join!(watch_counters(&handle), watch_queues(&handle), watch_secrets(&handle));
+}
+
+async fn watch_secrets(handle: &Handle) {
+    loop {
+        tick(LOOK).await;
+        let missing = match handle.replica.may_run_links_later().then(|| handle.clone()) {
+            Some(handle) => {
+                tokio::task::spawn_blocking(move || sites::missing_secrets(&handle)).await.unwrap_or_default()
+            }
+            None => Vec::new(),
+        };
+        *handle.alarms.missing_secrets.lock() = missing;
+    }
 }
 
 async fn watch_queues(handle: &Handle) {

@@ -32,7 +32,7 @@ pub use membership::{
     decode_membership, decode_stored_membership, encode_membership, encode_stored_membership,
 };
 pub(crate) use number::{decode_number, encode_number};
-pub use placement::{decode_predecessor, encode_predecessor};
+pub use placement::{decode_lineage, decode_predecessor, encode_lineage, encode_predecessor};
 pub use vote::{decode_vote, encode_vote};
 
 use crate::error::Error;

@@ -14,8 +14,8 @@
 
 use openraft::type_config::alias;
 
+use crate::MemberRecord;
 use crate::batch::Batch;
-use crate::member::MemberRecord;
 
 openraft::declare_raft_types!(
     /// The one configuration of openraft that Quartet uses.

@@ -6,10 +6,28 @@
 use std::path::PathBuf;
 
 use quartet_broker::{Boot, LogIndex, NEWEST_CLUSTER_VERSION, NodeId};
-use quartet_raft_log::Predecessor;
+use quartet_replica_core::sites::{Lineage, Predecessor};
 
 /// The remedy for a damaged checkpoint.
 pub(crate) const REBUILD: &str = "rebuild this node from its peers";
+
+/// Why a node must not run on its disk.
+#[derive(Clone, Debug)]
+pub struct Fence {
+    /// The cluster that has replaced its own.
+    pub by: Lineage,
+    /// Its own cluster, and the entry after which its log has what that one lacks.
+    pub cut: Predecessor,
+    /// Whether the disk keeps it. Otherwise the other cluster may still yield.
+    pub is_lasting: bool,
+}
+
+impl Fence {
+    /// A fence as 0.5.0 stores and sends it.
+    pub(crate) fn at(cut: Predecessor) -> Self {
+        Self { by: Lineage { predecessors: vec![cut.clone()], ..Lineage::default() }, cut, is_lasting: true }
+    }
+}
 
 /// What went wrong, where, and what to do.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -99,11 +117,23 @@ pub enum Error {
     },
     /// Another cluster has replaced this node's.
     #[error("this node is fenced: another cluster has replaced its own after entry {}; `quartet site \
-        rejoin` saves the messages that only this disk has, and makes the node ready to join", .0.index)]
-    Fenced(Predecessor),
-    /// An operator has promoted this node's site without the main site. The process has to call [`take_over`](crate::take_over).
+        rejoin` saves the messages that only this disk has, and makes the node ready to join", .0.cut.index)]
+    Fenced(Box<Fence>),
+    /// The node joins another cluster. The process has to [retire](crate::StoppedDisk::retire) its data.
+    #[error("this node leaves its cluster for the one that has taken its place")]
+    Follows,
+    /// Another process runs on the original of this disk.
+    #[error(
+        "this disk is a copy: its node runs at {address}; to use the copy as a cluster of its own, give it its own cluster.seeds and \
+             run `quartet cluster recover`"
+    )]
+    Twin {
+        /// The member's address.
+        address: String,
+    },
+    /// An operator has promoted this site without the main site. The process has to call [`take_over`](crate::take_over).
     #[error("this node takes over from the lost site")]
-    TakesOver,
+    TakesOver(String),
     /// Only the leader can do this, and this node does not lead.
     #[error("{}", match .leader {
         Some(node) => format!("node id {} leads, not this node; ask that one", node.0),
@@ -160,7 +190,8 @@ pub enum Error {
     },
     /// The data directory and the peers belong to different clusters.
     #[error(
-        "this node's disk belongs to cluster {own:032x}, but its peers are of cluster {theirs:032x}; check data_dir and seeds"
+        "this node's disk belongs to cluster {own:032x}, but its peers are of cluster {theirs:032x}; check data_dir and seeds, \
+         or after a promotion run `quartet site rejoin`"
     )]
     OtherCluster {
         /// The cluster of the data directory.

@@ -8,7 +8,7 @@ use openraft::Instant as _;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
-use quartet_broker::{BacklogMeasure, Broker, ClusterCommand, NodeId};
+use quartet_broker::{BacklogMeasure, Broker, ClusterCommand, NodeId, Resolve, Timestamp};
 use quartet_raft_log::{Identity, MemberRecord, RaftLog, TypeConfig};
 use quartet_replica_core::{Input, Moment};
 use tokio::sync::{Notify, watch};
@@ -57,6 +57,10 @@ pub(crate) struct Formed {
     pub(crate) qos0_receiver: Arc<QoS0Receiver>,
     /// What the last sweep has found alive.
     pub(crate) backlog_measure: Mutex<Option<BacklogMeasure>>,
+    /// The date of the state with which this process has started.
+    pub(crate) date_at_start: Timestamp,
+    /// This node has met a cluster that replaces its own, and is about to join that.
+    pub(crate) has_met_successor: AtomicBool,
     /// Allows one change of the members at a time.
     pub(crate) changes: tokio::sync::Mutex<()>,
 }
@@ -121,6 +125,12 @@ impl LeaderContact {
 impl Formed {
     pub(crate) fn node(&self) -> NodeId {
         NodeId(self.identity.node_id)
+    }
+
+    /// Whether this cluster must not serve, even with a leader.
+    pub(crate) fn is_replaced(&self) -> bool {
+        self.has_met_successor.load(Ordering::Acquire)
+            || self.view.roster.read().standing().resolve == Resolve::Yielded
     }
 
     pub(crate) fn stands_by(&self) -> bool {

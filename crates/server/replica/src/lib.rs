@@ -51,9 +51,9 @@ pub use disk::inspect::{
     ClientTracker, CommandOutcome, DiskInspector, LoggedCommand, LoggedCommands, LoggedContent, LoggedEntry,
     Replay, ReplayStart, ReplayedEntry,
 };
-pub use disk::lost_tail::TailItem;
+pub use disk::lost_tail::{TailItem, TailMessage};
 pub use disk::recovery::{DiskSummary, RecoveredCluster, recover, summarise_disk, take_over};
-pub use error::Error;
+pub use error::{Error, Fence};
 pub use members::upgrade::UpgradeOutcome;
 pub use members::{MajorityRule, MembershipChange};
 pub use peers::channels::{CONNECTION_WINDOW, STREAM_WINDOW};
@@ -65,6 +65,7 @@ pub use quartet_raft_log::{
     test_switches,
 };
 pub use quartet_replica_core::apply::{ConnectionEffect, DeliveryContent};
+pub use quartet_replica_core::sites;
 pub use quartet_replica_core::{CLOCKS_AGREE, CloseAllReason, IDLE_TICK, Serving};
 pub use replica::Replica;
 pub use replica::access::AccessLoad;

@@ -21,13 +21,14 @@ pub(crate) mod change;
 pub(crate) mod complete_changes;
 pub(crate) mod fence;
 pub(crate) mod first_rules;
+mod follow;
 pub(crate) mod formation;
 pub(crate) mod leader_gone;
 pub(crate) mod membership_view;
 pub(crate) mod others_led;
 mod quorum;
-pub(crate) mod sites;
 pub(crate) mod switch_over;
+pub(crate) mod twin;
 pub(crate) mod upgrade;
 
 use quartet_broker::NodeId;

@@ -12,7 +12,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
 use openraft::storage::Snapshot;
 use quartet_broker::{Boot, ConnectionId, NodeId};
-use quartet_raft_log::codec::decode_predecessor;
+use quartet_raft_log::codec::{decode_lineage, decode_predecessor};
 use quartet_raft_log::{Identity, Vote};
 use quartet_replica_core::Input;
 use tokio::sync::mpsc;
@@ -20,7 +20,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::config::Config;
+use crate::dial::CertifiedNodes;
 use crate::disk::checkpoint::{self, CheckpointData, Meta, OfferAnswer, SnapshotOffer};
+use crate::error::Fence;
 use crate::formed::{Formed, LIVENESS};
 use crate::maintenance::repair;
 use crate::members::change::MemberAddresses;
@@ -28,6 +30,7 @@ use crate::members::formation::Formation;
 use crate::members::{announce, fence, leader_gone, others_led};
 use crate::peers::joined_appends::joined;
 use crate::peers::proto::peer_server::{Peer, PeerServer};
+use crate::peers::pulse::{PULSE_KEY, with_pulses};
 use crate::peers::snapshot_sender::snapshot_part;
 use crate::peers::{proto, qos0, vitals, wire};
 use crate::raft_rules::install_snapshot;
@@ -54,9 +57,7 @@ impl PeerService {
         if self.formation.shutdown.is_over() {
             return Err(Status::unavailable("this node is stopping"));
         }
-        self.formation
-            .formed()
-            .ok_or_else(|| Status::unavailable("this node does not belong to a cluster yet"))
+        self.formation.formed().ok_or_else(|| self.formation.refuse_call())
     }
 
     /// Admits a member of this node's cluster.
@@ -71,6 +72,8 @@ impl PeerService {
 impl Peer for PeerService {
     type AppendStream = Answers<proto::AppendResponse>;
     type FetchStateStream = Answers<proto::SnapshotRequest>;
+    type CopyStateStream = Answers<proto::SnapshotRequest>;
+    type PulseStream = Answers<proto::PulseResponse>;
     type FetchBacklogStream = Answers<proto::BacklogBlock>;
     type ProposeStream = Answers<proto::ProposeResponse>;
 
@@ -78,8 +81,9 @@ impl Peer for PeerService {
         &self,
         request: Request<proto::HelloRequest>,
     ) -> Result<Response<proto::HelloResponse>, Status> {
-        tracing::debug!("hello from {}", request.into_inner().name);
-        Ok(Response::new(self.formation.hello()))
+        let name = request.into_inner().name;
+        tracing::debug!("hello from {name}");
+        Ok(Response::new(self.formation.hello(&name)))
     }
 
     async fn format(
@@ -113,10 +117,12 @@ impl Peer for PeerService {
         request: Request<proto::FenceRequest>,
     ) -> Result<Response<proto::FenceResponse>, Status> {
         let (formed, _) = self.enter(&request)?;
-        fence::heard(
-            &formed,
-            decode_predecessor(&request.into_inner().predecessor).map_err(wire::malformed)?,
-        );
+        let proto::FenceRequest { predecessor, successor } = request.into_inner();
+        let mut told = Fence::at(decode_predecessor(&predecessor).map_err(wire::malformed)?);
+        if !successor.is_empty() {
+            told.by = decode_lineage(&successor).map_err(wire::malformed)?;
+        }
+        fence::heard(&formed, told);
         Ok(formed.peers.peer_check.answer(proto::FenceResponse {}))
     }
 
@@ -126,6 +132,7 @@ impl Peer for PeerService {
     ) -> Result<Response<Self::AppendStream>, Status> {
         let (formed, leader) = self.enter(&request)?;
         let heartbeat = vitals::read(request.metadata());
+        let wants_pulses = request.metadata().contains_key(PULSE_KEY);
         match heartbeat {
             Some(told) => _ = formed.member.tell(Input::Heard(leader, told)),
             None => formed.contact.check_room()?,
@@ -161,7 +168,8 @@ impl Peer for PeerService {
                 answer.as_ref().is_ok_and(|answer| last.replace(answer.clone()).as_ref() == Some(answer));
             std::future::ready(!is_repeated)
         });
-        let mut response = formed.peers.peer_check.answer(answers.boxed());
+        let answers = if wants_pulses { with_pulses(answers.boxed()).boxed() } else { answers.boxed() };
+        let mut response = formed.peers.peer_check.answer(answers);
         if heartbeat.is_some() {
             vitals::tell(&formed.member, leader, response.metadata_mut());
         }
@@ -304,32 +312,33 @@ impl Peer for PeerService {
     ) -> Result<Response<Self::FetchStateStream>, Status> {
         let (formed, node) = self.enter(&request)?;
         let proto::FetchStateRequest { at_least } = request.into_inner();
-        let newest = || {
-            let reaches = |(meta, _): &(Meta, _)| meta.last_log_id.is_some_and(|last| last.index >= at_least);
-            formed.checkpoints.newest().filter(reaches)
-        };
-        let mut found = newest();
-        if found.is_none() {
-            let made = formed.checkpoint().await;
-            made.map_err(|error| Status::unavailable(error.to_string()))?;
-            found = newest();
-        }
-        let Some((_, CheckpointData::Own(database))) = found else {
-            return Err(Status::unavailable(format!("this node has not applied entry {at_least} yet")));
-        };
         tracing::info!("node {} rebuilds its state from this node's", node.0);
-        let (parts, sent) = mpsc::channel(4);
-        let vote = wire::put_vote(&Vote::new(0, formed.identity.node_id));
-        let counters = Arc::clone(&formed.counters);
-        tokio::task::spawn_blocking(move || {
-            let give = |part| parts.blocking_send(snapshot_part(part, &vote, 0, &counters)).is_ok();
-            if let Err(error) = checkpoint::send(&database, give) {
-                // The stream ends early, and the peer detects that.
-                tracing::warn!("a peer did not receive this node's state: {error}");
-            }
-        });
-        formed.counters.snapshots_sent.one();
-        Ok(formed.peers.peer_check.answer(ReceiverStream::new(sent).map(Ok).boxed()))
+        send_state(&formed, at_least).await
+    }
+
+    async fn copy_state(
+        &self,
+        request: Request<proto::CopyStateRequest>,
+    ) -> Result<Response<Self::CopyStateStream>, Status> {
+        let (formed, name) = (self.formed()?, &request.get_ref().name);
+        let is_certified =
+            request.extensions().get::<CertifiedNodes>().is_none_or(|certified| certified.include(name));
+        if !is_certified || formed.view.roster.read().free_id(name).is_none() {
+            return Err(Status::permission_denied(format!(
+                "the caller is not {name:?}, or that is no new member of this cluster"
+            )));
+        }
+        send_state(&formed, 0).await
+    }
+
+    async fn pulse(
+        &self,
+        request: Request<proto::PulseRequest>,
+    ) -> Result<Response<Self::PulseStream>, Status> {
+        let (formed, _) = self.enter(&request)?;
+        let nothing =
+            futures::stream::pending().take_until(formed.shutdown.stopping.clone().cancelled_owned());
+        Ok(formed.peers.peer_check.answer(with_pulses(nothing.boxed()).boxed()))
     }
 
     async fn propose(
@@ -411,6 +420,39 @@ async fn take_proposals(
     };
     tracing::debug!("the stream of node {} ends: {ended}", node.0);
     answers.send(Err(ended)).await.ok();
+}
+
+/// Streams a checkpoint that has the entry `at_least`.
+async fn send_state(
+    formed: &Formed,
+    at_least: u64,
+) -> Result<Response<Answers<proto::SnapshotRequest>>, Status> {
+    let newest = || {
+        let reaches = |(meta, _): &(Meta, _)| meta.last_log_id.is_some_and(|last| last.index >= at_least);
+        formed.checkpoints.newest().filter(reaches)
+    };
+    let mut found = newest();
+    if found.is_none() {
+        let made = formed.checkpoint().await;
+        made.map_err(|error| Status::unavailable(error.to_string()))?;
+        found = newest();
+    }
+    let Some((_, CheckpointData::Own(database))) = found else {
+        return Err(Status::unavailable(format!("this node has not applied entry {at_least} yet")));
+    };
+
+    let (parts, sent) = mpsc::channel(4);
+    let vote = wire::put_vote(&Vote::new(0, formed.identity.node_id));
+    let counters = Arc::clone(&formed.counters);
+    tokio::task::spawn_blocking(move || {
+        let give = |part| parts.blocking_send(snapshot_part(part, &vote, 0, &counters)).is_ok();
+        if let Err(error) = checkpoint::send(&database, give) {
+            // The stream ends early, and the peer detects that.
+            tracing::warn!("a peer did not receive this node's state: {error}");
+        }
+    });
+    formed.counters.snapshots_sent.one();
+    Ok(formed.peers.peer_check.answer(ReceiverStream::new(sent).map(Ok).boxed()))
 }
 
 fn not_leading() -> Status {

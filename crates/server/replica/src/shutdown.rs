@@ -33,7 +33,9 @@ impl Shutdown {
             let first = failed.is_none();
             if first {
                 match error {
-                    Error::FirstStateWaits(_) | Error::TakesOver => tracing::info!("{error}"),
+                    Error::FirstStateWaits(_) | Error::TakesOver(_) | Error::Follows => {
+                        tracing::info!("{error}")
+                    }
                     _ => tracing::error!("this replica has failed: {error}"),
                 }
                 *failed = Some(error);

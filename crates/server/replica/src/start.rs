@@ -24,7 +24,7 @@ use crate::disk::{blocking, fenced, stale};
 use crate::driving::Driver;
 use crate::formed::{Formed, Raft};
 use crate::members::formation::{Formation, InitialCluster};
-use crate::members::{announce, complete_changes, fence, first_rules, leader_gone, others_led};
+use crate::members::{announce, complete_changes, fence, first_rules, leader_gone, others_led, twin};
 use crate::peers::channels::Peers;
 use crate::peers::client::PeerNetworkFactory;
 use crate::peers::peer_identity::PeerCheck;
@@ -51,7 +51,7 @@ const PURGE_ENTRIES: u64 = 10_000;
 const SNAPSHOT_TIMEOUT: u64 = 3_600_000;
 
 /// A node among peers of another cluster ends after this time. Before that it finds out whether it is fenced.
-const FENCE_FIRST: Duration = Duration::from_secs(1);
+const FENCE_FIRST: Duration = Duration::from_secs(3);
 
 /// The parts that exist before this node belongs to a cluster. [`start`] hands each to those that need it.
 #[derive(Clone)]
@@ -102,7 +102,7 @@ pub(crate) async fn run(parts: Parts, sink: Arc<dyn Sink>, formation: Arc<Format
         gates.first_rules.store(noted.is_some(), Ordering::Release);
         gates.keep(&disk.log).await?;
         let log = disk.log.clone();
-        let formed = match start(parts.clone(), sink, disk).await {
+        let formed = match start(parts.clone(), sink, disk, formation.incarnation).await {
             Ok(formed) => formed,
             Err(error) => {
                 stale::note(&log, &error).await;
@@ -140,16 +140,21 @@ pub(crate) async fn run(parts: Parts, sink: Arc<dyn Sink>, formation: Arc<Format
 }
 
 /// Starts Raft and the loop on a formatted disk.
-async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<Formed>, Error> {
+async fn start(
+    parts: Parts,
+    sink: Arc<dyn Sink>,
+    mut disk: Disk,
+    incarnation: u64,
+) -> Result<Arc<Formed>, Error> {
+    fenced::check(&disk.log)?;
     let Reach { purged, last } = disk.check_reach().await?;
     let Disk { identity, mut log, checkpoints, applier: mut loaded, diverged } = disk;
     let (node, log_at_start, checkpoints) =
         (NodeId(identity.node_id), last.unwrap_or(0), Arc::new(checkpoints));
-    fenced::check(&log)?;
     stale::check(&log)?;
     let boot = Boot(log.next_boot().await?);
     tracing::info!("boot {} of {identity}", boot.0);
-    let peers = peers(&parts, PeerCheck::new(identity.cluster_id, node, boot, rand::random()));
+    let peers = peers(&parts, PeerCheck::new(identity.cluster_id, node, boot, incarnation));
     if let Some(diverged) = diverged {
         let rebuilt = diverged.rebuild(&log, &peers, &checkpoints, node, purged.unwrap_or(0)).await?;
         loaded = rebuilt.with_rules_of(&loaded);
@@ -203,10 +208,15 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
         return Err(Error::StaleBoot { own: boot, known });
     }
 
+    let date_at_start = applier.lock().broker.date();
+    if let Err(twin) = twin::check(&config, &view, &identity, incarnation).await {
+        raft.shutdown().await.ok();
+        return Err(twin);
+    }
     let (after, runtime) = (view.qos0_after.clone(), tokio::runtime::Handle::current());
     let qos0 =
         QoS0Sender::new(peers.clone(), after, config.limits.qos0_queue, shutdown.stopping.clone(), runtime);
-    let (leadership, contact, backlog_measure, changes) = Default::default();
+    let (leadership, contact, backlog_measure, has_met_successor, changes) = Default::default();
     let formed = Arc::new(Formed {
         config,
         counters,
@@ -224,6 +234,8 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
         qos0,
         qos0_receiver,
         backlog_measure,
+        date_at_start,
+        has_met_successor,
         changes,
     });
     tokio::spawn(fence::run(formed.clone(), gates.clone()));
@@ -240,16 +252,18 @@ async fn start(parts: Parts, sink: Arc<dyn Sink>, mut disk: Disk) -> Result<Arc<
 }
 
 fn peers(parts: &Parts, peer_check: PeerCheck) -> Arc<Peers> {
-    let Parts { config, counters, shutdown, view, .. } = parts.clone();
+    let Parts { config, counters, shutdown, view, gates, .. } = parts.clone();
     let roster = Arc::clone(&view.roster);
     // While this node serves, its disk is right: a caller of another cluster has a wrong address.
     let on_wrong_disk = Box::new(move |error| {
-        let Error::OtherCluster { theirs, .. } = error else { return shutdown.fail(error) };
-        let (shutdown, view) = (shutdown.clone(), Arc::clone(&view));
+        let Error::OtherCluster { own, theirs } = error else { return shutdown.fail(error) };
+        let (shutdown, view, gates) = (shutdown.clone(), Arc::clone(&view), Arc::clone(&gates));
         tokio::spawn(async move {
             tokio::time::sleep(FENCE_FIRST).await;
             let serves = view.serving.borrow().is_yes();
-            if !serves && !fence::is_predecessor(&view, theirs) {
+            let is_relative = gates.has_met_relative.load(Ordering::Acquire)
+                || view.roster.read().lineage(own).cut_of(theirs).is_some();
+            if !serves && !is_relative {
                 shutdown.fail(error);
             }
         });

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quartet_broker::{BacklogMeasure, DigestVerdict, Faults, LogIndex, NodeId, Origin, Statistics};
-use quartet_raft_log::{Placement, Predecessor};
+use quartet_replica_core::sites::{Lineage, Placement};
 
 use crate::{CounterValues, DurationCounts, Serving};
 
@@ -132,8 +132,12 @@ pub struct Status {
     pub last_log: LogIndex,
     /// The term of that entry.
     pub last_log_term: u64,
-    /// The clusters that this one has replaced, the newest last.
-    pub predecessors: Vec<Predecessor>,
+    /// The cluster's rank, and those that it has replaced.
+    pub lineage: Lineage,
+    /// The sets of voters of which a leader needs a majority each. There are two during a change.
+    pub voter_sets: Vec<Vec<NodeId>>,
+    /// Whether a node of another cluster keeps taking this one for its member.
+    pub is_called_by_stranger: bool,
     /// Committed entries that are not applied yet, also those that have not arrived here.
     pub lag: u64,
     /// The last entry in the newest checkpoint.

@@ -18,13 +18,13 @@ use crate::system;
 /// Tells the new start what to do. A flag could be copied from `ps`, and the node would take over a second time.
 const VARIABLE: &str = "QUARTET_STARTED_ANEW";
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Preparation {
     /// All seeds are empty, and this is the first node of an import.
     RestoreImport,
-    /// This node's site is promoted, and this node has the newest log.
-    TakeOver,
-    /// This node's site is promoted, and another node had the newest log.
+    /// This site is promoted, and this node has the newest log.
+    TakeOver(String),
+    /// The node joins the cluster that has taken the place of its own.
     Rejoin,
 }
 
@@ -32,7 +32,8 @@ impl Preparation {
     /// The preparation that this start is for.
     pub(super) fn due() -> Option<Self> {
         let value = env::var(VARIABLE).ok()?;
-        [Self::RestoreImport, Self::TakeOver, Self::Rejoin].into_iter().find(|one| one.value() == value)
+        let site = value.splitn(3, ' ').nth(2)?.to_owned();
+        [Self::RestoreImport, Self::TakeOver(site), Self::Rejoin].into_iter().find(|one| one.value() == value)
     }
 
     /// The preparation for which the replica has stopped.
@@ -41,14 +42,21 @@ impl Preparation {
             Error::FirstStateWaits(_) if Self::due() != Some(Self::RestoreImport) => {
                 Some(Self::RestoreImport)
             }
-            Error::TakesOver => Some(Self::TakeOver),
-            Error::Fenced(old) if !site.is_empty() && old.promoted_site == site => Some(Self::Rejoin),
+            Error::TakesOver(site) => Some(Self::TakeOver(site.clone())),
+            Error::Follows => Some(Self::Rejoin),
+            // A fence of 0.5.0.
+            Error::Fenced(fence) if fence.by.promoted_site() == Some(site) => Some(Self::Rejoin),
             _ => None,
         }
     }
 
-    fn value(self) -> String {
-        format!("{self:?} {}", std::process::id())
+    fn value(&self) -> String {
+        let (name, site) = match self {
+            Self::RestoreImport => ("RestoreImport", ""),
+            Self::TakeOver(site) => ("TakeOver", site.as_str()),
+            Self::Rejoin => ("Rejoin", ""),
+        };
+        format!("{name} {} {site}", std::process::id())
     }
 
     /// Returns only if that fails.
@@ -61,7 +69,7 @@ impl Preparation {
         };
         let command = match self {
             Self::RestoreImport => "backup restore",
-            Self::TakeOver => "cluster recover",
+            Self::TakeOver(_) => "cluster recover",
             Self::Rejoin => "site rejoin",
         };
         anyhow::anyhow!("this node cannot start anew: {error}; use `quartet {command}` instead")
@@ -82,8 +90,8 @@ impl Preparation {
                     .with_context(failed)?;
                 tracing::info!("{} is restored; remove it once the cluster works", import.display());
             }
-            Self::TakeOver => {
-                let new = quartet_replica::take_over(&replica).await?;
+            Self::TakeOver(site) => {
+                let new = quartet_replica::take_over(&replica, &site).await?;
                 tracing::warn!(
                     damaged_messages = new.disk.lost.numbers.len(),
                     "this is {} now; when the cluster is well, delete {}",

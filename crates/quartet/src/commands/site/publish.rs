@@ -7,45 +7,72 @@ use std::path::{Path, PathBuf};
 use anyhow::Context;
 use clap::Args;
 use quartet_admin::sites::{PublishSaved, SavedMessage, SavedPublished};
+use quartet_broker::Capability;
 
+use super::newest_lines::NewestLines;
+use crate::commands::calendar;
 use crate::commands::target::Target;
 
 /// Publish the messages that `quartet site rejoin` has saved
 ///
 /// These messages arrive after newer messages, and a subscriber that got one from the old site gets it again.
+/// Each keeps its time, expiry, publisher and message id, and replaces no newer retained value or timer.
 /// Delete the lines that you do not want. Each message has an idempotency key, so you can name the files of
 /// all old nodes, and repeat a command that was interrupted.
 ///
 /// Examples:
-///   quartet site publish lost-messages.jsonl
+///   quartet site publish lost-messages.jsonl --retain
 #[derive(Args, Debug)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct Arguments {
     /// Files written by `quartet site rejoin`
     #[arg(value_name = "FILE", required = true)]
     files: Vec<PathBuf>,
-    /// Keep the RETAIN flags, though a message may then replace a newer retained one
+    /// Keep the RETAIN flags, also of messages that were published before without them
     #[arg(long)]
     retain: bool,
     #[command(flatten)]
     target: Target,
 }
 
-/// A request ends after so many bytes of lines: about 100 small messages, each of which waits for a commit.
-const BATCH: usize = 16 << 10;
+/// A request ends after so many bytes of lines: about 1,000 small messages.
+const BATCH: usize = 256 << 10;
+
+/// The same before behaviour 6, where each message waits for a commit.
+const ONE_BY_ONE: usize = 16 << 10;
 
 pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
+    let mut newest = NewestLines::default();
     // A mistake in a late line must not leave the work half done.
     for file in &arguments.files {
-        lines(file)?.try_for_each(|line| line.map(drop))?;
+        lines(file)?.try_for_each(|line| line.map(|(line, _)| newest.note(&line)))?;
     }
     let (member, mut sum) = (arguments.target.serving().await?, SavedPublished::default());
+    let is_current = member
+        .status
+        .as_ref()
+        .is_ok_and(|node| node.cluster_version >= Capability::RankedForks.since().into());
+    let most = if is_current { BATCH } else { ONE_BY_ONE };
     for file in &arguments.files {
         let (mut lines, mut name) = (lines(file)?.peekable(), Some(file.display().to_string()));
         while lines.peek().is_some() {
             let (mut messages, mut bytes) = (Vec::new(), 0);
-            while let Some((message, length)) = lines.next_if(|_| bytes < BATCH).transpose()? {
-                messages.push(message);
+            while let Some((mut message, length)) = lines.next_if(|_| bytes < most).transpose()? {
+                if newest.never_fired(&message) {
+                    sum.outdated += 1;
+                    continue;
+                }
+                if newest.has_later_value(&message)
+                    && let Some(retain) = message.message.get_mut("retain")
+                {
+                    *retain = false.into();
+                }
+                // A node of 0.5.0 refuses fields that it does not know.
+                messages.push(if is_current {
+                    message
+                } else {
+                    SavedMessage { user: None, message_id: None, date: None, ..message }
+                });
                 bytes += length;
             }
             let answer = member
@@ -56,16 +83,42 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
             sum.published += counts.published;
             sum.repeated += counts.repeated;
             sum.denied += counts.denied;
+            sum.outdated += counts.outdated;
         }
     }
-    let SavedPublished { published, repeated, denied } = sum;
-    Ok(writeln!(anstream::stdout(), "{published} published, {repeated} published before, {denied} denied")?)
+    let SavedPublished { published, repeated, denied, outdated } = sum;
+    let outdated = if outdated > 0 { format!(", {outdated} outdated") } else { String::new() };
+    writeln!(
+        anstream::stdout(),
+        "{published} published, {repeated} published before, {denied} denied{outdated}"
+    )?;
+    let notes = [
+        (
+            denied > 0,
+            "the ACL, a ban or a disabled user denies these publishers; if that is a lost change, make it and run this again",
+        ),
+        (
+            newest.retained_topics() > 0 && !arguments.retain,
+            "some messages had RETAIN; to bring their topics up to date, run this again with --retain",
+        ),
+    ];
+    Ok(notes
+        .iter()
+        .filter(|(applies, _)| *applies && is_current)
+        .try_for_each(|(_, note)| writeln!(anstream::stderr(), "note: {note}"))?)
 }
 
 /// Each message, with the length of its line.
 fn lines(file: &Path) -> anyhow::Result<impl Iterator<Item = anyhow::Result<(SavedMessage, usize)>>> {
     let lines = BufReader::new(File::open(file).with_context(|| file.display().to_string())?).lines();
-    let read = |line: String| Ok((serde_json::from_str(line.trim_start_matches('\u{feff}'))?, line.len()));
+    let read = |line: String| {
+        let mut message: SavedMessage = serde_json::from_str(line.trim_start_matches('\u{feff}'))?;
+        message.date = calendar::parse(&message.time, calendar::now());
+        let is_read = message.date.is_some() || message.time.is_empty();
+        is_read
+            .then_some((message, line.len()))
+            .ok_or_else(|| std::io::Error::other("its time is not like 2026-12-18 14:02:05.123"))
+    };
     let filled =
         (1_u64..).zip(lines).filter(|(_, line)| !line.as_ref().is_ok_and(|line| line.trim().is_empty()));
     Ok(filled.map(move |(number, line)| {

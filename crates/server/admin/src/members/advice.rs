@@ -14,8 +14,11 @@ pub fn advice(members: &[Member], health: &Health) -> Vec<String> {
         lines.extend(members.iter().filter_map(|member| remedy(member, health)));
     }
     let general = match health {
+        _ if super::is_replaced(members) => {
+            "this cluster has given way to another; if that one is lost: quartet site promote --help"
+        }
         Health::Healthy { .. } | Health::Degraded { .. } | Health::Unreachable => return lines,
-        Health::NoQuorum { .. } if super::sites(members).iter().any(|site| site.standby) => {
+        Health::NoQuorum { .. } if super::roster(members).iter().any(|member| member.standby) => {
             "if the main site is lost: quartet site promote --help"
         }
         Health::NoQuorum { .. } => "only if most disks are lost for good: quartet cluster recover --help",

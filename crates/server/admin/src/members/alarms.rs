@@ -15,6 +15,7 @@ pub(super) fn alarms(members: &[Member]) -> Vec<Alarm> {
     all.extend(differing_login_files(&nodes));
     all.extend(split(members));
     all.extend(sites(members).iter().filter_map(sites::behind));
+    all.extend(sites::unlike_layout(members));
     each_once(all)
 }
 

@@ -49,8 +49,8 @@ impl Health {
         if members.iter().all(forming) {
             return Self::Forming;
         }
-        if alive < majority {
-            return Self::NoQuorum { missing: majority - alive };
+        if let missing @ 1.. = majority.saturating_sub(alive).max(missing_in_a_change(members)) {
+            return Self::NoQuorum { missing };
         }
         if !members.iter().any(|member| member.role() == Some(Role::Leader)) {
             return Self::NoLeader;
@@ -107,6 +107,20 @@ impl Health {
             Self::Unreachable => "unreachable: no node answers".to_owned(),
         }
     }
+}
+
+/// During a change of the voters, a leader needs a majority of the old ones and of the new ones.
+fn missing_in_a_change(members: &[Member]) -> usize {
+    let nodes =
+        || members.iter().flat_map(|member| &member.status).filter(|node| node.role() != Role::Forming);
+    let sets = nodes()
+        .max_by_key(|node| (node.last_log_term, node.last_log))
+        .into_iter()
+        .flat_map(|newest| &newest.voter_sets);
+    let missing = |set: &[u64]| {
+        (set.len() / 2 + 1).saturating_sub(nodes().filter(|node| set.contains(&node.node_id)).count())
+    };
+    sets.map(|set| missing(&set.nodes)).max().unwrap_or(0)
 }
 
 fn nodes(count: usize) -> String {

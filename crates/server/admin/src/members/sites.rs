@@ -26,10 +26,11 @@ pub fn sites(members: &[Member]) -> Vec<Site> {
         Site {
             name: own[0].site.clone(),
             voters: own.iter().filter(|member| member.voter).count(),
-            standby: own.iter().all(|member| member.standby && !member.witness),
+            standby: own.iter().all(|member| member.standby && !member.voter),
             preferred: own[0].preferred,
             may_be_lost: left.count() > voters().count() / 2,
             lag_milliseconds: own.iter().filter_map(|member| member.standby_lag_milliseconds).min(),
+            empty: own.iter().all(|member| member.standby && member.is_new),
             nodes,
         }
     };
@@ -38,16 +39,48 @@ pub fn sites(members: &[Member]) -> Vec<Site> {
 
 pub(super) fn behind(site: &Site) -> Option<Alarm> {
     let seconds = site.lag_milliseconds.filter(|lag| *lag > BEHIND)? / 1000;
-    let cause = format!(
-        "the standby site {} lacks the last {seconds} s, and they would be lost with the main site",
-        site.name
-    );
+    let cause = match site.empty {
+        true => format!("the standby site {} has no copy of this cluster yet", site.name),
+        false => format!(
+            "the standby site {} lacks the last {seconds} s, and they would be lost with the main site",
+            site.name
+        ),
+    };
     Some(Alarm::new(
         AlarmKind::StandbyBehind,
         &site.name,
         cause,
         "check its nodes, their disks and the line to it",
     ))
+}
+
+/// Voters that differ from those of the layout.
+pub(super) fn unlike_layout(members: &[Member]) -> Option<Alarm> {
+    let known = roster(members);
+    if let Some(old) = known.iter().find(|member| member.voter && member.standby && !member.witness) {
+        let new = known.iter().filter(|member| !member.standby).max_by_key(|member| member.preferred)?;
+        let remedy = format!(
+            "it goes on by itself when the nodes of {} answer; to take it back: quartet site promote {}",
+            new.site, old.site
+        );
+        return Some(Alarm::new(
+            AlarmKind::SwitchOverUnfinished,
+            &new.site,
+            format!("the switch-over from {} to {} is not finished", old.site, new.site),
+            remedy,
+        ));
+    }
+    let waiting =
+        known.iter().filter(|member| !member.voter && !member.stays_learner && !member.site.is_empty());
+    let names = Vec::from_iter(waiting.map(|member| member.name.as_str())).join(", ");
+    (!names.is_empty()).then(|| {
+        Alarm::new(
+            AlarmKind::VotesMissing,
+            "",
+            format!("the layout gives a vote to {names}, and the cluster does not yet"),
+            "each node gets its vote when it runs and has caught up",
+        )
+    })
 }
 
 /// A site without which there is no majority. The main site of a standby is meant to be one.
@@ -83,6 +116,7 @@ impl fmt::Display for Site {
             if self.preferred { "preferred; " } else { "" }
         )?;
         match (self.standby, self.lag_milliseconds) {
+            (true, _) if self.empty => f.write_str("standby, without a copy yet"),
             (true, Some(lag)) => write!(f, "standby, {}.{} s behind", lag / 1000, lag % 1000 / 100),
             (true, None) => f.write_str("standby"),
             (false, _) if self.may_be_lost => f.write_str("may be lost"),
@@ -110,6 +144,23 @@ mod tests {
         assert_eq!(may_be_lost(&members), [true; 3]);
         members[2] = down(3);
         assert_eq!(may_be_lost(&members), [false, false, true]);
+    }
+
+    #[test]
+    fn a_switch_over_to_a_dead_node_is_named_and_has_no_quorum_in_its_joint_step() {
+        use crate::members::Health;
+        use crate::sites::VoterSet;
+        for (sets, said) in [
+            (vec![vec![1, 2, 3]], "a switch-over is not finished"),
+            (vec![vec![1, 2, 3], vec![3]], "no quorum"),
+        ] {
+            let mut members = three(|node| {
+                node.members[..2].iter_mut().for_each(|member| member.standby = true);
+                node.voter_sets = sets.iter().map(|nodes| VoterSet { nodes: nodes.clone() }).collect();
+            });
+            members[2] = down(3);
+            assert!(Health::of(&members).sentence().contains(said));
+        }
     }
 
     #[test]

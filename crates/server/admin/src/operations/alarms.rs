@@ -64,6 +64,11 @@ pub enum AlarmKind {
     StandbyBehind = 28,
     SiteHasMajority = 29,
     ClientStuck = 30,
+    SwitchOverUnfinished = 31,
+    VotesMissing = 32,
+    LinkPaused = 33,
+    SecretMissing = 34,
+    OtherCluster = 35,
 }
 
 /// The version in force of a file that decides who gets in. Nodes are compared by it
@@ -131,6 +136,11 @@ impl AlarmKind {
             Self::SettingsDiffer => "the settings in force are not those of the file",
             Self::StandbyBehind => "a standby site is behind",
             Self::SiteHasMajority => "the cluster depends on one site",
+            Self::SwitchOverUnfinished => "a switch-over is not finished",
+            Self::VotesMissing => "fewer nodes vote than the layout has",
+            Self::LinkPaused => "a link is paused",
+            Self::SecretMissing => "a link's secret is missing",
+            Self::OtherCluster => "another cluster calls its member",
             Self::WrongClock => "a wrong clock",
             Self::Stopping => "a stop has begun",
         }

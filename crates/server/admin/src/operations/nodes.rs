@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::alarms::{Alarm, AlarmKind, LoginFile};
 use super::backlog::Backlog;
 use super::prelude::*;
-use super::sites::{ReplacedCluster, Site};
+use super::sites::{ClusterRank, ReplacedCluster, Site, VoterSet};
 
 operations! {
     GetNode => Node: route(GET, "/node", Reader).protobuf("NodeStatus");
@@ -155,6 +155,13 @@ pub struct Node {
     #[prost(message, optional, tag = 44)]
     #[serde(skip)]
     pub idempotency_keys: Option<IdempotencyKeys>,
+    #[prost(message, required, tag = 45)]
+    #[serde(skip)]
+    pub rank: ClusterRank,
+    /// There are two during a change. Nodes of 0.5.0 name none
+    #[prost(message, repeated, tag = 46)]
+    #[serde(skip)]
+    pub voter_sets: Vec<VoterSet>,
 }
 
 /// The idempotency keys that the cluster remembers
@@ -276,6 +283,10 @@ pub struct KnownMember {
     #[prost(uint64, optional, tag = 11)]
     #[serde(skip)]
     pub standby_lag_milliseconds: Option<u64>,
+    /// It has never run in this cluster
+    #[prost(bool, tag = 12)]
+    #[serde(skip)]
+    pub is_new: bool,
 }
 
 /// The result of the nodes' votes on digests of their states

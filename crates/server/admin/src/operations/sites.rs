@@ -9,6 +9,8 @@ operations! {
         .audited(|it| Some(("site promote", it.name.clone())));
     PreferSite => MembersChanged: route(PUT, "/preferred-site", Writer).at_leader().refuses(409)
         .audited(|it| Some(("site prefer", it.name.clone())));
+    PromoteWithout => MembersChanged: between_nodes("promoteWithout").at_leader()
+        .audited(|it| Some(("site promote", it.name.clone())));
     TakeOver => MembersChanged: between_nodes("takeOver").within(ALL_TIMEOUT).logged(true);
     PublishSaved => SavedPublished: between_nodes("publishSaved").within(WITHDRAWAL_TIMEOUT)
         .audited(|it| it.file.clone().map(|file| ("site publish", file)));
@@ -18,6 +20,13 @@ operations! {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct PromoteSite {
     pub name: String,
+}
+
+/// The same while some nodes of that site are down
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PromoteWithout {
+    pub name: String,
+    pub without: Vec<String>,
 }
 
 /// Keep the leader in a site while that is healthy
@@ -55,6 +64,14 @@ pub struct SavedMessage {
     /// The message is published under the ACL of this user
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http_user: Option<String>,
+    /// The user of its MQTT client, under whose ACL it is published
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub message_id: Option<String>,
+    /// Only in a request: `time` in milliseconds since 1970
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub date: Option<u64>,
     /// The key that its publisher gave it. If that has repeated the message since, it is not published again
     #[serde(skip_serializing_if = "Option::is_none")]
     pub original_key: Option<OriginalKey>,
@@ -79,6 +96,29 @@ pub struct SavedPublished {
     pub published: u64,
     pub repeated: u64,
     pub denied: u64,
+    /// They have expired, or a newer timer has taken their place
+    #[serde(default)]
+    pub outdated: u64,
+}
+
+/// How a cluster stands among those with the same origin (`replica-core/sites/fence.rs`)
+#[derive(Clone, Copy, PartialEq, Message)]
+pub struct ClusterRank {
+    #[prost(uint64, tag = 1)]
+    pub rank: u64,
+    /// Each cluster of a lower rank is replaced by this one
+    #[prost(uint64, tag = 2)]
+    pub claim: u64,
+    /// It has yielded, or this node has met its successor
+    #[prost(bool, tag = 3)]
+    pub is_replaced: bool,
+}
+
+/// Raft ids, of which a leader needs a majority
+#[derive(Clone, PartialEq, Message)]
+pub struct VoterSet {
+    #[prost(uint64, repeated, tag = 1)]
+    pub nodes: Vec<u64>,
 }
 
 /// A cluster that this one has replaced, and the last entry that both have
@@ -110,4 +150,7 @@ pub struct Site {
     pub may_be_lost: bool,
     /// For a standby site: the age of the oldest entry that none of its nodes has. Null without a leader
     pub lag_milliseconds: Option<u64>,
+    /// For a standby site: none of its nodes has joined this cluster yet. Left out unless true
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub empty: bool,
 }

@@ -118,8 +118,9 @@ function nodesBySite({ nodes, sites }) {
   });
 }
 
-function siteTitle({ name, standby, preferred, may_be_lost, lag_milliseconds: lag }) {
+function siteTitle({ name, standby, empty, preferred, may_be_lost, lag_milliseconds: lag }) {
   const title = name ? `Site ${name}` : "No site";
+  if (empty) return `${title}: standby, without a copy yet`;
   if (standby) return `${title}: standby${lag == null ? "" : `, ${(lag / 1000).toFixed(1)} s behind`}`;
   return `${title}: ${preferred ? "preferred; " : ""}${may_be_lost ? "may be lost" : "the cluster stops without it"}`;
 }

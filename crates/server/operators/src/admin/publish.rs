@@ -31,7 +31,7 @@ pub(crate) enum HttpPublisher {
 
 impl HttpPublisher {
     /// No operator's name has a NUL, so a user and an operator of one name have different keys.
-    fn key(&self, key: &[u8]) -> [u8; 16] {
+    pub(super) fn key(&self, key: &[u8]) -> [u8; 16] {
         match self {
             Self::Operator(name) => hash(&[name.as_bytes(), b"\n", key].concat()),
             Self::Saved(_) => hash(&[b"\0\0", key].concat()),
@@ -72,7 +72,7 @@ impl Service {
     }
 
     /// The same for a key that has its hash and its scope.
-    pub(super) async fn publish_once(
+    async fn publish_once(
         &self,
         publisher: &HttpPublisher,
         (key, scope): (PublishKey, KeyScope),
@@ -151,7 +151,7 @@ impl Service {
     }
 
     /// The rules that a client's message has to keep.
-    fn check(&self, message: &Message) -> Result<(), String> {
+    pub(super) fn check(&self, message: &Message) -> Result<(), String> {
         let is_delayed = Delay::of(&message.topic).is_some()
             && Capability::Collectors.is_in(self.replica().cluster_version());
         if message.topic.is_reserved() && !is_delayed {

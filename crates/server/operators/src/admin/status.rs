@@ -7,7 +7,7 @@ use quartet_admin::members::{self, Health};
 use quartet_admin::nodes::{
     self, Digests, GetMetrics, GetNode, KnownMember, ListNodes, Metrics, Node, Nodes, Verdict,
 };
-use quartet_admin::sites::ReplacedCluster;
+use quartet_admin::sites::{ClusterRank, ReplacedCluster, VoterSet};
 use quartet_broker::{Broker, DigestVerdict};
 use quartet_replica::{MemberStatus, Predecessor, Role, Serving};
 use tonic::Status;
@@ -54,6 +54,7 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
         name: member.name.clone(),
         address: member.peer_address.clone(),
         voter: member.voter,
+        is_new: member.boot.is_none(),
         stays_learner: member.stays_learner,
         site: member.placement.site.clone(),
         witness: member.placement.is_witness,
@@ -78,7 +79,17 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
         last_log: status.last_log.0,
         last_log_term: status.last_log_term,
         date: handle.replica.read(Broker::date).0,
-        predecessors: status.predecessors.iter().cloned().map(replaced).collect(),
+        predecessors: status.lineage.predecessors.iter().cloned().map(replaced).collect(),
+        rank: ClusterRank {
+            rank: status.lineage.standing.rank,
+            claim: status.lineage.standing.claim(),
+            is_replaced: status.serving == Serving::Replaced,
+        },
+        voter_sets: status
+            .voter_sets
+            .iter()
+            .map(|set| VoterSet { nodes: set.iter().map(|node| node.0).collect() })
+            .collect(),
         standing_by: status.serving == Serving::Standby,
         committed: status.committed.0,
         applied: status.applied.0,

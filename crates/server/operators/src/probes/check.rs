@@ -76,6 +76,7 @@ pub(super) fn readiness(phase: Phase, serving: Serving, no_room: Option<NoRoom>)
         }
         Serving::BootNotApplied
         | Serving::AskingMembers
+        | Serving::Replaced
         | Serving::Standby
         | Serving::FirstRules
         | Serving::AccessList => Some(3),

@@ -120,7 +120,7 @@ pub fn encoded_entry_len(entry: &Entry) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::member::MemberRecord;
+    use crate::MemberRecord;
     use crate::type_config::Membership;
     use std::collections::BTreeMap;
 

@@ -15,8 +15,8 @@ use super::log_id::{log_id, put_log_id};
 use super::placement::{placement, placement_bytes};
 use super::reader::{RecordReader, put_count, put_string};
 use super::{seal, unseal};
+use crate::MemberRecord;
 use crate::error::Error;
-use crate::member::MemberRecord;
 use crate::type_config::{Membership, StoredMembership};
 
 /// Writes one value to the end of `out`.

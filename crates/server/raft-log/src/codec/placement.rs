@@ -1,9 +1,12 @@
 //! The encoding of what a member has from cluster version 5 on.
 //!
 //! ```text
-//!   placement    = site marks(1) count(4) predecessor*        marks: 1 witness, 2 standby, 4 preferred
+//!   placement    = site marks(1) count(4) predecessor*        marks: 1 witness, 2 standby, 4 preferred, 8 grouped, 16 was a learner
+//!   lineage      = cluster-id(16) rank(8) inherited(8) resolve(1) count(4) predecessor*
 //!   predecessor  = cluster-id(16) term(8) index(8) date(8) promoted-site
 //! ```
+
+use quartet_replica_core::sites::{Lineage, Resolve, Standing};
 
 use super::reader::{RecordReader, put_count, put_string};
 use super::{seal, unseal};
@@ -27,6 +30,36 @@ pub fn decode_predecessor(value: &[u8]) -> Result<Predecessor, Error> {
     reader.end().map(|()| predecessor)
 }
 
+/// The bytes of a lineage.
+#[must_use]
+pub fn encode_lineage(Lineage { cluster_id, standing, predecessors }: &Lineage) -> Vec<u8> {
+    let mut out = Vec::new();
+    seal(&mut out, |out| {
+        out.extend(cluster_id.to_be_bytes());
+        out.extend([standing.rank, standing.inherited].into_iter().flat_map(u64::to_be_bytes));
+        out.push(standing.resolve.number());
+        put_predecessors(predecessors, out);
+    });
+    out
+}
+
+/// The inverse of [`encode_lineage`].
+///
+/// # Errors
+/// [`Error::Malformed`].
+pub fn decode_lineage(value: &[u8]) -> Result<Lineage, Error> {
+    let mut reader = RecordReader::new("lineage", unseal("lineage", value)?);
+    let (cluster_id, rank, inherited) = (reader.u128()?, reader.u64()?, reader.u64()?);
+    let resolve =
+        Resolve::of_number(reader.u8()?).ok_or_else(|| reader.malformed("no such resolve of a cluster"))?;
+    let lineage = Lineage {
+        cluster_id,
+        standing: Standing { rank, inherited, resolve },
+        predecessors: predecessors(&mut reader)?,
+    };
+    reader.end().map(|()| lineage)
+}
+
 /// Empty for a member that an older release can read.
 pub(super) fn placement_bytes(MemberRecord { placement, predecessors, .. }: &MemberRecord) -> Vec<u8> {
     let mut out = Vec::new();
@@ -35,22 +68,34 @@ pub(super) fn placement_bytes(MemberRecord { placement, predecessors, .. }: &Mem
         out.push(
             u8::from(placement.is_witness)
                 | u8::from(placement.is_standby) << 1
-                | u8::from(placement.is_preferred) << 2,
+                | u8::from(placement.is_preferred) << 2
+                | u8::from(placement.is_grouped) << 3
+                | u8::from(placement.was_learner) << 4,
         );
-        put_count(predecessors.len(), &mut out);
-        predecessors.iter().for_each(|predecessor| put_predecessor(predecessor, &mut out));
+        put_predecessors(predecessors, &mut out);
     }
     out
 }
 
 pub(super) fn placement(reader: &mut RecordReader<'_>) -> Result<(Placement, Vec<Predecessor>), Error> {
-    let (site, marks @ ..8) = (reader.string()?, reader.u8()?) else {
+    let (site, marks @ ..32) = (reader.string()?, reader.u8()?) else {
         return Err(reader.malformed("a member has unknown marks"));
     };
-    let [is_witness, is_standby, is_preferred] = [1, 2, 4].map(|mark| marks & mark != 0);
-    let predecessors =
-        (0..reader.count(SHORTEST_PREDECESSOR)?).map(|_| predecessor(reader)).collect::<Result<_, _>>()?;
-    Ok((Placement { site, is_witness, is_standby, is_preferred }, predecessors))
+    let [is_witness, is_standby, is_preferred, is_grouped, was_learner] =
+        [1, 2, 4, 8, 16].map(|mark| marks & mark != 0);
+    Ok((
+        Placement { site, is_witness, is_standby, is_preferred, is_grouped, was_learner },
+        predecessors(reader)?,
+    ))
+}
+
+fn put_predecessors(all: &[Predecessor], out: &mut Vec<u8>) {
+    put_count(all.len(), out);
+    all.iter().for_each(|predecessor| put_predecessor(predecessor, out));
+}
+
+fn predecessors(reader: &mut RecordReader<'_>) -> Result<Vec<Predecessor>, Error> {
+    (0..reader.count(SHORTEST_PREDECESSOR)?).map(|_| predecessor(reader)).collect()
 }
 
 fn put_predecessor(
@@ -85,6 +130,7 @@ mod tests {
                 is_witness: true,
                 is_standby: false,
                 is_preferred: true,
+                ..Placement::default()
             },
             predecessors: vec![Predecessor {
                 cluster_id: 9,

@@ -64,7 +64,10 @@ pub(crate) const TOKEN_KEYS_SLOT: u8 = 5;
 /// Set if another cluster has replaced that of this disk.
 pub(crate) const FENCED_SLOT: u8 = 6;
 
-/// This file marks a recovery as complete.
+/// The lineage of that cluster. A fence of 0.5.0 has none.
+pub(crate) const FENCED_BY_SLOT: u8 = 7;
+
+/// This file marks a recovery as complete. It may have the name of the directory for the old data.
 pub(crate) const COMPLETE: &str = "complete";
 
 /// File systems create this directory.
@@ -158,12 +161,14 @@ pub(crate) fn checkpoints_below(dir: &Path) -> PathBuf {
 /// Completes a finished recovery: it replaces the old log and checkpoints, at whichever step a crash has interrupted it. An unfinished
 /// recovery is removed. Call this before reading anything else.
 pub(crate) fn finish_recovery(config: &Config) -> Result<(), Error> {
-    let (dir, aside) = (recovering_dir(config), aside_dir(config));
+    let dir = recovering_dir(config);
     let finish = || -> io::Result<()> {
         if !dir.try_exists()? {
             return Ok(());
         }
         if dir.join(COMPLETE).try_exists()? {
+            let named = fs::read_to_string(dir.join(COMPLETE))?;
+            let aside = if named.is_empty() { aside_dir(config) } else { config.data_dir.join(named) };
             for name in [LOG, CHECKPOINTS] {
                 let (new, current, old) = (dir.join(name), config.data_dir.join(name), aside.join(name));
                 if !new.try_exists()? {

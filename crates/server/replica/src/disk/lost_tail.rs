@@ -8,8 +8,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::ops::RangeInclusive;
 
 use quartet_broker::{
-    AckKind, ClusterCommand, Command, ConnectionCommand, KeyScope, LogIndex, Message, PublishKey,
-    PublishVerdict, SessionSlot,
+    AckKind, ClusterCommand, Command, ConnectionCommand, Era, KeyScope, LogIndex, Message, PublishKey,
+    PublishVerdict, SavedMessage, SessionSlot,
 };
 use quartet_packet::{PacketId, QoS, Utf8String};
 use quartet_raft_log::Predecessor;
@@ -19,22 +19,42 @@ use super::inspect::{ClientTracker, CommandOutcome, DiskInspector, LoggedContent
 /// What a log has after a fork.
 pub enum TailItem {
     /// A message.
-    Message {
-        /// The message's cluster, term, entry and position. Every node of the old cluster gives it the same key.
-        key: String,
-        /// The message's date, in milliseconds since 1970.
-        date: u64,
-        /// The message's publisher, if the disk still shows it.
-        client_id: Option<Utf8String>,
-        /// The user who has sent it over HTTP. The log does not show whether the ACL has allowed it.
-        http_user: Option<Utf8String>,
-        /// The idempotency key that its publisher gave it, which may have repeated it in the new cluster since.
-        original_key: Option<(PublishKey, KeyScope)>,
-        /// The message.
-        message: Box<Message>,
-    },
+    Message(Box<TailMessage>),
+    /// A command that an operator may have given, with its date.
+    Change(u64, Box<ClusterCommand>),
     /// These entries are purged or damaged.
     Missing(RangeInclusive<u64>),
+}
+
+/// A message that the new cluster lacks.
+pub struct TailMessage {
+    /// The message's cluster, term, entry and position. Every node of the old cluster gives it the same key. One that was saved before
+    /// keeps the hash of its first key.
+    pub key: String,
+    /// The message's date, in milliseconds since 1970.
+    pub date: u64,
+    /// The message's publisher, if the disk still shows it.
+    pub client_id: Option<Utf8String>,
+    /// The user of that client, or of the request over HTTP. The log does not show whether the ACL has allowed the message.
+    pub user: Option<Utf8String>,
+    /// The idempotency key that its publisher gave it, which may have repeated it in the new cluster since.
+    pub original_key: Option<(PublishKey, KeyScope)>,
+    /// The message, with its id.
+    pub message: Message,
+}
+
+impl From<SavedMessage> for TailMessage {
+    fn from(SavedMessage { place, key, is_judged, message }: SavedMessage) -> Self {
+        let by = message.published_by.as_deref().cloned().unwrap_or_default();
+        Self {
+            key: format!("{:032x}", u128::from_be_bytes(place.0)),
+            date: by.saved_at.unwrap_or_default().0,
+            client_id: Some(by.client_id),
+            user: is_judged.then_some(by.user),
+            original_key: key,
+            message,
+        }
+    }
 }
 
 /// Tells new messages from repeated ones. It has an item for each open handshake, and for each request over HTTP in the log.
@@ -92,6 +112,7 @@ impl DiskInspector {
             each(TailItem::Missing(fork.index + 1..=purged))?;
         }
         let (mut tracker, mut repeats, mut time_of_fork) = (self.client_tracker(), Repeats::default(), None);
+        let era = self.era();
         for entry in self.entries(self.reach().map_or(LogIndex(0), |(first, _)| first)) {
             let (term, index) = (entry.term, entry.index.0);
             let (time, commands) = match entry.content {
@@ -110,30 +131,66 @@ impl DiskInspector {
                 time_of_fork = Some(time);
             }
             // Replicated time is the date, unless a clock was corrected.
-            let date = time_of_fork.map_or(time, |then| fork.date + time.saturating_sub(then));
+            let date = time_of_fork.map_or(time.max(fork.date), |then| fork.date + time.saturating_sub(then));
             for logged in commands {
                 let (client_id, outcome) = tracker.follow(&logged);
                 let counted =
                     logged.command.ok().filter(|_| outcome == CommandOutcome::Counted && !logged.poisoned);
-                let http_user = counted.as_ref().and_then(http_user);
-                let original_key = counted.as_ref().and_then(|command| original_key(command, &tracker));
-                if let Some(message) =
-                    counted.and_then(|command| repeats.new_message(command, client_id.as_ref()))
+                let command = match counted {
+                    Some(Command::Cluster(ClusterCommand::PublishSaved(saved))) if is_lost => {
+                        saved
+                            .messages
+                            .into_iter()
+                            .try_for_each(|saved| each(TailItem::Message(Box::new(saved.into()))))?;
+                        continue;
+                    }
+                    Some(Command::Cluster(
+                        change @ (ClusterCommand::ChangeRegistry(_)
+                        | ClusterCommand::LoadAccess(_)
+                        | ClusterCommand::ChangeLink(_)),
+                    )) if is_lost => {
+                        each(TailItem::Change(date, change.into()))?;
+                        continue;
+                    }
+                    Some(command) => command,
+                    None => continue,
+                };
+                let original_key = original_key(&command, &tracker);
+                let (user, id) = match &command {
+                    Command::Cluster(ClusterCommand::PublishOnce(publish)) => (
+                        publish
+                            .login
+                            .as_ref()
+                            .and(publish.message.published_by.as_ref())
+                            .map(|by| by.user.clone()),
+                        era.map(|era| era.of_request(publish.requester, publish.key)),
+                    ),
+                    _ => (
+                        command.connection().and_then(|connection| tracker.user(connection).cloned()),
+                        era.zip(logged.from).map(|(era, (origin, number))| era.of_command(origin, number)),
+                    ),
+                };
+                if let Some(message) = repeats.new_message(command, client_id.as_ref())
                     && is_lost
                 {
-                    let key = format!("{:032x}-{term}-{index}-{}", fork.cluster_id, logged.position);
-                    each(TailItem::Message {
-                        key,
-                        date,
-                        client_id,
-                        http_user,
-                        original_key,
-                        message: Box::new(message),
-                    })?;
+                    let (key, message) = (
+                        format!("{:032x}-{term}-{index}-{}", fork.cluster_id, logged.position),
+                        Message { id, ..message },
+                    );
+                    each(TailItem::Message(
+                        TailMessage { key, date, client_id, user, original_key, message }.into(),
+                    ))?;
                 }
             }
         }
         Ok(())
+    }
+
+    /// The era of the ids in this log. It changes only with the cluster.
+    fn era(&self) -> Option<Era> {
+        let mut replay = self.replay(self.replay_start(LogIndex(u64::MAX)).ok()?).ok()?;
+        while replay.broker().era().is_none() && replay.step().ok()?.is_some() {}
+        replay.broker().era()
     }
 }
 
@@ -150,9 +207,4 @@ fn original_key(command: &Command, tracker: &ClientTracker) -> Option<(PublishKe
         },
         _ => None,
     }
-}
-
-fn http_user(command: &Command) -> Option<Utf8String> {
-    let Command::Cluster(ClusterCommand::PublishOnce(publish)) = command else { return None };
-    publish.login.as_ref().and(publish.message.published_by.as_ref()).map(|by| by.user.clone())
 }

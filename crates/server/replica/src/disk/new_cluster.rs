@@ -57,22 +57,35 @@ pub(crate) fn begin(config: &Config) -> Result<PathBuf, Error> {
 ///
 /// `term` is the highest known term of the old cluster.
 pub(crate) async fn complete(config: &Config, identity: &Identity, term: u64) -> Result<(), Error> {
-    let dir = data_directory::recovering_dir(config);
-    let at = data_directory::log_below(&dir);
+    create_log(config, identity, &Vote::new(term + 1, identity.node_id)).await?;
+    swap(config, "")
+}
+
+/// Creates the empty log beside the checkpoint.
+pub(crate) async fn create_log(config: &Config, identity: &Identity, vote: &Vote) -> Result<(), Error> {
+    let at = data_directory::log_below(&data_directory::recovering_dir(config));
     quartet_raft_log::format(&at, identity)?;
     let mut log = quartet_raft_log::open(&quartet_raft_log::Config::new(at))?.log;
-    let voted = log.save_vote(&Vote::new(term + 1, identity.node_id)).await;
-    voted.map_err(|error| Error::Raft { why: format!("the new log does not take a vote: {error}") })?;
-    drop(log);
-    mark(&dir).map_err(|error| failed(&dir, "completing it", &error))?;
+    log.save_vote(vote)
+        .await
+        .map_err(|error| Error::Raft { why: format!("the new log does not take a vote: {error}") })
+}
+
+/// Puts the new data in place. The old data goes into the directory with this name, or without one into `before-recovery`. Blocks.
+pub(super) fn swap(config: &Config, aside: &str) -> Result<(), Error> {
+    let dir = data_directory::recovering_dir(config);
+    mark(&dir, aside).map_err(|error| failed(&dir, "completing it", &error))?;
     data_directory::finish_recovery(config)
 }
 
 /// Marks the new data as complete.
-fn mark(dir: &Path) -> io::Result<()> {
+fn mark(dir: &Path, aside: &str) -> io::Result<()> {
     // A node that was started in the meantime has removed the checkpoints. A log without its state would start an empty cluster.
     fs::metadata(data_directory::checkpoints_below(dir))?;
-    File::create(dir.join(data_directory::COMPLETE))?.sync_all()?;
+    let unfinished = dir.join(data_directory::COMPLETE).with_extension("part");
+    fs::write(&unfinished, aside)?;
+    File::open(&unfinished)?.sync_all()?;
+    fs::rename(unfinished, dir.join(data_directory::COMPLETE))?;
     File::open(dir)?.sync_all()
 }
 
@@ -89,9 +102,9 @@ mod tests {
     fn a_log_without_its_state_is_never_complete() {
         let dir = tempfile::tempdir().expect("a directory");
         fs::create_dir(data_directory::log_below(dir.path())).expect("made");
-        assert!(mark(dir.path()).is_err(), "it has no checkpoints");
+        assert!(mark(dir.path(), "").is_err(), "it has no checkpoints");
         assert!(!dir.path().join(data_directory::COMPLETE).exists());
         fs::create_dir(data_directory::checkpoints_below(dir.path())).expect("made");
-        mark(dir.path()).expect("it is complete");
+        mark(dir.path(), "").expect("it is complete");
     }
 }

@@ -4,8 +4,8 @@
 //! Without a majority no node can know what was committed after the end of its disk, so recovery never happens by itself. All entries on
 //! the disk, committed or not, become the state of a *new* cluster (`new_cluster.rs`). Its only member is this node under a new Raft id.
 //! The old files are moved aside and never used again. Sessions and open handshakes continue. Messages that other nodes acknowledged
-//! after the end of this disk are lost, and the operator accepts that. Two remaining disks that are both recovered become two separate
-//! clusters.
+//! after the end of this disk are lost, and the operator accepts that. If two remaining disks are recovered, the later one
+//! fences the other.
 //!
 //! The other nodes then start with empty disks. A node with an empty disk asks every seed before it forms a cluster (`formation.rs`). So
 //! the recovered node must be a seed: otherwise the seeds would form a second cluster.
@@ -18,8 +18,9 @@ use std::time::Duration;
 
 use openraft::Membership;
 use openraft::storage::{RaftLogReader, RaftLogStorage};
-use quartet_broker::{Capability, Effects, LogIndex, NodeId};
-use quartet_raft_log::{Identity, LogId, MemberRecord, Predecessor, StoredMembership};
+use quartet_broker::{LogIndex, NodeId};
+use quartet_raft_log::{Identity, LogId, MemberRecord, StoredMembership};
+use quartet_replica_core::sites::promotion::Founder;
 
 use crate::config::Config;
 use crate::counters::Counters;
@@ -27,13 +28,10 @@ use crate::disk::checkpoint::CheckpointHead;
 use crate::disk::checkpoint::{Checkpoints, write_whole};
 use crate::disk::data_directory::{self, Disk};
 use crate::disk::{blocking, fenced, new_cluster};
+use crate::state::Applier;
 use crate::state::replay::{replay, unreadable};
-use crate::state::{Applier, roster};
 use crate::tick::wall_clock;
 use crate::{DiskInspector, Error, LostMessages};
-
-/// Most predecessors that a cluster remembers. Each membership has the list once for each member.
-const PREDECESSORS: usize = 16;
 
 /// The contents of a disk. Operators use it to choose the disk to recover from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -110,19 +108,18 @@ pub async fn recover(config: &Config) -> Result<RecoveredCluster, Error> {
     fork(config, None).await
 }
 
-/// Like [`recover`], for the promotion of this node's site. All other members stay, under new ids: they join when their disks are empty.
+/// Like [`recover`], for the promotion of a site. All other members stay, under new ids.
 ///
 /// # Errors
 /// Those of [`summarise_disk`]; [`Error::Checkpoint`] if the disk cannot be written.
-pub async fn take_over(config: &Config) -> Result<RecoveredCluster, Error> {
-    fork(config, Some(&config.placement.site)).await
+pub async fn take_over(config: &Config, site: &str) -> Result<RecoveredCluster, Error> {
+    fork(config, Some(site)).await
 }
 
 async fn fork(config: &Config, promoted_site: Option<&str>) -> Result<RecoveredCluster, Error> {
     let _held = hold(config).await?;
-    let ReadDisk { disk_summary, mut applier, checkpoints, term, last } = read(config).await?;
+    let ReadDisk { disk_summary, mut applier, checkpoints, term, last, fenced_by } = read(config).await?;
     let aside = data_directory::aside_dir(config);
-    let mut predecessors = roster::predecessors(&applier.membership);
     if aside.exists() && promoted_site.is_some() {
         // Nobody is at the machine to move it.
         let earlier = fenced::retired_dir(&config.data_dir, rand::random());
@@ -132,63 +129,28 @@ async fn fork(config: &Config, promoted_site: Option<&str>) -> Result<RecoveredC
         let why = "it holds what was set aside by an earlier recovery".to_owned();
         return Err(Error::Checkpoint { path: aside, why, remedy: "move it away, then recover again" });
     }
-    let own_id = NodeId(disk_summary.identity.node_id);
-    let node_id = new_cluster::free_id(&applier).max(own_id.0 + 1);
-    let identity = Identity { cluster_id: rand::random(), node_id, name: config.name.clone() };
-    if Capability::Sites.is_in(applier.broker.cluster_version()) {
-        predecessors.drain(..predecessors.len().saturating_sub(PREDECESSORS - 1));
-        predecessors.push(Predecessor {
-            cluster_id: disk_summary.identity.cluster_id,
-            term: last.leader_id.term,
-            index: last.index,
-            date: applier.broker.date().0,
-            promoted_site: promoted_site.unwrap_or_default().to_owned(),
-        });
+    let Identity { cluster_id, node_id: node, .. } = disk_summary.identity;
+    let founder = Founder {
+        cluster_id,
+        node,
+        name: &config.name,
+        last: (last.leader_id.term, last.index),
+        promoted_site,
+        fenced_by,
+    };
+    let old = applier.membership.membership().nodes().map(|(node, member)| (*node, member.clone())).collect();
+    let mut members = founder.found(&mut applier.broker, old, wall_clock());
+    let (node_id, own) = members.iter_mut().next().ok_or_else(|| nothing(config))?;
+    if !config.peer_address.is_empty() {
+        own.peer_address.clone_from(&config.peer_address);
     }
-    applier.broker.fork(wall_clock(), quartet_broker::ForkKind::Recovery { fenced_by: 0 });
-    if promoted_site.is_some() {
-        applier.broker.extend_sessions(wall_clock());
-        applier.broker.record_restore("site promote", &config.name, wall_clock());
-    }
-    // Removing the old nodes ends their connections. The sessions are released in steps when the node runs.
-    applier.broker.begin_entry(LogIndex(last.index), applier.broker.time());
-    for node in new_cluster::members(&applier).into_iter().chain([own_id]) {
-        applier.broker.remove_node(node, &mut Effects::of(None));
-    }
-    let members = next_members(config, applier.membership.membership(), own_id, promoted_site);
-    let members = (node_id..)
-        .zip(members.map(|member| MemberRecord { predecessors: predecessors.clone(), ..member }))
-        .collect();
+    let identity = Identity { cluster_id: rand::random(), node_id: *node_id, name: config.name.clone() };
     let write = config.clone();
     let written = identity.clone();
     let build = move || build(&write, &written, &mut applier, &checkpoints, members, last);
     let lost = blocking(build).await??;
     new_cluster::complete(config, &identity, term).await?;
     Ok(RecoveredCluster { identity, disk: DiskSummary { lost, ..disk_summary }, aside })
-}
-
-/// The members of the new cluster, this node first.
-fn next_members(
-    config: &Config,
-    old: &quartet_raft_log::Membership,
-    own: NodeId,
-    promoted_site: Option<&str>,
-) -> impl Iterator<Item = MemberRecord> {
-    let mut members = BTreeMap::from_iter(old.nodes().map(|(node, member)| (*node, member.clone())));
-    match promoted_site {
-        Some(site) => roster::promote(&mut members, site),
-        None => members.retain(|node, _| *node == own.0),
-    }
-    let mut member = MemberRecord {
-        name: config.name.clone(),
-        stays_learner: false,
-        ..members.remove(&own.0).unwrap_or_default()
-    };
-    member.placement.is_standby = false;
-    if !config.peer_address.is_empty() {
-        member.peer_address.clone_from(&config.peer_address);
-    }
-    [member].into_iter().chain(members.into_values())
 }
 
 /// Locks the data directory, but does not create a missing one.
@@ -207,6 +169,8 @@ struct ReadDisk {
     checkpoints: Checkpoints,
     /// The highest term on the disk.
     term: u64,
+    /// The rank of the cluster that has fenced it, or 0.
+    fenced_by: u64,
     last: LogId,
 }
 
@@ -235,7 +199,9 @@ async fn read(config: &Config) -> Result<ReadDisk, Error> {
                 let vote = log.get_log_reader().await.read_vote().await.map_err(unreadable)?;
                 let term = vote.map_or(0, |vote| vote.leader_id.term).max(last.leader_id.term);
                 let disk_summary = describe(config, identity, &applier, last);
-                return Ok(ReadDisk { disk_summary, applier, checkpoints, term, last });
+                let fenced_by =
+                    fenced::read(|slot| log.slot(slot))?.map_or(0, |fence| fence.by.standing.rank);
+                return Ok(ReadDisk { disk_summary, applier, checkpoints, term, last, fenced_by });
             }
         }
     }
@@ -282,6 +248,11 @@ fn build(
 fn nothing(config: &Config) -> Error {
     Error::Members {
         what: format!("{} holds nothing to recover", config.data_dir.display()),
-        remedy: "use the configuration of a node that still has its disk",
+        remedy: match fenced::has_left_a_cluster(config) {
+            true => {
+                "to recover what it has set aside, move raft-log and checkpoints from retired-… back into that directory"
+            }
+            false => "use the configuration of a node that still has its disk",
+        },
     }
 }

@@ -7,18 +7,19 @@ use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver;
 use quartet_broker::{LogIndex, NEWEST_CLUSTER_VERSION, NodeId};
 use quartet_raft_log::MemberRecord;
-use quartet_replica_core::{FollowerReport, MemberReport, Report, Sickness, Waiting};
+use quartet_replica_core::{FollowerReport, MemberReport, Report, Serving, Sickness, Waiting};
 
 use crate::formed::{Formed, LIVENESS};
-use crate::members::sites;
 use crate::proposing::gates::Gates;
 use crate::{Error, Shortage, tick};
+use quartet_replica_core::sites::layout;
 
 /// # Errors
 /// [`Error::Raft`] if Raft has stopped.
 pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
     let (own, checkpoint) = (formed.leadership.borrow().own, formed.checkpoints.index().map(LogIndex));
-    let awaited = gates.awaited(&formed.view.access.borrow());
+    let awaited =
+        formed.is_replaced().then_some(Serving::Replaced).or(gates.awaited(&formed.view.access.borrow()));
     let waiting = formed.applier.try_lock().map(|applier| (tick::now(), Waiting::in_state(&applier.broker)));
     let (led, stands_by) = (formed.led(), formed.stands_by());
     let metrics = formed.raft.metrics();
@@ -27,7 +28,7 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
 
     let silent = |node: &u64| Some(metrics.heartbeat.as_ref()?.get(node)?.as_ref()?.elapsed());
     let member = |(node, record): (&u64, &MemberRecord)| MemberReport {
-        rank: sites::rank(&record.placement),
+        rank: layout::rank(&record.placement),
         node: NodeId(*node),
         is_voter: metrics.membership_config.voter_ids().any(|voter| voter == *node),
         silent: silent(node),
@@ -51,11 +52,9 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
     let purged = LogIndex(metrics.purged.map_or(0, |purged| purged.index));
     let standbys =
         || metrics.membership_config.membership().nodes().filter(|(_, member)| member.placement.is_standby);
-    let reached = standbys().filter_map(|(node, _)| matched(node));
     Ok(Report {
         stands_by,
-        has_standby: standbys().next().is_some(),
-        standby_reached: reached.filter(|reached| *reached >= purged).min(),
+        standbys: standbys().map(|(node, _)| (NodeId(*node), matched(node))).collect(),
         shortage: of_disk.then_some(Sickness::ShortOfDisk).or(of_memory.then_some(Sickness::ShortOfMemory)),
         unanswered: tick::now() - (*formed.contact.answered.lock() + LIVENESS),
         led,

@@ -6,10 +6,11 @@ use std::time::Duration;
 use openraft::{ChangeMembers, raft::Precondition};
 use quartet_broker::NodeId;
 use quartet_raft_log::{LogId, MemberRecord, Placement};
+use quartet_replica_core::sites::layout;
 
 use super::membership_view::{MembershipView, furthest_voter};
 use super::quorum::Quorum;
-use super::{MajorityRule, MembershipChange, complete_changes, sites, switch_over};
+use super::{MajorityRule, MembershipChange, complete_changes, switch_over};
 use crate::Error;
 use crate::formed::Formed;
 use crate::members::formation::{ask, release_of};
@@ -214,7 +215,7 @@ pub(crate) async fn update_addresses(
     let mut wish = member.clone();
     now.write(&mut wish);
     if let Some(placement) = now.placement.clone() {
-        wish = sites::place(wish, placement, view.voters.contains(&node.0), &view.members);
+        wish = layout::place(wish, placement, view.voters.contains(&node.0), &view.members);
     }
     if *member == wish {
         return Ok(());
@@ -369,7 +370,7 @@ pub(super) fn placed(
     let wish = hello.placement.clone().map(wire::placement).unwrap_or_default();
     let is_voter = view.named(&member.name).is_some_and(|(node, _)| view.voters.contains(&node));
     match switch_over::check_cluster_version(formed) {
-        Ok(()) => Ok(sites::place(member, wish, is_voter, &view.members)),
+        Ok(()) => Ok(layout::place(member, wish, is_voter, &view.members)),
         Err(too_early) if wish.is_standby && !member.stays_learner => Err(too_early),
         // The node announces its site when the cluster version is in force.
         Err(_) => Ok(member),

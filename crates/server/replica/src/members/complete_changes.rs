@@ -4,6 +4,7 @@
 //!   joint membership without a change in progress  ─► only its second set of voters stays
 //!   voter that is marked as a standby              ─► the next step of the switch-over
 //!   learner without a boot and with an empty disk  ─► formatted with the id from the membership
+//!   member that returns from a promoted cluster    ─► replaced under a new id
 //!   learner that is live and has caught up         ─► voter, if a majority of the voters would then still answer
 //! ```
 
@@ -16,11 +17,12 @@ use openraft::ChangeMembers;
 use quartet_broker::NodeId;
 use quartet_raft_log::{Identity, MemberRecord};
 use quartet_replica_core::IDLE_TICK;
+use quartet_replica_core::sites::layout::SwitchStep;
 use tokio::time::Instant;
 
-use super::change::{commit, commit_keeping, placed};
+use super::change::{commit, commit_keeping, placed, replace};
 use super::membership_view::MembershipView;
-use super::{sites, switch_over};
+use super::{MajorityRule, switch_over};
 use crate::formed::Formed;
 use crate::members::formation::{ask, send_format};
 use crate::peers::proto::hello_response::State;
@@ -43,17 +45,31 @@ pub(crate) async fn run(formed: Arc<Formed>) {
             leads = leadership.wait_for(|now| now.own) => if leads.is_err() { return },
             () = formed.shutdown.stopping.cancelled() => return,
         }
+        take_back(&formed).await;
         let mut is_switching = true;
         // An operator's change is in progress otherwise.
         if let Ok(_alone) = formed.changes.try_lock()
             && let Ok(mut view) = MembershipView::read(&formed)
         {
-            is_switching = sites::next_step(&view.members, &view.voters, view.own).is_some();
+            is_switching = switch_over::next_step(&formed, &view).is_some();
             look(&formed, &mut view, &mut near).await;
         }
         tokio::select! {
             () = tick(if near.is_empty() && !is_switching { IDLE_TICK } else { CHECK_INTERVAL }) => {}
             () = formed.shutdown.stopping.cancelled() => return,
+        }
+    }
+}
+
+/// Replaces a member that has left for another cluster, and is back with an empty disk.
+async fn take_back(formed: &Formed) {
+    let returning = std::mem::take(&mut *formed.peers.strangers.returning.lock());
+    for node in returning {
+        let has_booted = formed.view.roster.read().highest_boot(node).is_some();
+        if let Some(member) = formed.peers.member(node).filter(|_| has_booted)
+            && let Err(error) = replace(formed, &member.name, None, &MajorityRule::default()).await
+        {
+            tracing::debug!("{member} is not taken back yet: {error}");
         }
     }
 }
@@ -72,7 +88,7 @@ async fn look(formed: &Formed, view: &mut MembershipView, near: &mut BTreeMap<u6
         }
         return;
     }
-    if let Some(step) = sites::next_step(&view.members, &view.voters, view.own) {
+    if let Some(step) = switch_over::next_step(formed, view).filter(|step| *step != SwitchStep::Wait) {
         if let Err(error) = switch_over::take(formed, view, step).await {
             tracing::warn!("the switch-over is not finished yet: {error}");
         }

@@ -1,26 +1,28 @@
-//! A node whose cluster has been replaced stops for good (invariant 34).
+//! Meets the nodes of related clusters, and does what `replica-core/sites/fence.rs` decides (invariant 34).
 //!
 //! ```text
-//!   the node starts, or meets another cluster ─► Hello to each member that it knows ─► one names this cluster as a predecessor
-//!        ─► the other members are told ─► the node fails, and notes that on its disk (disk/fenced.rs)
+//!   the node starts, or meets another cluster ─► Hello to each member and seed ─► a verdict for each answer
+//!        ─► if it is replaced, the other members are told ─► it follows (follow.rs), or fails and notes that (disk/fenced.rs)
 //! ```
-//! Only an answer from the address of a member counts. So a copy of a disk that is recovered elsewhere fences nobody.
+//! Only an answer from the address of a member or a seed counts. So a copy of a disk that is recovered elsewhere fences nobody.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
-use quartet_broker::NodeId;
-use quartet_raft_log::codec::decode_predecessor;
-use quartet_raft_log::{MemberRecord, Predecessor};
-use quartet_replica_core::Serving;
+use quartet_broker::{ClusterCommand, Mutants, NodeId, NoteSite, Resolve};
+use quartet_raft_log::codec::encode_lineage;
+use quartet_replica_core::sites::fence::{Greeting, Meeting, PATIENCE, Verdict, meet};
+use quartet_replica_core::sites::{Lineage, MemberRecord, rejoin};
+use quartet_replica_core::{Input, Serving};
 use tokio::time::{sleep, timeout};
 
 use super::formation::ask;
-use crate::Error;
+use super::{follow, others_led};
+use crate::error::{Error, Fence};
 use crate::formed::Formed;
 use crate::peers::{proto, wire};
 use crate::proposing::gates::Gates;
@@ -28,35 +30,119 @@ use crate::proposing::gates::Gates;
 /// The pause between two rounds of questions. A node of another cluster may call ten times a second.
 const PAUSE: Duration = Duration::from_millis(500);
 
+/// How often a recovered cluster asks the seeds that are not its members. Nothing else calls them, and one may be recovered too.
+const SEEDS_AGAIN: Duration = Duration::from_secs(10);
+
 /// How long the other members are told. One that misses it meets the new cluster by itself.
 const TELLING: Duration = Duration::from_millis(500);
 
 /// Asks whenever that is needed, until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>, gates: Arc<Gates>) {
     let watch = async {
-        loop {
-            if let Some(predecessor) = find_successor(&formed).await {
-                formed.view.set_serving(Serving::Stopping);
-                timeout(TELLING, tell_others(&formed, &predecessor)).await.ok();
-                return heard(&formed, predecessor);
-            }
-            gates.has_asked_members.store(true, Ordering::Release);
+        let mut first_met = None;
+        while !formed.shutdown.has_failed() {
+            let members = Vec::from_iter(others(&formed).await.into_iter().map(|(_, member)| member));
+            let seeds = other_seeds(&formed, &members);
+            let (has_waited, has_seeds) =
+                (first_met.is_some_and(|at: Instant| at.elapsed() >= PATIENCE), !seeds.is_empty());
+            let has_met = ask_all(&formed, &gates, [members, seeds].concat(), has_waited).await;
+            first_met = has_met.then(|| first_met.unwrap_or_else(Instant::now));
             sleep(PAUSE).await;
-            formed.peers.met_other_cluster.notified().await;
+            if !has_met && !formed.is_replaced() {
+                tokio::select! {
+                () = formed.peers.strangers.met.notified() => {}
+                () = sleep(SEEDS_AGAIN), if has_seeds => {}
+                () = formed.view.wait_for(|| formed.is_replaced().then_some(())), if lineage(&formed).standing.resolve != Resolve::Stays => {}
+                }
+            }
         }
     };
     formed.shutdown.stopping.run_until_cancelled(watch).await;
 }
 
-pub(crate) fn heard(formed: &Formed, predecessor: Predecessor) {
-    if predecessor.cluster_id == formed.identity.cluster_id {
-        formed.shutdown.fail(Error::Fenced(predecessor));
+/// What this node says of itself.
+pub(crate) fn greeting(formed: &Formed, gates: &Gates) -> Greeting {
+    let is_led = others_led::is_led(formed);
+    Greeting {
+        lineage: lineage(formed),
+        is_led,
+        leads: is_led && formed.leadership.borrow().own,
+        is_open: gates.has_asked_members.load(Ordering::Acquire),
+        date_at_start: formed.date_at_start,
     }
 }
 
-/// Whether this cluster has replaced that one.
-pub(crate) fn is_predecessor(view: &crate::view::View, cluster_id: u128) -> bool {
-    view.roster.read().predecessors().iter().any(|old| old.cluster_id == cluster_id)
+/// Another member has met the cluster that replaces theirs.
+pub(crate) fn heard(formed: &Formed, fence: Fence) {
+    let [own, other] =
+        [lineage(formed), fence.by.clone()].map(|lineage| Greeting { lineage, ..Greeting::default() });
+    match meet(&own, &other, meeting(formed, false)) {
+        Verdict::Fence => formed.shutdown.fail(Error::Fenced(fence.into())),
+        Verdict::Follow => {
+            formed.has_met_successor.store(true, Ordering::Release);
+            formed.peers.strangers.met.notify_one();
+        }
+        Verdict::GoOn | Verdict::Wait | Verdict::Decide(_) | Verdict::Stop => {}
+    }
+}
+
+/// One round. Returns whether a relative has answered.
+async fn ask_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_waited: bool) -> bool {
+    let mut answers = FuturesUnordered::from_iter(nodes.into_iter().map(|node| async move {
+        let hello = ask(&formed.config, &node.name, &node.peer_address)
+            .await
+            .ok()
+            .filter(|hello| hello.name == node.name)?;
+        Some((node, wire::greeting(&hello)?, hello.free_id))
+    }));
+    let (mut has_met, mut opens) = (false, true);
+    while let Some(answer) = answers.next().await {
+        let own = greeting(formed, gates);
+        let Some((node, other, free_id)) =
+            answer.filter(|(_, other, _)| other.lineage.is_relative_of(&own.lineage))
+        else {
+            continue;
+        };
+        let verdict = meet(&own, &other, meeting(formed, has_waited));
+        (has_met, opens) = (true, opens && verdict == Verdict::GoOn);
+        gates.has_met_relative.store(true, Ordering::Release);
+        let cut = rejoin::lost_parts(&own.lineage, &other.lineage, Mutants::default())
+            .pop()
+            .map(|part| part.after)
+            .unwrap_or_default();
+        let fence =
+            Fence { by: other.lineage.clone(), cut, is_lasting: other.lineage.replaces(&own.lineage) };
+        match verdict {
+            Verdict::GoOn | Verdict::Wait => {}
+            Verdict::Decide(resolve) => {
+                let does = if resolve == Resolve::Yielded { "yields to" } else { "stays, and fences" };
+                tracing::warn!("nobody has used this promoted cluster; it {does} the cluster of {node}");
+                formed.member.tell(Input::Cluster(&ClusterCommand::NoteSite(NoteSite::Decide(resolve))));
+            }
+            Verdict::Follow => {
+                tell_others(formed, &fence).await;
+                follow::follow(formed, &node, &other, free_id).await;
+            }
+            Verdict::Stop | Verdict::Fence => {
+                formed.view.set_serving(Serving::Stopping);
+                tell_others(formed, &fence).await;
+                formed.shutdown.fail(Error::Fenced(fence.into()));
+            }
+        }
+        if formed.shutdown.has_failed() {
+            break;
+        }
+    }
+    gates.has_asked_members.fetch_or(opens, Ordering::AcqRel);
+    has_met
+}
+
+fn lineage(formed: &Formed) -> Lineage {
+    formed.view.roster.read().lineage(formed.identity.cluster_id)
+}
+
+fn meeting(formed: &Formed, has_waited: bool) -> Meeting<'_> {
+    Meeting { site: &formed.config.placement.site, has_waited, mutants: Mutants::default() }
 }
 
 /// Raft's metrics are still empty right after its start, so Raft itself is asked.
@@ -77,31 +163,37 @@ async fn others(formed: &Formed) -> Vec<(NodeId, MemberRecord)> {
     all.into_iter().flatten().filter(|(node, _)| *node != formed.node()).collect()
 }
 
-async fn find_successor(formed: &Formed) -> Option<Predecessor> {
-    let mut answers =
-        FuturesUnordered::from_iter(others(formed).await.into_iter().map(|(_, member)| async move {
-            let hello = ask(&formed.config, &member.name, &member.peer_address)
-                .await
-                .ok()
-                .filter(|hello| hello.name == member.name)?;
-            hello
-                .predecessors
-                .iter()
-                .flat_map(|bytes| decode_predecessor(bytes))
-                .find(|old| old.cluster_id == formed.identity.cluster_id)
-        }));
-    loop {
-        if let Some(found) = answers.next().await? {
-            return Some(found);
-        }
-    }
+fn other_seeds(formed: &Formed, members: &[MemberRecord]) -> Vec<MemberRecord> {
+    let is_fork = !lineage(formed).predecessors.is_empty();
+    let seeds = formed.config.seeds.iter().filter(|seed| {
+        is_fork && seed.name != formed.config.name && members.iter().all(|member| member.name != seed.name)
+    });
+    seeds
+        .map(|seed| MemberRecord {
+            name: seed.name.clone(),
+            peer_address: seed.peer_address.clone(),
+            ..MemberRecord::default()
+        })
+        .collect()
 }
 
-async fn tell_others(formed: &Formed, predecessor: &Predecessor) {
-    join_all(others(formed).await.into_iter().map(|(node, member)| async move {
-        let request =
-            formed.peers.request(proto::FenceRequest { predecessor: wire::put_predecessor(predecessor) });
-        formed.peers.channels(node, &member)?.control.clone().fence(request).await
-    }))
-    .await;
+/// Tells the other members once that their cluster is replaced, if it is.
+async fn tell_others(formed: &Formed, fence: &Fence) {
+    if !fence.is_lasting || formed.has_met_successor.swap(true, Ordering::AcqRel) {
+        return;
+    }
+    let request = &proto::FenceRequest {
+        predecessor: wire::put_predecessor(&fence.cut),
+        successor: encode_lineage(&fence.by).into(),
+    };
+    let calls = others(formed).await.into_iter().map(|(node, member)| async move {
+        formed
+            .peers
+            .channels(node, &member)?
+            .control
+            .clone()
+            .fence(formed.peers.request(request.clone()))
+            .await
+    });
+    timeout(TELLING, join_all(calls)).await.ok();
 }

@@ -20,21 +20,24 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use quartet_broker::{Capability, NEWEST_CLUSTER_VERSION};
-use quartet_raft_log::{Identity, MemberRecord, Predecessor};
+use quartet_raft_log::{Identity, MemberRecord};
+use quartet_replica_core::sites::fence::Greeting;
+use quartet_replica_core::sites::{Lineage, layout};
 use tokio::sync::watch;
 use tonic::Request;
 
-use super::sites;
+use super::fence;
 use crate::config::{Config, Seed};
 use crate::disk::data_directory::{self, Disk};
 use crate::disk::{backup, blocking, fenced};
 use crate::formed::Formed;
 use crate::peers::channels::client;
 use crate::peers::release::Release;
+use crate::peers::strangers::{CALLS_WITHIN, RETURNS_KEY, Strangers};
 use crate::peers::{proto, wire};
 use crate::proposing::gates::Gates;
 use crate::shutdown::Shutdown;
-use crate::state::roster;
+use crate::state::roster::Roster;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -57,8 +60,13 @@ pub(crate) struct Formation {
     identity: watch::Sender<Option<Identity>>,
     /// The disk belonged to a running cluster before this process started. Known before Raft starts.
     lived: bool,
-    /// The predecessor clusters in this node's checkpoint, for the time before Raft runs.
-    predecessors: Vec<Predecessor>,
+    /// The lineage in this node's checkpoint, for the time before Raft runs.
+    lineage: Option<Lineage>,
+    /// The data directory has the data of an earlier cluster.
+    has_left_a_cluster: bool,
+    pub(crate) incarnation: u64,
+    /// The callers while this node's disk is empty.
+    strangers: Strangers,
     /// Allows one Format at a time.
     formatting: tokio::sync::Mutex<()>,
     said: Mutex<Option<tokio::time::Instant>>,
@@ -93,16 +101,42 @@ impl Formation {
         let identity = watch::Sender::new(disk.map(|disk| disk.identity.clone()));
         let lived = disk.is_some_and(|disk| !disk.log.is_pristine());
         let (formed, formatting, said) = Default::default();
-        let predecessors =
-            disk.map(|disk| roster::predecessors(&disk.applier.membership)).unwrap_or_default();
-        Self { config, shutdown, gates, formed, identity, lived, predecessors, formatting, said }
+        let lineage = disk.map(|disk| Roster::of(&disk.applier).lineage(disk.identity.cluster_id));
+        let (has_left_a_cluster, incarnation, strangers) =
+            (fenced::has_left_a_cluster(&config), rand::random(), Strangers::default());
+        Self {
+            config,
+            shutdown,
+            gates,
+            formed,
+            identity,
+            lived,
+            lineage,
+            has_left_a_cluster,
+            incarnation,
+            strangers,
+            formatting,
+            said,
+        }
     }
 
     pub(crate) fn formed(&self) -> Option<Arc<Formed>> {
         self.formed.borrow().clone()
     }
 
-    pub(crate) fn hello(&self) -> proto::HelloResponse {
+    /// The answer to a member's call before Raft runs.
+    pub(crate) fn refuse_call(&self) -> tonic::Status {
+        let mut status = tonic::Status::unavailable("this node does not belong to a cluster yet");
+        if self.identity.borrow().is_none() {
+            self.strangers.note_call();
+            if self.has_left_a_cluster {
+                status.metadata_mut().insert(RETURNS_KEY, 1.into());
+            }
+        }
+        status
+    }
+
+    pub(crate) fn hello(&self, caller: &str) -> proto::HelloResponse {
         use proto::hello_response::State;
         let identity = self.identity.borrow().clone();
         let own = Release::own();
@@ -112,13 +146,21 @@ impl Formation {
             Some(_) if initialised => State::Initialised,
             Some(_) => State::Formatted,
         };
-        let predecessors = self
-            .formed()
-            .map_or_else(|| self.predecessors.clone(), |formed| formed.view.roster.read().predecessors());
+        let greeting = match self.formed() {
+            Some(formed) => Some(fence::greeting(&formed, &self.gates)),
+            None => self.lineage.clone().map(|lineage| Greeting { lineage, ..Greeting::default() }),
+        };
+        let predecessors = greeting.iter().flat_map(|own| &own.lineage.predecessors);
         proto::HelloResponse {
             state: state.into(),
             placement: Some(wire::put_placement(&self.config.placement)),
-            predecessors: predecessors.iter().map(wire::put_predecessor).collect(),
+            predecessors: predecessors.map(wire::put_predecessor).collect(),
+            greeting: greeting.map(wire::put_greeting),
+            free_id: self
+                .formed()
+                .and_then(|formed| formed.view.roster.read().free_id(caller))
+                .map_or(0, |node| node.0),
+            incarnation: self.incarnation,
             name: self.config.name.clone(),
             cluster_id: identity
                 .as_ref()
@@ -175,7 +217,11 @@ impl Formation {
         let mut identity = self.identity.subscribe();
         let lead = async {
             // The nodes of an old site may be all the seeds that they know, and all be empty.
-            if is_first(&self.config) && !fenced::has_left_a_cluster(&self.config) {
+            if is_first(&self.config) && !self.has_left_a_cluster {
+                // A standby that is no seed may have the last copy of a cluster. It calls its members.
+                if !self.config.placement.site.is_empty() {
+                    tokio::time::sleep(CALLS_WITHIN).await;
+                }
                 self.make_ready().await;
                 std::future::pending().await
             } else {
@@ -211,12 +257,12 @@ impl Formation {
             .iter()
             .map(|answer| release_of(answer).cluster_version)
             .fold(NEWEST_CLUSTER_VERSION, u16::min);
-        answers.insert(0, self.hello());
+        answers.insert(0, self.hello(&self.config.name));
         let mut members = BTreeMap::new();
         for ((seed, answer), node) in self.config.seeds.iter().zip(answers).zip(1_u64..) {
             let Seed { name, peer_address, client_address } = seed.clone();
             let member = MemberRecord { name, peer_address, client_address, ..MemberRecord::default() };
-            let mut member = sites::place(
+            let mut member = layout::place(
                 member,
                 answer.placement.map(wire::placement).unwrap_or_default(),
                 node == FIRST,
@@ -243,6 +289,9 @@ impl Formation {
                 SeedsState::Ready(_) | SeedsState::Mixed if !silent.is_empty() => {
                     self.say(&format!("waiting for seeds that do not answer: {}", silent.join(", ")));
                 }
+SeedsState::Ready(None) if !self.config.placement.site.is_empty() && self.strangers.keep_calling() => self.say(
+"a node of an existing cluster takes this one for its member, so no new cluster is formed; if that is a standby, run \
+                     quartet site promote there; to begin empty, stop it"),
                 SeedsState::Ready(None) if self.fails_for_first_state().await => return None,
                 SeedsState::Ready(cluster_id) => match self.format_all(cluster_id, &answers).await {
                     Ok(()) => return Some(answers),
@@ -268,7 +317,7 @@ impl Formation {
         let listed = self.config.seeds.iter().any(|seed| seed.name == self.config.name);
         loop {
             tokio::time::sleep(SAY).await;
-            if fenced::has_left_a_cluster(&self.config) {
+            if self.has_left_a_cluster {
                 self.say(
                     "this node has left its old cluster, and waits until the leader of the new one calls it",
                 );
@@ -449,7 +498,7 @@ mod tests {
             || data_directory::open(&config, &Arc::default()).expect("it opens").expect("it has an identity");
         let state = |disk: &Disk| {
             let (shutdown, gates) = (Shutdown::new(Arc::new(View::new())), Arc::new(Gates::new(false)));
-            Formation::new(Arc::new(config.clone()), shutdown, gates, Some(disk)).hello().state()
+            Formation::new(Arc::new(config.clone()), shutdown, gates, Some(disk)).hello("").state()
         };
         let mut disk = open();
         assert_eq!(state(&disk), State::Formatted);

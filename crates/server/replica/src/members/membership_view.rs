@@ -11,10 +11,10 @@ use quartet_broker::{LogIndex, NodeId};
 use quartet_raft_log::{LogId, MemberRecord};
 
 use super::quorum::Quorum;
-use super::sites;
 use crate::Error;
 use crate::formed::Formed;
 use crate::members::formation::ask;
+use quartet_replica_core::sites::layout;
 
 /// A member answers if it was heard within this time: several heartbeats.
 pub(crate) const LATELY: Duration = Duration::from_secs(1);
@@ -145,7 +145,7 @@ pub(crate) fn furthest_voter(formed: &Formed) -> Option<NodeId> {
     };
     let index = |voter: &u64| matched.get(voter).copied().flatten().map(|matched| matched.index);
     let rank = |voter| {
-        metrics.membership_config.membership().get_node(&voter).map(|member| sites::rank(&member.placement))
+        metrics.membership_config.membership().get_node(&voter).map(|member| layout::rank(&member.placement))
     };
     let voters = metrics.membership_config.membership().voter_ids();
     let others = voters.filter(|voter| *voter != formed.identity.node_id);

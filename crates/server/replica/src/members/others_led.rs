@@ -19,7 +19,7 @@ pub(crate) async fn run(formed: Arc<Formed>) {
 }
 
 pub(crate) fn is_led(formed: &Formed) -> bool {
-    formed.led().is_some_and(|ago| ago < LIVENESS)
+    formed.led().is_some_and(|ago| ago < LIVENESS) && !formed.is_replaced()
 }
 
 pub(crate) async fn is_any_led(formed: &Formed) -> bool {

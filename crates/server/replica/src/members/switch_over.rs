@@ -3,37 +3,39 @@
 //! ```text
 //!   the marks change places ─► the new site gets votes ─► it leads ─► the old site loses its votes, and stands by
 //! ```
-//! Only the first step is the operator's. Each leader takes the next one from the membership (`sites.rs`).
-
-use quartet_broker::Capability;
+//! Only the first step is the operator's. Each leader takes the next one from the membership (`replica-core/sites/layout.rs`).
 
 use openraft::ChangeMembers;
+use quartet_broker::{Capability, Mutants};
+use quartet_replica_core::sites::Members;
+use quartet_replica_core::sites::layout::{self, SwitchStep};
 
 use super::change::{commit, commit_keeping, refused};
 use super::complete_changes::has_caught_up;
 use super::membership_view::MembershipView;
-use super::sites::{Members, SwitchStep};
 use crate::Error;
 use crate::formed::Formed;
-use crate::state::roster::promote;
 
-/// Begins a switch-over. A site that has votes only becomes the preferred one.
-pub(crate) async fn begin(formed: &Formed, site: &str) -> Result<(), Error> {
+/// Begins a switch-over. A site that has votes only becomes the preferred one. The nodes `without` get their votes when they return.
+pub(crate) async fn begin(formed: &Formed, site: &str, without: &[String]) -> Result<(), Error> {
     let _alone = formed.changes.lock().await;
     let mut view = MembershipView::settled(formed).await?;
     view.confirm(formed).await;
     check_site(formed, &view, site)?;
-    let mut new = view.members.iter().filter(|(node, member)| {
+    let new = view.members.iter().filter(|(node, member)| {
         member.placement.site == site && member.placement.is_standby && !view.voters.contains(node)
     });
-    if let Some((_, member)) = new.find(|(node, _)| !has_caught_up(formed, &view, **node)) {
+    let (ready, behind): (Vec<_>, Vec<_>) = new.partition(|(node, _)| has_caught_up(formed, &view, **node));
+    if let Some((_, member)) =
+        behind.iter().find(|(_, member)| ready.is_empty() || !without.contains(&member.name))
+    {
         return Err(refused(
             format!("{} does not answer, or is too far behind", member.name),
-            "wait until it has caught up, or remove it: see quartet status",
+            "wait until it has caught up, or go on with the rest of its site by --without: see quartet status",
         ));
     }
     let mut members = view.members.clone();
-    promote(&mut members, site);
+    layout::promote(&mut members, site, formed.view.roster.read().cluster_version(), Mutants::default());
     set_members(formed, &view, members).await
 }
 
@@ -83,21 +85,23 @@ pub(crate) fn check_cluster_version(formed: &Formed) -> Result<(), Error> {
     })
 }
 
-/// Takes a step, unless it would leave the cluster without a majority.
+/// `None` if no switch-over is under way.
+pub(super) fn next_step(formed: &Formed, view: &MembershipView) -> Option<SwitchStep> {
+    layout::next_step(&view.members, &view.voters, view.own, |node| has_caught_up(formed, view, node))
+}
+
 pub(super) async fn take(formed: &Formed, view: &MembershipView, step: SwitchStep) -> Result<(), Error> {
     match step {
-        SwitchStep::Vote(new) if new.iter().all(|node| has_caught_up(formed, view, *node)) => {
-            commit(formed, ChangeMembers::AddVoterIds(new), view.base).await
-        }
-        SwitchStep::Lead(node) if has_caught_up(formed, view, node) => formed
+        SwitchStep::Vote(new) => commit(formed, ChangeMembers::AddVoterIds(new), view.base).await,
+        SwitchStep::Lead(node) => formed
             .raft
             .trigger()
             .transfer_leader(node)
             .await
             .map_err(|fatal| Error::Raft { why: fatal.to_string() }),
-        SwitchStep::Retire(old) if view.quorum(&(&view.voters - &old)).holds() => {
+        SwitchStep::Retire(old) => {
             commit_keeping(formed, ChangeMembers::RemoveVoters(old), view.base, true).await
         }
-        SwitchStep::Vote(_) | SwitchStep::Lead(_) | SwitchStep::Retire(_) => Ok(()),
+        SwitchStep::Wait => Ok(()),
     }
 }

@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use parking_lot::{Mutex, RwLock};
 use quartet_broker::NodeId;
 use quartet_raft_log::{LogId, MemberRecord};
-use tokio::sync::Notify;
 use tonic::metadata::MetadataMap;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Response, Status};
 
 use super::peer_identity::{PeerCheck, PeerIdentity, outdated, stale_boot};
 use super::proto::peer_client::PeerClient;
+use super::strangers::{RETURNS_KEY, Strangers};
 use super::transfers::Transfers;
 use crate::Error;
 use crate::config::Config;
@@ -27,6 +27,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Interval between keep-alive probes on an idle connection. They detect a frozen peer or a broken network.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
+
+/// The same for a connection that carries much. It outlasts two lost pulses (`pulse.rs`).
+const BULK_KEEP_ALIVE: Duration = Duration::from_secs(3);
 
 /// A connection is closed if a probe is not answered within this time.
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -50,8 +53,7 @@ pub(crate) struct Peers {
     pub(crate) peer_check: Arc<PeerCheck>,
     pub(crate) counters: Arc<Counters>,
     pub(crate) transfers: Transfers,
-    /// Notified when a call fails because the two nodes are of different clusters.
-    pub(crate) met_other_cluster: Notify,
+    pub(crate) strangers: Strangers,
     roster: Arc<RwLock<Roster>>,
     /// Called when peers report that this node has the wrong disk.
     on_wrong_disk: Box<dyn Fn(Error) + Send + Sync>,
@@ -86,7 +88,7 @@ impl Peers {
             peer_check,
             counters,
             transfers: Transfers::default(),
-            met_other_cluster: Notify::new(),
+            strangers: Strangers::default(),
             roster,
             on_wrong_disk,
             dial: Arc::clone(&config.dial),
@@ -117,12 +119,12 @@ impl Peers {
         if let Some(channels) = open.get(&node).filter(|channels| channels.address == address) {
             return Ok(Arc::clone(channels));
         }
-        let connect = || client(&*self.dial, &member.name, address, self.grpc_message);
+        let connect = || bulk_client(&*self.dial, &member.name, address, self.grpc_message);
         let channels = Arc::new(PeerChannels {
             node,
             address: address.to_owned(),
             opened: Instant::now(),
-            control: connect()?,
+            control: client(&*self.dial, &member.name, address, self.grpc_message)?,
             log: connect()?,
             snapshot: connect()?,
             proposals: connect()?,
@@ -163,7 +165,7 @@ impl Peers {
         checked.and_then(|peer_check| peer_check.check_cluster_version(in_force)).map_err(|refusal| {
             self.counters.peers_refused.one();
             if matches!(refusal, PeerRefusal::Cluster { .. }) {
-                self.met_other_cluster.notify_one();
+                self.strangers.note_call();
             }
             if let Some(error) = self.peer_check.called_by_other_cluster(&refusal) {
                 (self.on_wrong_disk)(error);
@@ -202,7 +204,10 @@ impl Peers {
                     self.redial(node);
                 }
                 if status.metadata().contains_key(OTHER_CLUSTER_KEY) {
-                    self.met_other_cluster.notify_one();
+                    self.strangers.met.notify_one();
+                }
+                if status.metadata().contains_key(RETURNS_KEY) {
+                    self.strangers.returning.lock().insert(node);
                 }
                 let stale = stale_boot(&status, self.peer_check.node(), self.peer_check.boot());
                 let other = || self.peer_check.refused_by_other_cluster(&status);
@@ -222,11 +227,31 @@ pub(crate) fn client(
     address: &str,
     grpc_message: usize,
 ) -> Result<PeerClient<Channel>, Status> {
+    connect(dial, name, address, grpc_message, KEEP_ALIVE)
+}
+
+/// The same for entries, commands or a state.
+pub(crate) fn bulk_client(
+    dial: &dyn Dial,
+    name: &str,
+    address: &str,
+    grpc_message: usize,
+) -> Result<PeerClient<Channel>, Status> {
+    connect(dial, name, address, grpc_message, BULK_KEEP_ALIVE)
+}
+
+fn connect(
+    dial: &dyn Dial,
+    name: &str,
+    address: &str,
+    grpc_message: usize,
+    keep_alive: Duration,
+) -> Result<PeerClient<Channel>, Status> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|error| Status::invalid_argument(format!("{address:?} is no address of a peer: {error}")))?
         .connect_timeout(CONNECT_TIMEOUT)
         .tcp_nodelay(true)
-        .http2_keep_alive_interval(KEEP_ALIVE)
+        .http2_keep_alive_interval(keep_alive)
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
         .keep_alive_while_idle(true)
         .initial_stream_window_size(STREAM_WINDOW)

@@ -29,6 +29,7 @@ use tonic::{Code, Status};
 
 use super::channels::{PeerChannels, Peers};
 use super::pre_votes::{OpenVotes, others_may_be_syncing};
+use super::pulse::PULSE_KEY;
 use super::snapshot_sender::SnapshotSender;
 use super::{proto, vitals, wire};
 use crate::disk::checkpoint::CheckpointData;
@@ -157,6 +158,8 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                 let mut request = self.peers.request(without_overtaken_notices(input).map(wire::put_append));
                 if self.purpose == Purpose::Heartbeat {
                     vitals::tell(&self.own, self.node, request.metadata_mut());
+                } else {
+                    request.metadata_mut().insert(PULSE_KEY, 1.into());
                 }
                 let response = client.append(request).await;
                 let told = response.as_ref().ok().and_then(|response| vitals::read(response.metadata()));
@@ -165,6 +168,9 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                 Ok(answers)
             };
             let answers = within(open).await.map_err(rpc_error)?;
+            let answers = answers.filter(|answer| {
+                std::future::ready(!answer.as_ref().is_ok_and(|answer| answer.outcome.is_none()))
+            });
             #[expect(clippy::result_large_err, reason = "openraft chooses the type")]
             let results = answers.map(|answer| answer.and_then(wire::append_result).map_err(rpc_error));
             Ok(results.boxed())

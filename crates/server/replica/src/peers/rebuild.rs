@@ -84,11 +84,26 @@ async fn fetch(
     member: &MemberRecord,
     purged: u64,
 ) -> Result<Result<(Meta, Applier), tonic::Status>, Error> {
+    let call = async {
+        let mut client = peers.channels(node, member)?.snapshot.clone();
+        peers.answer(
+            node,
+            client.fetch_state(peers.request(proto::FetchStateRequest { at_least: purged })).await,
+        )
+    };
+    match call.await {
+        Ok(parts) => receive(parts, checkpoints).await,
+        Err(status) => Ok(Err(status)),
+    }
+}
+
+/// The same from the answer to a call.
+pub(crate) async fn receive(
+    mut parts: tonic::Streaming<proto::SnapshotRequest>,
+    checkpoints: &Arc<Checkpoints>,
+) -> Result<Result<(Meta, Applier), tonic::Status>, Error> {
     use proto::snapshot_request::Part;
     let head = async {
-        let mut client = peers.channels(node, member)?.snapshot.clone();
-        let request = peers.request(proto::FetchStateRequest { at_least: purged });
-        let mut parts = peers.answer(node, client.fetch_state(request).await)?;
         let Some(proto::SnapshotRequest { part: Some(Part::Head(head)) }) = parts.message().await? else {
             return Err(wire::malformed("a state without a head"));
         };

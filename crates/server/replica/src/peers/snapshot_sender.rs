@@ -18,7 +18,7 @@ use tonic::{Code, Status};
 
 use super::channels::{PeerChannels, Peers};
 use super::client::within;
-use super::{proto, wire};
+use super::{proto, pulse, wire};
 use crate::Error;
 use crate::counters::Counters;
 use crate::disk::checkpoint::{Database, OutgoingCheckpoint, RowFamily, SnapshotPart, StreamPosition};
@@ -151,7 +151,8 @@ impl SnapshotSender<'_> {
         let (parts, requests) = mpsc::channel(WAITING);
         // If the thread has ended, the stream is empty, and the thread says why.
         jobs.send(Job { from, transfer, parts }).await.ok();
-        let response = client.snapshot(self.peers.request(ReceiverStream::new(requests))).await;
+        let request = self.peers.request(ReceiverStream::new(requests));
+        let response = pulse::beside(self.peers, client.clone(), client.snapshot(request)).await;
         let response = self.peers.answer(self.node, response)?;
         self.peers.counters.snapshots_sent.one();
         wire::vote(&response.vote)

@@ -10,12 +10,14 @@ use openraft::storage::SnapshotMeta;
 use quartet_broker::{Boot, CommandNumber, NodeId, Origin};
 use quartet_codec::batch::NumberedCommands;
 use quartet_raft_log::codec::{
-    decode_log_id, decode_membership, decode_stored_membership, decode_vote, encode_log_id,
-    encode_membership, encode_predecessor, encode_vote,
+    decode_lineage, decode_log_id, decode_membership, decode_predecessor, decode_stored_membership,
+    decode_vote, encode_lineage, encode_log_id, encode_membership, encode_predecessor, encode_vote,
 };
 use quartet_raft_log::{
     Batch, CommittedLeaderId, Entry, EntryPayload, LogId, Placement, Predecessor, TypeConfig, Vote,
 };
+use quartet_replica_core::sites::Lineage;
+use quartet_replica_core::sites::fence::Greeting;
 use quartet_replica_core::{PricedCommands, Proposals};
 use tonic::Status;
 
@@ -212,7 +214,39 @@ pub(crate) fn put_placement(placement: &Placement) -> proto::Placement {
 }
 
 pub(crate) fn placement(proto::Placement { site, is_witness, is_standby }: proto::Placement) -> Placement {
-    Placement { site, is_witness, is_standby, is_preferred: false }
+    Placement { site, is_witness, is_standby, ..Placement::default() }
+}
+
+pub(crate) fn put_greeting(
+    Greeting { lineage, is_led, leads, is_open, date_at_start }: Greeting,
+) -> proto::Greeting {
+    proto::Greeting {
+        lineage: encode_lineage(&lineage).into(),
+        is_led,
+        leads,
+        is_open,
+        date_at_start: date_at_start.0,
+    }
+}
+
+/// What a node says of its cluster. One of 0.5.0 names only the predecessors, and is taken to have a leader.
+pub(crate) fn greeting(hello: &proto::HelloResponse) -> Option<Greeting> {
+    if let Some(proto::Greeting { ref lineage, is_led, leads, is_open, date_at_start }) = hello.greeting {
+        return Some(Greeting {
+            lineage: decode_lineage(lineage).ok()?,
+            is_led,
+            leads,
+            is_open,
+            date_at_start: quartet_broker::Timestamp(date_at_start),
+        });
+    }
+    let cluster_id = u128::from_be_bytes(hello.cluster_id[..].try_into().ok()?);
+    let predecessors = hello.predecessors.iter().flat_map(|bytes| decode_predecessor(bytes)).collect();
+    Some(Greeting {
+        lineage: Lineage { cluster_id, predecessors, ..Lineage::default() },
+        is_led: true,
+        ..Greeting::default()
+    })
 }
 
 pub(crate) fn put_predecessor(predecessor: &Predecessor) -> bytes::Bytes {

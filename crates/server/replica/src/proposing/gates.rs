@@ -42,6 +42,8 @@ pub(crate) struct Gates {
     pub(crate) first_rules: AtomicBool,
     /// No member has said at this start that the cluster is replaced.
     pub(crate) has_asked_members: AtomicBool,
+    /// A node of a related cluster has answered, so calls of another cluster do not show a wrong disk.
+    pub(crate) has_met_relative: AtomicBool,
     pub(crate) shortage: Mutex<Shortage>,
 }
 
@@ -53,6 +55,7 @@ impl Gates {
             first: AtomicBool::new(false),
             first_rules: AtomicBool::new(false),
             has_asked_members: AtomicBool::new(false),
+            has_met_relative: AtomicBool::new(false),
             shortage: Mutex::default(),
         }
     }

@@ -42,7 +42,7 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
         let (statistics, cluster_version) = (broker.statistics(), broker.cluster_version());
         (statistics, cluster_version, broker.short_of_disk().collect(), broker.digest(), voted, sizes, boots)
     };
-    let predecessors = parts.view.roster.read().predecessors();
+    let lineage = parts.view.roster.read().lineage(formed.map_or(0, |formed| formed.identity.cluster_id));
     let mut status = Status {
         cluster_id: None,
         node: None,
@@ -55,7 +55,9 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
         committed: LogIndex(0),
         last_log: LogIndex(0),
         last_log_term: 0,
-        predecessors,
+        lineage,
+        voter_sets: Vec::new(),
+        is_called_by_stranger: formed.is_some_and(|formed| formed.peers.strangers.keep_calling()),
         lag: 0,
         checkpoint: LogIndex(0),
         purged: LogIndex(0),
@@ -87,7 +89,8 @@ pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
             status.members.iter_mut().filter(|member| member.stands_by() && status.role == Role::Leader)
         {
             let reached = standby.matched.filter(|matched| matched.0 > 0);
-            standby.standby_lag = Some(formed.member.read(|member| member.standby_lag(reached, tick::now())));
+            standby.standby_lag =
+                Some(formed.member.read(|member| member.standby_lag(standby.node, reached, tick::now())));
         }
         let committed = status.committed.0.max(formed.contact.committed.load(Ordering::Relaxed));
         status.lag = committed.saturating_sub(status.applied.0);
@@ -119,6 +122,8 @@ fn add_raft(status: &mut Status, formed: &Formed, boots: &BTreeMap<NodeId, (u64,
     status.checkpoint = index(metrics.snapshot);
     status.purged = index(metrics.purged);
     let membership = metrics.membership_config.membership();
+    status.voter_sets =
+        membership.get_joint_config().iter().map(|set| set.iter().copied().map(NodeId).collect()).collect();
     // A voter counts only if the committed membership has it, in both sets during a joint change (Raft §6): a vote that is not
     // committed yet does not help if the leader dies now.
     let committed = metrics.committed_membership_config.membership();

@@ -16,12 +16,18 @@ impl Replica {
         self.formation.formed().map_or(self.parts.config.placement.is_standby, |formed| formed.stands_by())
     }
 
+    /// Whether this node would run links after a promotion, and runs none now.
+    #[must_use]
+    pub fn may_run_links_later(&self) -> bool {
+        self.stands_by() && !self.parts.config.placement.is_witness
+    }
+
     /// Begins a switch-over to this site. Only the leader can do this.
     ///
     /// # Errors
     /// [`Error::NotLeader`], [`Error::Members`].
-    pub async fn promote_site(&self, site: &str) -> Result<(), Error> {
-        switch_over::begin(&*self.formed()?, site).await
+    pub async fn promote_site(&self, site: &str, without: &[String]) -> Result<(), Error> {
+        switch_over::begin(&*self.formed()?, site, without).await
     }
 
     /// Names the site in which the leader should be, or none. Only the leader can do this.
@@ -39,10 +45,10 @@ impl Replica {
     pub async fn take_over(&self, site: &str) -> Result<(), Error> {
         let formed = self.formed()?;
         switch_over::check_cluster_version(&formed)?;
-        if site.is_empty() || formed.config.placement.site != site {
+        if site.is_empty() || formed.members().iter().all(|(_, member)| member.placement.site != site) {
             return Err(Error::Members {
-                what: format!("its node.site is not {site:?}"),
-                remedy: "correct that, and start the node again",
+                what: format!("no member is in the site {site:?}"),
+                remedy: "quartet status lists the sites",
             });
         }
         if others_led::is_any_led(&formed).await || others_led::is_led(&formed) {
@@ -51,10 +57,10 @@ impl Replica {
                 remedy: "run the command again, on a machine that reaches the leader",
             });
         }
-        let shutdown = formed.shutdown.clone();
+        let (shutdown, site) = (formed.shutdown.clone(), site.to_owned());
         tokio::spawn(async move {
             tokio::time::sleep(ANSWER_LEAVES).await;
-            shutdown.fail(Error::TakesOver);
+            shutdown.fail(Error::TakesOver(site));
         });
         Ok(())
     }

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use quartet_broker::{Boot, Broker, NodeId};
-use quartet_raft_log::{LogId, MemberRecord, Predecessor, StoredMembership};
+use quartet_broker::{Boot, Broker, NodeId, Standing};
+use quartet_raft_log::{LogId, MemberRecord, StoredMembership};
+use quartet_replica_core::sites::Lineage;
 
 use crate::state::Applier;
 
@@ -12,6 +13,7 @@ use crate::state::Applier;
 #[derive(Debug, Default)]
 pub(crate) struct Roster {
     cluster_version: u16,
+    standing: Standing,
     /// The highest boot of each node, and whether it is live.
     boots: BTreeMap<NodeId, (Boot, bool)>,
     membership: StoredMembership,
@@ -22,6 +24,7 @@ impl Roster {
         let Applier { broker, membership, .. } = applier;
         Self {
             cluster_version: broker.cluster_version(),
+            standing: broker.sites().standing,
             boots: boots(broker).collect(),
             membership: membership.clone(),
         }
@@ -31,6 +34,7 @@ impl Roster {
     pub(crate) fn is_of(&self, applier: &Applier) -> bool {
         let Applier { broker, membership, .. } = applier;
         self.cluster_version == broker.cluster_version()
+            && self.standing == broker.sites().standing
             && self.membership.log_id() == membership.log_id()
             && boots(broker).eq(self.boots.iter().map(|(node, boot)| (*node, *boot)))
     }
@@ -66,8 +70,29 @@ impl Roster {
         )
     }
 
-    pub(crate) fn predecessors(&self) -> Vec<Predecessor> {
-        predecessors(&self.membership)
+    pub(crate) fn standing(&self) -> Standing {
+        self.standing
+    }
+
+    pub(crate) fn lineage(&self, cluster_id: u128) -> Lineage {
+        let predecessors =
+            self.membership.membership().nodes().next().map(|(_, member)| member.predecessors.clone());
+        Lineage { cluster_id, standing: self.standing, predecessors: predecessors.unwrap_or_default() }
+    }
+
+    pub(crate) fn named(&self, name: &str) -> Option<NodeId> {
+        self.membership
+            .membership()
+            .nodes()
+            .find(|(_, member)| member.name == name)
+            .map(|(node, _)| NodeId(*node))
+    }
+
+    /// The id of a learner with this name, if no disk has used it.
+    pub(crate) fn free_id(&self, name: &str) -> Option<NodeId> {
+        self.named(name).filter(|node| {
+            self.highest_boot(*node).is_none() && self.membership.voter_ids().all(|voter| voter != node.0)
+        })
     }
 
     /// The log entry that contained the membership.
@@ -78,21 +103,4 @@ impl Roster {
 
 fn boots(broker: &Broker) -> impl Iterator<Item = (NodeId, (Boot, bool))> {
     broker.boots().map(|(origin, alive)| (origin.node, (origin.boot, alive)))
-}
-
-/// The clusters that this one has replaced.
-pub(crate) fn predecessors(membership: &StoredMembership) -> Vec<Predecessor> {
-    membership.membership().nodes().next().map(|(_, member)| member.predecessors.clone()).unwrap_or_default()
-}
-
-/// Marks a site as the preferred one. If it is a standby, it also changes places with all other members.
-pub(crate) fn promote(members: &mut BTreeMap<u64, MemberRecord>, site: &str) {
-    let switches =
-        members.values().any(|member| member.placement.site == site && member.placement.is_standby);
-    for MemberRecord { placement, stays_learner, .. } in members.values_mut() {
-        placement.is_preferred = placement.site == site;
-        if switches {
-            (placement.is_standby, *stays_learner) = (!placement.is_preferred, !placement.is_preferred);
-        }
-    }
 }

@@ -110,10 +110,21 @@ fn write(config: &Config, backup: impl Read) -> Result<RestoredCluster, Error> {
         },
         ..MemberRecord::default()
     };
+    // A restore on a standby makes its site the main one. The others stand by, unless they turn out to be in that site.
+    let has = |capability: Capability| {
+        config.placement.is_standby && capability.is_in(applier.broker.cluster_version())
+    };
+    let elsewhere = Placement {
+        is_standby: has(Capability::Sites),
+        is_grouped: has(Capability::RankedForks),
+        ..Placement::default()
+    };
     let awaited = others.iter().map(|seed| MemberRecord {
         name: seed.name.clone(),
         peer_address: seed.peer_address.clone(),
         client_address: seed.client_address.clone(),
+        stays_learner: elsewhere.is_standby,
+        placement: elsewhere.clone(),
         ..MemberRecord::default()
     });
     let members: BTreeMap<u64, MemberRecord> = (own..).zip([member].into_iter().chain(awaited)).collect();

@@ -1,11 +1,17 @@
 //! [`MemberRecord`]: the name and the addresses of a node in the membership. Only its Raft id identifies it.
 
-use std::fmt;
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::fmt;
+
+/// The members of a cluster by their Raft ids.
+pub type Members = BTreeMap<u64, MemberRecord>;
 
 /// A voter or learner in the replicated membership.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct MemberRecord {
-    /// The name for log lines, inspection and metrics. This crate does not check that it is unique.
+    /// The name for log lines, inspection and metrics.
     pub name: String,
     /// The address for peers, `host:port`.
     pub peer_address: String,
@@ -30,6 +36,10 @@ pub struct Placement {
     pub is_standby: bool,
     /// The leader should be in its site.
     pub is_preferred: bool,
+    /// A standby whose site has voted together with other sites. They all get their votes back when one of them is promoted.
+    pub is_grouped: bool,
+    /// A standby that had no vote in the main site either.
+    pub was_learner: bool,
 }
 
 /// A cluster that a recovery or a promotion has replaced, and the last entry that both have.

@@ -1,0 +1,242 @@
+//! The changes of operators in a lost log, as commands that make them again.
+//!
+//! A change that no command can repeat becomes a comment. The log has only the hashes of secrets, so a command makes a new secret.
+
+use std::cell::RefCell;
+use std::collections::HashSet;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use clap::CommandFactory;
+use quartet_broker::{
+    BanTarget, ChangeRegistry, ClusterCommand, Deed, Expects, LinkChange, RegistryChange, SecretEdit,
+    Timestamp, UserEdit,
+};
+use serde_json::{Map, Value, json};
+
+use crate::commands::calendar::date_and_time;
+use crate::commands::shell::quoted;
+use crate::commands::table::escaped;
+use crate::new_file;
+
+/// The commands that are printed. The file has all.
+const PRINTED: usize = 20;
+
+/// The commands whose subject in the audit trail is their one argument.
+const NAMED: [&str; 11] = [
+    "user disable",
+    "user enable",
+    "user remove",
+    "token remove",
+    "link remove",
+    "link pause",
+    "stream remove",
+    "queue remove",
+    "session delete",
+    "retained delete",
+    "site prefer",
+];
+
+/// The commands that leave nothing to repeat, or whose own entries say more than the audit trail.
+const LEFT_OUT: [&str; 8] = [
+    "drain",
+    "reload",
+    "client kick",
+    "cluster transfer-leader",
+    "site promote",
+    "site publish",
+    "acl load",
+    "link add",
+];
+
+thread_local! {
+    /// Building it takes milliseconds, and an import may have thousands of users.
+    static PARSER: RefCell<clap::Command> = RefCell::new(crate::commands::Arguments::command());
+}
+
+/// The changes so far. The log bounds them.
+pub(super) struct LostChanges {
+    dir: PathBuf,
+    /// A command of the cluster may be in the log several times.
+    seen: HashSet<ClusterCommand>,
+    lines: Vec<String>,
+}
+
+impl LostChanges {
+    pub(super) fn new(dir: PathBuf) -> Self {
+        Self { dir, seen: HashSet::new(), lines: Vec::new() }
+    }
+
+    pub(super) fn add(&mut self, date: u64, change: ClusterCommand) -> io::Result<()> {
+        if !self.seen.insert(change.clone()) {
+            return Ok(());
+        }
+        let commands = match change {
+            ClusterCommand::LoadAccess(load) => {
+                let file = self.dir.join(format!("lost-acl-{}", self.seen.len()));
+                new_file::replace(&file, &load.text, new_file::PRIVATE)?;
+                vec![command("acl load", &[&file.to_string_lossy()], json!({}))]
+            }
+            ClusterCommand::ChangeLink(link) if let LinkChange::Define { definition, .. } = &link.change => {
+                let mut options: Map<_, _> = serde_json::from_str(definition).unwrap_or_default();
+                options.retain(|name, value| name != "retired_filters" && *value != "");
+                options.insert("replace".to_owned(), true.into());
+                vec![command("link add", &[link.name.as_str()], options.into())]
+            }
+            ClusterCommand::ChangeRegistry(ChangeRegistry { change: RegistryChange::Failed(_), .. }) => {
+                vec!["# a change just above has failed".to_owned()]
+            }
+            ClusterCommand::ChangeRegistry(ChangeRegistry { deed: Some(deed), change, .. })
+                if !LEFT_OUT.contains(&&*deed.action) =>
+            {
+                of_deed(&deed, &change)
+            }
+            _ => Vec::new(),
+        };
+        self.lines
+            .extend(commands.into_iter().map(|command| format!("{command}  # {} UTC", date_and_time(date))));
+        Ok(())
+    }
+
+    /// Writes the file, if there are any changes. Returns the lines for the operator.
+    pub(super) fn finish(self) -> io::Result<Vec<String>> {
+        if self.lines.is_empty() {
+            return Ok(Vec::new());
+        }
+        let file = self.dir.join("lost-changes.txt");
+        new_file::replace(&file, &(self.lines.join("\n") + "\n"), new_file::PRIVATE)?;
+        let head =
+            format!("the new cluster lacks the changes in {}; run those that you still want:", quoted(&file));
+        let more = (self.lines.len() > PRINTED).then(|| format!("  and {} more", self.lines.len() - PRINTED));
+        Ok([head]
+            .into_iter()
+            .chain(self.lines.iter().take(PRINTED).map(|line| format!("  {line}")))
+            .chain(more)
+            .collect())
+    }
+}
+
+fn of_deed(Deed { action, subject, .. }: &Deed, change: &RegistryChange) -> Vec<String> {
+    let with_options = subject
+        .split_once(" {")
+        .and_then(|(name, rest)| Some((name, serde_json::from_str::<Value>(&format!("{{{rest}")).ok()?)));
+    vec![match (&**action, change, with_options) {
+        (action, ..) if NAMED.contains(&action) => command(action, &[subject], json!({})),
+        (_, RegistryChange::EditUsers(edits), _) => return edits.iter().flat_map(of_user).collect(),
+        (_, RegistryChange::Ban(ban), _) => {
+            let (kind, name) = banned(&ban.target);
+            command(action, &[], json!({ kind: name, "reason": ban.reason, "until": ban.until.map(date) }))
+        }
+        (_, RegistryChange::Unban(target), _) => {
+            let (kind, name) = banned(target);
+            command(action, &[], json!({ kind: name }))
+        }
+        (_, RegistryChange::AddToken(token), _) => command(
+            action,
+            &[&token.name],
+            json!({ "role": format!("{:?}", token.role).to_lowercase(), "groups": token.groups, "until": token.until.map(date) }),
+        ),
+        ("settings", ..) => command("settings set", &assignments(subject), json!({})),
+        ("stream add" | "stream change" | "queue add" | "queue change", _, Some((name, options))) => {
+            command(action, &[name], options)
+        }
+        ("backlog limit", _, Some((holder, Value::Object(mut options)))) => {
+            options.extend(holder.split_once(' ').map(|(kind, name)| (kind.to_owned(), name.into())));
+            command(action, &[], options.into())
+        }
+        _ => format!("# {action} {}", escaped(subject)),
+    }]
+}
+
+fn of_user(edit: &UserEdit) -> Vec<String> {
+    let list = |names: &[Box<str>]| if names.is_empty() { json!("") } else { json!(names) };
+    let mut options = json!({
+        "groups": edit.groups.as_ref().map(|groups| list(groups.names())),
+        "client_ids": edit.client_ids.as_deref().map(list),
+        "only_own_client_ids": edit.only_own_client_ids.map(|only| only.to_string()),
+        "until": edit.until.map(|until| until.map_or("never".to_owned(), date)),
+        "note": edit.note,
+    });
+    let (mut commands, of) = (Vec::new(), |action, options| command(action, &[&edit.name], options));
+    if edit.expects == Expects::Present {
+        let has_options = options.as_object().is_some_and(|all| all.values().any(|value| !value.is_null()));
+        commands.extend(has_options.then(|| of("user change", options)));
+        commands.extend(edit.secret.as_ref().map(|secret| match secret {
+            SecretEdit::Replace(_) | SecretEdit::Rotate(..) | SecretEdit::IfNone(_) => {
+                of("user passwd", json!({}))
+            }
+            SecretEdit::EndOld | SecretEdit::EndAll => {
+                format!("# a secret of the user {} was ended", escaped(&edit.name))
+            }
+        }));
+    } else {
+        options["no_secret"] = edit.secret.is_none().into();
+        commands.push(of("user add", options));
+    }
+    commands.extend((edit.is_disabled == Some(true)).then(|| of("user disable", json!({}))));
+    commands
+}
+
+/// Splits `a=1 GiB b=2` in front of each word with an equals sign.
+fn assignments(mut text: &str) -> Vec<&str> {
+    let mut all = Vec::new();
+    while let Some(at) = text.rfind('=').and_then(|sign| text[..sign].rfind(' ')) {
+        all.insert(0, &text[at + 1..]);
+        text = &text[..at];
+    }
+    [vec![text], all].concat()
+}
+
+fn banned(target: &BanTarget) -> (&'static str, String) {
+    match target {
+        BanTarget::ClientId(id) => ("client_id", id.to_string()),
+        BanTarget::User(name) => ("user", name.to_string()),
+        BanTarget::Address(network) => ("ip", network.to_string()),
+    }
+}
+
+fn date(at: Timestamp) -> String {
+    format!("{}Z", date_and_time(at.0).split('.').next().unwrap_or_default().replace(' ', "T"))
+}
+
+/// A line for a shell, with a flag for each option. It is a comment if this program would not accept it, or if one line cannot hold it.
+fn command(action: &str, arguments: &[&str], options: Value) -> String {
+    let mut words = Vec::from_iter(["quartet"].into_iter().chain(action.split(' ')).map(str::to_owned));
+    for (name, value) in options.as_object().into_iter().flatten() {
+        let is_list = value.is_array() || matches!(name.as_str(), "groups" | "client_ids");
+        let flag = name
+            .strip_suffix('s')
+            .filter(|_| is_list)
+            .unwrap_or(name)
+            .replace("from_stream", "stream")
+            .replace('_', "-");
+        for value in value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice) {
+            words.extend(match value {
+                Value::Null | Value::Bool(false) => None,
+                Value::Bool(true) => Some(format!("--{flag}")),
+                Value::String(text) => Some(format!("--{flag}={text}")),
+                other => Some(format!("--{flag}={other}")),
+            });
+        }
+    }
+    words.extend(arguments.iter().any(|word| word.starts_with('-')).then(|| "--".to_owned()));
+    words.extend(arguments.iter().map(|word| (*word).to_owned()));
+    let is_valid = words.iter().all(|word| escaped(word) == *word)
+        && PARSER.with_borrow_mut(|parser| parser.try_get_matches_from_mut(&words).is_ok());
+    let shown =
+        |word: &String| Vec::from_iter(word.splitn(2, '=').map(|part| quoted(Path::new(part)))).join("=");
+    format!("{}{}", if is_valid { "" } else { "# " }, Vec::from_iter(words.iter().map(shown)).join(" "))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_stay_text() {
+        let disable = |name| command("user disable", &[name], json!({}));
+        assert_eq!(disable("-a; b"), "quartet user disable -- '-a; b'");
+        assert!(disable("a\nb").starts_with("# ") && !disable("a\nb").contains('\n'));
+        assert_eq!(assignments("a=1 GiB b=2"), ["a=1 GiB", "b=2"]);
+    }
+}

@@ -1,0 +1,175 @@
+//! Publishes the messages of a lost site.
+
+use quartet_admin::Perform;
+use quartet_admin::sites::{self, OriginalKey, PublishSaved, SavedPublished};
+use quartet_broker::{
+    Capability, ClusterCommand, KeyScope, Message, MessageId, PublishKey, PublishOutcome, PublishedBy,
+    SavedMessage, SavedOutcome, ServerPacket, Timestamp, UNKEYED_FOR,
+};
+use quartet_clients::internal_connection::InternalConnection;
+use quartet_link::message_json::MessageJson;
+use quartet_replica::sites::Lineage;
+use tonic::Status;
+
+use super::publish::{HTTP_CLIENT_ID, HttpPublisher};
+use super::service::{Service, refused};
+
+/// Most messages of one command: some milliseconds of `apply`.
+const AT_ONCE: usize = 512;
+
+impl Perform<PublishSaved> for Service {
+    async fn perform(&self, request: PublishSaved) -> Result<SavedPublished, Status> {
+        let (mut counts, lineage, mut lines) =
+            (SavedPublished::default(), self.replica().status().lineage, Vec::new());
+        for line in request.messages {
+            if is_inherited(&line.key, &lineage) {
+                counts.repeated += 1;
+                continue;
+            }
+            let key = line.key.clone();
+            let mut saved = self.read_saved(line).map_err(|why| failed(&key, &why))?;
+            saved.message.retain &= request.keeps_retain;
+            lines.push((key, saved));
+        }
+        let (mut rest, mut most) = (&lines[..], AT_ONCE);
+        while let Some((key, first)) = rest.first() {
+            let outcomes = match Capability::RankedForks.is_in(self.replica().cluster_version()) {
+                true => {
+                    self.publish_saved(rest.iter().take(most).map(|(_, saved)| saved.clone()).collect()).await
+                }
+                false => self.publish_as_new(key, first).await?.map(|outcome| vec![outcome]),
+            };
+            let outcomes = outcomes.ok_or_else(|| failed(key, "the cluster has not confirmed it"))?;
+            for ((key, _), outcome) in rest.iter().zip(&outcomes) {
+                count(*outcome, &mut counts).map_err(|why| failed(key, &why))?;
+            }
+            // Broadcasts fill an entry early, and the rest of the command has crossed the log in vain.
+            (rest, most) = (&rest[outcomes.len()..], AT_ONCE.min(2 * outcomes.len()));
+        }
+        Ok(counts)
+    }
+}
+
+impl Service {
+    fn read_saved(&self, line: sites::SavedMessage) -> Result<SavedMessage, String> {
+        let sites::SavedMessage {
+            key,
+            client_id,
+            http_user,
+            user,
+            message_id,
+            date,
+            original_key,
+            message,
+            time: _,
+        } = line;
+        let mut message = serde_json::from_value::<MessageJson>(message)
+            .map_err(|error| error.to_string())?
+            .into_message()?;
+        self.check(&message)?;
+        let (client_id, user) =
+            (http_user.as_ref().map(|_| HTTP_CLIENT_ID.to_owned()).or(client_id), http_user.or(user));
+        let (is_judged, name) = (user.is_some(), |name: Option<String>| {
+            name.unwrap_or_default().try_into().map_err(|_| "its publisher has no valid name")
+        });
+        let saved_at = Some(date.map_or_else(|| self.replica().date(), Timestamp));
+        message.published_by = Some(
+            PublishedBy { client_id: name(client_id)?, user: name(user)?, is_republished: false, saved_at }
+                .into(),
+        );
+        message.id =
+            message_id.map(|id| MessageId::parse(&id).ok_or("its message_id is not valid")).transpose()?;
+        let place =
+            hashed(&key).unwrap_or_else(|| PublishKey(HttpPublisher::Saved(None).key(key.as_bytes())));
+        let key = original_key.map(|key| scoped(key).ok_or("its original_key is not valid")).transpose()?;
+        Ok(SavedMessage { place, key, is_judged, message })
+    }
+
+    async fn publish_saved(&self, messages: Vec<SavedMessage>) -> Option<Vec<SavedOutcome>> {
+        let mut connection =
+            self.handle.context.serves().then(|| InternalConnection::new(&self.handle.context))?;
+        let command = quartet_broker::PublishSaved {
+            requester: connection.id,
+            valid_until: self.replica().time().plus_seconds(UNKEYED_FOR),
+            messages,
+        };
+        match connection.ask(&ClusterCommand::PublishSaved(command)).await? {
+            ServerPacket::SavedPublished(outcomes) => Some(outcomes),
+            _ => None,
+        }
+    }
+
+    /// Before cluster version 6, the log can carry a saved message only as a new one.
+    async fn publish_as_new(&self, key: &str, saved: &SavedMessage) -> Result<Option<SavedOutcome>, Status> {
+        let user = saved
+            .message
+            .published_by
+            .as_ref()
+            .filter(|_| saved.is_judged)
+            .map(|by| by.user.as_str().to_owned());
+        let message = Message { published_by: None, id: None, ..saved.message.clone() };
+        let outcome = self
+            .publish(&HttpPublisher::Saved(user), Some(key.as_bytes()), message)
+            .await
+            .map_err(|status| failed(key, status.message()))?;
+        Ok(outcome.map(|outcome| match outcome {
+            PublishOutcome::Published => SavedOutcome::Published,
+            // A key names a place in a log, so only RETAIN or an edit can differ.
+            PublishOutcome::Repeated | PublishOutcome::KeyInUse => SavedOutcome::Repeated,
+            PublishOutcome::Denied => SavedOutcome::Denied,
+            PublishOutcome::Refused(limit) => SavedOutcome::Waits(Some(limit)),
+            PublishOutcome::TooManyKeys => SavedOutcome::Waits(None),
+        }))
+    }
+}
+
+fn count(outcome: SavedOutcome, counts: &mut SavedPublished) -> Result<(), String> {
+    match outcome {
+        SavedOutcome::Published => counts.published += 1,
+        SavedOutcome::Repeated => counts.repeated += 1,
+        SavedOutcome::Denied => counts.denied += 1,
+        SavedOutcome::Outdated => counts.outdated += 1,
+        SavedOutcome::Waits(Some(limit)) => return Err(format!("a limit is reached ({})", limit.name())),
+        SavedOutcome::Waits(None) => {
+            return Err("the idempotency keys of the last 10 minutes fill their room; run this again later"
+                .to_owned());
+        }
+    }
+    Ok(())
+}
+
+/// Whether this cluster has the entry that a key names. The file was then saved for a promotion that has been taken back.
+fn is_inherited(key: &str, lineage: &Lineage) -> bool {
+    let mut parts = key.split('-');
+    let mut place = || {
+        Some((
+            u128::from_str_radix(parts.next()?, 16).ok()?,
+            parts.next()?.parse().ok()?,
+            parts.next()?.parse().ok()?,
+        ))
+    };
+    place().is_some_and(|(cluster_id, term, index)| {
+        cluster_id == lineage.cluster_id
+            || lineage.cut_of(cluster_id).is_some_and(|cut| !cut.lacks(term, index))
+    })
+}
+
+fn failed(key: &str, why: &str) -> Status {
+    refused(format!("the message {key}: {why}"))
+}
+
+fn hashed(text: &str) -> Option<PublishKey> {
+    u128::from_str_radix(text, 16)
+        .ok()
+        .filter(|_| text.len() == 32)
+        .map(|hash| PublishKey(hash.to_be_bytes()))
+}
+
+fn scoped(key: OriginalKey) -> Option<(PublishKey, KeyScope)> {
+    Some(match key {
+        OriginalKey::Mqtt { user, key } => {
+            (PublishKey([0; 16]), KeyScope::Mqtt { user: user.try_into().ok()?, key: key.try_into().ok()? })
+        }
+        OriginalKey::Http(hash) => (hashed(&hash)?, KeyScope::Http),
+    })
+}

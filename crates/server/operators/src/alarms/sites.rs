@@ -1,0 +1,63 @@
+//! What a promotion has left undone, and what would fail after the next one.
+
+use quartet_admin::alarms::{Alarm, AlarmKind};
+use quartet_replica::Status;
+use quartet_units::words;
+
+use crate::handle::Handle;
+
+/// The paused links: those that a promotion has paused and for which messages wait, or else all others.
+pub(super) fn paused_links(
+    handle: &Handle,
+    status: &Status,
+    is_forgotten: bool,
+) -> impl Iterator<Item = Alarm> {
+    let promoted_at =
+        status.lineage.promoted_site().and(status.lineage.predecessors.last()).map(|cut| cut.index);
+    handle.links.reports(&handle.replica).into_iter().filter(|link| link.view.link.paused).filter_map(
+        move |link| {
+            let (name, is_since_promotion) =
+                (link.view.name.as_str(), Some(link.view.link.changed_at.0) <= promoted_at);
+            let since = if is_since_promotion { " since the promotion" } else { "" };
+            let waiting = link
+                .oldest
+                .map(|age| format!(", and a message has waited for {}", words::span(age.as_secs() * 1000)));
+            let cause = format!("the link {name} is paused{since}{}", waiting.as_deref().unwrap_or_default());
+            ((is_since_promotion && waiting.is_some()) == is_forgotten).then(|| {
+                Alarm::new(
+                    AlarmKind::LinkPaused,
+                    name,
+                    cause,
+                    format!("check its target, then run quartet link resume {name}"),
+                )
+            })
+        },
+    )
+}
+
+/// The links that a standby could not run. Elsewhere such a link fails, which is an alarm of its own. Blocks.
+pub(super) fn missing_secrets(handle: &Handle) -> Vec<Alarm> {
+    let lacks = |link: quartet_metrics::links::LinkReport| {
+        let (name, remedy) = (link.view.name.as_str(), handle.links.lacks_secret(&link.view)?);
+        Some(Alarm::new(
+            AlarmKind::SecretMissing,
+            name,
+            format!("the link {name} would fail in this site"),
+            remedy,
+        ))
+    };
+    handle
+        .links
+        .reports(&handle.replica)
+        .into_iter()
+        .filter(|link| !link.view.link.paused)
+        .filter_map(lacks)
+        .collect()
+}
+
+/// A main site that has lost all its disks may have formed a new cluster while its standby was down.
+pub(super) fn stranger(status: &Status) -> Option<Alarm> {
+    let has_sites = status.members.iter().any(|member| !member.placement.site.is_empty());
+    (has_sites && status.is_called_by_stranger && status.lineage.predecessors.is_empty()).then(|| Alarm::new(AlarmKind::OtherCluster, "", "a node of another cluster takes it for its member",
+"if that is a standby with the data that you expect here, stop this cluster and promote that site; else stop that node"))
+}

@@ -1,0 +1,94 @@
+//! A node prepares to join another cluster, while it still runs on its own data. If anything fails, it has lost nothing.
+//!
+//! ```text
+//!   recovering/: the new state and an empty log ─► the file `successor` ─► the node starts anew, and swaps (disk/fenced.rs)
+//! ```
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quartet_broker::Mutants;
+use quartet_raft_log::{Identity, Vote};
+use quartet_replica_core::sites::MemberRecord;
+use quartet_replica_core::sites::fence::Greeting;
+use quartet_replica_core::sites::rejoin::{Way, way};
+
+use crate::Error;
+use crate::config::MemoryShares;
+use crate::disk::checkpoint::Checkpoints;
+use crate::disk::{blocking, data_directory, fenced, new_cluster};
+use crate::formed::Formed;
+use crate::peers::channels::bulk_client;
+use crate::peers::{proto, rebuild};
+
+/// The pause after a copy has failed. The next one begins from the start.
+const AGAIN: Duration = Duration::from_secs(2);
+
+/// Makes the replica fail with [`Error::Follows`] once all is prepared. `free_id` is this node's Raft id in the cluster of `source`, or 0.
+pub(super) async fn follow(formed: &Formed, source: &MemberRecord, other: &Greeting, free_id: u64) {
+    let Some(way) = way(other, free_id > 0, Mutants::default()) else { return };
+    let steps = async {
+        let config = Arc::clone(&formed.config);
+        blocking(move || new_cluster::begin(&config)).await??;
+        if way == Way::Copy {
+            tracing::warn!("the cluster of {source} takes the place of this one: copying its state");
+            copy(
+                formed,
+                source,
+                Identity {
+                    cluster_id: other.lineage.cluster_id,
+                    node_id: free_id,
+                    name: formed.config.name.clone(),
+                },
+            )
+            .await?;
+        }
+        fenced::name_successor(&formed.config, &other.lineage)
+    };
+    match steps.await {
+        Ok(()) => formed.shutdown.fail(Error::Follows),
+        Err(error) => {
+            tracing::warn!(
+                "this node keeps its data, and tries again to join the cluster of {source}: {error}"
+            );
+            // Half a copy may fill the disk.
+            let config = Arc::clone(&formed.config);
+            blocking(move || data_directory::finish_recovery(&config)).await.ok();
+            tokio::time::sleep(AGAIN).await;
+        }
+    }
+}
+
+async fn copy(
+    Formed { config, .. }: &Formed,
+    source: &MemberRecord,
+    identity: Identity,
+) -> Result<(), Error> {
+    let failed = |status: tonic::Status| Error::Members {
+        what: status.message().to_owned(),
+        remedy: "check that node and the network",
+    };
+    let mut client =
+        bulk_client(&*config.dial, &source.name, &source.peer_address, config.limits.grpc_message)
+            .map_err(failed)?;
+    let parts = client
+        .copy_state(proto::CopyStateRequest { name: config.name.clone() })
+        .await
+        .map_err(failed)?
+        .into_inner();
+    let (dir, memory) = (
+        data_directory::checkpoints_below(&data_directory::recovering_dir(config)),
+        MemoryShares::of(config),
+    );
+    let (checkpoints, _) =
+        blocking(move || Checkpoints::open(&dir, identity.cluster_id, Arc::default(), false, memory))
+            .await??;
+    let (meta, _) = rebuild::receive(parts, &Arc::new(checkpoints)).await?.map_err(failed)?;
+    // No node has the id 0, so every leader of that term is accepted.
+    new_cluster::create_log(
+        config,
+        &identity,
+        &Vote::new(meta.last_log_id.map_or(0, |last| last.leader_id.term), 0),
+    )
+    .await
+}

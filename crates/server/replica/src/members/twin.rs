@@ -1,0 +1,30 @@
+//! Keeps a copy of a disk from taking the place of its running original.
+//!
+//! The copy would begin a later boot. The cluster would then take the original for an old disk, and stop it.
+
+use quartet_broker::NodeId;
+use quartet_raft_log::Identity;
+
+use super::formation::ask;
+use crate::Error;
+use crate::config::Config;
+use crate::view::View;
+
+/// Asks this node's address in the membership, before it calls any peer. That may take two seconds, so a node that has no site and has not
+/// moved leaves it out.
+pub(crate) async fn check(
+    config: &Config,
+    view: &View,
+    identity: &Identity,
+    incarnation: u64,
+) -> Result<(), Error> {
+    let address = view.roster.read().member(NodeId(identity.node_id)).map(|own| own.peer_address.clone());
+    let is_in_doubt = |address: &String| *address != config.peer_address || !config.placement.site.is_empty();
+    let Some(address) = address.filter(is_in_doubt) else { return Ok(()) };
+    let is_taken = ask(config, &config.name, &address).await.is_ok_and(|hello| {
+        hello.cluster_id[..] == identity.cluster_id.to_be_bytes()
+            && hello.node_id == identity.node_id
+            && hello.incarnation != incarnation
+    });
+    if is_taken { Err(Error::Twin { address }) } else { Ok(()) }
+}
