@@ -1,6 +1,8 @@
 //! One random history: what clients and an operator do, told to the broker and to the model.
 
+mod connections;
 mod operator;
+mod publishers;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -327,163 +329,6 @@ impl History {
         self.model.no_job_waits()
     }
 
-    fn note(&mut self) -> Note {
-        self.notes += 1;
-        // The content of a QoS 2 message is hashed, so those are small.
-        let (size, qos) = self.pick(&[(0, 1), (0, 2), (LARGE, 1)]);
-        Note {
-            number: self.notes,
-            topic: self.pick(&TOPICS[..4]),
-            size: size + self.notes,
-            qos,
-            retain: self.below(5) == 0,
-            expires: self.below(6) == 0,
-        }
-    }
-
-    fn connection(&self, client: usize) -> ConnectionId {
-        ConnectionId {
-            node: self.origin.node,
-            boot: self.origin.boot,
-            serial: self.subject.broker.index().0 * SERIALS + client as u64,
-        }
-    }
-
-    fn connect(&mut self, client: usize) -> Outcome {
-        if self.model.withdrawn.contains(&client) {
-            return Ok(());
-        }
-        if client == RUNNER {
-            return self.connect_as(client, true, false, None);
-        }
-        let will =
-            Some(self.note()).filter(|will| self.below(2) == 0 && self.model.allows(client, will.topic));
-        let (lasts, is_clean) = (self.below(4) > 0, self.below(8) == 0);
-        self.has_token[client] = self.below(5) == 0;
-        self.connect_as(client, lasts, is_clean, will)
-    }
-
-    fn connect_as(&mut self, client: usize, lasts: bool, clean_start: bool, will: Option<Note>) -> Outcome {
-        if clean_start {
-            self.model.end_session(client);
-        }
-        let (connection, read_at, window) =
-            (self.connection(client), self.subject.broker.index(), self.pick(&[1, 3, 20]));
-        self.model.sessions[client].is_old = client != RUNNER && self.below(4) == 0;
-        let session = &mut self.model.sessions[client];
-        (session.is_connected, session.lasts, session.will, session.window, self.peers[client].0) =
-            (true, lasts, will, usize::from(window), connection);
-        if client == RUNNER {
-            return self.run(ClusterCommand::TakeLink(TakeLink {
-                name: text("out"),
-                runner: connection,
-                read_at,
-                window,
-            }));
-        }
-        let not_granted = (self.has_grants && self.below(2) == 0).then(|| self.pick(&TOPICS));
-        (self.model.sessions[client].not_granted, self.subject.grants[client]) =
-            (not_granted, commands::grants(not_granted));
-        if not_granted.is_some() {
-            self.model.all_meet(Feature::Token);
-            self.model.follow_acl();
-        }
-        self.run(ConnectionCommand::Connect(Connect {
-            connection,
-            read_at,
-            client_id: text(name(client)),
-            principal: Principal(text(name(client))),
-            version: if self.model.sessions[client].is_old { Version::V3_1_1 } else { Version::V5 },
-            clean_start,
-            session_expiry: if lasts { u32::MAX } else { 0 },
-            receive_maximum: window,
-            will: will.map(|will| Will { message: commands::message(will, ""), delay_interval: 0 }),
-            address: None,
-            maximum_packet_size: None,
-            login: commands::login(client),
-            grants: self.subject.grants[client].clone(),
-        }))
-    }
-
-    fn disconnect(&mut self, client: usize) -> Outcome {
-        let ((connection, session), will_due) = (self.peers[client], self.below(4) > 0);
-        self.model.disconnect(client, will_due);
-        self.run(ConnectionCommand::Disconnect(Disconnect {
-            will_due,
-            ..Disconnect::lost(connection, session)
-        }))
-    }
-
-    fn subscribe(&mut self, client: usize, way: Way) -> Outcome {
-        let (qos, session) = (
-            self.pick(&[QoS::AtLeastOnce, QoS::AtLeastOnce, QoS::ExactlyOnce]),
-            &self.model.sessions[client],
-        );
-        // Its node refuses what its token does not grant.
-        let is_refused = session.not_granted.is_some() && !self.model.grants(client, way);
-        if !session.is_connected || session.ways.contains(&way) || is_refused {
-            return Ok(());
-        }
-        self.ask(commands::subscribe(self.peers[client], way, qos), |Self { model, .. }, is_granted| {
-            if is_granted {
-                model.subscribe(client, way);
-            }
-            require(is_granted == model.grants(client, way), "the ACL decides who subscribes", (client, way))
-        })
-    }
-
-    fn publish(&mut self, client: usize) -> Outcome {
-        let (note, peer) = (self.note(), self.peers[client]);
-        match self.below(4) {
-            _ if client == RUNNER => self.offer(commands::relay(peer, note), None, |model, is_accepted| {
-                model.offer(note, None, Feature::FromLink, is_accepted)
-            }),
-            1 if self.below(2) == 0 => self.publish_at_qos0(client, Note { qos: 0, ..note }),
-            roll => {
-                let by = if roll == 0 { Feature::Delayed } else { Feature::Publish };
-                self.outboxes[client].push((note, by));
-                self.offer(commands::publish(peer, note, &prefix(by)), Some(client), |model, is_accepted| {
-                    model.offer(note, Some(client), by, is_accepted)
-                })
-            }
-        }
-    }
-
-    /// A program that has restarted does not know what became of a message. It sends that again as a new packet.
-    fn publish_again(&mut self, client: usize) -> Outcome {
-        let at = self.below(self.outboxes[client].len().max(1));
-        let Some((note, by)) = self.outboxes[client].get(at).copied() else { return Ok(()) };
-        self.notes += 1;
-        let command = commands::publish_as(self.peers[client], note, &prefix(by), self.notes);
-        self.offer(command, Some(client), |model, is_accepted| {
-            model.offer_again(note, client, by, is_accepted)
-        })
-    }
-
-    /// A stream or a link wants each topic, so these messages take the log too.
-    fn publish_at_qos0(&mut self, client: usize, note: Note) -> Outcome {
-        self.model.publish_unasked(note, client, Feature::Qos0);
-        self.run(commands::publish(self.peers[client], note, ""))
-    }
-
-    fn offer(
-        &mut self,
-        command: Command,
-        user: Option<usize>,
-        judge: impl FnOnce(&mut Model, bool) -> Outcome,
-    ) -> Outcome {
-        let mut is_refused = false;
-        self.ask(command, |history, is_accepted| {
-            is_refused = !is_accepted;
-            judge(&mut history.model, is_accepted)
-        })?;
-        // MQTT 3.1.1 has no refusal. Such a client is kept waiting, and gives up.
-        let waits = |client: &usize| {
-            is_refused && self.model.sessions[*client].is_old && self.model.sessions[*client].is_connected
-        };
-        user.filter(waits).map_or(Ok(()), |client| self.disconnect(client))
-    }
-
     fn answer(&mut self, client: usize, sent: Sent, answer: Answer) -> Outcome {
         self.model.answer(client, sent, answer);
         self.ask(commands::answer(self.peers[client], sent, answer), |Self { model, subject, .. }, _| {
@@ -496,8 +341,4 @@ impl History {
         self.model.wait(seconds);
         self.run(ClusterCommand::AdvanceTime(AdvanceTime))
     }
-}
-
-fn prefix(by: Feature) -> String {
-    if by == Feature::Delayed { format!("$delayed/{LIFE}/") } else { String::new() }
 }
