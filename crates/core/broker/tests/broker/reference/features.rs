@@ -27,20 +27,23 @@ pub(crate) enum Feature {
     Expiry,
     BadWorker,
     Mqtt311,
+    SessionEnd,
+    Age,
     Checkpoint,
     Restore,
 }
 
 use Feature::*;
 
-const ALL: [Feature; 24] = [
+const ALL: [Feature; 26] = [
     Publish, Qos0, Will, Delayed, FromLink, Repeated, Http, DeadLetter, Live, Retained, Shared, Stream, Job,
-    ToLink, AclChange, Token, Withdrawal, Limit, Budget, Expiry, BadWorker, Mqtt311, Checkpoint, Restore,
+    ToLink, AclChange, Token, Withdrawal, Limit, Budget, Expiry, BadWorker, Mqtt311, SessionEnd, Age,
+    Checkpoint, Restore,
 ];
 
 /// A set of features.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Met(u32);
+pub(crate) struct Met(u64);
 
 impl Met {
     pub(crate) fn add(&mut self, feature: Feature) {

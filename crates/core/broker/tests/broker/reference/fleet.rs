@@ -4,7 +4,7 @@ use quartet_broker::*;
 use quartet_packet::{QoS, Version};
 
 use crate::reference::commands::{self, filter, text};
-use crate::reference::model::{Note, Way};
+use crate::reference::model::{Note, Timer, Way};
 use crate::reference::subject::{SERIALS, Seen, Subject};
 
 const BUDGET: u64 = 4 << 20;
@@ -106,6 +106,7 @@ impl Fleet {
             qos: 1,
             retain: false,
             expires: false,
+            timer: Timer::USUAL,
         };
         let seen = self.run(commands::request(self.connection(), note, None));
         seen.iter().any(|(_, seen)| matches!(seen, Seen::Accepted(true)))

@@ -1,6 +1,8 @@
 //! One random history: what clients and an operator do, told to the broker and to the model.
 
 mod connections;
+mod extras;
+mod known_faults;
 mod operator;
 mod publishers;
 
@@ -9,10 +11,11 @@ use std::collections::{BTreeMap, VecDeque};
 use quartet_broker::*;
 use quartet_packet::{QoS, Version};
 
+use self::extras::Extra;
 use crate::reference::commands::{self, LARGE, Peer, WAYS, name, text};
 use crate::reference::features::Feature;
 use crate::reference::model::{
-    Answer, CLIENTS, Finding, LIFE, Model, Note, Outcome, RETAINED, RUNNER, Sent, TOPICS, Way, require,
+    Answer, CLIENTS, Finding, Model, Note, Outcome, RETAINED, RUNNER, Sent, TOPICS, Way, require,
 };
 use crate::reference::subject::{SERIALS, Seen, Subject};
 
@@ -40,20 +43,23 @@ pub(crate) struct History {
     has_grants: bool,
     /// Whether an operator changes the queue, the stream and the link meanwhile, and clients unsubscribe. Every third seed has that.
     has_changes: bool,
+    extras: Vec<Extra>,
+    /// The client whose connection the next command has to close.
+    closing: Option<usize>,
     random: u64,
     notes: usize,
     is_traced: bool,
 }
 
 impl History {
-    pub(crate) fn play(seed: u64, mutants: Mutants, is_traced: bool) -> Result<Model, Finding> {
+    fn new(seed: u64, mutants: Mutants, is_traced: bool) -> Self {
         let mut broker = Broker::new(seed, Settings::default());
         broker.set_mutants(mutants);
         let origin @ Origin { node, boot } = Origin { node: NodeId(1), boot: Boot(1) };
         let (model, has_token, withheld, backup, notes) = Default::default();
         let (subject, peers) =
             (Subject::new(broker), [(ConnectionId { node, boot, serial: 0 }, SessionSlot(0)); CLIENTS + 1]);
-        let mut history = Self {
+        Self {
             subject,
             model,
             peers,
@@ -67,13 +73,22 @@ impl History {
             has_restarts: seed.is_multiple_of(2),
             has_grants: seed.is_multiple_of(4),
             has_changes: seed.is_multiple_of(3),
+            extras: Vec::new(),
+            closing: None,
             random: seed,
             notes,
             is_traced,
-        };
+        }
+    }
+
+    pub(crate) fn play(seed: u64, mutants: Mutants, is_traced: bool) -> Result<Model, Finding> {
+        let mut history = Self::new(seed, mutants, is_traced);
+        history.choose_extras(seed);
         history.set_up()?;
+        history.set_up_extras()?;
         for _ in 0..STEPS {
             history.step()?;
+            history.extra_step()?;
             // A leader's reads take their time.
             if history.below(4) > 0 {
                 history.settle()?;
@@ -204,6 +219,7 @@ impl History {
     fn heal(&mut self) -> Outcome {
         self.change_acl(0)?;
         self.has_grants = false;
+        self.extras.clear();
         for client in 0..CLIENTS {
             if self.model.sessions[client].not_granted.is_some() {
                 self.disconnect(client)?;
@@ -256,6 +272,7 @@ impl History {
         for (client, seen) in all {
             match seen {
                 Seen::Accepted(_) => {}
+                Seen::Closed(_) if self.closing == Some(client) => self.closing = None,
                 Seen::Replaying => self.replaying.push(self.peers[client]),
                 Seen::Connected(slot) => self.peers[client].1 = slot,
                 Seen::Message(sent, is_withheld) => {
@@ -290,6 +307,7 @@ impl History {
                 }
             }
         }
+        require(self.closing.is_none(), "a connection without a session is closed", self.closing)?;
         require(
             self.subject.positions().end == self.model.last_position + 1,
             "a stream has what is published, and nothing else",
@@ -326,6 +344,7 @@ impl History {
                 }
             })?;
         }
+        self.model.no_timer_is_late()?;
         self.model.no_job_waits()
     }
 
@@ -337,8 +356,19 @@ impl History {
         })
     }
 
+    /// Time stops at each deadline of a session, as the leader's ticks do.
     fn wait(&mut self, seconds: u64) -> Outcome {
-        self.model.wait(seconds);
-        self.run(ClusterCommand::AdvanceTime(AdvanceTime))
+        let end = self.model.now + seconds;
+        let mut order = Vec::from_iter(0..CLIENTS);
+        order.sort_by_key(|client| self.peers[*client].1);
+        loop {
+            let next = self.model.next_deadline().map_or(end, |deadline| deadline.min(end));
+            self.model.wait(next - self.model.now);
+            self.model.pass_deadlines(&order);
+            self.run(ClusterCommand::AdvanceTime(AdvanceTime))?;
+            if next == end {
+                return Ok(());
+            }
+        }
     }
 }

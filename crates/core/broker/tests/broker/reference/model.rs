@@ -6,6 +6,8 @@ mod timers;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(crate) use timers::{Delay, Timer};
+
 use crate::reference::features::{Feature, Met};
 use crate::reference::jobs::Job;
 
@@ -52,6 +54,8 @@ pub(crate) struct Note {
     pub(crate) qos: u8,
     pub(crate) retain: bool,
     pub(crate) expires: bool,
+    /// It counts only if the message is published as a delayed one.
+    pub(crate) timer: Timer,
 }
 
 #[derive(Clone, Debug)]
@@ -89,6 +93,11 @@ pub(crate) struct Sent {
 pub(crate) struct Session {
     pub(crate) is_connected: bool,
     pub(crate) lasts: bool,
+    /// Seconds that it outlasts its connection, unless that is for ever.
+    pub(crate) expiry: Option<u64>,
+    pub(crate) will_delay: u64,
+    /// When its last connection ended.
+    left_at: u64,
     /// Its client speaks MQTT 3.1.1.
     pub(crate) is_old: bool,
     /// The topic that the token of its connection does not let it receive.
@@ -108,6 +117,10 @@ pub(crate) struct Session {
 #[derive(Clone, Default)]
 pub(crate) struct Model {
     pub(crate) now: u64,
+    /// Seconds that the date is ahead of the elapsed time.
+    date_ahead: u64,
+    /// Most seconds that a new message waits for an owner.
+    pub(crate) ages: BTreeMap<Owner, u64>,
     pub(crate) sessions: [Session; CLIENTS + 1],
     pub(crate) debts: Vec<Debt>,
     /// The topics that each user may neither publish nor receive.

@@ -44,6 +44,14 @@ impl Model {
         bytes
     }
 
+    fn is_near_budget(&self, sizes: &Sizes) -> bool {
+        sizes.values().map(|(_, bytes)| bytes).sum::<usize>() / 8 * 9 >= self.budget
+    }
+
+    pub(crate) fn may_pass_budget(&self, new: &[Debt]) -> bool {
+        self.is_near_budget(&self.sizes(new))
+    }
+
     /// The limit that an owner may have passed.
     fn passed(&self, owner: Owner, sizes: &Sizes) -> Option<Feature> {
         let (messages, own) = sizes.get(&owner).copied().unwrap_or_default();
@@ -52,7 +60,7 @@ impl Model {
         if messages + replays > self.rule(owner).0 || owner == Owner::Stream && own > self.stream_maximum {
             return Some(Feature::Limit);
         }
-        if sizes.values().map(|(_, bytes)| bytes).sum::<usize>() / 8 * 9 < self.budget {
+        if !self.is_near_budget(sizes) {
             return None;
         }
         // Owners that are clearly larger give way first, unless they keep. A work queue always keeps the first job of each key.

@@ -1,6 +1,7 @@
 //! How the clients of a history connect, subscribe and leave.
 
 use super::*;
+use crate::reference::model::Session;
 
 impl History {
     pub(super) fn connection(&self, client: usize) -> ConnectionId {
@@ -32,6 +33,10 @@ impl History {
         clean_start: bool,
         will: Option<Note>,
     ) -> Outcome {
+        if self.model.sessions[client].is_connected {
+            self.closing = Some(client);
+            self.model.disconnect(client, true);
+        }
         if clean_start {
             self.model.end_session(client);
         }
@@ -56,16 +61,27 @@ impl History {
             self.model.all_meet(Feature::Token);
             self.model.follow_acl();
         }
+        let is_new = !self.model.sessions[client].is_old;
+        let expiry = (is_new && lasts && self.rolls(Extra::Deadlines, 2)).then(|| self.pick(&[2, 7, 20]));
+        let will_delay = if is_new && self.has(Extra::Deadlines) { self.pick(&[0, 1, 4, 10]) } else { 0 };
+        (self.model.sessions[client].expiry, self.model.sessions[client].will_delay) = (expiry, will_delay);
+        self.send_connect(client, clean_start)
+    }
+
+    /// Tells the broker of the connection that the model has.
+    pub(super) fn send_connect(&mut self, client: usize, clean_start: bool) -> Outcome {
+        let Session { lasts, expiry, will, will_delay, window, .. } = self.model.sessions[client];
         self.run(ConnectionCommand::Connect(Connect {
-            connection,
-            read_at,
+            connection: self.peers[client].0,
+            read_at: self.subject.broker.index(),
             client_id: text(name(client)),
             principal: Principal(text(name(client))),
             version: if self.model.sessions[client].is_old { Version::V3_1_1 } else { Version::V5 },
             clean_start,
-            session_expiry: if lasts { u32::MAX } else { 0 },
-            receive_maximum: window,
-            will: will.map(|will| Will { message: commands::message(will, ""), delay_interval: 0 }),
+            session_expiry: if lasts { expiry.map_or(u32::MAX, |expiry| expiry as u32) } else { 0 },
+            receive_maximum: window as u16,
+            will: will
+                .map(|will| Will { message: commands::message(will, ""), delay_interval: will_delay as u32 }),
             address: None,
             maximum_packet_size: None,
             login: commands::login(client),
@@ -89,7 +105,11 @@ impl History {
         );
         // Its node refuses what its token does not grant.
         let is_refused = session.not_granted.is_some() && !self.model.grants(client, way);
-        if !session.is_connected || session.ways.contains(&way) || is_refused {
+        if !session.is_connected
+            || session.ways.contains(&way)
+            || is_refused
+            || self.would_read_with_age(client, way)
+        {
             return Ok(());
         }
         self.ask(commands::subscribe(self.peers[client], way, qos), |Self { model, .. }, is_granted| {

@@ -2,7 +2,7 @@
 
 use quartet_broker::*;
 
-use super::History;
+use super::{Extra, History};
 use crate::reference::commands::{self, name, text};
 use crate::reference::features::Feature;
 use crate::reference::model::{CLIENTS, Outcome, Owner, RUNNER, TOPICS, require};
@@ -78,6 +78,22 @@ impl History {
         Ok(())
     }
 
+    pub(super) fn cancel_delayed(&mut self) -> Outcome {
+        let topic = self.pick(&TOPICS[..4]);
+        let cancelled =
+            self.model.debts.extract_if(.., |debt| debt.by == Feature::Delayed && debt.note.topic == topic);
+        let cancelled = Vec::from_iter(cancelled.map(|debt| debt.note.number));
+        let numbers = self
+            .subject
+            .broker
+            .delayed()
+            .after(None, &Calendar::default())
+            .filter(|one| cancelled.contains(&self.subject.number(one.handle())))
+            .map(|one| one.number)
+            .collect();
+        self.run(ClusterCommand::CancelDelayed(CancelDelayed { numbers }))
+    }
+
     /// Denies each user so many topics.
     pub(super) fn change_acl(&mut self, topics: usize) -> Outcome {
         self.model.all_meet(Feature::AclChange);
@@ -99,6 +115,7 @@ impl History {
 
     pub(super) fn withdraw(&mut self, client: usize, is_withdrawn: bool) -> Outcome {
         if is_withdrawn {
+            self.leave_with_delayed_will(client)?;
             self.model.all_meet(Feature::Withdrawal);
             self.model.withdrawn.insert(client);
         } else {
@@ -117,6 +134,7 @@ impl History {
         if self.model.withdrawn.contains(&client) {
             return Ok(());
         }
+        self.leave_with_delayed_will(client)?;
         self.model.remove_user(client);
         self.outboxes[client].clear();
         self.change_registry(RegistryChange::RemoveUser(name(client).into()))?;
@@ -151,8 +169,15 @@ impl History {
             queue => (Owner::Queue(queue), RuleHolder::Session(text(&format!("$link/{queue}/queue")))),
         };
         self.model.limits.insert(owner, (most, when_full == WhenQueueFull::Keep));
-        let rule =
-            QueueRule { messages: Some(most as u64), when_full: Some(when_full), ..QueueRule::default() };
+        let age = (self.rolls(Extra::Ages, 2) && !self.is_reader(owner)).then(|| self.pick(&[3, 8, 20]));
+        self.model.ages.remove(&owner);
+        self.model.ages.extend(age.map(|age| (owner, u64::from(age))));
+        let rule = QueueRule {
+            age,
+            messages: Some(most as u64),
+            when_full: Some(when_full),
+            ..QueueRule::default()
+        };
         self.run(ClusterCommand::SetQueueRule(SetQueueRule {
             holder,
             rule,
@@ -167,8 +192,9 @@ impl History {
             return Ok(());
         };
         let lost = std::mem::replace(&mut self.model, model);
-        self.subject = subject;
-        self.subject.broker.restore(Timestamp(self.model.now * 1000), [node]);
+        (self.subject, self.peers) = (subject, peers);
+        self.model.restart_deadlines();
+        self.subject.broker.restore(Timestamp(self.model.date() * 1000), [node]);
         self.model.last_position = self.subject.positions().end - 1;
         require(
             self.model.last_position >= lost.last_position,

@@ -1,6 +1,7 @@
 //! What publishers do in a history.
 
 use super::*;
+use crate::reference::model::{Delay, LIFE, Timer};
 
 impl History {
     pub(super) fn note(&mut self) -> Note {
@@ -14,7 +15,25 @@ impl History {
             qos,
             retain: self.below(5) == 0,
             expires: self.below(6) == 0,
+            timer: self.timer(),
         }
+    }
+
+    fn timer(&mut self) -> Timer {
+        if !self.has(Extra::Timers) {
+            return Timer::USUAL;
+        }
+        let seconds = self.pick(&[1, LIFE, LIFE, 30]);
+        Timer {
+            delay: self.pick(&[Delay::Seconds(seconds), Delay::Date(self.model.date() + seconds)]),
+            key: self.pick(&[None, Some('x'), Some('x'), Some('y')]),
+        }
+    }
+
+    pub(super) fn cancel_timer(&mut self, client: usize) -> Outcome {
+        let note =
+            Note { timer: Timer { delay: Delay::Cancel, key: Some('x') }, retain: false, ..self.note() };
+        self.send(client, note, Feature::Delayed)
     }
 
     pub(super) fn publish(&mut self, client: usize) -> Outcome {
@@ -26,12 +45,17 @@ impl History {
             1 if self.below(2) == 0 => self.publish_at_qos0(client, Note { qos: 0, ..note }),
             roll => {
                 let by = if roll == 0 { Feature::Delayed } else { Feature::Publish };
-                self.outboxes[client].push((note, by));
-                self.offer(commands::publish(peer, note, &prefix(by)), Some(client), |model, is_accepted| {
-                    model.offer(note, Some(client), by, is_accepted)
-                })
+                self.send(client, note, by)
             }
         }
+    }
+
+    fn send(&mut self, client: usize, note: Note, by: Feature) -> Outcome {
+        self.outboxes[client].push((note, by));
+        let command = commands::publish(self.peers[client], note, &prefix(note, by));
+        self.offer(command, Some(client), |model, is_accepted| {
+            model.offer(note, Some(client), by, is_accepted)
+        })
     }
 
     /// A program that has restarted does not know what became of a message. It sends that again as a new packet.
@@ -39,7 +63,7 @@ impl History {
         let at = self.below(self.outboxes[client].len().max(1));
         let Some((note, by)) = self.outboxes[client].get(at).copied() else { return Ok(()) };
         self.notes += 1;
-        let command = commands::publish_as(self.peers[client], note, &prefix(by), self.notes);
+        let command = commands::publish_as(self.peers[client], note, &prefix(note, by), self.notes);
         self.offer(command, Some(client), |model, is_accepted| {
             model.offer_again(note, client, by, is_accepted)
         })
@@ -70,6 +94,11 @@ impl History {
     }
 }
 
-fn prefix(by: Feature) -> String {
-    if by == Feature::Delayed { format!("$delayed/{LIFE}/") } else { String::new() }
+fn prefix(note: Note, by: Feature) -> String {
+    let key = note.timer.key.map(|key| format!(":{key}")).unwrap_or_default();
+    match note.timer.delay {
+        _ if by != Feature::Delayed => String::new(),
+        Delay::Seconds(number) | Delay::Date(number) => format!("$delayed/{number}{key}/"),
+        Delay::Cancel => format!("$delayed/cancel{key}/"),
+    }
 }

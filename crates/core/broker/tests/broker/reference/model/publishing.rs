@@ -9,7 +9,11 @@ impl Model {
             note.topic.split('/').next().unwrap_or_default(),
             if note.expires { self.now + LIFE } else { u64::MAX },
         );
-        let debt = |owner, by| Debt::new(owner, note, by, until);
+        let debt = |owner, by| {
+            // A reader gets from its stream what its queue has dropped.
+            let age = self.ages.get(&owner).filter(|_| by != Feature::Stream);
+            Debt::new(owner, note, by, age.map_or(until, |age| until.min(self.now + age)))
+        };
         let in_stream = |owner| {
             self.is_streamed(note.topic)
                 .then(|| Debt { position: self.last_position + 1, ..debt(owner, Feature::Stream) })
@@ -77,21 +81,16 @@ impl Model {
         {
             return require(!is_accepted, "the limit of retained messages refuses", note);
         }
-        let timer = user
-            .filter(|_| by == Feature::Delayed)
-            .map(|user| Debt::new(Owner::Timers(user), note, by, self.now + LIFE));
-        let debts = timer.clone().map_or_else(|| self.debts_for(note), |timer| vec![timer]);
+        self.used_keys.extend(is_accepted.then_some(note.number));
+        if let Some(user) = user.filter(|_| by == Feature::Delayed) {
+            return self.offer_timer(note, user, is_accepted);
+        }
+        let debts = self.debts_for(note);
         let (may_refuse, must_refuse) = (!self.press(&debts).is_empty(), self.must_refuse(&debts));
-        let may_refuse = may_refuse
-            || timer.is_some()
-                && (note.retain || self.debts_for(note).iter().any(|debt| self.may_be_full(debt.owner)));
         require(is_accepted || may_refuse, "a publisher is refused only for a full receiver", note)?;
         require(!is_accepted || !must_refuse, "a full owner that keeps refuses its publishers", note)?;
-        self.used_keys.extend(is_accepted.then_some(note.number));
-        match timer {
-            _ if !is_accepted => {}
-            Some(timer) => self.debts.push(timer),
-            None => self.publish(note, user, by),
+        if is_accepted {
+            self.publish(note, user, by);
         }
         Ok(())
     }
@@ -110,6 +109,9 @@ impl Model {
         let old = user.filter(|user| self.sessions[*user].is_old);
         old.into_iter().for_each(|_| self.meet(note.number, Feature::Mqtt311));
         let debts = self.debts_for(note);
+        if debts.iter().any(|debt| self.ages.contains_key(&debt.owner)) {
+            self.meet(note.number, Feature::Age);
+        }
         self.last_position += u64::from(debts.iter().any(|debt| debt.owner == Owner::Stream));
         self.debts.extend(debts);
         let full = self.press(&[]);

@@ -2,22 +2,40 @@
 
 use super::*;
 
+impl Session {
+    fn ends_at(&self) -> Option<u64> {
+        self.expiry.filter(|_| !self.is_connected).map(|expiry| self.left_at + expiry)
+    }
+
+    fn will_due_at(&self) -> Option<u64> {
+        self.will.filter(|_| !self.is_connected).map(|_| self.left_at + self.will_delay)
+    }
+}
+
 impl Model {
     pub(crate) fn disconnect(&mut self, client: usize, has_will: bool) {
         self.lose_worker(client, 1);
         let session = &mut self.sessions[client];
         (session.is_connected, session.inbox, session.not_granted) = (false, Vec::new(), None);
-        let (will, lasts) = (session.will.take().filter(|_| has_will), session.lasts);
-        if !lasts {
-            session.ways.clear();
-        }
-        will.into_iter().for_each(|will| self.publish_unasked(will, client, Feature::Will));
-        if !lasts {
+        session.left_at = self.now;
+        session.will.take_if(|_| !has_will || self.withdrawn.contains(&client));
+        if !session.lasts {
             self.end_session(client);
+        } else if session.will_delay == 0 {
+            self.publish_will(client);
         }
     }
 
+    fn publish_will(&mut self, client: usize) {
+        if let Some(will) = self.sessions[client].will.take() {
+            self.publish_unasked(will, client, Feature::Will);
+        }
+    }
+
+    /// A will does not wait beyond the end of its session ([MQTT-3.1.2-8]).
     pub(crate) fn end_session(&mut self, client: usize) {
+        self.sessions[client].ways.clear();
+        self.publish_will(client);
         self.lose_worker(client, 2);
         self.sessions[client] = Session::default();
         self.debts.retain_mut(|debt| match debt.owner {
@@ -28,5 +46,30 @@ impl Model {
             }
             owner => owner != Owner::Session(client),
         });
+    }
+
+    /// When the next session expires, or the next will is due.
+    pub(crate) fn next_deadline(&self) -> Option<u64> {
+        self.sessions.iter().flat_map(|session| [session.ends_at(), session.will_due_at()]).flatten().min()
+    }
+
+    /// The manual gives no order for the wills of one second, so the caller does.
+    pub(crate) fn pass_deadlines(&mut self, order: &[usize]) {
+        for &client in order {
+            if self.sessions[client].ends_at().is_some_and(|at| at <= self.now) {
+                self.all_meet(Feature::SessionEnd);
+                self.end_session(client);
+            }
+        }
+        for &client in order {
+            if self.sessions[client].will_due_at().is_some_and(|at| at <= self.now) {
+                self.publish_will(client);
+            }
+        }
+    }
+
+    /// After a restore, session expiry intervals and will delays start again.
+    pub(crate) fn restart_deadlines(&mut self) {
+        self.sessions.iter_mut().for_each(|session| session.left_at = self.now);
     }
 }
