@@ -5,7 +5,8 @@ use std::net::IpAddr;
 use bytes::Bytes;
 use quartet_broker::*;
 use quartet_packet::{
-    PacketId, QoS, ReasonCode, RetainHandling, SubscriptionOptions, TopicFilter, Utf8String,
+    PacketId, PublishProperties, PublishProperty, QoS, ReasonCode, RetainHandling, SubscriptionOptions,
+    TopicFilter, Utf8String,
 };
 
 use crate::reference::jobs::{ATTEMPTS, TIMEOUT};
@@ -54,7 +55,12 @@ pub(crate) fn message(note: Note, prefix: &str) -> Message {
         qos: QoS::from_u8(note.qos).expect("a QoS"),
         retain: note.retain,
         message_expiry: note.expires.then_some(LIFE as u32),
-        properties: Default::default(),
+        // An empty payload cannot tell its number.
+        properties: PublishProperties::new(
+            (note.size == 0)
+                .then(|| PublishProperty::UserProperty(text("number"), text(&note.number.to_string()))),
+        )
+        .expect("properties"),
         payload: Bytes::from_static(&ZEROS[..note.size]),
         published_by: None,
         id: None,
@@ -164,6 +170,10 @@ pub(crate) fn answer((connection, session): Peer, sent: Sent, answer: Answer) ->
         Answer::Done => (first, ReasonCode::Success),
         Answer::Filtered => (first, Ack::FILTERED),
         Answer::Refused => (first, ReasonCode::UnspecifiedError),
+        Answer::TooLarge if sent.dup && sent.qos == 2 => {
+            (AckKind::Discard, Undelivered::TOO_LARGE_AFTER_A_SEND)
+        }
+        Answer::TooLarge => (AckKind::Discard, ReasonCode::PacketTooLarge),
         Answer::Withheld => (AckKind::Withheld, ReasonCode::NotAuthorized),
         Answer::LeftOut => (AckKind::LeftOut, ReasonCode::NotAuthorized),
     };

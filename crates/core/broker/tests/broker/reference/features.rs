@@ -29,16 +29,17 @@ pub(crate) enum Feature {
     Mqtt311,
     SessionEnd,
     Age,
+    PacketSize,
     Checkpoint,
     Restore,
 }
 
 use Feature::*;
 
-const ALL: [Feature; 26] = [
+const ALL: [Feature; 27] = [
     Publish, Qos0, Will, Delayed, FromLink, Repeated, Http, DeadLetter, Live, Retained, Shared, Stream, Job,
     ToLink, AclChange, Token, Withdrawal, Limit, Budget, Expiry, BadWorker, Mqtt311, SessionEnd, Age,
-    Checkpoint, Restore,
+    PacketSize, Checkpoint, Restore,
 ];
 
 /// A set of features.

@@ -29,7 +29,7 @@ pub(crate) struct History {
     /// The clients whose tokens deny them the jobs of one topic. Only their node knows that.
     has_token: [bool; CLIENTS + 1],
     /// The answers that nodes give in place of their clients.
-    withheld: VecDeque<(usize, Sent)>,
+    withheld: VecDeque<(usize, Sent, Answer)>,
     /// The connections that have written retained messages at QoS 0.
     replaying: Vec<Peer>,
     backup: Option<(Subject, Model, [Peer; CLIENTS + 1], NodeId)>,
@@ -114,12 +114,14 @@ impl History {
     fn set_up(&mut self) -> Outcome {
         (self.model.now, self.model.budget, self.model.stream_maximum) =
             (1, self.pick(&[8, 20, 40, 10_000]) * LARGE, self.pick(&[3, 10_000, 10_000]) * LARGE);
+        self.model.retained_bytes = self.has(Extra::Retained).then_some(LARGE * 3 / 2);
         let settings = Settings {
             queued_in_memory: self.pick(&[0, 16, 65_536]),
             work_per_entry: self.pick(&[2, 256]),
             backlog_disk_percent: 100,
             when_link_queue_full: WhenLinkQueueFull::Keep,
             maximum_user_retained_messages: RETAINED as u32,
+            maximum_user_retained_bytes: self.model.retained_bytes.unwrap_or(usize::MAX) as u64,
             copy_for_each_identifier: true,
             when_publish_denied: WhenPublishDenied::Acknowledge,
             ..Settings::default()
@@ -221,7 +223,9 @@ impl History {
         self.has_grants = false;
         self.extras.clear();
         for client in 0..CLIENTS {
-            if self.model.sessions[client].not_granted.is_some() {
+            let session = &self.model.sessions[client];
+            if session.not_granted.is_some() || session.is_connected && session.maximum_packet_size.is_some()
+            {
                 self.disconnect(client)?;
             }
             self.withdraw(client, false)?;
@@ -279,11 +283,16 @@ impl History {
                     let first = *self.named.entry(sent.message_id).or_insert((sent.number, sent.topic));
                     require(first == (sent.number, sent.topic), "an id names one message", (sent, first))?;
                     self.model.receive(client, sent, is_withheld)?;
-                    self.withheld.extend(
-                        (is_withheld && sent.qos > 0
-                            || self.has_token[client] && sent.attempt > 0 && sent.topic == "a/2")
-                            .then_some((client, sent)),
-                    );
+                    if is_withheld && sent.qos > 0
+                        || self.has_token[client] && sent.attempt > 0 && sent.topic == "a/2"
+                    {
+                        let answer =
+                            if sent.qos == 2 && sent.dup { Answer::LeftOut } else { Answer::Withheld };
+                        self.withheld.push_back((client, sent, answer));
+                    } else if self.model.is_too_large(client, sent) {
+                        self.model.meet(sent.number, Feature::PacketSize);
+                        self.withheld.push_back((client, sent, Answer::TooLarge));
+                    }
                 }
                 Seen::Missed(sent, next) => {
                     require(
@@ -302,7 +311,7 @@ impl History {
                         "a client is closed for a reason",
                         reason,
                     )?;
-                    self.withheld.retain(|(other, _)| *other != client);
+                    self.withheld.retain(|(other, ..)| *other != client);
                     self.model.disconnect(client, true);
                 }
             }
@@ -314,10 +323,10 @@ impl History {
             self.subject.positions(),
         )?;
         self.model.stream_begins(self.subject.positions().start)?;
-        let Some((client, sent)) = self.withheld.pop_front() else {
+        let Some((client, sent, answer)) = self.withheld.pop_front() else {
             return self.replaying.pop().map_or(Ok(()), |peer| self.run(commands::replayed(peer)));
         };
-        self.answer(client, sent, if sent.qos == 2 && sent.dup { Answer::LeftOut } else { Answer::Withheld })
+        self.answer(client, sent, answer)
     }
 
     /// Does the duties of the leader until there are none.

@@ -23,6 +23,8 @@ pub(crate) struct Job {
     /// The workers that may still acknowledge it, with their packet identifiers.
     late: Vec<(usize, u16)>,
     is_done: bool,
+    /// A node has withheld it, so not every worker may be asked.
+    was_withheld: bool,
     /// No other worker may get it.
     is_final: bool,
     pub(crate) is_kept: bool,
@@ -133,17 +135,28 @@ impl Model {
             let latest = &mut self.sessions[client].latest_answered;
             *latest = sent.id.max(*latest);
         }
+        let is_free = answer == Answer::Withheld
+            || answer == Answer::TooLarge && at.is_some_and(|at| self.fits_another_worker(&self.debts[at]));
         if let Some(debt) = at.map(|at| &mut self.debts[at]) {
-            debt.end_attempt(self.now, answer != Answer::Withheld);
+            debt.end_attempt(self.now, !is_free);
             debt.job.is_done |= answer == Answer::Done;
-            debt.job.is_final =
-                answer == Answer::LeftOut || answer == Answer::Refused && matches!(sent.way, Way::Shared(_));
+            debt.job.was_withheld |= is_free;
+            debt.job.is_final = answer == Answer::LeftOut
+                || answer == Answer::TooLarge && sent.dup && sent.qos == 2
+                || answer == Answer::Refused && matches!(sent.way, Way::Shared(_));
         }
         for job in self.debts.iter_mut().map(|debt| &mut debt.job) {
             job.is_done |= job.late.extract_if(.., |late| *late == (client, sent.id)).count() > 0
                 && answer == Answer::Done;
         }
         self.forget_done();
+    }
+
+    fn fits_another_worker(&self, debt: &Debt) -> bool {
+        let Owner::Queue(name) = debt.owner else { return false };
+        let mut workers =
+            self.takers(Way::Worker(name), debt.note).chain(self.takers(Way::Shared(name), debt.note));
+        !debt.job.was_withheld && workers.any(|worker| self.sessions[worker].is_connected)
     }
 
     pub(crate) fn time_out(&mut self) {
@@ -204,7 +217,7 @@ impl Model {
             Owner::Timers(_) => false,
         };
         let receivers = self.debts_for(letter);
-        let is_safe = is_published && receivers.iter().any(|debt| is_lasting(debt.owner));
+        let is_safe = is_published && receivers.iter().any(|debt| debt.qos > 0 && is_lasting(debt.owner));
         require(
             is_kept || is_safe || has_expired,
             "a failed job stays until a receiver keeps its dead letter",
@@ -255,6 +268,28 @@ impl Model {
                 .filter(|_| is_repeated)
                 .map(|debt| Debt { job: Job { is_repeated: true, ..Job::with_key(debt.job.key) }, ..debt }),
         );
+    }
+
+    /// An operator ends the pause of the current job of a key, or deletes it. A job at a worker is not touched.
+    pub(crate) fn take_current(&mut self, at: usize, is_repeated: bool) {
+        match self.debts[at].holder {
+            Some(_) => {}
+            None if is_repeated => self.debts[at].job.clock = self.now,
+            None => drop(self.debts.remove(at)),
+        }
+    }
+
+    /// The places of the jobs that are surely the current ones of their keys: they have been tried, and have attempts left.
+    pub(crate) fn current_jobs(&self) -> Vec<usize> {
+        let is_current = |debt: &Debt| {
+            debt.must
+                && debt.until > self.now
+                && !debt.job.is_final
+                && !debt.job.was_withheld
+                && (1..ATTEMPTS).contains(&debt.job.failures)
+                && debt.holder.is_none_or(|(client, ..)| self.sessions[client].is_connected)
+        };
+        (0..self.debts.len()).filter(|at| is_current(&self.debts[*at])).collect()
     }
 
     /// A shared subscription of this name gives the queue what waits for it, and what its members have in flight.

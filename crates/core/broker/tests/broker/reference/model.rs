@@ -1,6 +1,8 @@
 //! The reference broker. It keeps a list of debts: each says that one receiver must, or may, get one message. Nobody may get any other.
 
+mod packet_size;
 mod publishing;
+mod retained;
 mod sessions;
 mod timers;
 
@@ -64,6 +66,8 @@ pub(crate) struct Debt {
     pub(crate) note: Note,
     /// How it leaves.
     pub(crate) by: Feature,
+    /// The QoS of a live copy.
+    pub(crate) qos: u8,
     /// Otherwise it may have been dropped.
     pub(crate) must: bool,
     /// When it expires; for a delayed message, when it is due.
@@ -72,6 +76,8 @@ pub(crate) struct Debt {
     /// The client that has it, its packet identifier, and its QoS.
     pub(crate) holder: Option<(usize, u16, u8)>,
     pub(crate) job: Job,
+    /// It was too large for a member of its group, and may wait in the queue of one of these.
+    pub(crate) passed_to: Vec<Owner>,
 }
 
 /// A PUBLISH for a client.
@@ -104,6 +110,9 @@ pub(crate) struct Session {
     pub(crate) not_granted: Option<&'static str>,
     pub(crate) window: usize,
     pub(crate) ways: BTreeSet<Way>,
+    /// The QoS that it has last asked for with each.
+    pub(crate) qos: BTreeMap<Way, u8>,
+    pub(crate) maximum_packet_size: Option<u32>,
     pub(crate) will: Option<Note>,
     /// What its connection has not answered, the oldest first.
     pub(crate) inbox: Vec<Sent>,
@@ -137,6 +146,9 @@ pub(crate) struct Model {
     /// Whether an operator has taken the dead letters out of the stream.
     pub(crate) stream_lacks_letters: bool,
     pub(crate) budget: usize,
+    pub(crate) is_short_of_disk: bool,
+    /// Most bytes of the retained messages of one user.
+    pub(crate) retained_bytes: Option<usize>,
     pub(crate) stream_maximum: usize,
     pub(crate) last_position: u64,
     retained: BTreeMap<&'static str, (Note, u64, Option<usize>)>,
@@ -153,7 +165,18 @@ pub(crate) fn require(holds: bool, rule: &str, about: impl std::fmt::Debug) -> O
 
 impl Debt {
     fn new(owner: Owner, note: Note, by: Feature, until: u64) -> Self {
-        Self { owner, note, by, must: true, until, position: 0, holder: None, job: Job::default() }
+        Self {
+            owner,
+            note,
+            qos: note.qos,
+            by,
+            must: true,
+            until,
+            position: 0,
+            holder: None,
+            job: Job::default(),
+            passed_to: Vec::new(),
+        }
     }
 }
 
@@ -226,10 +249,23 @@ impl Model {
     /// What is queued stays, but a replay of retained messages ends.
     pub(crate) fn unsubscribe(&mut self, client: usize, way: Way) {
         self.sessions[client].ways.remove(&way);
+        // A group ends with its last member. Only handshakes that have begun go on.
+        if let Way::Shared(name) = way
+            && !self.has_member(name)
+        {
+            self.excuse(|debt| debt.owner == Owner::Group(name));
+            self.debts.retain(|debt| {
+                debt.owner != Owner::Group(name) || debt.holder.is_some() || !debt.passed_to.is_empty()
+            });
+        }
         self.debts.retain(|debt| {
             (debt.owner, debt.by, debt.holder) != (Owner::Session(client), Feature::Retained, None)
                 || !matches!(way, Way::Plain(name) if debt.note.topic.starts_with(name))
         });
+    }
+
+    fn has_member(&self, name: &'static str) -> bool {
+        self.sessions.iter().any(|session| session.ways.contains(&Way::Shared(name)))
     }
 
     pub(crate) fn is_streamed(&self, topic: &str) -> bool {
@@ -276,7 +312,16 @@ impl Model {
         )?;
         if !sent.dup {
             require(debt.until > self.now, "no expired message is sent", debt)?;
-            require(self.grants(client, sent.way), "a member or a worker needs all topics", sent)?;
+            require(
+                by != Feature::Live || client == RUNNER || sent.topic == DEAD_LETTERS || sent.qos == debt.qos,
+                "a copy has the lower QoS of message and subscription",
+                (sent, debt),
+            )?;
+            require(
+                self.grants(client, sent.way) || !debt.passed_to.is_empty(),
+                "a member or a worker needs all topics",
+                sent,
+            )?;
             match by {
                 Feature::Job => self.hand_out(at, client, sent)?,
                 Feature::Stream => require(
@@ -320,11 +365,16 @@ impl Model {
         self.sessions[client].inbox.retain(|other| other.id != sent.id);
         match self.debts.iter().position(|debt| debt.holder == Some((client, sent.id, sent.qos))) {
             at if sent.attempt > 0 => self.answer_job(at, client, sent, answer),
+            Some(at) if answer == Answer::TooLarge && self.debts[at].by == Feature::Shared => {
+                self.pass_on(at, sent)
+            }
             Some(at)
                 if matches!(answer, Answer::Withheld | Answer::LeftOut)
                     && self.debts[at].by == Feature::Shared =>
             {
-                self.debts[at].holder = None
+                let debt = &mut self.debts[at];
+                debt.holder = None;
+                debt.must &= debt.passed_to.is_empty();
             }
             Some(at) => drop(self.debts.remove(at)),
             None => {}
@@ -375,6 +425,8 @@ pub(crate) enum Answer {
     Refused,
     /// A link has filtered it out.
     Filtered,
+    /// It is above the Maximum Packet Size of the client.
+    TooLarge,
     /// Its node did not send it.
     Withheld,
     /// The same at QoS 2, when an earlier connection may have got it.

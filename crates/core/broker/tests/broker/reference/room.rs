@@ -25,9 +25,11 @@ impl Model {
     fn sizes(&self, new: &[Debt]) -> Sizes {
         let mut sizes = Sizes::new();
         for debt in self.debts.iter().chain(new) {
-            let (messages, bytes) = sizes.entry(debt.owner).or_default();
-            *messages += 1;
-            *bytes += debt.note.size + OVERHEAD;
+            for owner in debt.passed_to.iter().chain([&debt.owner]) {
+                let (messages, bytes) = sizes.entry(*owner).or_default();
+                *messages += 1;
+                *bytes += debt.note.size + OVERHEAD;
+            }
         }
         sizes
     }
@@ -86,6 +88,7 @@ impl Model {
         let (sizes, mut full) = (self.sizes(new), Vec::new());
         for owner in sizes.keys().copied() {
             let (Some(limit), (_, keeps)) = (self.passed(owner, &sizes), self.rule(owner)) else { continue };
+            self.excuse(|debt| debt.passed_to.contains(&owner));
             full.extend(
                 (keeps && (new.is_empty() || new.iter().any(|debt| debt.owner == owner))).then_some(owner),
             );

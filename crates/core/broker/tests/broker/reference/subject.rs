@@ -141,7 +141,8 @@ impl Subject {
                 str::from_utf8(&message.payload).ok()?.rsplit([':', '}']).nth(1)?.parse().ok()?,
             ));
         }
-        let subject = || quartet_acl::Subject::new(name(client), name(client));
+        let groups = || self.broker.registry().users().groups_of(name(client));
+        let subject = || quartet_acl::Subject::new(name(client), name(client)).in_groups(groups());
         Some(Seen::Message(
             sent,
             client != RUNNER
@@ -154,7 +155,18 @@ impl Subject {
     }
 
     pub(crate) fn number(&self, handle: MessageHandle) -> usize {
-        self.store[&handle].payload.len() % NUMBERS
+        let message = &self.store[&handle];
+        let named = message.properties.last_user_property("number");
+        named.map_or(message.payload.len() % NUMBERS, |number| number.as_str().parse().expect("a number"))
+    }
+
+    /// The broker's numbers for the stored copies of a message.
+    pub(crate) fn copies(&self, number: usize) -> Vec<u64> {
+        self.store
+            .keys()
+            .filter(|handle| self.number(**handle) == number)
+            .map(|handle| handle.number())
+            .collect()
     }
 
     /// The copies of all messages so far.

@@ -65,12 +65,15 @@ impl History {
         let expiry = (is_new && lasts && self.rolls(Extra::Deadlines, 2)).then(|| self.pick(&[2, 7, 20]));
         let will_delay = if is_new && self.has(Extra::Deadlines) { self.pick(&[0, 1, 4, 10]) } else { 0 };
         (self.model.sessions[client].expiry, self.model.sessions[client].will_delay) = (expiry, will_delay);
+        self.model.sessions[client].maximum_packet_size =
+            (is_new && self.rolls(Extra::PacketSize, 3)).then_some(LARGE as u32 / 2);
         self.send_connect(client, clean_start)
     }
 
     /// Tells the broker of the connection that the model has.
     pub(super) fn send_connect(&mut self, client: usize, clean_start: bool) -> Outcome {
-        let Session { lasts, expiry, will, will_delay, window, .. } = self.model.sessions[client];
+        let Session { lasts, expiry, will, will_delay, window, maximum_packet_size, .. } =
+            self.model.sessions[client];
         self.run(ConnectionCommand::Connect(Connect {
             connection: self.peers[client].0,
             read_at: self.subject.broker.index(),
@@ -83,7 +86,7 @@ impl History {
             will: will
                 .map(|will| Will { message: commands::message(will, ""), delay_interval: will_delay as u32 }),
             address: None,
-            maximum_packet_size: None,
+            maximum_packet_size,
             login: commands::login(client),
             grants: self.subject.grants[client].clone(),
         }))
@@ -99,10 +102,13 @@ impl History {
     }
 
     pub(super) fn subscribe(&mut self, client: usize, way: Way) -> Outcome {
-        let (qos, session) = (
-            self.pick(&[QoS::AtLeastOnce, QoS::AtLeastOnce, QoS::ExactlyOnce]),
-            &self.model.sessions[client],
-        );
+        let at_qos0 = matches!(way, Way::Plain(_) | Way::Worker(_)) && self.rolls(Extra::Subscriptions, 3);
+        let qos = if at_qos0 {
+            QoS::AtMostOnce
+        } else {
+            self.pick(&[QoS::AtLeastOnce, QoS::AtLeastOnce, QoS::ExactlyOnce])
+        };
+        let session = &self.model.sessions[client];
         // Its node refuses what its token does not grant.
         let is_refused = session.not_granted.is_some() && !self.model.grants(client, way);
         if !session.is_connected
@@ -114,9 +120,24 @@ impl History {
         }
         self.ask(commands::subscribe(self.peers[client], way, qos), |Self { model, .. }, is_granted| {
             if is_granted {
+                model.sessions[client].qos.insert(way, qos.value());
                 model.subscribe(client, way);
+            }
+            if model.is_short_of_disk || at_qos0 && matches!(way, Way::Worker(_)) {
+                return require(
+                    !is_granted,
+                    "a subscription needs disk, and a worker QoS 1 or 2",
+                    (client, way),
+                );
             }
             require(is_granted == model.grants(client, way), "the ACL decides who subscribes", (client, way))
         })
+    }
+
+    /// Nobody leaves the group `b`: the manual does not say what a new queue does with the handshakes of former members.
+    pub(super) fn leave_group(&mut self, client: usize) -> Outcome {
+        let way = Way::Shared(self.pick(&["a", "dead"]));
+        self.model.unsubscribe(client, way);
+        self.run(commands::unsubscribe(self.peers[client], way))
     }
 }

@@ -11,9 +11,34 @@ pub(super) enum Extra {
     Timers,
     /// Queues have age limits.
     Ages,
+    /// Clients subscribe at QoS 0, and leave shared subscriptions.
+    Subscriptions,
+    /// Clients have a Maximum Packet Size.
+    PacketSize,
+    /// Retained messages are deleted, and have a limit in bytes.
+    Retained,
+    /// An operator deletes sessions and a queue, and retries or purges current jobs.
+    Removals,
+    /// Rights change by the groups of users.
+    Groups,
+    /// Idempotency keys are used for other payloads.
+    Conflicts,
+    /// The node is short of disk at times.
+    Shortage,
 }
 
-const ALL: &[Extra] = &[Extra::Deadlines, Extra::Timers, Extra::Ages];
+const ALL: &[Extra] = &[
+    Extra::Deadlines,
+    Extra::Timers,
+    Extra::Ages,
+    Extra::Subscriptions,
+    Extra::PacketSize,
+    Extra::Retained,
+    Extra::Removals,
+    Extra::Groups,
+    Extra::Conflicts,
+    Extra::Shortage,
+];
 
 /// A Unix time.
 const FIRST_DATE: u64 = 1_800_000_000;
@@ -39,6 +64,9 @@ impl History {
         if self.has(Extra::Timers) {
             self.set_date(FIRST_DATE)?;
         }
+        if self.has(Extra::Groups) {
+            self.deny_groups()?;
+        }
         Ok(())
     }
 
@@ -59,6 +87,14 @@ impl History {
             8 if self.has(Extra::Timers) => self.cancel_delayed(),
             9..=14 if self.has(Extra::Timers) && is_connected => self.cancel_timer(client),
             15 | 16 if self.has(Extra::Ages) => self.limit(client),
+            17..=20 if self.has(Extra::Subscriptions) && is_connected => self.leave_group(client),
+            21..=24 if self.has(Extra::Retained) && is_connected => self.publish_deletion(client),
+            25 | 26 if self.has(Extra::Retained) => self.delete_retained(),
+            27 if self.has(Extra::Removals) => self.delete_session(client),
+            28 | 29 if self.has(Extra::Removals) => self.remove_queue(),
+            30..=37 if self.has(Extra::Removals) => self.take_current(),
+            38..=41 if self.has(Extra::Conflicts) && is_connected => self.reuse_key(client),
+            42 if self.has(Extra::Shortage) => self.pass_shortage(),
             _ => Ok(()),
         }
     }
@@ -71,5 +107,38 @@ impl History {
         }))?;
         // A correction takes a millisecond, and the model knows only whole seconds.
         self.wait(1)
+    }
+
+    /// The connected clients go on for some steps while their node is short of disk.
+    fn pass_shortage(&mut self) -> Outcome {
+        self.report_disk(true)?;
+        for _ in 0..12 {
+            let (client, roll, way) = (self.below(CLIENTS + 1), self.below(12), self.pick(&WAYS));
+            let session = &self.model.sessions[client];
+            match roll {
+                0 => self.wait(3),
+                _ if !session.is_connected => Ok(()),
+                1 => self.disconnect(client),
+                2 | 3 => session
+                    .inbox
+                    .first()
+                    .copied()
+                    .map_or(Ok(()), |sent| self.answer(client, sent, Answer::Done)),
+                // Before MQTT 5.0 a publisher waits: its node does not read it.
+                _ if session.is_old => Ok(()),
+                4 if client != RUNNER => self.subscribe(client, way),
+                5 if client != RUNNER => self.publish_deletion(client),
+                6 if client != RUNNER => self.cancel_timer(client),
+                7 if client != RUNNER => self.publish_again(client),
+                _ => self.publish(client),
+            }?;
+            self.settle()?;
+        }
+        self.report_disk(false)
+    }
+
+    fn report_disk(&mut self, short: bool) -> Outcome {
+        self.model.is_short_of_disk = short;
+        self.run(ClusterCommand::ReportDisk(ReportDisk { origin: self.origin, short }))
     }
 }

@@ -5,7 +5,7 @@ use quartet_broker::*;
 use super::{Extra, History};
 use crate::reference::commands::{self, name, text};
 use crate::reference::features::Feature;
-use crate::reference::model::{CLIENTS, Outcome, Owner, RUNNER, TOPICS, require};
+use crate::reference::model::{CLIENTS, Outcome, Owner, RUNNER, TOPICS, Way, require};
 
 impl History {
     pub(super) fn change(&mut self, link: &str, change: LinkChange) -> Outcome {
@@ -17,7 +17,13 @@ impl History {
     }
 
     pub(super) fn add_queue(&mut self, queue: &'static str) -> Outcome {
-        if self.model.queues.contains_key(queue) {
+        // The model does not know whether such a message waits for its group, and so becomes a job.
+        let is_unsure = self
+            .model
+            .debts
+            .iter()
+            .any(|debt| debt.owner == Owner::Group(queue) && !debt.passed_to.is_empty());
+        if self.model.queues.contains_key(queue) || is_unsure {
             return Ok(());
         }
         let window = self.pick(&[1, 2, 5]);
@@ -94,9 +100,87 @@ impl History {
         self.run(ClusterCommand::CancelDelayed(CancelDelayed { numbers }))
     }
 
+    pub(super) fn delete_session(&mut self, client: usize) -> Outcome {
+        let (session, last_connect) =
+            (&self.model.sessions[client], self.subject.broker.inspect().last_connect(name(client)));
+        require(
+            last_connect.is_some() == (session.is_connected || session.lasts),
+            "an operator sees the sessions that exist",
+            client,
+        )?;
+        let Some(last_connect) = last_connect else { return Ok(()) };
+        self.model.all_meet(Feature::SessionEnd);
+        self.closing = Some(client).filter(|client| self.model.sessions[*client].is_connected);
+        self.model.sessions[client].lasts = false;
+        self.model.disconnect(client, true);
+        self.run(ClusterCommand::EndSession(EndSession { client_id: text(name(client)), last_connect }))
+    }
+
+    pub(super) fn delete_retained(&mut self) -> Outcome {
+        let topic = self.pick(&TOPICS[..4]);
+        let listed =
+            self.subject.broker.inspect().retained_page(&commands::filter(topic), "", TOPICS.len()).items;
+        require(
+            listed.is_empty() != self.model.delete_retained(topic),
+            "an operator sees the retained messages",
+            topic,
+        )?;
+        let messages = listed.into_iter().map(|one| (one.topic, one.number)).collect();
+        self.run(ClusterCommand::RemoveRetained(RemoveRetained { messages }))
+    }
+
+    pub(super) fn take_current(&mut self) -> Outcome {
+        let Some(at) = self.model.current_jobs().pop() else { return Ok(()) };
+        let note = self.model.debts[at].note;
+        let action = self.pick(&[JobAction::Retry, JobAction::Purge]);
+        self.model.take_current(at, action == JobAction::Retry);
+        let change = JobChange::Current(action, self.subject.copies(note.number));
+        self.change(&CollectorKind::Queue.link(&note.topic[..1]), LinkChange::Jobs(1, change))
+    }
+
+    /// Its jobs are deleted, and its members share messages as before. The manual says nothing of open jobs or of subscriptions to
+    /// `$queue/b`, so the operator waits until there are none.
+    pub(super) fn remove_queue(&mut self) -> Outcome {
+        let (model, owner) = (&mut self.model, Owner::Queue("b"));
+        let is_in_use = model.debts.iter().any(|debt| debt.owner == owner && debt.holder.is_some())
+            || model.sessions.iter().any(|session| {
+                session.ways.contains(&Way::Worker("b")) || session.inbox.iter().any(|sent| sent.attempt > 0)
+            });
+        if is_in_use || model.queues.remove("b").is_none() {
+            return Ok(());
+        }
+        model.debts.retain(|debt| debt.owner != owner);
+        // Its limits go with it. The manual only says that those of a deleted session stay.
+        model.limits.remove(&owner);
+        model.ages.remove(&owner);
+        self.change("b/queue", LinkChange::Remove)
+    }
+
+    /// Each topic has a group that is denied it. The user joins one of them, or none.
+    pub(super) fn change_groups(&mut self, client: usize, topic: Option<&'static str>) -> Outcome {
+        self.model.denied.retain(|(other, _)| *other != client);
+        self.model.denied.extend(topic.map(|topic| (client, topic)));
+        self.model.follow_acl();
+        self.change_registry(RegistryChange::EditUsers(vec![UserEdit {
+            name: name(client).into(),
+            groups: Some(topic.into_iter().map(group).collect()),
+            ..UserEdit::default()
+        }]))
+    }
+
+    pub(super) fn deny_groups(&mut self) -> Outcome {
+        self.load_acl(TOPICS.map(|topic| format!("deny group {} all {topic}\n", group(topic))).concat())
+    }
+
     /// Denies each user so many topics.
     pub(super) fn change_acl(&mut self, topics: usize) -> Outcome {
         self.model.all_meet(Feature::AclChange);
+        if self.has(Extra::Groups) {
+            return (0..CLIENTS).try_for_each(|client| {
+                let topic = (topics > 0).then(|| self.pick(&TOPICS));
+                self.change_groups(client, topic)
+            });
+        }
         self.model.denied =
             (0..CLIENTS * topics).map(|client| (client % CLIENTS, self.pick(&TOPICS))).collect();
         self.model.follow_acl();
@@ -105,7 +189,11 @@ impl History {
             .denied
             .iter()
             .map(|(client, topic)| format!("deny user {} all {topic}\n", name(*client)));
-        let text = String::from_iter(rules.chain(["allow everyone all #".to_owned()])).into();
+        self.load_acl(rules.collect())
+    }
+
+    fn load_acl(&mut self, denials: String) -> Outcome {
+        let text = (denials + "allow everyone all #").into();
         self.run(ClusterCommand::LoadAccess(LoadAccess {
             text,
             replaces: self.subject.broker.access().loaded_at,
@@ -133,6 +221,9 @@ impl History {
     pub(super) fn replace_user(&mut self, client: usize) -> Outcome {
         if self.model.withdrawn.contains(&client) {
             return Ok(());
+        }
+        if self.has(Extra::Groups) {
+            self.change_groups(client, None)?;
         }
         self.leave_with_delayed_will(client)?;
         self.model.remove_user(client);
@@ -211,4 +302,8 @@ impl History {
         self.change("out", LinkChange::Resume)?;
         self.wait(lost.now - self.model.now)
     }
+}
+
+fn group(topic: &str) -> String {
+    format!("without-{}", topic.replace('/', "-"))
 }

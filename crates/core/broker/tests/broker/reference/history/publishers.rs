@@ -92,6 +92,25 @@ impl History {
         };
         user.filter(waits).map_or(Ok(()), |client| self.disconnect(client))
     }
+
+    pub(super) fn publish_deletion(&mut self, client: usize) -> Outcome {
+        let note = Note { size: 0, retain: true, ..self.note() };
+        self.send(client, note, Feature::Publish)
+    }
+
+    /// A program gives a new message the key of its last one.
+    pub(super) fn reuse_key(&mut self, client: usize) -> Outcome {
+        let is_used = |(note, by): &(Note, Feature)| {
+            *by == Feature::Publish && self.model.used_keys.contains(&note.number)
+        };
+        let Some((first, _)) = self.outboxes[client].iter().copied().rfind(is_used) else { return Ok(()) };
+        let note = Note { topic: first.topic, ..self.note() };
+        let command =
+            commands::publish_as(self.peers[client], Note { number: first.number, ..note }, "", note.number);
+        self.offer(command, Some(client), |model, is_accepted| {
+            model.offer_conflict(note, client, is_accepted)
+        })
+    }
 }
 
 fn prefix(note: Note, by: Feature) -> String {

@@ -28,9 +28,12 @@ impl Model {
         let mut debts = Vec::from_iter(in_stream(Owner::Stream));
         for (client, session) in self.sessions.iter().enumerate() {
             let (owner, must) = (Owner::Session(client), self.may_receive(client, note.topic));
+            let qos = session.qos.get(&Way::Plain(name)).map_or(note.qos, |qos| note.qos.min(*qos));
             debts.extend(
-                (must && is_there(client) && session.ways.contains(&Way::Plain(name)))
-                    .then(|| debt(owner, Feature::Live)),
+                (must
+                    && (qos > 0 || client == RUNNER || session.is_connected)
+                    && session.ways.contains(&Way::Plain(name)))
+                .then(|| Debt { qos, ..debt(owner, Feature::Live) }),
             );
             debts.extend(
                 in_stream(owner)
@@ -44,19 +47,16 @@ impl Model {
                 ..debt(Owner::Queue(name), Feature::Job)
             });
         } else if (0..CLIENTS).any(is_member) {
-            debts.push(debt(Owner::Group(name), Feature::Shared));
+            let must = note.qos > 0 || self.takers(Way::Shared(name), note).any(is_there);
+            debts.push(Debt { must, ..debt(Owner::Group(name), Feature::Shared) });
+        }
+        // The manual says this of links. Streams and work queues are links too, by their client ids.
+        if note.qos == 0 && self.is_short_of_disk {
+            debts.retain(|debt| {
+                debt.owner != Owner::Session(RUNNER) && !matches!(debt.by, Feature::Stream | Feature::Job)
+            });
         }
         debts
-    }
-
-    fn may_retain(&self, note: Note, user: Option<usize>) -> bool {
-        user.is_none()
-            || self
-                .retained
-                .values()
-                .filter(|(other, _, by)| *by == user && other.topic != note.topic)
-                .count()
-                < RETAINED
     }
 
     /// A publisher that can be refused has got this answer.
@@ -73,6 +73,9 @@ impl Model {
         let old = user.filter(|user| self.sessions[*user].is_old && by != Feature::Http);
         if user.is_some_and(|user| !self.allows(user, note.topic)) {
             return require(is_accepted == old.is_some(), "the ACL refuses, or drops before MQTT 5.0", note);
+        }
+        if self.is_short_of_disk && !note.is_deletion() && note.timer.delay != Delay::Cancel {
+            return require(!is_accepted, "a short disk refuses publishers", note);
         }
         if old.is_none()
             && (by == Feature::Publish || by == Feature::Http && user.is_some())
@@ -104,6 +107,14 @@ impl Model {
         }
     }
 
+    /// A publisher has sent another payload with a key that it has used up on this topic, and got this answer.
+    pub(crate) fn offer_conflict(&mut self, note: Note, user: usize, is_accepted: bool) -> Outcome {
+        match self.sessions[user].is_old {
+            true => self.offer(note, Some(user), Feature::Publish, is_accepted),
+            false => require(!is_accepted, "a key names one payload", note),
+        }
+    }
+
     pub(crate) fn publish(&mut self, note: Note, user: Option<usize>, by: Feature) {
         self.meet(note.number, by);
         let old = user.filter(|user| self.sessions[*user].is_old);
@@ -120,14 +131,11 @@ impl Model {
             matches!(by, Feature::Will | Feature::Qos0)
                 || by == Feature::Publish && old.map(Owner::Session) == Some(owner)
         };
-        self.excuse(|debt| debt.note == note && full.contains(&debt.owner) && is_unasked(debt.owner));
+        self.excuse(|debt| {
+            debt.note == note && full.contains(&debt.owner) && (debt.qos == 0 || is_unasked(debt.owner))
+        });
         if note.retain {
-            self.excuse(|debt| debt.by == Feature::Retained && debt.note.topic == note.topic);
-            self.retained.remove(note.topic);
-        }
-        if note.retain && self.may_retain(note, user) {
-            self.retained
-                .insert(note.topic, (note, if note.expires { self.now + LIFE } else { u64::MAX }, user));
+            self.retain(note, user);
         }
     }
 

@@ -39,10 +39,13 @@ impl Model {
         self.lose_worker(client, 2);
         self.sessions[client] = Session::default();
         self.debts.retain_mut(|debt| match debt.owner {
-            // At QoS 2 no other member may get it.
             Owner::Group(name) => {
+                let has_member =
+                    self.sessions.iter().any(|session| session.ways.contains(&Way::Shared(name)));
+                debt.must &= has_member && !debt.passed_to.contains(&Owner::Session(client));
+                // At QoS 2 no other member may get it.
                 !matches!(debt.holder.take_if(|holder| holder.0 == client), Some((.., 2)))
-                    && self.sessions.iter().any(|session| session.ways.contains(&Way::Shared(name)))
+                    && (has_member || debt.holder.is_some() || !debt.passed_to.is_empty())
             }
             owner => owner != Owner::Session(client),
         });
