@@ -296,6 +296,8 @@ impl History {
         let mut connected =
             Vec::from_iter((0..=CLIENTS).filter(|client| self.model.sessions[*client].is_connected));
         connected.sort_by_key(|client| peers[*client].0);
+        // All are away before the first will is published, so nobody gets that at QoS 0.
+        self.model.sessions.iter_mut().for_each(|session| session.is_connected = false);
         connected.into_iter().for_each(|client| self.model.disconnect(client, true));
         self.origin.node.0 += 1;
         self.run(ClusterCommand::NodeUp(NodeUp { origin: self.origin }))?;
