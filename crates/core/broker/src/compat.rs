@@ -114,6 +114,10 @@ capabilities! {
     6 LinkHistory,
     /// A client that does not answer the PUBRELs after a fork is served without them.
     6 GuessedIds,
+    /// The delayed will of a withdrawn client is dropped at once. Before, it is judged when it is due.
+    6 WillsEndWithUser,
+    /// The age limit of a reader takes nothing of its stream away.
+    6 AgelessReading,
     /// Forks have a rank and may yield, saved messages keep what they were, and the layout and the lag of standbys are remembered.
     6 RankedForks,
 }

@@ -170,6 +170,12 @@ impl Broker {
                 {
                     self.drop_will(slot, effects);
                 }
+                // The gate drops the will now. When its delay is over, the name may have a user again.
+                if self.cluster.has(Capability::WillsEndWithUser)
+                    && self.withdrawal(slot).is_some_and(|why| why != Withdrawal::SecretEnded)
+                {
+                    self.publish_will(slot, effects);
+                }
                 1 + self.close(connection, CloseReason::Withdrawn(why), effects)
             }
             None => 0,

@@ -2,9 +2,9 @@
 
 mod connections;
 mod extras;
-mod known_faults;
 mod operator;
 mod publishers;
+mod shortest;
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -203,7 +203,6 @@ impl History {
 
     pub(super) fn withdraw(&mut self, client: usize, is_withdrawn: bool) -> Outcome {
         if is_withdrawn {
-            self.leave_with_delayed_will(client)?;
             self.model.all_meet(Feature::Withdrawal);
             self.model.withdrawn.insert(client);
         } else {
@@ -225,7 +224,6 @@ impl History {
         if self.has(Extra::Groups) {
             self.change_groups(client, None)?;
         }
-        self.leave_with_delayed_will(client)?;
         self.model.remove_user(client);
         self.outboxes[client].clear();
         self.change_registry(RegistryChange::RemoveUser(name(client).into()))?;
@@ -260,7 +258,7 @@ impl History {
             queue => (Owner::Queue(queue), RuleHolder::Session(text(&format!("$link/{queue}/queue")))),
         };
         self.model.limits.insert(owner, (most, when_full == WhenQueueFull::Keep));
-        let age = (self.rolls(Extra::Ages, 2) && !self.is_reader(owner)).then(|| self.pick(&[3, 8, 20]));
+        let age = self.rolls(Extra::Ages, 2).then(|| self.pick(&[3, 8, 20]));
         self.model.ages.remove(&owner);
         self.model.ages.extend(age.map(|age| (owner, u64::from(age))));
         let rule = QueueRule {

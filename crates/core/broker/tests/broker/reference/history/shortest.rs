@@ -1,29 +1,7 @@
-//! Where the broker does not do what the manual says. The model excuses none of this: random histories steer around it.
-//!
-//! Each fault has its shortest history here. When it is mended, delete its `ignore` and the methods that steer around it.
+//! The shortest histories for rules that random ones seldom meet.
 
 use super::*;
-use crate::reference::model::{Owner, Timer};
-
-impl History {
-    /// Steers around `a_withdrawal_drops_a_delayed_will`.
-    pub(super) fn leave_with_delayed_will(&mut self, client: usize) -> Outcome {
-        let session = &self.model.sessions[client];
-        if session.is_connected && session.will.is_some() && session.will_delay > 0 {
-            self.disconnect(client)?;
-        }
-        Ok(())
-    }
-
-    /// Steers around `a_reader_misses_nothing_at_an_age_limit`, as the next one does.
-    pub(super) fn would_read_with_age(&self, client: usize, way: Way) -> bool {
-        way == Way::Reader && self.model.ages.contains_key(&Owner::Session(client))
-    }
-
-    pub(super) fn is_reader(&self, owner: Owner) -> bool {
-        matches!(owner, Owner::Session(client) if self.model.sessions[client].ways.contains(&Way::Reader))
-    }
-}
+use crate::reference::model::Timer;
 
 const NOTE: Note =
     Note { number: 1, topic: "b/1", size: 1, qos: 1, retain: false, expires: false, timer: Timer::USUAL };
@@ -42,7 +20,6 @@ fn with_one_client(will: Option<Note>) -> Result<History, Finding> {
 
 /// docs/users.md: "Open connections get DISCONNECT 0x87, and their wills are dropped."
 #[test]
-#[ignore = "the broker publishes the will if the name has a user again when it is due"]
 fn a_withdrawal_drops_a_delayed_will() -> Outcome {
     let mut history = with_one_client(Some(NOTE))?;
     history.model.remove_user(0);
@@ -53,7 +30,6 @@ fn a_withdrawal_drops_a_delayed_will() -> Outcome {
 
 /// Invariant 30: "A reader misses only what its stream has deleted."
 #[test]
-#[ignore = "the broker neither sends the message from the stream, nor tells the reader"]
 fn a_reader_misses_nothing_at_an_age_limit() -> Outcome {
     let mut history = with_one_client(None)?;
     history.subscribe(0, Way::Reader)?;
