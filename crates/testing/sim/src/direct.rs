@@ -56,21 +56,25 @@ pub(crate) fn subscribe_to_all((serial, session): Sender, qos: QoS) -> Connectio
 }
 
 /// Every message has the same topic and payload.
+pub(crate) fn message(qos: QoS) -> Message {
+    Message {
+        topic: topic(0),
+        qos,
+        retain: false,
+        message_expiry: None,
+        properties: PublishProperties::default(),
+        payload: bytes::Bytes::from_static(b"the same"),
+        published_by: None,
+        id: None,
+    }
+}
+
 pub(crate) fn publish((serial, session): Sender, packet_id: u16, qos: QoS, dup: bool) -> ConnectionCommand {
     ConnectionCommand::Publish(Publish {
         connection: connection(serial),
         session,
         packet_id: Some(identifier(packet_id)),
-        message: Message {
-            topic: topic(0),
-            qos,
-            retain: false,
-            message_expiry: None,
-            properties: PublishProperties::default(),
-            payload: bytes::Bytes::from_static(b"the same"),
-            published_by: None,
-            id: None,
-        },
+        message: message(qos),
         verdict: PublishVerdict::Admit,
         dup,
         key: None,

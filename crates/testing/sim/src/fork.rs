@@ -2,13 +2,16 @@
 //!
 //! All messages are equal, and the publisher takes the lowest free identifier, so nothing but the fork's rules tells new from old. Each
 //! message that the surviving state has acknowledged must reach the subscriber (invariant 35).
+//!
+//! Some subscribers ignore a PUBREL that they do not expect, or close at it. They must get messages again. Their identifiers are a guess, so
+//! a message may be lost if the guess meets one that they hold.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use quartet_broker::invariants::check_all;
 use quartet_broker::{
-    AckKind, Broker, ClusterCommand, ConnectionCommand, Effect, Mutant, NodeUp, ServerPacket, SessionSlot,
-    Settings, Timestamp,
+    AckKind, Broker, ClusterCommand, ConnectionCommand, Disconnect, Effect, ForkKind, Mutant, NodeUp,
+    ServerPacket, SessionSlot, Settings, Timestamp,
 };
 use quartet_packet::QoS;
 
@@ -29,7 +32,16 @@ struct SiteState {
     stored: BTreeMap<u64, u32>,
 }
 
+/// What the subscriber does at a PUBREL for an identifier that it does not hold.
+#[derive(Clone, Copy, PartialEq)]
+enum Habit {
+    Answers,
+    Ignores,
+    Closes,
+}
+
 struct ForkRun {
+    habit: Habit,
     main: SiteState,
     standby: SiteState,
     senders: [Sender; 2],
@@ -49,16 +61,24 @@ struct ForkRun {
 /// A message is lost, a handshake never ends, or an invariant of the core is broken.
 pub fn run(seed: u64, planted: Option<Mutant>) -> Result<usize, String> {
     let (mut random, mut run) = (Random::new(seed), ForkRun::new(planted));
+    run.habit = [Habit::Answers, Habit::Answers, Habit::Ignores, Habit::Closes][random.below(4)];
     for step in 0..STEPS {
         match random.below(100) {
-            0 => run.promote(),
+            0 => run.go_back(if random.chance(50) { ForkKind::Promotion } else { ForkKind::Restore }),
+            16 => run.report_silence(),
             1..4 => run.standby = run.main.clone(),
-            4..6 => run.reconnect(random.below(2)),
+            // Without a fork, a subscriber that closes at the PUBREL of a finished handshake stays stuck. So its network is good.
+            4..6 => run.reconnect(if run.habit == Habit::Closes { PUBLISHER } else { random.below(2) }),
             6..16 => run.begin(step),
             way => _ = run.carry(way % 4),
         }
     }
-    while (0..4).any(|way| run.carry(way)) {}
+    for _ in 0..3 {
+        run.report_silence();
+        if (0..100 * STEPS).all(|_| (0..4).any(|way| run.carry(way))) {
+            return Err("the subscriber never stops closing".to_owned());
+        }
+    }
     check_all(&run.main.broker).map_err(|finding| finding.to_string())?;
     match run.main.acknowledged.difference(&run.delivered).next() {
         Some(message) => Err(format!("the message of step {message} is lost")),
@@ -76,6 +96,7 @@ impl ForkRun {
         apply_alone(&mut broker, ClusterCommand::NodeUp(NodeUp { origin: connection(0).origin() }));
         let main = SiteState { broker, acknowledged: BTreeSet::new(), stored: BTreeMap::new() };
         let mut run = Self {
+            habit: Habit::Answers,
             standby: main.clone(),
             main,
             senders: [(0, SessionSlot(0)); 2],
@@ -91,8 +112,19 @@ impl ForkRun {
         Self { standby: run.main.clone(), ..run }
     }
 
-    fn promote(&mut self) {
-        self.standby.broker.fork(Timestamp(0), quartet_broker::ForkKind::Promotion);
+    fn report_silence(&mut self) {
+        self.up[SUBSCRIBER].push_back((acknowledge(self.senders[SUBSCRIBER], AckKind::Overdue, 1), None));
+    }
+
+    fn close(&mut self) {
+        while self.carry(SUBSCRIBER) {}
+        let (serial, session) = self.senders[SUBSCRIBER];
+        self.apply(ConnectionCommand::Disconnect(Disconnect::lost(connection(serial), session)), None);
+        self.reconnect(SUBSCRIBER);
+    }
+
+    fn go_back(&mut self, kind: ForkKind) {
+        self.standby.broker.fork(Timestamp(0), kind);
         self.main = self.standby.clone();
         self.reconnect(PUBLISHER);
         self.reconnect(SUBSCRIBER);
@@ -160,14 +192,19 @@ impl ForkRun {
                 return;
             }
             ServerPacket::Publish { handle, packet_id: Some(id), .. } => {
-                if self.held.insert(id.get()) {
+                let is_guess =
+                    || self.main.broker.inspect().session("1").is_some_and(|session| session.has_guessed_ids);
+                if self.held.insert(id.get()) || (self.habit != Habit::Answers && is_guess()) {
                     self.delivered.insert(self.main.stored[&handle.number()]);
                 }
                 (AckKind::PubRec, id)
             }
             ServerPacket::PubRel(id, _) | ServerPacket::FreeId(id) => {
-                self.held.remove(&id.get());
-                (AckKind::PubComp, id)
+                match (self.held.remove(&id.get()), self.habit) {
+                    (true, _) | (false, Habit::Answers) => (AckKind::PubComp, id),
+                    (false, Habit::Ignores) => return,
+                    (false, Habit::Closes) => return self.close(),
+                }
             }
             _ => return,
         };

@@ -53,6 +53,8 @@ mod rights;
 mod run;
 mod seed;
 mod sick_node;
+#[cfg(feature = "mutants")]
+pub mod sites;
 mod snapshot;
 mod socket;
 mod subscriber;

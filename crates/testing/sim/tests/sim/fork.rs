@@ -15,7 +15,7 @@ fn nothing_is_lost_that_the_surviving_site_has() {
 
 #[test]
 fn each_planted_bug_loses_a_message() {
-    for bug in [Mutant::ForkKeepsHeldIds, Mutant::ForkReusesIds] {
+    for &(bug, ..) in Mutant::ALL.iter().filter(|(.., invariant)| *invariant == 35) {
         assert!(
             (0..SEEDS).any(|seed| run(seed, Some(bug)).is_err_and(|fault| fault.ends_with("is lost"))),
             "{bug:?}"

@@ -1,0 +1,252 @@
+//! Sites with crashes, partitions and an operator who makes mistakes (invariant 34).
+//!
+//! The nodes run the product's state and its protocol of sites, and the operator reads the product's status. An ideal log stands in for
+//! Raft. Each answer, proposal and swap of a disk is a step of its own, so it may come late, and a crash may come before it.
+
+mod log;
+mod node;
+mod operator;
+mod status;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use quartet_broker::{Message, Mutant, Mutants, Resolve};
+use quartet_replica_core::sites::Placement;
+
+use crate::seed::Random;
+use log::Cluster;
+use node::Machine;
+
+const STEPS: u32 = 300;
+
+/// The site of each node. `west` and `north` are standby sites, and `office` has a witness.
+const LAYOUTS: [&[&str]; 5] = [
+    &["east", "west"],
+    &["east", "east", "east", "west"],
+    &["east", "west", "west", "west"],
+    &["east", "hall", "office", "west"],
+    &["east", "east", "east", "west", "north"],
+];
+
+/// Rounds of all nodes in which they finish whatever they can do by themselves.
+const ROUNDS: u32 = 40;
+
+/// Looks at the status after which the cluster has to be healthy.
+const ADVICES: u32 = 12;
+
+type Checked = Result<(), String>;
+
+/// What a run has reached.
+#[derive(Clone, Copy, Debug)]
+pub struct SitesTally {
+    /// Promotions and recoveries.
+    pub forks: usize,
+    /// Those that have yielded.
+    pub yields: usize,
+    /// Messages in saved files.
+    pub saved: usize,
+}
+
+struct World {
+    random: Random,
+    mutants: Mutants,
+    /// In milliseconds.
+    now: u64,
+    machines: Vec<Machine>,
+    /// By their ids.
+    clusters: Vec<Cluster>,
+    /// Each message with its cluster and its entry.
+    acknowledged: Vec<(usize, u64, Message)>,
+    /// The lines of all saved files, by their payloads.
+    saved: BTreeMap<bytes::Bytes, Message>,
+    /// The entries of which `rejoin` has warned.
+    gaps: Vec<(usize, RangeInclusive<u64>)>,
+    /// The clusters that have lost a voter to a command of the operator.
+    weakened: BTreeSet<usize>,
+    trace: Vec<String>,
+}
+
+/// Runs one seed.
+///
+/// # Errors
+/// The check that has failed, and what has led to that.
+pub fn run(seed: u64, planted: Option<Mutant>) -> Result<SitesTally, String> {
+    let mut world = World::new(seed, planted);
+    (0..STEPS)
+        .try_for_each(|_| world.step())
+        .and_then(|()| world.heal())
+        .map_err(|fault| format!("{fault}\n{}", world.trace.join("\n")))?;
+    let yields = world
+        .clusters
+        .iter()
+        .filter(|cluster| cluster.last().broker.sites().standing.resolve == Resolve::Yielded)
+        .count();
+    Ok(SitesTally { forks: world.clusters.len() - 1, yields, saved: world.saved.len() })
+}
+
+fn require(holds: bool, fault: &str) -> Checked {
+    holds.then_some(()).ok_or_else(|| fault.to_owned())
+}
+
+impl World {
+    fn new(seed: u64, planted: Option<Mutant>) -> Self {
+        let (mut random, mutants) =
+            (Random::new(seed), planted.into_iter().fold(Mutants::default(), Mutants::with));
+        let layout = LAYOUTS[random.below(LAYOUTS.len())];
+        let place = |site: &str| Placement {
+            site: site.to_owned(),
+            is_witness: site == "office",
+            is_standby: matches!(site, "west" | "north"),
+            ..Placement::default()
+        };
+        let machines =
+            Vec::from_iter(layout.iter().enumerate().map(|(at, site)| Machine::new(at, place(site))));
+        let (clusters, trace) = (vec![Cluster::first(&machines, mutants)], vec![format!("{layout:?}")]);
+        let (acknowledged, saved, gaps, weakened) = Default::default();
+        Self {
+            random,
+            mutants,
+            now: 1_000_000,
+            machines,
+            clusters,
+            acknowledged,
+            saved,
+            gaps,
+            weakened,
+            trace,
+        }
+    }
+
+    fn all(&self) -> std::ops::Range<usize> {
+        0..self.machines.len()
+    }
+
+    fn say(&mut self, at: usize, what: impl std::fmt::Display) {
+        self.trace.push(format!("{} node {at}: {what}", self.now));
+    }
+
+    fn step(&mut self) -> Checked {
+        self.now += 200;
+        let at = self.random.below(self.machines.len());
+        let site = Vec::from_iter(
+            self.all()
+                .filter(|other| self.machines[*other].placement.site == self.machines[at].placement.site),
+        );
+        match self.random.below(100) {
+            0..2 => self.crash(at),
+            2 => site.into_iter().for_each(|at| self.crash(at)),
+            3..9 => self.start(at),
+            9..11 => {
+                let side = self.random.below(3);
+                site.into_iter().for_each(|at| self.move_to(at, side));
+            }
+            11 => self.move_to(at, 1),
+            12 => self.all().for_each(|at| self.move_to(at, 0)),
+            13..17 => self.make_mistake(at)?,
+            17 => _ = self.follow_advice(at)?,
+            18..26 => self.publish(at)?,
+            26..45 => self.replicate(at),
+            45..65 => self.ask_others(at),
+            _ => self.work(at)?,
+        }
+        Ok(())
+    }
+
+    fn move_to(&mut self, at: usize, side: usize) {
+        if std::mem::replace(&mut self.machines[at].side, side) != side {
+            self.say(at, format!("is on side {side} of the network"));
+        }
+    }
+
+    /// Lets all nodes run, under a supervisor, until nothing happens any more.
+    fn settle(&mut self) -> Checked {
+        let mut quiet = 0;
+        for _ in 0..ROUNDS {
+            let before = self.trace.len();
+            self.now += 2500;
+            self.all().for_each(|at| self.start(at));
+            self.all().for_each(|at| self.replicate(at));
+            for at in self.all() {
+                self.ask_others(at);
+                (0..2 * self.machines.len()).try_for_each(|_| self.work(at))?;
+            }
+            quiet = if self.trace.len() == before { quiet + 1 } else { 0 };
+            if quiet > 3 {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends all faults, and checks what is left.
+    fn heal(&mut self) -> Checked {
+        self.all().for_each(|at| self.move_to(at, 0));
+        self.trace.push("all is healed".to_owned());
+        self.settle()?;
+        let serving = BTreeSet::from_iter(
+            self.all().filter(|at| self.serves(*at)).filter_map(|at| self.cluster_of(at)),
+        );
+        require(serving.len() < 2, "two clusters serve")?;
+        require(!serving.is_empty() || self.weakened.contains(&self.strongest()), "no cluster serves")?;
+        self.follow_advice_until_healthy()?;
+        self.promote(0, "east")?;
+        self.follow_advice_until_healthy()?;
+        let last = self.cluster_of(0).ok_or("a node is left out")?;
+        let state = self.clusters[last].last();
+        let is_recovered = state.lineage.predecessors.iter().any(|old| old.promoted_site.is_empty());
+        let is_as_before = self.machines.iter().all(|machine| {
+            machine.disk.is_some_and(|disk| state.has_vote(disk.id) != machine.placement.is_standby)
+        });
+        require(is_as_before || is_recovered, "the voters are not those of the layout")?;
+        self.check_messages(last)
+    }
+
+    /// The cluster that has to be left in the end.
+    fn strongest(&self) -> usize {
+        let standings = self.clusters.iter().map(|cluster| cluster.last().lineage.standing).enumerate();
+        standings
+            .filter(|(_, one)| one.resolve != Resolve::Yielded)
+            .max_by_key(|(_, one)| (one.claim(), one.rank))
+            .map_or(0, |(id, _)| id)
+    }
+
+    fn follow_advice_until_healthy(&mut self) -> Checked {
+        for _ in 0..ADVICES {
+            self.settle()?;
+            let mut is_well = true;
+            for at in self.all() {
+                is_well &= self.read_log_of(at);
+            }
+            let asked = Vec::from_iter(
+                self.all().filter(|at| self.machines[*at].process.is_some() && self.state_of(*at).is_some()),
+            );
+            match self.random.pick(&asked) {
+                Some(&at) => {
+                    if self.follow_advice(at)?
+                        && is_well
+                        && self.all().all(|other| self.cluster_of(other) == self.cluster_of(at))
+                    {
+                        return Ok(());
+                    }
+                }
+                None => self.recover_newest(),
+            }
+        }
+        Err("the advice does not end in a healthy cluster".to_owned())
+    }
+
+    fn check_messages(&mut self, last: usize) -> Checked {
+        self.publish_saved(last);
+        for (cluster, index, message) in &self.acknowledged {
+            match self.clusters[last].last().queued.get(&message.payload) {
+                Some(id) => require(*id == message.id, "a saved message has another id")?,
+                None => require(
+                    self.gaps.iter().any(|(of, gap)| of == cluster && gap.contains(index)),
+                    &format!("entry {index} of cluster {cluster} is lost without a word"),
+                )?,
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,29 @@
+//! Whatever an operator does with sites, one healthy cluster with all messages is left.
+
+use quartet_broker::Mutant;
+use quartet_sim::sites::run;
+
+fn seeds() -> u64 {
+    std::env::var("QUARTET_SIM_SEEDS").map_or(1000, |seeds| seeds.parse().unwrap())
+}
+
+#[test]
+fn nothing_is_found_in_many_seeds() {
+    let (mut forks, mut yields, mut saved) = (0, 0, 0);
+    for seed in 0..seeds() {
+        let tally = run(seed, None).unwrap_or_else(|fault| panic!("seed {seed}: {fault}"));
+        (forks, yields, saved) = (forks + tally.forks, yields + tally.yields, saved + tally.saved);
+    }
+    eprintln!("{} seeds: {forks} forks, {yields} of them yielded, {saved} saved messages", seeds());
+    assert!(forks.min(yields).min(saved) as u64 > seeds() / 20);
+}
+
+#[test]
+fn each_planted_bug_is_found() {
+    for (bug, ..) in Mutant::ALL.iter().filter(|(.., invariant)| *invariant == 34) {
+        let (seed, fault) = (0..10_000)
+            .find_map(|seed| Some((seed, run(seed, Some(*bug)).err()?)))
+            .unwrap_or_else(|| panic!("{bug:?}"));
+        eprintln!("{bug:?} was found by seed {seed}: {}", fault.lines().next().unwrap_or_default());
+    }
+}
