@@ -77,7 +77,9 @@ impl LostChanges {
                 new_file::replace(&file, &load.text, new_file::PRIVATE)?;
                 vec![command("acl load", &[&file.to_string_lossy()], json!({}))]
             }
-            ClusterCommand::ChangeLink(link) if let LinkChange::Define { definition, .. } = &link.change => {
+            ClusterCommand::ChangeLink(ref link)
+                if let LinkChange::Define { definition, .. } = &link.change =>
+            {
                 let mut options: Map<_, _> = serde_json::from_str(definition).unwrap_or_default();
                 options.retain(|name, value| name != "retired_filters" && *value != "");
                 options.insert("replace".to_owned(), true.into());
