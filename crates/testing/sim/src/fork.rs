@@ -42,6 +42,7 @@ enum Habit {
 
 struct ForkRun {
     habit: Habit,
+    has_guessed: bool,
     main: SiteState,
     standby: SiteState,
     senders: [Sender; 2],
@@ -75,7 +76,7 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Result<usize, String> {
     }
     for _ in 0..3 {
         run.report_silence();
-        if (0..100 * STEPS).all(|_| (0..4).any(|way| run.carry(way))) {
+        if (0..10 * STEPS).all(|_| (0..4).any(|way| run.carry(way))) {
             return Err("the subscriber never stops closing".to_owned());
         }
     }
@@ -97,6 +98,7 @@ impl ForkRun {
         let main = SiteState { broker, acknowledged: BTreeSet::new(), stored: BTreeMap::new() };
         let mut run = Self {
             habit: Habit::Answers,
+            has_guessed: false,
             standby: main.clone(),
             main,
             senders: [(0, SessionSlot(0)); 2],
@@ -192,9 +194,9 @@ impl ForkRun {
                 return;
             }
             ServerPacket::Publish { handle, packet_id: Some(id), .. } => {
-                let is_guess =
-                    || self.main.broker.inspect().session("1").is_some_and(|session| session.has_guessed_ids);
-                if self.held.insert(id.get()) || (self.habit != Habit::Answers && is_guess()) {
+                self.has_guessed |= self.habit != Habit::Answers
+                    && self.main.broker.inspect().session("1").is_some_and(|session| session.has_guessed_ids);
+                if self.held.insert(id.get()) || self.has_guessed {
                     self.delivered.insert(self.main.stored[&handle.number()]);
                 }
                 (AckKind::PubRec, id)

@@ -51,9 +51,9 @@ impl Broker {
     }
 
     fn guess_ids(&mut self, slot: SessionSlot, to: Option<ConnectionId>, effects: &mut Effects) {
-        let now = self.cluster.time;
+        let (era, now) = (self.cluster.era, self.cluster.time);
         let moved =
-            self.receivers.sessions.change(slot, |session| session.outbound.guess_ids(to, now, effects));
+            self.receivers.sessions.change(slot, |session| session.outbound.guess_ids(era, to, now, effects));
         for (old, new) in moved.unwrap_or_default() {
             self.work_queues().renumber(slot, old, new);
         }

@@ -469,6 +469,10 @@ fn commands_of_backlogs() {
         }),
         b"\x22\x01\x02\xac\x02\x01\x01\x03\x04\x05",
     );
+    golden(
+        ClusterCommand::NoteSite(quartet_broker::NoteSite::Decide(quartet_broker::Resolve::Yielded)),
+        b"\x2b\x00\x02",
+    );
     golden(ClusterCommand::SetDate(SetDate { at: Timestamp(1), date: Timestamp(300) }), b"\x29\x01\xac\x02");
     golden(
         ClusterCommand::RaiseBudget(RaiseBudget(BudgetBasis { disk: 300, node: NodeId(2) })),

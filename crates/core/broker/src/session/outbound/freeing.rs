@@ -16,7 +16,7 @@ use super::{Outbound, following};
 use crate::effect::send;
 use crate::session::inflight::Inflight;
 use crate::stored::digest::DigestHasher;
-use crate::{ConnectionId, Effects, ServerPacket, Timestamp};
+use crate::{ConnectionId, Effects, Era, ServerPacket, Timestamp};
 
 /// The stored form: how many identifiers are left, and those whose PUBCOMP is awaited.
 pub type UnfreedIds = (u16, Vec<PacketId>);
@@ -99,6 +99,7 @@ impl Outbound {
     /// Ends the freeing, and sends what has waited for it. Returns the old and the new identifier of each QoS 2 message.
     pub(crate) fn guess_ids(
         &mut self,
+        era: Option<Era>,
         to: Option<ConnectionId>,
         now: Timestamp,
         effects: &mut Effects,
@@ -106,7 +107,11 @@ impl Outbound {
         let (waiting, probe) = (self.waiting_for_ids(), self.freeing_answers.probe.filter(|_| to.is_some()));
         (self.unfreed, self.sent.freeing) = Default::default();
         self.freeing_answers = FreeingAnswers { is_guessed: true, ..FreeingAnswers::default() };
-        self.next_packet_id = PacketId::new(self.next_packet_id.get() ^ (1 << 15)).unwrap_or(PacketId::MIN);
+        // The distance differs with the era. Otherwise a second fork would lead to the identifiers of the first guess, or to those before it.
+        let [low, high, ..] = era.map_or(0, |era| era.0.get()).to_le_bytes();
+        let distance = (1 << 14) + u16::from_le_bytes([low, high]) / 2;
+        self.next_packet_id =
+            PacketId::new(self.next_packet_id.get().wrapping_add(distance)).unwrap_or(PacketId::MIN);
         let mut moved = Vec::new();
         for old in waiting.into_iter().filter(|old| Some(*old) != probe) {
             let Some(message) = self.take(old) else { continue };
