@@ -10,5 +10,5 @@ mod poison;
 mod returning;
 mod shutdown;
 mod sick_node;
-mod sites;
+pub(crate) mod sites;
 mod slow_disks;

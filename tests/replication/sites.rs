@@ -1,5 +1,9 @@
 //! Sessions outlive their site: a witness, a switch-over, a promotion, the fence and the way back.
 
+mod mistakes;
+mod saved_messages;
+mod slow_line;
+
 use std::fs;
 use std::process::Command;
 
@@ -11,11 +15,11 @@ use quartet_tests::{
 
 use crate::restarts::{NEW, REPEATED, asking, id, publish_with};
 
-const EAST: (&str, &str) = ("east", "broker");
-const WEST: (&str, &str) = ("west", "standby");
+pub(crate) const EAST: (&str, &str) = ("east", "broker");
+pub(crate) const WEST: (&str, &str) = ("west", "standby");
 
 /// A cluster with the site and role of each node. Sites talk over other people's lines, so it has certificates.
-async fn start(places: &[(&str, &str)]) -> Result<Cluster> {
+pub(crate) async fn start(places: &[(&str, &str)]) -> Result<Cluster> {
     let mut cluster = Cluster::prepare(&ClusterOptions {
         nodes: places.len(),
         certificates: true,
@@ -38,19 +42,19 @@ async fn start(places: &[(&str, &str)]) -> Result<Cluster> {
     Ok(cluster)
 }
 
-async fn on_machine(cluster: &Cluster, node: usize, words: &[&str]) -> Result<Finished> {
+pub(crate) async fn on_machine(cluster: &Cluster, node: usize, words: &[&str]) -> Result<Finished> {
     quartet(
         [words, &["--config", &cluster.node_directory(node).join("quartet.toml").to_string_lossy()]].concat(),
     )
     .await
 }
 
-async fn status_says(cluster: &Cluster, node: usize, words: &[&str]) -> Result<()> {
+pub(crate) async fn status_says(cluster: &Cluster, node: usize, words: &[&str]) -> Result<()> {
     until("the status says so", || async { cluster.run(node, &["status"]).await?.says(words).map(|()| true) })
         .await
 }
 
-async fn has_caught_up(cluster: &Cluster, node: usize) -> Result<()> {
+pub(crate) async fn has_caught_up(cluster: &Cluster, node: usize) -> Result<()> {
     let applied = cluster.metric(0, "quartet_raft_applied_index").await?;
     until("the standby has all", || async {
         Ok(cluster.metric(node, "quartet_raft_applied_index").await? >= applied)
@@ -58,7 +62,7 @@ async fn has_caught_up(cluster: &Cluster, node: usize) -> Result<()> {
     .await
 }
 
-async fn promote_with_loss(cluster: &Cluster, node: usize) -> Result<()> {
+pub(crate) async fn promote_with_loss(cluster: &Cluster, node: usize) -> Result<()> {
     status_says(cluster, node, &["quartet site promote"]).await?;
     cluster.metric_becomes(node, "quartet_raft_has_leader", 0).await?;
     cluster
@@ -74,7 +78,7 @@ async fn promote_with_loss(cluster: &Cluster, node: usize) -> Result<()> {
 }
 
 /// The file that `site rejoin` names.
-fn saved_file(said: &Finished) -> Result<&str> {
+pub(crate) fn saved_file(said: &Finished) -> Result<&str> {
     said.stdout.split_whitespace().find(|word| word.ends_with(".jsonl")).context("it names the file")
 }
 
@@ -293,7 +297,9 @@ fn a_promotion_repeats_no_id_and_saved_messages_keep_their_keys() -> Result<()> 
         for key in ["repeated", "saved"] {
             let message = books.receive_publish().await?;
             ensure!(
-                message.payload == key.as_bytes() && !ids.contains(&id(&message)?),
+                message.payload == key.as_bytes()
+                    && ids.iter().position(|old| id(&message).is_ok_and(|new| new == *old))
+                        == (key == "saved").then_some(2),
                 "{message:?} after {ids:?}"
             );
         }

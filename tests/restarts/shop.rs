@@ -1,4 +1,4 @@
-//! The programs of docs/restarts.md as they stand there. Each is killed twenty times, and the leader five times.
+//! The programs of docs/restarts.md as they stand there. Each is killed twenty times, and the leader five times. They also outlive their site.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -10,6 +10,7 @@ use tokio::process::{Child, Command};
 
 use crate::clients::installed::installed;
 use crate::clients::run;
+use crate::replication::sites::{self, EAST, WEST};
 use crate::security::users::Plant;
 
 const PROGRAMS: [&str; 3] = ["shop", "worker", "bookkeeper"];
@@ -48,17 +49,10 @@ async fn sell(interpreter: &str, ending: &str) -> Result<()> {
         Ok(sql(home, "shop", "SELECT count(*) FROM outbox").await.is_ok())
     })
     .await?;
-    let has_booked = async |count: u64| {
-        let booked = || async {
-            Ok(sql(home, "books", "SELECT count(*) FROM books").await.is_ok_and(|booked| booked >= count))
-        };
-        until(&format!("{count} invoices are booked"), booked).await
-    };
+    let has_booked = async |count| has_booked(home, count).await;
     for round in 0..ROUNDS {
         let before = round * each_round;
-        let numbers = format!("WITH n(i) AS (SELECT {before} UNION SELECT i + 1 FROM n LIMIT {each_round})");
-        sql(home, "shop", &format!("{numbers} INSERT INTO outbox (payload) SELECT 'order ' || i FROM n"))
-            .await?;
+        order(home, before, each_round).await?;
         for (program, part) in (0..3).zip([1, each_round / 4, each_round / 2]) {
             has_booked(before + part).await?;
             ensure!(programs[program].try_wait()?.is_none(), "the {} has ended", PROGRAMS[program]);
@@ -81,12 +75,87 @@ async fn sell(interpreter: &str, ending: &str) -> Result<()> {
     plant.cluster.healthy().await?;
     plant.cluster.metric_becomes(0, "quartet_backlog_used_bytes", 0).await?;
     plant.cluster.agrees_and_is_drained().await?;
+    is_booked_once(home, orders).await?;
+    let repeats = plant.cluster.metric(0, "quartet_idempotency_key_repeats_total").await?;
+    tell(format!("{orders} orders: none lost, none twice; keys have kept out {repeats} repeats"));
+    Ok(())
+}
+
+#[test]
+fn across_a_lost_site_and_the_way_back_each_order_is_booked_once() -> Result<()> {
+    story(2 * LIMIT, async {
+        const EACH: u64 = 100;
+        let (mut cluster, home, python) =
+            (sites::start(&[EAST, WEST]).await?, tempfile::tempdir()?, installed("python").await?);
+        let (home, port) = (home.path(), balance(cluster.addresses_from(0)).await?.to_string());
+        copy_programs(home)?;
+        for queue in ["orders", "invoices"] {
+            cluster
+                .run(0, &["queue", "add", queue, "--filter", &format!("{queue}/#")])
+                .await?
+                .expect_code(0)?;
+        }
+        let start = |program| {
+            Command::new(&python)
+                .arg(format!("{program}.py"))
+                .current_dir(home)
+                .env("MQTT_PORT", &port)
+                .kill_on_drop(true)
+                .spawn()
+        };
+        let is_sent = || async { Ok(sql(home, "shop", "SELECT count(*) FROM outbox").await? == 0) };
+        let sell = async |round: u64| {
+            until("the shop has its outbox", is_sent).await?;
+            order(home, round * EACH, EACH).await?;
+            until("the outbox is empty", is_sent).await
+        };
+        let _programs = [start("shop")?, start("bookkeeper")?];
+        // The standby has the first orders and not their invoices. It lacks the second ones, which are booked, and the third, which are not.
+        sell(0).await?;
+        sites::has_caught_up(&cluster, 1).await?;
+        cluster.kill(1)?;
+        let mut worker = start("worker")?;
+        sell(1).await?;
+        has_booked(home, 2 * EACH).await?;
+        worker.kill().await?;
+        sell(2).await?;
+        cluster.kill(0)?;
+        cluster.restart(1)?;
+        sites::promote_with_loss(&cluster, 1).await?;
+        let _worker = start("worker")?;
+        sell(3).await?;
+        has_booked(home, 3 * EACH).await?;
+
+        let said = sites::on_machine(&cluster, 0, &["site", "rejoin"]).await?.expect_code(0)?;
+        cluster.restart(0)?;
+        cluster.run(1, &["site", "publish", sites::saved_file(&said)?]).await?.expect_code(0)?;
+        cluster.healthy().await?;
+        cluster.run(1, &["site", "promote", "east"]).await?.expect_code(0)?;
+        cluster.metric_becomes(1, "quartet_serving", 0).await?;
+        sell(4).await?;
+        has_booked(home, 5 * EACH).await?;
+        cluster.agrees_and_is_drained().await?;
+        is_booked_once(home, 5 * EACH).await
+    })
+}
+
+async fn order(home: &Path, first: u64, count: u64) -> Result<u64> {
+    let numbers = format!("WITH n(i) AS (SELECT {first} UNION SELECT i + 1 FROM n LIMIT {count})");
+    sql(home, "shop", &format!("{numbers} INSERT INTO outbox (payload) SELECT 'order ' || i FROM n")).await
+}
+
+async fn has_booked(home: &Path, count: u64) -> Result<()> {
+    let booked = || async {
+        Ok(sql(home, "books", "SELECT count(*) FROM books").await.is_ok_and(|booked| booked >= count))
+    };
+    until(&format!("{count} invoices are booked"), booked).await
+}
+
+async fn is_booked_once(home: &Path, orders: u64) -> Result<()> {
     for counted in ["*", "DISTINCT invoice"] {
         let booked = sql(home, "books", &format!("SELECT count({counted}) FROM books")).await?;
         ensure!(booked == orders, "count({counted}) is {booked} of {orders} orders");
     }
-    let repeats = plant.cluster.metric(0, "quartet_idempotency_key_repeats_total").await?;
-    tell(format!("{orders} orders: none lost, none twice; keys have kept out {repeats} repeats"));
     Ok(())
 }
 
@@ -114,7 +183,7 @@ async fn sql(home: &Path, database: &str, statement: &str) -> Result<u64> {
 }
 
 /// Gives each connection to the next node, and returns its port.
-async fn balance(nodes: Vec<SocketAddr>) -> Result<u16> {
+pub(crate) async fn balance(nodes: Vec<SocketAddr>) -> Result<u16> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let port = listener.local_addr()?.port();
     tokio::spawn(async move {

@@ -11,6 +11,7 @@
 
 mod collectors;
 mod proxy;
+mod restored;
 mod rumqttc;
 
 use std::collections::BTreeMap;

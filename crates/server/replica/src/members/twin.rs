@@ -3,7 +3,7 @@
 //! The copy would begin a later boot. The cluster would then take the original for an old disk, and stop it.
 
 use quartet_broker::NodeId;
-use quartet_raft_log::Identity;
+use quartet_raft_log::{Identity, MemberRecord};
 
 use super::formation::ask;
 use crate::Error;
@@ -18,10 +18,13 @@ pub(crate) async fn check(
     identity: &Identity,
     incarnation: u64,
 ) -> Result<(), Error> {
-    let address = view.roster.read().member(NodeId(identity.node_id)).map(|own| own.peer_address.clone());
-    let is_in_doubt = |address: &String| *address != config.peer_address || !config.placement.site.is_empty();
-    let Some(address) = address.filter(is_in_doubt) else { return Ok(()) };
-    let is_taken = ask(config, &config.name, &address).await.is_ok_and(|hello| {
+    let own = view.roster.read().member(NodeId(identity.node_id)).cloned();
+    let is_in_doubt =
+        |own: &MemberRecord| own.peer_address != config.peer_address || !config.placement.site.is_empty();
+    let Some(MemberRecord { name, peer_address: address, .. }) = own.filter(is_in_doubt) else {
+        return Ok(());
+    };
+    let is_taken = ask(config, &name, &address).await.is_ok_and(|hello| {
         hello.cluster_id[..] == identity.cluster_id.to_be_bytes()
             && hello.node_id == identity.node_id
             && hello.incarnation != incarnation

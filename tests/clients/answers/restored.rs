@@ -1,0 +1,59 @@
+//! Each library gets new messages after its broker has gone back in time, whatever it does at the PUBRELs that free its identifiers.
+
+use super::*;
+use crate::replication::sites::on_machine;
+
+async fn feed(broker: SocketAddr, programs: &[(Run, String, Beside)], name: &str) -> Result<()> {
+    let mut publisher = Publisher::new(Connect::clean(Version::V5, "feeds"));
+    publisher.join(broker).await?;
+    for number in 1..=COUNT {
+        publisher.publish("orders", numbered(name, number, 0), 2).await?;
+    }
+    publisher.finish_down_to(0).await?;
+    for (run, _, program) in programs {
+        let came = || times(program.said().iter().map(String::as_bytes), name);
+        let what = format!("{}, {}, has the {name} messages", run.library.name, run.version);
+        eventually(&what, 2 * BACK, || async { Ok((came().len() == MESSAGES).then_some(())) })
+            .await
+            .with_context(|| run.stuck(program))?;
+        ensure!(outcome(&came(), false) == "once", "{what}: {:?}", came());
+    }
+    Ok(())
+}
+
+#[test]
+fn no_library_is_deaf_after_a_restore() -> Result<()> {
+    story(2 * LIMIT, async {
+        let mut cluster =
+            Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
+        let (port, mut programs) =
+            (crate::restarts::shop::balance(vec![cluster.address(0)]).await?, Vec::new());
+        for &library in LIBRARIES.iter().chain(MORE) {
+            for version in library.versions {
+                let (run, name) = (Run { library, version }, unique("subscriber"));
+                let program = run.start("subscribe", port, &name, "orders").await?;
+                programs.push((run, name, program));
+            }
+        }
+        for (.., program) in &programs {
+            program.says("ready", 1).await?;
+        }
+        let backup = cluster.directory().join("backup").display().to_string();
+        cluster.run(0, &["backup", "create", &backup]).await?.expect_code(0)?;
+        feed(cluster.address(0), &programs, "old").await?;
+        cluster.kill(0)?;
+        std::fs::remove_dir_all(cluster.data_directory(0))?;
+        on_machine(&cluster, 0, &["backup", "restore", &backup]).await?.expect_code(0)?;
+        cluster.restart(0)?;
+        cluster.serves().await?;
+        feed(cluster.address(0), &programs, "new").await?;
+        let mut guessed = Vec::new();
+        for (run, name, _) in &programs {
+            guessed.extend(
+                cluster.run(0, &["why", name]).await?.stdout.contains("guess").then_some(run.library.name),
+            );
+        }
+        ensure!(guessed == ["rumqttc"; 2], "docs/sites.md names other libraries than {guessed:?}");
+        Ok(())
+    })
+}

@@ -1,0 +1,201 @@
+//! The table "Mistakes and interruptions" of docs/sites.md, and the layout after a switch-over.
+
+use super::*;
+
+const ROOMS: [(&str, &str); 4] = [("a", "broker"), ("b", "broker"), ("office", "witness"), WEST];
+
+/// Runs a command that has to succeed.
+pub(super) async fn run(cluster: &Cluster, node: usize, words: &str) -> Result<Finished> {
+    cluster.run(node, &Vec::from_iter(words.split(' '))).await?.expect_code(0)
+}
+
+#[test]
+fn an_unused_promotion_yields_and_its_nodes_stand_by_again() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = start(&[EAST, WEST, WEST, WEST]).await?;
+        let pair = Pair::begin(&cluster, 0, Version::V5, 1).await?;
+        cluster.pause(0).await?;
+        promote_with_loss(&cluster, 1).await?;
+        run(&cluster, 1, "site promote west --accept-loss").await?;
+        cluster.go_on(0)?;
+        status_says(&cluster, 0, &["site west (node-2, node-3, node-4): standby, 0.", "healthy"]).await?;
+        pair.finish(&cluster, 0, Expected::ExactlyOnce(2)).await
+    })
+}
+
+#[test]
+fn a_used_promotion_is_taken_back_with_the_messages_of_both_sites() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&[EAST, WEST]).await?;
+        let Pair(mut publisher, topic, mut subscriber) = Pair::begin(&cluster, 0, Version::V5, STEPS).await?;
+        let mut publish = async |address, number| {
+            publisher.join_within(address, SOON).await?;
+            publisher.publish(&topic, numbered("p", number, 0), 2).await?;
+            publisher.finish_down_to(0).await
+        };
+        has_caught_up(&cluster, 1).await?;
+        cluster.kill(0)?;
+        promote_with_loss(&cluster, 1).await?;
+        publish(cluster.address(1), 3).await?;
+        cluster.kill(1)?;
+        cluster.restart(0)?;
+        publish(cluster.address(0), 2).await?;
+        cluster.restart(1)?;
+        ensure!(cluster.fails(0).await?.contains("is fenced"));
+
+        on_machine(&cluster, 0, &["cluster", "recover", "--accept-loss"]).await?.expect_code(0)?;
+        cluster.restart(0)?;
+        ensure!(cluster.fails(1).await?.contains("is fenced"));
+        cluster.node_serves(0).await?;
+        let said = on_machine(&cluster, 1, &["site", "rejoin"]).await?.expect_code(0)?;
+        said.says(&["saved 1 message", "quartet cluster add node-2"])?;
+        cluster.restart(1)?;
+        run(&cluster, 0, &format!("cluster add node-2 {}", cluster.peer_address(1)))
+            .await?
+            .says(&["stands by"])?;
+        run(&cluster, 0, &format!("site publish {}", saved_file(&said)?)).await?;
+        subscriber.join(cluster.address(0)).await?;
+        subscriber.drain_to(&numbered("p", 3, 0)).await?;
+        History::of(subscriber.delivered()).judge("p", Expected::ExactlyOnce(3))
+    })
+}
+
+#[test]
+fn a_node_that_died_while_it_took_over_joins_the_second_promotion() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&[EAST, WEST, WEST]).await?;
+        let pair = Pair::begin(&cluster, 0, Version::V5, 1).await?;
+        for node in [1, 2] {
+            has_caught_up(&cluster, node).await?;
+        }
+        cluster.kill_all()?;
+        for (node, without) in [(1, "node-3"), (2, "node-2")] {
+            cluster.restart(node)?;
+            status_says(&cluster, node, &["no quorum"]).await?;
+            run(&cluster, node, &format!("site promote west --accept-loss --without {without}")).await?;
+            if node == 1 {
+                cluster.kill(1)?;
+            }
+        }
+        status_says(
+            &cluster,
+            2,
+            &["the layout gives a vote to node-2", "site east (node-1): standby, without a copy yet"],
+        )
+        .await?;
+        cluster.restart(1)?;
+        cluster.metric_becomes(2, "quartet_raft_voters", 2).await?;
+        pair.finish(&cluster, 1, Expected::ExactlyOnce(2)).await
+    })
+}
+
+#[test]
+fn a_promotion_takes_the_log_of_a_witness_and_the_rooms_get_their_votes_back() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&ROOMS).await?;
+        cluster.kill(3)?;
+        let pair = Pair::begin(&cluster, 0, Version::V5, 1).await?;
+        has_caught_up(&cluster, 2).await?;
+        (0..2).try_for_each(|node| cluster.kill(node))?;
+        cluster.restart(3)?;
+        cluster.metric_becomes(2, "quartet_raft_has_leader", 0).await?;
+        promote_with_loss(&cluster, 3).await?;
+        pair.finish(&cluster, 3, Expected::ExactlyOnce(2)).await?;
+        for node in 0..2 {
+            on_machine(&cluster, node, &["site", "rejoin"]).await?.says(&["saved 0 messages"])?;
+            cluster.restart(node)?;
+        }
+        cluster.healthy().await?;
+        run(&cluster, 3, "site promote a").await?;
+        status_says(&cluster, 0, &["healthy: tolerates the loss of 1 node", "site west (node-4): standby"])
+            .await
+    })
+}
+
+#[test]
+fn a_switch_over_needs_the_secrets_and_goes_on_without_a_dead_node() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&[EAST, WEST, WEST, WEST]).await?;
+        run(
+            &cluster,
+            0,
+            &format!(
+                "link add hook --filter t --to http://{} --header-secret X-Key=hook",
+                cluster.http_address(0)
+            ),
+        )
+        .await?;
+        status_says(&cluster, 0, &["node-2: the link hook would fail in this site"]).await?;
+        cluster.run(0, &["site", "promote", "west"]).await?.expect_code(1)?.says(&["no secret hook"])?;
+        run(&cluster, 0, "link pause hook").await?;
+        status_says(&cluster, 0, &["notice: the link hook is paused", "healthy"]).await?;
+        cluster.kill(3)?;
+        cluster.run(0, &["site", "promote", "west"]).await?.expect_code(1)?.says(&["node-4", "--without"])?;
+        run(&cluster, 0, "site promote west --without node-4").await?;
+        cluster.restart(3)?;
+        cluster.metric_becomes(1, "quartet_raft_voters", 3).await
+    })
+}
+
+#[test]
+fn the_lag_outlasts_a_restart_and_empty_disks_form_no_cluster_beside_a_standby() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = super::slow_line::with_joining_standby().await?;
+        cluster.add(1).await?;
+        let pair = Pair::begin(&cluster, 0, Version::V5, 1).await?;
+        has_caught_up(&cluster, 1).await?;
+        cluster.kill(1)?;
+        run(&cluster, 0, "settings set events=true").await?;
+        status_says(&cluster, 0, &["a standby site is behind"]).await?;
+        cluster.kill(0)?;
+        cluster.restart(0)?;
+        cluster.node_serves(0).await?;
+        cluster.run(0, &["status"]).await?.says(&["a standby site is behind"])?;
+
+        cluster.kill(0)?;
+        fs::remove_dir_all(cluster.data_directory(0))?;
+        cluster.restart(1)?;
+        status_says(&cluster, 1, &["no quorum"]).await?;
+        cluster.restart(0)?;
+        cluster.logs(0, "so no new cluster is formed").await?;
+        cluster
+            .run(0, &["site", "promote", "east"])
+            .await?
+            .expect_code(1)?
+            .says(&["the disk of node-1 is empty"])?;
+        promote_with_loss(&cluster, 1).await?;
+        status_says(&cluster, 1, &["healthy"]).await?;
+        pair.finish(&cluster, 1, Expected::ExactlyOnce(2)).await
+    })
+}
+
+#[test]
+fn a_restore_on_the_standby_makes_it_the_main_site_and_a_copy_of_its_disk_does_not_start() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&[EAST, WEST]).await?;
+        let backup = cluster.directory().join("backup").display().to_string();
+        run(&cluster, 0, &format!("backup create {backup}")).await?;
+        cluster.kill_all()?;
+        (0..2).try_for_each(|node| fs::remove_dir_all(cluster.data_directory(node)))?;
+        on_machine(&cluster, 1, &["backup", "restore", &backup]).await?.expect_code(0)?;
+        (0..2).try_for_each(|node| cluster.restart(node))?;
+        status_says(&cluster, 1, &["site east (node-1): standby", "healthy"]).await?;
+        run(&cluster, 1, "site promote east").await?;
+        status_says(&cluster, 1, &["site west (node-2): standby", "healthy"]).await?;
+
+        cluster.kill(0)?;
+        fs::remove_dir_all(cluster.data_directory(0))?;
+        cluster.pause(1).await?;
+        ensure!(
+            Command::new("cp")
+                .arg("-a")
+                .args([1, 0].map(|node| cluster.data_directory(node)))
+                .status()?
+                .success()
+        );
+        cluster.go_on(1)?;
+        cluster.restart(0)?;
+        ensure!(cluster.fails(0).await?.contains("this disk is a copy"));
+        Ok(())
+    })
+}

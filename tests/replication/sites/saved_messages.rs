@@ -1,0 +1,128 @@
+//! What `site rejoin` saves, and what `site publish` makes of it.
+
+use quartet_tests::frame;
+
+use super::mistakes::run;
+use super::*;
+
+/// Publishes each at QoS 1: a topic, a payload, RETAIN, and its properties.
+async fn publish(cluster: &Cluster, node: usize, messages: &[(&str, &str, bool, &[u8])]) -> Result<()> {
+    let mut client = Client::connect(cluster.address(node), &Connect::clean(Version::V5, "press")).await?;
+    for (topic, payload, retain, properties) in messages {
+        client
+            .send(&frame::publish_with(Version::V5, topic, payload, 1, Some(1), false, *retain, properties))
+            .await?;
+        client.receive().await?;
+    }
+    Ok(())
+}
+
+async fn lose_east(cluster: &mut Cluster) -> Result<Finished> {
+    cluster.kill(0)?;
+    cluster.restart(1)?;
+    promote_with_loss(cluster, 1).await?;
+    on_machine(cluster, 0, &["site", "rejoin"]).await?.expect_code(0)
+}
+
+#[test]
+fn a_saved_message_keeps_its_age_and_its_publisher_and_replaces_nothing_newer() -> Result<()> {
+    story(LIMIT, async {
+        const EXPIRES_AT_ONCE: &[u8] = &[2, 0, 0, 0, 0];
+        let mut cluster = start(&[EAST, WEST]).await?;
+        run(&cluster, 0, "link add by --filter in --to local:// --topic out/{client}").await?;
+        publish(&cluster, 0, &["r/stale", "r/newer", "r/deleted"].map(|topic| (topic, "old", true, &[][..])))
+            .await?;
+        has_caught_up(&cluster, 1).await?;
+        cluster.kill(1)?;
+        publish(
+            &cluster,
+            0,
+            &["r/stale", "r/newer", "r/deleted"].map(|topic| (topic, "saved", true, &[][..])),
+        )
+        .await?;
+        let timers =
+            ["$delayed/cancel:newer/out/t", "$delayed/600:ended/out/t", "$delayed/600:kept/out/t", "in"];
+        publish(&cluster, 0, &timers.map(|topic| (topic, "saved", false, &[][..]))).await?;
+        publish(&cluster, 0, &[("out/gate", "open", false, EXPIRES_AT_ONCE)]).await?;
+        let said = lose_east(&mut cluster).await?;
+
+        publish(&cluster, 1, &[("r/newer", "new", true, &[]), ("r/deleted", "", true, &[])]).await?;
+        publish(
+            &cluster,
+            1,
+            &["$delayed/600:newer/out/t", "$delayed/cancel:ended/out/t"]
+                .map(|topic| (topic, "", false, &[][..])),
+        )
+        .await?;
+        let mut reader = Client::connect(cluster.address(1), &asking("reader")).await?;
+        reader.subscribe(1, &[("out/#", 1)]).await?;
+        let command = format!("site publish {}", saved_file(&said)?);
+        run(&cluster, 1, &command)
+            .await?
+            .says(&["5 published, 0 published before, 0 denied, 3 outdated", "--retain"])?;
+        run(&cluster, 1, &format!("{command} --retain")).await?.says(&["0 published, 5 published before"])?;
+        status_says(&cluster, 1, &["a link is paused", "since the promotion"]).await?;
+        run(&cluster, 1, "link resume by").await?;
+        ensure!(reader.take().await?.topic == "out/press");
+        reader.subscribe(2, &[("r/#", 1)]).await?;
+        for expected in ["new", "saved"] {
+            ensure!(reader.take().await?.payload == expected.as_bytes());
+        }
+        let timers = run(&cluster, 1, "delayed list").await?.stdout;
+        ensure!(
+            ["newer", "kept", "ended"].map(|key| timers.contains(key)) == [true, true, false],
+            "{timers}"
+        );
+
+        let (file, line) = (
+            cluster.directory().join("0.5.0.jsonl"),
+            r#"{"key":"1-1-9-0","time":"2026-03-01 08:15:00.120","client_id":"old","message":{"topic":"in","payload":"x"}}"#,
+        );
+        fs::write(&file, line)?;
+        run(&cluster, 1, &format!("site publish {}", file.display())).await?;
+        ensure!(reader.take().await?.topic == "out/old");
+        reader.silence().await
+    })
+}
+
+#[test]
+fn the_lost_changes_of_operators_run_as_they_are_listed() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&[EAST, WEST]).await?;
+        cluster.kill(1)?;
+        let acl = cluster.directory().join("acl");
+        fs::write(&acl, "topic readwrite plant/#\n")?;
+        let load = format!("acl load {}", acl.display());
+        let changes = [
+            "user add o'neil --group hall --client-id c7",
+            "user change o'neil --note left --until 2099-01-01",
+            "user disable o'neil",
+            "ban add --ip 192.0.2.0/24",
+            "token add ops --role read",
+            "settings set events=true backlog_budget=1GiB",
+            "stream add s --filter s/# --keep 1d",
+            "queue add q --filter q/+ --key topic.1 --attempts 3",
+            "backlog limit --queue q --messages 5",
+            "link add l --filter a --to local:// --topic b/{client}",
+            &load,
+        ];
+        for change in changes {
+            run(&cluster, 0, change).await?;
+        }
+        let said = lose_east(&mut cluster).await?;
+        let commands = Vec::from_iter(
+            said.stdout.lines().filter_map(|line| line.strip_prefix("  quartet ")?.split("  # ").next()),
+        );
+        ensure!(commands.len() == changes.len() && !said.stdout.contains("\n  #"), "{}", said.stdout);
+        for command in commands {
+            let mut shell = Command::new("sh");
+            shell
+                .args(["-c", &format!(r#""$0" {command} --config "$1""#)])
+                .arg(quartet_binary()?)
+                .arg(cluster.node_directory(1).join("quartet.toml"));
+            Finished::from(shell.output()?).expect_code(0)?;
+        }
+        run(&cluster, 1, "user show o'neil").await?.says(&["disabled", "hall", "c7", "left", "2099"])?;
+        run(&cluster, 1, "acl show").await?.says(&["plant/#"])
+    })
+}

@@ -1,0 +1,87 @@
+//! A standby behind a line of 256 kbit/s gets each byte once.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+
+use super::*;
+
+/// The line needs ten seconds for it: twice as long as a silent connection lives.
+const PAYLOAD: usize = 320_000;
+
+/// One node in the east, and a standby that is no seed and waits to be added.
+pub(super) async fn with_joining_standby() -> Result<Cluster> {
+    let mut cluster =
+        Cluster::prepare(&ClusterOptions { nodes: 1, joining: 1, ..ClusterOptions::default() })?;
+    for (node, (site, role)) in [EAST, WEST].into_iter().enumerate() {
+        cluster.node(node).set_environment(vec![
+            ("QUARTET__NODE__SITE".into(), site.into()),
+            ("QUARTET__NODE__ROLE".into(), role.into()),
+        ]);
+        cluster.restart(node)?;
+    }
+    cluster.node_serves(0).await?;
+    Ok(cluster)
+}
+
+/// Passes on 32 kB a second of each connection, and counts the connections that carry much.
+async fn carry(listener: TcpListener, to: String, transfers: Arc<AtomicUsize>) -> Result<()> {
+    loop {
+        let near = listener.accept().await?.0;
+        let Ok(far) = TcpStream::connect(&to).await else { continue };
+        let ((mut from_near, mut to_near), (mut from_far, mut to_far), transfers) =
+            (near.into_split(), far.into_split(), Arc::clone(&transfers));
+        tokio::spawn(async move { tokio::io::copy(&mut from_far, &mut to_near).await });
+        tokio::spawn(async move {
+            let (mut buffer, mut full_reads) = ([0; 3200], 0);
+            while let length @ 1.. = from_near.read(&mut buffer).await? {
+                full_reads += usize::from(length == buffer.len());
+                transfers
+                    .fetch_add(usize::from(length == buffer.len() && full_reads == 10), Ordering::Relaxed);
+                tokio::time::sleep(Duration::from_millis(length as u64 / 32)).await;
+                to_far.write_all(&buffer[..length]).await?;
+            }
+            anyhow::Ok(())
+        });
+    }
+}
+
+#[test]
+fn a_snapshot_and_a_large_entry_each_cross_once() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = with_joining_standby().await?;
+        let (listener, transfers) = (TcpListener::bind("127.0.0.1:0").await?, Arc::new(AtomicUsize::new(0)));
+        let (address, main) = (listener.local_addr()?, cluster.address(0));
+        tokio::spawn(carry(listener, cluster.peer_address(1).to_string(), Arc::clone(&transfers)));
+        let retain = async || {
+            let mut client = Client::connect(main, &Connect::clean(Version::V5, "camera")).await?;
+            client
+                .send(&quartet_tests::frame::publish_with(
+                    Version::V5,
+                    "picture",
+                    vec![7; PAYLOAD],
+                    1,
+                    Some(1),
+                    false,
+                    true,
+                    &[],
+                ))
+                .await?;
+            client.receive().await
+        };
+        retain().await?;
+        // A recovered cluster has no log of its state.
+        cluster.kill(0)?;
+        on_machine(&cluster, 0, &["cluster", "recover", "--accept-loss"]).await?.expect_code(0)?;
+        cluster.restart(0)?;
+        cluster.node_serves(0).await?;
+        mistakes::run(&cluster, 0, &format!("cluster add node-2 {address}")).await?;
+        retain().await?;
+        has_caught_up(&cluster, 1).await?;
+        ensure!(transfers.load(Ordering::Relaxed) == 2, "{transfers:?} transfers");
+        Ok(())
+    })
+}
