@@ -4,7 +4,7 @@ mod commands;
 mod handshakes;
 mod ids;
 pub(crate) mod keys;
-pub(crate) mod shop;
+mod shop;
 
 use anyhow::{Context, Result, bail};
 use quartet_tests::{Client, Connect, Packet, Property, PropertyValue, Publish, Version, frame};

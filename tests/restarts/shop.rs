@@ -90,8 +90,7 @@ fn across_a_lost_site_and_the_way_back_each_order_is_booked_once() -> Result<()>
         let (home, port) = (home.path(), balance(cluster.addresses_from(0)).await?.to_string());
         copy_programs(home)?;
         for queue in ["orders", "invoices"] {
-            cluster
-                .run(0, &["queue", "add", queue, "--filter", &format!("{queue}/#")])
+            sites::on_machine(&cluster, 0, &["queue", "add", queue, "--filter", &format!("{queue}/#")])
                 .await?
                 .expect_code(0)?;
         }
@@ -183,7 +182,7 @@ async fn sql(home: &Path, database: &str, statement: &str) -> Result<u64> {
 }
 
 /// Gives each connection to the next node, and returns its port.
-pub(crate) async fn balance(nodes: Vec<SocketAddr>) -> Result<u16> {
+async fn balance(nodes: Vec<SocketAddr>) -> Result<u16> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let port = listener.local_addr()?.port();
     tokio::spawn(async move {

@@ -1,7 +1,27 @@
 //! Each library gets new messages after its broker has gone back in time, whatever it does at the PUBRELs that free its identifiers.
 
+use tokio::net::{TcpListener, TcpStream};
+
 use super::*;
 use crate::replication::sites::on_machine;
+
+/// Holds each connection until the broker is back. Otherwise the libraries would back off for long, and aiomqtt may hang.
+async fn patient_proxy(broker: SocketAddr) -> Result<u16> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let port = listener.local_addr()?.port();
+    tokio::spawn(async move {
+        while let Ok((mut client, _)) = listener.accept().await {
+            tokio::spawn(async move {
+                let mut node = eventually("the broker listens", BACK, || async {
+                    Ok(TcpStream::connect(broker).await.ok())
+                })
+                .await?;
+                anyhow::Ok(tokio::io::copy_bidirectional(&mut client, &mut node).await?)
+            });
+        }
+    });
+    Ok(port)
+}
 
 async fn feed(broker: SocketAddr, programs: &[(Run, String, Beside)], name: &str) -> Result<()> {
     let mut publisher = Publisher::new(Connect::clean(Version::V5, "feeds"));
@@ -26,8 +46,7 @@ fn no_library_is_deaf_after_a_restore() -> Result<()> {
     story(2 * LIMIT, async {
         let mut cluster =
             Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
-        let (port, mut programs) =
-            (crate::restarts::shop::balance(vec![cluster.address(0)]).await?, Vec::new());
+        let (port, mut programs) = (patient_proxy(cluster.address(0)).await?, Vec::new());
         for &library in LIBRARIES.iter().chain(MORE) {
             for version in library.versions {
                 let (run, name) = (Run { library, version }, unique("subscriber"));

@@ -6,7 +6,7 @@ const ROOMS: [(&str, &str); 4] = [("a", "broker"), ("b", "broker"), ("office", "
 
 /// Runs a command that has to succeed.
 pub(super) async fn run(cluster: &Cluster, node: usize, words: &str) -> Result<Finished> {
-    cluster.run(node, &Vec::from_iter(words.split(' '))).await?.expect_code(0)
+    on_machine(cluster, node, &Vec::from_iter(words.split(' '))).await?.expect_code(0)
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn a_switch_over_needs_the_secrets_and_goes_on_without_a_dead_node() -> Result<(
 #[test]
 fn the_lag_outlasts_a_restart_and_empty_disks_form_no_cluster_beside_a_standby() -> Result<()> {
     story(LIMIT, async {
-        let mut cluster = super::slow_line::with_joining_standby().await?;
+        let mut cluster = slow_line::with_joining_standby().await?;
         cluster.add(1).await?;
         let pair = Pair::begin(&cluster, 0, Version::V5, 1).await?;
         has_caught_up(&cluster, 1).await?;
@@ -157,7 +157,7 @@ fn the_lag_outlasts_a_restart_and_empty_disks_form_no_cluster_beside_a_standby()
         cluster.restart(1)?;
         status_says(&cluster, 1, &["no quorum"]).await?;
         cluster.restart(0)?;
-        cluster.logs(0, "so no new cluster is formed").await?;
+        cluster.logs(0, &["so no new cluster is formed"]).await?;
         cluster
             .run(0, &["site", "promote", "east"])
             .await?

@@ -74,6 +74,7 @@ impl Acknowledge {
         let (to, now) = (self.connection, broker.cluster.time);
         let rules = Rules {
             mutants: broker.cluster.mutants,
+            may_guess: broker.cluster.has(Capability::GuessedIds),
             passes_on: broker.cluster.has(Capability::PassingOn),
             confirms_repeated_pubrel: broker.cluster.settings.confirm_repeated_pubrel,
         };
@@ -212,6 +213,7 @@ impl MessageEnds {
 struct Rules {
     mutants: Mutants,
     passes_on: bool,
+    may_guess: bool,
     confirms_repeated_pubrel: bool,
 }
 
@@ -249,7 +251,7 @@ impl Ack {
     }
 
     fn step(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
-        let Rules { mutants, passes_on, confirms_repeated_pubrel } = rules;
+        let Rules { mutants, passes_on, may_guess, confirms_repeated_pubrel } = rules;
         let outbound = &mut session.outbound;
         if self.kind == AckKind::PubComp {
             outbound.freeing_answers.closes = 0;
@@ -268,6 +270,7 @@ impl Ack {
                 return Step::Answer(ServerPacket::PubComp(self.packet_id, reason));
             }
             AckKind::PubComp if outbound.is_freeing(self.packet_id) => {
+                outbound.freeing_answers.has_answered |= may_guess;
                 return outbound.freed(self.packet_id, now).map_or(Step::Nothing, Step::Answer);
             }
             // The acknowledgement answers a message of the lost cluster.

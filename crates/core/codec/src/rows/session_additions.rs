@@ -112,8 +112,8 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(HAD_GRANTS);
     }
     if session.freeing_answers != FreeingAnswers::default() {
-        let FreeingAnswers { closes, probe, is_guessed } = session.freeing_answers;
-        out.raw(&[FREEING_ANSWERS, closes]);
+        let FreeingAnswers { closes, has_answered, probe, is_guessed } = session.freeing_answers;
+        out.raw(&[FREEING_ANSWERS, closes, has_answered.into()]);
         out.option(probe, Writer::packet_id);
         out.bool(is_guessed);
     }
@@ -150,6 +150,7 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             FREEING_ANSWERS => {
                 session.freeing_answers = FreeingAnswers {
                     closes: reader.u8()?,
+                    has_answered: reader.bool()?,
                     probe: reader.option(Reader::packet_id)?,
                     is_guessed: reader.bool()?,
                 }

@@ -21,14 +21,19 @@ use crate::{ConnectionId, Effects, Era, ServerPacket, Timestamp};
 /// The stored form: how many identifiers are left, and those whose PUBCOMP is awaited.
 pub type UnfreedIds = (u16, Vec<PacketId>);
 
-/// So many connections in a row may end without an answer. One or two are usual on a bad network.
-const CLOSES: u8 = 3;
+/// So many connections in a row may end without an answer. A few are usual on a bad network.
+const CLOSES: u8 = 5;
+
+/// The same for a client that has answered before. It may have answered only for the identifiers that it held, but a bad network is likelier.
+const CLOSES_AFTER_ANSWER: u8 = 20;
 
 /// How a client has met the PUBRELs after a fork.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FreeingAnswers {
     /// The connections that have ended with an open PUBREL since it last answered one.
     pub closes: u8,
+    /// Whether it has freed any identifier.
+    pub has_answered: bool,
     /// The message that this connection has got as a probe.
     pub probe: Option<PacketId>,
     /// Whether the client is served without these PUBRELs.
@@ -93,7 +98,8 @@ impl Outbound {
     /// Counts a connection that has ended at such a PUBREL. Returns whether it is time to guess.
     pub(crate) fn count_close(&mut self) -> bool {
         self.freeing_answers.closes = self.freeing_answers.closes.saturating_add(1);
-        self.freeing_answers.closes >= CLOSES
+        self.freeing_answers.closes
+            >= if self.freeing_answers.has_answered { CLOSES_AFTER_ANSWER } else { CLOSES }
     }
 
     /// Ends the freeing, and sends what has waited for it. Returns the old and the new identifier of each QoS 2 message.
@@ -147,12 +153,14 @@ impl Outbound {
 
     /// Adds nothing without a fork, so that older releases get the same digest.
     pub(super) fn mix_unfreed(&self, mixer: DigestHasher) -> DigestHasher {
-        let FreeingAnswers { closes, probe, is_guessed } = self.freeing_answers;
+        let FreeingAnswers { closes, has_answered, probe, is_guessed } = self.freeing_answers;
         let mixer = match self.freeing_answers == FreeingAnswers::default() {
             true => mixer,
-            false => {
-                mixer.word(closes.into()).optional(probe.map(|probe| probe.get().into())).flag(is_guessed)
-            }
+            false => mixer
+                .word(closes.into())
+                .optional(probe.map(|probe| probe.get().into()))
+                .flag(has_answered)
+                .flag(is_guessed),
         };
         let awaited = self.sent.freeing.iter().map(|packet_id| packet_id.get());
         (self.unfreed > 0)
