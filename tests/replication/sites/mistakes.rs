@@ -17,6 +17,7 @@ fn an_unused_promotion_yields_and_its_nodes_stand_by_again() -> Result<()> {
         cluster.pause(0).await?;
         promote_with_loss(&cluster, 1).await?;
         run(&cluster, 1, "site promote west --accept-loss").await?;
+        run(&cluster, 1, &format!("backup create {}", cluster.directory().join("nightly").display())).await?;
         cluster.go_on(0)?;
         status_says(&cluster, 0, &["site west (node-2, node-3, node-4): standby, 0.", "healthy"]).await?;
         pair.finish(&cluster, 0, Expected::ExactlyOnce(2)).await

@@ -8,8 +8,8 @@ use crate::{
     NodeId, RegistryChange, Timestamp, ValueDates, mutant,
 };
 
-/// The audited commands that leave nothing which a fork would lose by yielding.
-const WITHOUT_TRACE: [&str; 4] = ["drain", "reload", "site promote", "cluster transfer-leader"];
+/// The changes of operators that the log's commands show only as a record in the audit trail.
+const MEMBER_CHANGES: [&str; 4] = ["cluster add", "cluster remove", "cluster replace", "site prefer"];
 
 /// It is empty in a cluster that was never forked and whose standbys keep up.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -149,10 +149,18 @@ fn is_use(command: &Command) -> bool {
     match command {
         Command::Connection(command) => matches!(command, ConnectionCommand::Connect(_)),
         Command::Cluster(C::LoadAccess(load)) => !load.from_file,
-        Command::Cluster(C::ChangeRegistry(command)) => {
-            let is_idle = command.deed.as_ref().is_some_and(|deed| WITHOUT_TRACE.contains(&&*deed.action));
-            !is_idle && !matches!(command.change, RegistryChange::Failed(_) | RegistryChange::SignOut(..))
-        }
+        Command::Cluster(C::ChangeRegistry(command)) => match &command.change {
+            RegistryChange::Record => {
+                command.deed.as_ref().is_some_and(|deed| MEMBER_CHANGES.contains(&&*deed.action))
+            }
+            RegistryChange::Failed(_) | RegistryChange::SignOut(..) => false,
+            RegistryChange::EditUsers(_)
+            | RegistryChange::RemoveUser(_)
+            | RegistryChange::Ban(_)
+            | RegistryChange::Unban(_)
+            | RegistryChange::AddToken(_)
+            | RegistryChange::RemoveToken(_) => true,
+        },
         Command::Cluster(
             C::Configure(_)
             | C::EndSession(_)
