@@ -68,6 +68,8 @@ pub(crate) struct PeerNetwork {
     /// The entry with the membership that was applied at that time.
     since: Option<LogId>,
     purpose: Purpose,
+    /// The peer is new, or has not accepted the last stream. Entries that it refuses would fill a slow line in vain.
+    may_refuse: bool,
     /// Raft creates a client for each request for a vote or a pre-vote, so this is current.
     last_vote_sync: Option<Range<Instant>>,
     open_votes: Arc<Mutex<OpenVotes>>,
@@ -78,6 +80,7 @@ impl PeerNetworkFactory {
         let (peers, member) = (Arc::clone(&self.peers), member.clone());
         let since = peers.membership_at();
         PeerNetwork {
+            may_refuse: peers.member(NodeId(target)).is_none(),
             peers,
             own: Arc::clone(&self.own),
             node: NodeId(target),
@@ -155,6 +158,11 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                     Purpose::Replicate => channels.log.clone(),
                     Purpose::Heartbeat => channels.control.clone(),
                 };
+                if self.may_refuse && self.purpose == Purpose::Replicate {
+                    let probe = self.peers.request(futures::stream::empty());
+                    // Reading to the end spares the peer a reset.
+                    self.peers.answer(self.node, client.append(probe).await)?.message().await?;
+                }
                 let mut request = self.peers.request(without_overtaken_notices(input).map(wire::put_append));
                 if self.purpose == Purpose::Heartbeat {
                     vitals::tell(&self.own, self.node, request.metadata_mut());
@@ -167,7 +175,9 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                 told.into_iter().for_each(|told| _ = self.own.tell(Input::Heard(self.node, told)));
                 Ok(answers)
             };
-            let answers = within(open).await.map_err(rpc_error)?;
+            let opened = within(open).await;
+            self.may_refuse = opened.is_err();
+            let answers = opened.map_err(rpc_error)?;
             let answers = answers.filter(|answer| {
                 std::future::ready(!answer.as_ref().is_ok_and(|answer| answer.outcome.is_none()))
             });

@@ -85,7 +85,10 @@ impl fmt::Display for PeerRefusal {
             Self::Unreadable => write!(f, "the call does not say who calls"),
             Self::Protocol(theirs) => write!(f, "peer protocol {theirs}, this release speaks {PROTOCOL}"),
             Self::Cluster { theirs, .. } => write!(f, "the peer is of another cluster, {theirs:032x}"),
-            Self::Self_ => write!(f, "the peer claims this node's own id"),
+            Self::Self_ => write!(
+                f,
+                "the peer claims this node's own id, or this node has the address of a former member"
+            ),
             Self::Certificate { node, name } => {
                 write!(f, "the peer claims to be node {}, {name}, and its certificate is another's", node.0)
             }
