@@ -255,6 +255,16 @@ impl Subject {
         }))
     }
 
+    /// Restores the state. The model's clients forget their handshakes with it, so no identifier needs freeing: the simulation tests that.
+    pub(crate) fn restore(&mut self, now: Timestamp, node: NodeId) {
+        self.broker.restore(now, [node]);
+        let (mut parts, mutants) = (self.broker.freeze().parts(), self.broker.mutants());
+        parts.sessions.iter_mut().for_each(|session| session.unfreed_ids = Default::default());
+        (self.broker, self.rows) = (Broker::thaw(parts).expect("a valid state"), Rows::default());
+        self.broker.set_mutants(mutants);
+        self.broker.all_rows().apply_to(&mut self.rows);
+    }
+
     /// Writes the changed rows, and goes on with the state that is read from all rows.
     pub(crate) fn checkpoint(&mut self) -> Outcome {
         invariants::check_all(&self.broker).map_err(|violation| violation.to_string())?;

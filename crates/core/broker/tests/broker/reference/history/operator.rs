@@ -283,7 +283,7 @@ impl History {
         let lost = std::mem::replace(&mut self.model, model);
         (self.subject, self.peers) = (subject, peers);
         self.model.restart_deadlines();
-        self.subject.broker.restore(Timestamp(self.model.date() * 1000), [node]);
+        self.subject.restore(Timestamp(self.model.date() * 1000), node);
         self.model.last_position = self.subject.positions().end - 1;
         require(
             self.model.last_position >= lost.last_position,
