@@ -4,7 +4,7 @@ use quartet_broker::Mutant;
 use quartet_sim::sites::run;
 
 fn seeds() -> u64 {
-    std::env::var("QUARTET_SIM_SEEDS").map_or(1000, |seeds| seeds.parse().unwrap())
+    std::env::var("QUARTET_SIM_SEEDS").map_or(1000, |seeds| seeds.parse().expect("a number"))
 }
 
 #[test]

@@ -166,9 +166,11 @@ impl FanOutRun<'_> {
 
     /// Lets a copy wait. It goes to the queue's backlog, or is returned to be queued in memory.
     fn queue(&mut self, name: QueueName, delivery: Delivery) -> Option<Delivery> {
-        let delivery = match delivery.mark {
-            Mark::Live(..) if self.broker.cluster.has(Capability::AgelessReading) => delivery,
-            _ => delivery.with_age_limit(self.broker.cluster.time, self.broker.ledger().limits(name).age),
+        let delivery = match matches!(delivery.mark, Mark::Live(..))
+            && self.broker.cluster.has(Capability::AgelessReading)
+        {
+            true => delivery,
+            false => delivery.with_age_limit(self.broker.cluster.time, self.broker.ledger().limits(name).age),
         };
         let delivery = self.broker.receivers.as_waiting(&self.broker.cluster, name, delivery);
         // A postponed copy has its message among the backlogs only.
