@@ -86,6 +86,27 @@ fn a_saved_message_keeps_its_age_and_its_publisher_and_replaces_nothing_newer() 
 }
 
 #[test]
+fn a_lost_deletion_keeps_its_place_among_saved_values_of_any_size() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = start(&[EAST, WEST]).await?;
+        cluster.kill(1)?;
+        // JSON takes six bytes for each of these.
+        let image = "\0".repeat(900_000);
+        publish(&cluster, 0, &["r/gone", "r/again"].map(|topic| (topic, "old", true, &[][..]))).await?;
+        for topic in ["r/gone", "r/again"] {
+            run(&cluster, 0, &format!("retained delete {topic}")).await?;
+        }
+        publish(&cluster, 0, &[("r/again", &image, true, &[])]).await?;
+        let said = lose_east(&mut cluster).await?;
+        run(&cluster, 1, &format!("site publish --retain {}", saved_file(&said)?)).await?;
+        let mut reader = Client::connect(cluster.address(1), &asking("reader")).await?;
+        reader.subscribe(1, &[("r/#", 1)]).await?;
+        ensure!(reader.take().await?.payload == image.as_bytes());
+        reader.silence().await
+    })
+}
+
+#[test]
 fn the_lost_changes_of_operators_run_as_they_are_listed() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, WEST]).await?;
@@ -96,6 +117,9 @@ fn the_lost_changes_of_operators_run_as_they_are_listed() -> Result<()> {
         let changes = [
             "user add o'neil --group hall --client-id c7",
             "user change o'neil --note left --until 2099-01-01",
+            "user passwd o'neil --keep-old",
+            "user passwd o'neil --end-old",
+            "user add gate --no-secret",
             "user disable o'neil",
             "ban add --ip 192.0.2.0/24",
             "token add ops --role read",
@@ -103,6 +127,7 @@ fn the_lost_changes_of_operators_run_as_they_are_listed() -> Result<()> {
             "stream add s --filter s/# --keep 1d",
             "queue add q --filter q/+ --key topic.1 --attempts 3",
             "backlog limit --queue q --messages 5",
+            "backlog reset --queue q",
             "link add l --filter a --to local:// --topic b/{client}",
             &load,
         ];
@@ -114,6 +139,7 @@ fn the_lost_changes_of_operators_run_as_they_are_listed() -> Result<()> {
             said.stdout.lines().filter_map(|line| line.strip_prefix("  quartet ")?.split("  # ").next()),
         );
         ensure!(commands.len() == changes.len() && !said.stdout.contains("\n  #"), "{}", said.stdout);
+        said.says(&["--no-secret gate", "--keep-old", "--end-old"])?;
         for command in commands {
             let mut shell = Command::new("sh");
             shell

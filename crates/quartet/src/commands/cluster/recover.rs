@@ -56,8 +56,8 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     writeln!(out, "this is {} now, alone", recovered.identity)?;
     writeln!(
         out,
-        "start this node; then, for every other node: empty its data directory, start it, and quartet cluster add NAME \
-         HOST:PORT"
+        "start this node; then, for every other node: run quartet site rejoin if it still has its disk, start it, and \
+         quartet cluster add NAME HOST:PORT"
     )?;
     writeln!(out, "when the cluster is well, delete the old files in {}", recovered.aside.display())?;
     Ok(ExitCode::SUCCESS)

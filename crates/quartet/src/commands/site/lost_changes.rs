@@ -23,7 +23,7 @@ use crate::new_file;
 const PRINTED: usize = 20;
 
 /// The commands whose subject in the audit trail is their one argument.
-const NAMED: [&str; 11] = [
+const NAMED: [&str; 10] = [
     "user disable",
     "user enable",
     "user remove",
@@ -33,12 +33,11 @@ const NAMED: [&str; 11] = [
     "stream remove",
     "queue remove",
     "session delete",
-    "retained delete",
     "site prefer",
 ];
 
 /// The commands that leave nothing to repeat, or whose own entries say more than the audit trail.
-const LEFT_OUT: [&str; 8] = [
+const LEFT_OUT: [&str; 9] = [
     "drain",
     "reload",
     "client kick",
@@ -46,6 +45,7 @@ const LEFT_OUT: [&str; 8] = [
     "site promote",
     "site publish",
     "acl load",
+    "acl clear",
     "link add",
 ];
 
@@ -72,6 +72,9 @@ impl LostChanges {
             return Ok(());
         }
         let commands = match change {
+            ClusterCommand::LoadAccess(load) if load.text.is_empty() => {
+                vec![command("acl clear", &[], json!({}))]
+            }
             ClusterCommand::LoadAccess(load) => {
                 let file = self.dir.join(format!("lost-acl-{}", self.seen.len()));
                 new_file::replace(&file, &load.text, new_file::PRIVATE)?;
@@ -146,6 +149,19 @@ fn of_deed(Deed { action, subject, .. }: &Deed, change: &RegistryChange) -> Vec<
             options.extend(holder.split_once(' ').map(|(kind, name)| (kind.to_owned(), name.into())));
             command(action, &[], options.into())
         }
+        ("backlog limit", ..)
+            if let Some((kind, name)) =
+                subject.strip_suffix(" default").and_then(|holder| holder.split_once(' ')) =>
+        {
+            command("backlog reset", &[], json!({ kind: name }))
+        }
+        ("retained delete", ..) => format!(
+            "# {action} {} (site publish --retain repeats it, from cluster version 6 on)",
+            escaped(subject)
+        ),
+        ("queue purge" | "delayed cancel", ..) => {
+            format!("# {action} {} (site publish may bring these back)", escaped(subject))
+        }
         _ => format!("# {action} {}", escaped(subject)),
     }]
 }
@@ -164,15 +180,15 @@ fn of_user(edit: &UserEdit) -> Vec<String> {
         let has_options = options.as_object().is_some_and(|all| all.values().any(|value| !value.is_null()));
         commands.extend(has_options.then(|| of("user change", options)));
         commands.extend(edit.secret.as_ref().map(|secret| match secret {
-            SecretEdit::Replace(_) | SecretEdit::Rotate(..) | SecretEdit::IfNone(_) => {
-                of("user passwd", json!({}))
+            SecretEdit::Replace(_) | SecretEdit::IfNone(_) => of("user passwd", json!({})),
+            SecretEdit::Rotate(_, until) => {
+                of("user passwd", json!({ "keep_old": until.map_or("never".to_owned(), date) }))
             }
-            SecretEdit::EndOld | SecretEdit::EndAll => {
-                format!("# a secret of the user {} was ended", escaped(&edit.name))
-            }
+            SecretEdit::EndOld => of("user passwd", json!({ "end_old": true })),
+            SecretEdit::EndAll => format!("# all secrets of the user {} were revoked", escaped(&edit.name)),
         }));
     } else {
-        options["no_secret"] = edit.secret.is_none().into();
+        options["no_secret"] = matches!(edit.secret, None | Some(SecretEdit::EndAll)).into();
         commands.push(of("user add", options));
     }
     commands.extend((edit.is_disabled == Some(true)).then(|| of("user disable", json!({}))));

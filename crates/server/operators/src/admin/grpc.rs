@@ -18,6 +18,12 @@ use super::actor::Actor;
 use super::{Service, TABLE};
 use quartet_edge::grpc::caller::{Caller, Connection};
 
+/// gRPC's usual limit. A request may carry one saved message on top of it.
+const LARGEST_REQUEST: usize = 4 << 20;
+
+/// The bytes that JSON takes for a control character in a payload.
+const JSON_ESCAPE: usize = 6;
+
 #[derive(Clone)]
 pub(super) struct Server(pub(super) Arc<Service>);
 
@@ -37,7 +43,11 @@ impl tonic::codegen::Service<http::Request<Body>> for Server {
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
         let name = request.uri().path().splitn(3, '/').nth(2).unwrap_or_default();
         let call = Call { service: Arc::clone(&self.0), entry: TABLE.call(name) };
-        Box::pin(async { Ok(Grpc::new(Unchanged).server_streaming(call, request).await) })
+        let packet = self.0.handle.context.reloadable().any_connection().maximum_packet_size;
+        let largest = LARGEST_REQUEST + JSON_ESCAPE * packet as usize;
+        Box::pin(async move {
+            Ok(Grpc::new(Unchanged).max_decoding_message_size(largest).server_streaming(call, request).await)
+        })
     }
 }
 

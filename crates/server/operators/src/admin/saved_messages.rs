@@ -40,8 +40,9 @@ impl Perform<PublishSaved> for Service {
                 false => self.publish_as_new(key, first).await?.map(|outcome| vec![outcome]),
             };
             let outcomes = outcomes.ok_or_else(|| failed(key, "the cluster has not confirmed it"))?;
-            for ((key, _), outcome) in rest.iter().zip(&outcomes) {
-                count(*outcome, &mut counts).map_err(|why| failed(key, &why))?;
+            for ((key, saved), outcome) in rest.iter().zip(&outcomes) {
+                count(*outcome, &mut counts)
+                    .map_err(|why| failed(&format!("{key} to {:?}", saved.message.topic.as_str()), &why))?;
             }
             // Broadcasts fill an entry early, and the rest of the command has crossed the log in vain.
             (rest, most) = (&rest[outcomes.len()..], AT_ONCE.min(2 * outcomes.len()));

@@ -11,7 +11,7 @@ use quartet_broker::{
     AckKind, ClusterCommand, Command, ConnectionCommand, Era, KeyScope, LogIndex, Message, PublishKey,
     PublishVerdict, SavedMessage, SessionSlot,
 };
-use quartet_packet::{PacketId, QoS, Utf8String};
+use quartet_packet::{PacketId, QoS, Topic, Utf8String};
 use quartet_raft_log::Predecessor;
 
 use super::inspect::{ClientTracker, CommandOutcome, DiskInspector, LoggedContent};
@@ -41,6 +41,23 @@ pub struct TailMessage {
     pub original_key: Option<(PublishKey, KeyScope)>,
     /// The message, with its id.
     pub message: Message,
+}
+
+impl TailMessage {
+    /// An operator's deletion of a retained value, as an empty value that has expired. It reaches no subscriber.
+    fn deletion(key: String, date: u64, topic: Topic) -> Self {
+        let message = Message {
+            topic,
+            qos: QoS::AtLeastOnce,
+            retain: true,
+            message_expiry: Some(0),
+            properties: Default::default(),
+            payload: Default::default(),
+            published_by: None,
+            id: None,
+        };
+        Self { key, date, client_id: None, user: None, original_key: None, message }
+    }
 }
 
 impl From<SavedMessage> for TailMessage {
@@ -136,7 +153,19 @@ impl DiskInspector {
                 let (client_id, outcome) = tracker.follow(&logged);
                 let counted =
                     logged.command.ok().filter(|_| outcome == CommandOutcome::Counted && !logged.poisoned);
+                let place = || format!("{:032x}-{term}-{index}-{}", fork.cluster_id, logged.position);
                 let command = match counted {
+                    // Before cluster version 6, which has no era, subscribers would get such a line as a message.
+                    Some(Command::Cluster(ClusterCommand::RemoveRetained(removed)))
+                        if is_lost && era.is_some() =>
+                    {
+                        for (topic, number) in removed.messages {
+                            each(TailItem::Message(
+                                TailMessage::deletion(format!("{}-{number}", place()), date, topic).into(),
+                            ))?;
+                        }
+                        continue;
+                    }
                     Some(Command::Cluster(ClusterCommand::PublishSaved(saved))) if is_lost => {
                         saved
                             .messages
@@ -173,10 +202,7 @@ impl DiskInspector {
                 if let Some(message) = repeats.new_message(command, client_id.as_ref())
                     && is_lost
                 {
-                    let (key, message) = (
-                        format!("{:032x}-{term}-{index}-{}", fork.cluster_id, logged.position),
-                        Message { id, ..message },
-                    );
+                    let (key, message) = (place(), Message { id, ..message });
                     each(TailItem::Message(
                         TailMessage { key, date, client_id, user, original_key, message }.into(),
                     ))?;
