@@ -260,6 +260,9 @@ impl Subject {
         self.broker.restore(now, [node]);
         let (mut parts, mutants) = (self.broker.freeze().parts(), self.broker.mutants());
         parts.sessions.iter_mut().for_each(|session| session.unfreed_ids = Default::default());
+        if let Err(Error::Digest { found, .. }) = Broker::thaw(parts.clone()) {
+            parts.header.digest = found;
+        }
         (self.broker, self.rows) = (Broker::thaw(parts).expect("a valid state"), Rows::default());
         self.broker.set_mutants(mutants);
         self.broker.all_rows().apply_to(&mut self.rows);
