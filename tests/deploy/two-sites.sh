@@ -54,6 +54,8 @@ lose() {
   sleep 2
   ip route add blackhole 10.0.1.0/25
   until "$quartet" site promote site2 --accept-loss --config 4.toml; do sleep 1; done
+  # The promoted site would yield if the old one returned before the balancer has brought it a client.
+  until "$quartet" pub -p 1883 -q 1 -t moved -m yes; do sleep 1; done
 }
 
 bring_back() {
