@@ -16,7 +16,7 @@
 use std::net::SocketAddr;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{AckKind, Client, Connect, Version, Will, frame};
+use quartet_tests::{AckKind, Client, Connect, Packet, Version, Will, frame};
 
 /// A session that outlasts any age of the stored data.
 pub(super) fn for_ever(version: Version, client_id: &str) -> Connect {
@@ -25,6 +25,8 @@ pub(super) fn for_ever(version: Version, client_id: &str) -> Connect {
 
 /// A publisher, a subscriber, and a member of a shared subscription.
 pub(super) struct Handshakes {
+    /// A restored cluster frees each identifier with a PUBREL before it uses it.
+    pub(super) is_restored: bool,
     /// Their topic, and the start of their client ids.
     name: String,
     version: Version,
@@ -32,7 +34,7 @@ pub(super) struct Handshakes {
 
 impl Handshakes {
     pub(super) fn new(part: &str, version: Version) -> Self {
-        Self { name: format!("{part}-{}", version.short()), version }
+        Self { is_restored: false, name: format!("{part}-{}", version.short()), version }
     }
 
     fn connect(&self, role: &str) -> Connect {
@@ -53,8 +55,17 @@ impl Handshakes {
     }
 
     /// Takes the next message; `again` has its identifier if it was sent before.
-    async fn take(to: &mut Client, payload: &str, qos: u8, again: Option<u16>) -> Result<()> {
-        let got = to.take().await?;
+    async fn take(&self, to: &mut Client, payload: &str, qos: u8, again: Option<u16>) -> Result<()> {
+        let got = loop {
+            match to.receive().await? {
+                Packet::Publish(got) => break got,
+                Packet::Ack { kind: AckKind::PubRel, id, .. } if self.is_restored => {
+                    to.send(&frame::pubcomp(id)).await?
+                }
+                other => return Err(to.fault(format!("expected {payload}; got {other}"))),
+            }
+        };
+        to.finish(&got).await?;
         if got.payload == payload.as_bytes() && got.qos == qos && got.id.filter(|_| got.dup) == again {
             return Ok(());
         }
@@ -110,16 +121,16 @@ impl Handshakes {
         to.receive_ack(AckKind::PubRel, 2).await?;
         to.send(&frame::pubcomp(2)).await?;
         for (payload, qos, id) in [("received", 2, 3), ("sent", 2, 4), ("once", 1, 5)] {
-            Self::take(&mut to, payload, qos, Some(id)).await?;
+            self.take(&mut to, payload, qos, Some(id)).await?;
         }
         for (payload, qos) in [("queued-1", 1), ("queued-2", 2), ("will", 1), ("lost", 2)] {
-            Self::take(&mut to, payload, qos, None).await?;
+            self.take(&mut to, payload, qos, None).await?;
         }
         to.silence().await?;
         leave(to).await?;
 
         let mut member = self.resume("member", address).await?;
-        Self::take(&mut member, "waiting", 2, None).await?;
+        self.take(&mut member, "waiting", 2, None).await?;
         member.silence().await?;
         leave(member).await
     }
@@ -132,7 +143,7 @@ impl Handshakes {
         {
             let mut client = self.resume(role, address).await?;
             from.publish(&topic, "next", 2, id).await?;
-            Self::take(&mut client, "next", 2, None).await?;
+            self.take(&mut client, "next", 2, None).await?;
             client.silence().await?;
         }
         Ok(())

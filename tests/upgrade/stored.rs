@@ -250,7 +250,8 @@ impl Release {
             quartet(["backup", "restore", &file, "--config", &config]).await?.expect_code(0)?;
             self.open(&mut cluster).await?;
             self.upgrade_and_restart(&mut cluster).await?;
-            for handshakes in all_handshakes() {
+            for mut handshakes in all_handshakes() {
+                handshakes.is_restored = self.cluster_version >= 5;
                 handshakes.finish(cluster.address(0)).await?;
                 handshakes.go_on(cluster.address(0)).await?;
             }

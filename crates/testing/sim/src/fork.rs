@@ -1,7 +1,8 @@
 //! A publisher and a subscriber outlive their site: the real core goes back to the older state of a standby, again and again.
 //!
 //! All messages are equal, and the publisher takes the lowest free identifier, so nothing but the fork's rules tells new from old. Each
-//! message that the surviving state has acknowledged must reach the subscriber (invariant 35).
+//! message that the surviving state has acknowledged must reach the subscriber (invariant 35). A restore goes on with the
+//! publisher's open handshakes, so the messages differ in runs with restores.
 //!
 //! Some subscribers ignore a PUBREL that they do not expect, or close at it. They must get messages again. Their identifiers are a guess, so
 //! a message may be lost if the guess meets one that they hold.
@@ -42,6 +43,7 @@ enum Habit {
 
 struct ForkRun {
     habit: Habit,
+    has_restores: bool,
     has_guessed: bool,
     main: SiteState,
     standby: SiteState,
@@ -63,9 +65,14 @@ struct ForkRun {
 pub fn run(seed: u64, planted: Option<Mutant>) -> Result<usize, String> {
     let (mut random, mut run) = (Random::new(seed), ForkRun::new(planted));
     run.habit = [Habit::Answers, Habit::Answers, Habit::Ignores, Habit::Closes][random.below(4)];
+    run.has_restores = seed % 2 == 1;
     for step in 0..STEPS {
         match random.below(100) {
-            0 => run.go_back(if random.chance(50) { ForkKind::Promotion } else { ForkKind::Restore }),
+            0 => run.go_back(if random.chance(50) || !run.has_restores {
+                ForkKind::Promotion
+            } else {
+                ForkKind::Restore
+            }),
             16 => run.report_silence(),
             1..4 => run.standby = run.main.clone(),
             // Without a fork, a subscriber that closes at the PUBREL of a finished handshake stays stuck. So its network is good.
@@ -98,6 +105,7 @@ impl ForkRun {
         let main = SiteState { broker, acknowledged: BTreeSet::new(), stored: BTreeMap::new() };
         let mut run = Self {
             habit: Habit::Answers,
+            has_restores: false,
             has_guessed: false,
             standby: main.clone(),
             main,
@@ -165,7 +173,12 @@ impl ForkRun {
         }
     }
 
-    fn apply(&mut self, command: ConnectionCommand, message: Option<u32>) {
+    fn apply(&mut self, mut command: ConnectionCommand, message: Option<u32>) {
+        if let (ConnectionCommand::Publish(publish), Some(message), true) =
+            (&mut command, message, self.has_restores)
+        {
+            publish.message.payload = message.to_string().into();
+        }
         for effect in apply_alone(&mut self.main.broker, command) {
             let Effect::Send { to, packet } = effect else { continue };
             match (self.senders.iter().position(|(serial, _)| *serial == to.serial), packet) {

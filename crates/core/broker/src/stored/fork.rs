@@ -37,7 +37,7 @@ impl Broker {
         if self.cluster.has(Capability::Sites)
             && !(kind == ForkKind::Restore && mutant!(self.cluster.mutants, RestoreReusesIds))
         {
-            self.doubt_packet_ids();
+            self.doubt_packet_ids(kind);
         }
         if self.cluster.has(Capability::RankedForks) {
             self.take_rank(now, kind);
@@ -67,13 +67,14 @@ impl Broker {
         };
     }
 
-    fn doubt_packet_ids(&mut self) {
+    fn doubt_packet_ids(&mut self, kind: ForkKind) {
         let mutants = self.cluster.mutants;
         let clients = self.receivers.sessions.iter().filter(|(_, session)| !session.ending);
         for slot in Vec::from_iter(clients.map(|(slot, _)| slot)) {
             self.receivers.sessions.change(slot, |session| {
                 // A publisher may have finished these handshakes, and sent the same content under the same identifier since.
-                if !mutant!(mutants, ForkKeepsHeldIds) {
+                // A backup also moves a cluster whose clients have stopped, and their handshakes must then end exactly once.
+                if kind != ForkKind::Restore && !mutant!(mutants, ForkKeepsHeldIds) {
                     session.inbound.forget_contents();
                     session.inbound.shrink();
                 }
