@@ -6,8 +6,8 @@
 //!                                                     └ Gap, NotAlive ─► the rest of the segment is dropped
 //! ```
 //!
-//! A command that panics may leave the state inconsistent. Then the driver loads it again, replays the log, and skips that command as
-//! poisoned. No effect of the entry has been performed by then.
+//! A command that panics may leave the state inconsistent. The driver then reloads the state, replays the log, and skips that command as
+//! *poisoned*. This is safe because effects are performed only after the whole entry is applied.
 
 mod message_store;
 mod outcome;
@@ -29,15 +29,15 @@ pub use outcome::{ConnectionEffect, DeliveryContent, EntryOutcome, Tally};
 use warnings::WatchedPublish;
 pub use warnings::{ClientWarning, WarningCause};
 
-/// Commands whose sessions are requested from memory together. That many fit the first level of the processor's cache.
-const AHEAD: u32 = 16;
+/// The number of commands whose sessions are prefetched together. This many sessions fit into the processor's L1 cache.
+const PREFETCH_COMMANDS: u32 = 16;
 
-/// The content of an entry.
+/// The content of a log entry.
 #[derive(Clone, Copy, Debug)]
 pub enum EntryContent<'a> {
     /// A leader's batch of commands.
     Batch(&'a Bytes),
-    /// An entry of Raft itself, with the members that it removes.
+    /// One of Raft's own entries (blank, or a membership change), with the members that the entry removes.
     Raft(&'a [NodeId]),
 }
 
@@ -46,7 +46,7 @@ pub trait Host {
     /// Whether the command at this position of the entry is known to panic.
     fn is_poisoned(&self, position: u32) -> bool;
 
-    /// Calls [`Broker::apply`], or [`Broker::end_entry`] without a command. Returns false if that panicked.
+    /// Calls [`Broker::apply`], or [`Broker::end_entry`] if `command` is `None`. Returns false if the call panicked.
     fn run(&mut self, broker: &mut Broker, command: Option<Command>, effects: &mut Effects) -> bool;
 
     /// Whether the host wants to [`see`](Self::see) the effects on the connections of all nodes.
@@ -63,7 +63,7 @@ pub enum ApplyFailure {
     Panicked(u32),
     /// This release cannot decode the entry.
     Malformed(Malformed),
-    /// The entry puts a cluster version in force that this release does not know.
+    /// The entry activates a cluster version that this release does not support.
     Outdated(u16),
 }
 
@@ -73,45 +73,48 @@ impl From<Malformed> for ApplyFailure {
     }
 }
 
-/// Applies the entry at `index`. `own` is the boot of this node's connections.
+/// Applies the log entry at `index`, and returns its effects on this node. `local` names this node and its current boot: only packets for
+/// the connections of that boot are returned, and none if `local` is `None`.
 ///
 /// # Errors
-/// [`ApplyFailure`].
+/// Fails if a command panics, or if this release cannot apply the entry.
 pub fn apply_entry(
-    (broker, messages): (&mut Broker, &mut MessageStore),
-    (index, content): (LogIndex, EntryContent<'_>),
-    own: Option<Origin>,
+    broker: &mut Broker,
+    messages: &mut MessageStore,
+    index: LogIndex,
+    content: EntryContent<'_>,
+    local: Option<Origin>,
     host: &mut impl Host,
 ) -> Result<EntryOutcome, ApplyFailure> {
-    // A new buffer for each entry: the memory for a large entry is freed with it.
-    let effects = if host.sees_all() { Effects::all() } else { Effects::of(own) };
+    // Each entry gets a new buffer, so that the memory for a large entry's effects is freed afterwards.
+    let effects = if host.sees_all() { Effects::all() } else { Effects::of(local) };
 
-    Applying { broker, messages, own, host, effects, outcome: EntryOutcome::default() }.entry(index, content)
+    Applying { broker, messages, local, host, effects, outcome: EntryOutcome::default() }.run(index, content)
 }
 
-/// One entry while it is applied.
+/// The working state while one entry is applied.
 struct Applying<'a, H> {
     broker: &'a mut Broker,
     messages: &'a mut MessageStore,
-    own: Option<Origin>,
+    local: Option<Origin>,
     host: &'a mut H,
     effects: Effects,
     outcome: EntryOutcome,
 }
 
 impl<H: Host> Applying<'_, H> {
-    fn entry(mut self, index: LogIndex, content: EntryContent<'_>) -> Result<EntryOutcome, ApplyFailure> {
+    fn run(mut self, index: LogIndex, content: EntryContent<'_>) -> Result<EntryOutcome, ApplyFailure> {
         let rights = |broker: &Broker| (broker.access().loaded_at, broker.registry().head().regrouped_at);
         let rights_before = rights(self.broker);
         let end = match content {
-            EntryContent::Batch(batch) => self.batch(index, batch)?,
+            EntryContent::Batch(batch) => self.apply_batch(index, batch)?,
             EntryContent::Raft(removed) => {
                 self.broker.begin_entry(index, self.broker.time());
                 removed.iter().for_each(|node| self.broker.remove_node(*node, &mut self.effects));
                 0
             }
         };
-        // The remaining work at the end counts as one more command, so that it can be skipped like one.
+        // The background work at the end of the entry gets a position like a command, so that it too can be skipped if it panics.
         if !self.host.is_poisoned(end) && !self.host.run(self.broker, None, &mut self.effects) {
             return Err(ApplyFailure::Panicked(end));
         }
@@ -129,35 +132,39 @@ impl<H: Host> Applying<'_, H> {
     }
 
     /// Applies a batch, and returns the number of its commands.
-    fn batch(&mut self, index: LogIndex, batch: &Bytes) -> Result<u32, ApplyFailure> {
+    fn apply_batch(&mut self, index: LogIndex, batch: &Bytes) -> Result<u32, ApplyFailure> {
         let reader = BatchReader::new(batch.clone())?;
         self.broker.begin_entry(index, reader.time());
         let mut position = 0_u32;
         for segment in reader {
             let count = match segment? {
-                Segment::Numbered(segment) => self.numbered(&segment, position).map(|()| segment.count)?,
+                Segment::Numbered(segment) => {
+                    self.apply_numbered(&segment, position).map(|()| segment.count)?
+                }
                 Segment::Cluster(ClusterCommand::Upgrade(Upgrade { cluster_version }))
                     if cluster_version > NEWEST_CLUSTER_VERSION =>
                 {
                     return Err(ApplyFailure::Outdated(cluster_version));
                 }
-                Segment::Cluster(command) => self.command(command.into(), position).map(|()| 1)?,
+                Segment::Cluster(command) => self.apply_command(command.into(), position).map(|()| 1)?,
             };
             position = position.saturating_add(count);
         }
         Ok(position)
     }
 
-    fn numbered(&mut self, segment: &NumberedCommands, first: u32) -> Result<(), ApplyFailure> {
+    fn apply_numbered(&mut self, segment: &NumberedCommands, first: u32) -> Result<(), ApplyFailure> {
         let mut ahead = self.broker.receivers().has_many_sessions().then(|| segment.iter());
         for (position, command) in (first..).zip(segment.iter()) {
-            if let Some(ahead) = ahead.as_mut().filter(|_| (position - first).is_multiple_of(AHEAD)) {
+            if let Some(ahead) =
+                ahead.as_mut().filter(|_| (position - first).is_multiple_of(PREFETCH_COMMANDS))
+            {
                 prefetch(self.broker, ahead);
             }
             let (number, bytes) = command?;
             match self.broker.admit(segment.origin, number) {
                 Admission::Next => {
-                    self.encoded(segment.origin, number, bytes, position)?;
+                    self.apply_encoded(segment.origin, number, bytes, position)?;
                     if !self.host.sees_all() {
                         // Collect at once, while the effects and their messages are in the processor's cache.
                         self.collect_effects();
@@ -166,7 +173,7 @@ impl<H: Host> Applying<'_, H> {
                 Admission::Repeated => self.outcome.tally.repeated += 1,
                 Admission::Gap => {
                     self.outcome.tally.gaps += 1;
-                    self.outcome.own_gap |= self.own == Some(segment.origin);
+                    self.outcome.own_gap |= self.local == Some(segment.origin);
                     break;
                 }
                 Admission::NotAlive => {
@@ -179,7 +186,7 @@ impl<H: Host> Applying<'_, H> {
         Ok(())
     }
 
-    fn encoded(
+    fn apply_encoded(
         &mut self,
         origin: Origin,
         number: CommandNumber,
@@ -196,20 +203,20 @@ impl<H: Host> Applying<'_, H> {
         };
         if let ConnectionCommand::Publish(publish) = &command
             && publish.packet_id.is_none()
-            && self.own.is_some_and(|own| own.node != origin.node)
+            && self.local.is_some_and(|local| local.node != origin.node)
         {
             self.outcome.peers_qos0.push((publish.connection, publish.message.topic.clone()));
         }
         if let ConnectionCommand::Publish(publish) = &mut command {
             publish.message.id = self.broker.naming_era().map(|era| era.of_command(origin, number));
         }
-        let watched = WatchedPublish::new(&command, self.own, self.broker);
-        self.command(command.into(), position)?;
+        let watched = WatchedPublish::new(&command, self.local, self.broker);
+        self.apply_command(command.into(), position)?;
         self.outcome.warnings.extend(watched.and_then(|watched| watched.warning(self.broker)));
         Ok(())
     }
 
-    fn command(&mut self, command: Command, position: u32) -> Result<(), ApplyFailure> {
+    fn apply_command(&mut self, command: Command, position: u32) -> Result<(), ApplyFailure> {
         if self.host.is_poisoned(position) {
             self.outcome.tally.poisoned += 1;
             let closes = !mutant!(self.broker.mutants(), PoisonedClientKept);
@@ -223,18 +230,18 @@ impl<H: Host> Applying<'_, H> {
             .ok_or(ApplyFailure::Panicked(position))
     }
 
-    /// Performs the effects on the message store, and collects those for this node.
+    /// Drains the pending effects: storage effects update the message store, and effects for this node go into the outcome.
     fn collect_effects(&mut self) {
-        let Self { broker, messages, own, effects, outcome, .. } = self;
+        let Self { broker, messages, local, effects, outcome, .. } = self;
         for effect in effects.drain() {
             match effect {
-                Effect::Send { to, mut packet } if *own == Some(to.origin()) => {
+                Effect::Send { to, mut packet } if *local == Some(to.origin()) => {
                     broker.calendar().date_message(&mut packet);
                     outcome.own_qos0 |= matches!(packet, ServerPacket::Routed);
                     let content = content_of(&packet, messages, &mut outcome.tally);
                     outcome.deliveries.push(ConnectionEffect::Send { to: to.serial, packet, content });
                 }
-                Effect::Close { connection, reason } if *own == Some(connection.origin()) => {
+                Effect::Close { connection, reason } if *local == Some(connection.origin()) => {
                     outcome
                         .deliveries
                         .push(ConnectionEffect::Close { connection: connection.serial, reason });
@@ -246,7 +253,7 @@ impl<H: Host> Applying<'_, H> {
                     messages.backlog.add_item(backlog, place, &delivery)
                 }
                 Effect::Route(change) => outcome.routes.push(change),
-                // A copy: a slice would keep the whole entry in memory.
+                // Copy the client id, because a slice would keep the whole log entry in memory.
                 Effect::EndedByOperator { client_id, .. } => outcome.ended.push(client_id.detach()),
                 Effect::DelayedDenied { client_id, topic } => outcome
                     .warnings
@@ -254,7 +261,8 @@ impl<H: Host> Applying<'_, H> {
                 Effect::Undelivered { receiver, reason, count } => {
                     outcome.missed.push((receiver, reason, count))
                 }
-                // The state shows the end of a boot to this node, also after a snapshot.
+                // Other nodes serve their own connections. `BootEnded` is not needed: the member reads the end of its boot from the state,
+                // which also works after a snapshot.
                 Effect::Send { .. } | Effect::Close { .. } | Effect::BootEnded(_) => {}
             }
         }
@@ -263,9 +271,9 @@ impl<H: Host> Applying<'_, H> {
 
 /// Prefetches the sessions of the next commands into the processor's cache.
 fn prefetch(broker: &Broker, commands: &mut EncodedCommands) {
-    let (mut slots, mut count) = ([SessionSlot(0); AHEAD as usize], 0);
+    let (mut slots, mut count) = ([SessionSlot(0); PREFETCH_COMMANDS as usize], 0);
     let sessions = commands.take(slots.len()).flatten().filter_map(|(_, command)| session_of(command));
-    // A busy client has many commands in a row.
+    // A busy client has many commands in a row, so skip consecutive duplicates.
     let mut last = None;
     for (slot, session) in
         slots.iter_mut().zip(sessions.filter(|session| last.replace(*session) != Some(*session)))

@@ -1,4 +1,7 @@
-//! A node's side of backlogs, the parts of queues and streams that are on disk.
+//! Buffers, reads and garbage-collects *backlogs*: the parts of queues and streams that are on disk.
+//!
+//! A backlog is a sequence of *items*, each of which refers to a message. A *piece* is a run of consecutive items that is stored as one
+//! row. `apply` never reads the disk, so the leader reads what the state needs and proposes the result as a command.
 //!
 //! ```text
 //!   apply ─► BacklogBuffer ─► checkpoint ─► pieces and messages on disk ─► Sweep: what is still needed
@@ -21,24 +24,24 @@ use quartet_broker::{Broker, ClusterCommand, DueMessage, History, PublishDue, Re
 
 use crate::Moment;
 pub use buffer::{BacklogBuffer, UnwrittenBacklog, UnwrittenMessage};
-use due::DueTurn;
+use due::DueRead;
 pub use history::Search;
 use history::Searches;
 use refills::Refills;
 pub use source::{BacklogSource, Piece};
 pub use sweep::{LiveMessages, Sweep};
 
-/// What was read and is not applied after this time is read again.
-const AGAIN: Duration = Duration::from_secs(1);
+/// The leader repeats a disk read if the command with its result is not applied within this time.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// What `apply` needs from disk.
+/// A disk read that the leader performs on behalf of `apply`, which does no I/O itself.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum BacklogRead {
-    /// The next items of queues.
+    /// Read the next items of queues whose in-memory part is running low.
     Items(Vec<RefillRequest>),
-    /// Messages of a stream for one reader.
+    /// Search a stream for the messages that one reader has asked for.
     History(Box<Search>),
-    /// Messages that have to be published.
+    /// Read the delayed messages and dead letters that are due to be published.
     Due(Vec<DueMessage>),
 }
 
@@ -47,9 +50,9 @@ pub enum BacklogRead {
 pub enum BacklogFind {
     /// Items that were read to refill queues.
     Items(Refill),
-    /// History that was read from a stream.
+    /// The state of a stream search, and the messages that its last step found.
     History(Box<Search>, History),
-    /// Messages that were read because they are due.
+    /// Delayed messages and dead letters that are due to be published.
     Due(PublishDue),
 }
 
@@ -57,7 +60,7 @@ impl BacklogRead {
     /// Performs the read. The source may block.
     ///
     /// # Errors
-    /// Those of the source.
+    /// Returns the source's error if the disk fails or stored data is malformed.
     pub fn run<S: BacklogSource>(self, source: &mut S) -> Result<BacklogFind, S::Error> {
         Ok(match self {
             Self::Items(requests) => {
@@ -74,7 +77,7 @@ impl BacklogRead {
     }
 }
 
-/// Whether the state waits for a leader to read something.
+/// Whether the replicated state is waiting for the leader to read queue items, stream history or due messages from disk.
 #[must_use]
 pub fn is_awaited(broker: &Broker) -> bool {
     broker.disk_reads().refill_requests(None).next().is_some()
@@ -82,38 +85,38 @@ pub fn is_awaited(broker: &Broker) -> bool {
         || broker.disk_reads().due_messages().next().is_some()
 }
 
-/// The reads that a leader has under way.
+/// Tracks the leader's disk reads that are in progress, so that no read is started twice.
 #[derive(Debug, Default)]
 pub struct BacklogReads {
     refills: Refills,
     searches: Searches,
-    due: DueTurn,
+    due: DueRead,
 }
 
 impl BacklogReads {
-    /// What has to be read after an entry.
-    pub fn follow(&mut self, now: Moment, broker: &Broker) -> impl Iterator<Item = BacklogRead> + use<> {
-        let (items, due) = (self.refills.follow(now, broker), self.due.follow(now, broker));
-        let whole = [
+    /// Returns the disk reads to start now. Called after each applied entry.
+    pub fn next_reads(&mut self, now: Moment, broker: &Broker) -> impl Iterator<Item = BacklogRead> + use<> {
+        let (items, due) = (self.refills.next_reads(now, broker), self.due.next_reads(now, broker));
+        let batched = [
             (!items.is_empty()).then_some(BacklogRead::Items(items)),
             (!due.is_empty()).then_some(BacklogRead::Due(due)),
         ];
-        whole
+        batched
             .into_iter()
             .flatten()
-            .chain(self.searches.follow(now, broker).into_iter().map(Box::new).map(BacklogRead::History))
+            .chain(self.searches.next_reads(now, broker).into_iter().map(Box::new).map(BacklogRead::History))
     }
 
-    /// A read has ended. Returns the command to propose.
-    pub fn found(&mut self, now: Moment, find: BacklogFind) -> ClusterCommand {
+    /// Records that a disk read has finished. Returns the command that carries its result into the log.
+    pub fn finish_read(&mut self, now: Moment, find: BacklogFind) -> ClusterCommand {
         match find {
             BacklogFind::Items(refill) => ClusterCommand::Refill(refill),
             BacklogFind::History(search, history) => {
-                self.searches.ended(now, search, &history);
+                self.searches.finish_step(now, search, &history);
                 ClusterCommand::History(history)
             }
             BacklogFind::Due(command) => {
-                self.due.read(now, &command);
+                self.due.finish_read(now, &command);
                 ClusterCommand::PublishDue(command)
             }
         }

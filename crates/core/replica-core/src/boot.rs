@@ -1,9 +1,10 @@
-//! Keeps a boot of this node live. A boot is one run of its numbered command stream.
+//! Registers this node's boot in the log, and renews it. A *boot* is one incarnation of a node: connections and command numbers belong to
+//! it. A boot is *live* from its `NodeUp` command until its `NodeDown` command.
 //!
 //! ```text
-//!   next boot on disk ─► NodeUp, again and again ─► applied here: the boot is live ─► retire: last commands, then NodeDown
+//!   next boot on disk ─► NodeUp (with retries) ───► applied here: the boot is live ─► retire: last commands, then NodeDown
 //!        ▲                                                     │
-//!        └───────────────── its end is applied here ◄──────────┘
+//!        └───────────────── NodeDown is applied here ◄─────────┘
 //!                           (all connections closed)
 //! ```
 //!
@@ -17,31 +18,32 @@ use quartet_broker::{Boot, ClusterCommand, CommandNumber, Mutants, NodeDown, Nod
 use crate::state_facts::StateFacts;
 use crate::{Failure, Moment, Notice, Output};
 
-/// NodeUp and NodeDown are proposed again after this time until they are applied. Repeating them is harmless.
+/// NodeUp and NodeDown are proposed again at this interval until they are applied. Repeating them is harmless.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The boot of this process.
+/// This node's current boot (its incarnation in the cluster), and the progress of starting or ending that boot.
 #[derive(Debug)]
-pub(crate) struct OwnBoot {
+pub(crate) struct LocalBoot {
     pub(crate) origin: Origin,
     pub(crate) is_live: bool,
     phase: Phase,
-    /// When something has to be done next.
+    /// When [`turn`](Self::turn) next has work to do. `None` if it has none.
     pub(crate) due: Option<Moment>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Stored,
-    /// The log has ended it, and the next one is being stored.
+    /// The cluster has declared this boot down, and the next boot number is being written to disk.
     Storing,
-    /// One of the commands up to this one may be a DISCONNECT, which cancels a will. NodeDown has no number and could overtake it.
+    /// The node is stopping, and waits until its commands up to this number are applied. NodeDown is not ordered with those commands, so it
+    /// could otherwise overtake a DISCONNECT that cancels a will.
     Draining(CommandNumber),
     Retired,
 }
 
-impl OwnBoot {
-    /// A boot whose number is on disk.
+impl LocalBoot {
+    /// Starts a boot that is not live yet. The boot number in `origin` must already be on disk.
     pub(crate) fn new(origin: Origin) -> Self {
         Self { origin, is_live: false, phase: Phase::Stored, due: Some(Moment::START) }
     }
@@ -56,14 +58,14 @@ impl OwnBoot {
         }
     }
 
-    /// Ends the boot once the commands up to `last` are applied, or at `latest`.
-    pub(crate) fn retire(&mut self, latest: Moment, last: CommandNumber, cursor: CommandNumber) {
-        (self.phase, self.due) = (Phase::Draining(last), Some(latest));
-        self.follow(self.is_live.then_some(cursor));
+    /// Begins a graceful stop: NodeDown is proposed once the commands up to `last` are applied, or at `deadline` at the latest.
+    pub(crate) fn retire(&mut self, deadline: Moment, last: CommandNumber, cursor: CommandNumber) {
+        (self.phase, self.due) = (Phase::Draining(last), Some(deadline));
+        self.update(self.is_live.then_some(cursor));
     }
 
-    /// Follows the state, which has applied this boot's commands up to `cursor`, or has no live one.
-    pub(crate) fn follow(&mut self, cursor: Option<CommandNumber>) {
+    /// Updates the boot from the replicated state. `cursor` is the number of its last applied command, or `None` if the boot is not live.
+    pub(crate) fn update(&mut self, cursor: Option<CommandNumber>) {
         let is_drained =
             matches!(self.phase, Phase::Draining(last) if cursor.is_none_or(|cursor| cursor >= last));
         if is_drained {
@@ -75,7 +77,7 @@ impl OwnBoot {
         self.is_live = cursor.is_some();
     }
 
-    /// Does what is due. Returns the command to propose.
+    /// Takes the next step of starting, renewing or ending the boot, if one is due. Returns the NodeUp or NodeDown to propose.
     pub(crate) fn turn(
         &mut self,
         now: Moment,

@@ -1,11 +1,11 @@
-//! Commands of the cluster that wait to be proposed. They have no number, and a node that needs one proposes it again. So duplicates are
-//! dropped, and if the queue is full the oldest command goes.
+//! The queue of cluster commands (commands that belong to no connection) that wait to be proposed. They have no sequence number, and their
+//! proposer retries until the state shows their effect. So the queue may drop duplicates, and drops its oldest command when it is full.
 //!
 //! ```text
 //!   command                                                        when it is added again
 //!   a current value (time, $SYS, settings, a node's report)        the newest replaces the older one, at the end of the queue
 //!   the start or end of a boot                                     dropped if it equals the last such command of its node
-//!   any other (an ACL, a removal, a digest)                dropped if the same command is waiting
+//!   any other (an ACL, a removal, a digest)                        dropped if the same command is waiting
 //! ```
 
 use alloc::collections::VecDeque;
@@ -14,13 +14,13 @@ use bytes::{Bytes, BytesMut};
 use quartet_broker::{ClusterCommand, NodeId, Origin};
 use quartet_codec::command::{decode_cluster_command, encode_cluster_command, is_bulky};
 
-/// Maximum number of waiting commands.
+/// The maximum number of cluster commands that wait to be proposed.
 pub const CLUSTER_COMMANDS: usize = 1024;
 
 /// Maximum bytes of waiting commands: several ACLs of maximum length.
-const CLUSTER_BYTES: usize = 8 << 20;
+const MAX_BYTES: usize = 8 << 20;
 
-/// One waiting command.
+/// An encoded cluster command that waits to be proposed.
 #[derive(Debug)]
 pub(crate) struct QueuedCommand {
     subject: Subject,
@@ -36,7 +36,7 @@ enum Subject {
     Settings,
     Counts(Origin),
     Disk(Origin),
-    Room(Origin),
+    Capacity(Origin),
     Boots(NodeId),
     Digest,
     Other,
@@ -49,8 +49,8 @@ impl QueuedCommand {
         Self::new(bytes.freeze())
     }
 
-    /// Whether nodes propose such commands by the clock, also when nothing happens.
-    pub(crate) fn is_routine(&self) -> bool {
+    /// Whether the command is periodic, so that even an idle cluster produces it: a `$SYS` update, a node's counters or a digest vote.
+    pub(crate) fn is_periodic(&self) -> bool {
         matches!(self.subject, Subject::System | Subject::Counts(_) | Subject::Digest)
     }
 
@@ -67,7 +67,7 @@ impl QueuedCommand {
             Ok(ClusterCommand::Configure(_)) => Subject::Settings,
             Ok(ClusterCommand::ReportNode(report)) => Subject::Counts(report.origin),
             Ok(ClusterCommand::ReportDisk(report)) => Subject::Disk(report.origin),
-            Ok(ClusterCommand::ReportRoom(report)) => Subject::Room(report.origin),
+            Ok(ClusterCommand::ReportRoom(report)) => Subject::Capacity(report.origin),
             Ok(ClusterCommand::NodeUp(up)) => Subject::Boots(up.origin.node),
             Ok(ClusterCommand::NodeDown(down)) => Subject::Boots(down.origin.node),
             Ok(
@@ -122,7 +122,7 @@ impl ClusterQueue {
             | Subject::Settings
             | Subject::Counts(_)
             | Subject::Disk(_)
-            | Subject::Room(_) => {
+            | Subject::Capacity(_) => {
                 if let Some(at) = self.waiting.iter().position(|old| old.subject == new.subject) {
                     self.bytes -= self.waiting.remove(at).map_or(0, |old| old.command.len());
                 }
@@ -130,21 +130,20 @@ impl ClusterQueue {
         }
         self.bytes += new.command.len();
         self.waiting.push_back(new);
-        while self.waiting.len() > CLUSTER_COMMANDS || (self.bytes > CLUSTER_BYTES && self.waiting.len() > 1)
-        {
+        while self.waiting.len() > CLUSTER_COMMANDS || (self.bytes > MAX_BYTES && self.waiting.len() > 1) {
             self.pop(|_| true);
         }
     }
 
-    /// Takes the oldest command out if it fits.
+    /// Removes and returns the oldest command, if `fits` accepts it.
     pub(crate) fn pop(&mut self, fits: impl FnOnce(&[u8]) -> bool) -> Option<Bytes> {
         let command = self.waiting.pop_front_if(|oldest| fits(&oldest.command))?.command;
         self.bytes -= command.len();
         Some(command)
     }
 
-    pub(crate) fn is_all_routine(&self) -> bool {
-        self.waiting.iter().all(QueuedCommand::is_routine)
+    pub(crate) fn is_all_periodic(&self) -> bool {
+        self.waiting.iter().all(QueuedCommand::is_periodic)
     }
 
     pub(crate) fn bytes(&self) -> usize {
@@ -166,18 +165,18 @@ mod tests {
 
     use super::*;
 
-    fn left(commands: &[ClusterCommand]) -> Vec<ClusterCommand> {
+    fn remaining(commands: &[ClusterCommand]) -> Vec<ClusterCommand> {
         let mut queue = ClusterQueue::default();
         for command in commands {
             queue.push(QueuedCommand::of(command));
         }
-        let left =
+        let remaining =
             from_fn(|| queue.pop(|_| true)).map(|bytes| decode_cluster_command(bytes).unwrap()).collect();
         assert_eq!((queue.bytes(), queue.is_empty()), (0, true));
-        left
+        remaining
     }
 
-    fn list(text: &str) -> ClusterCommand {
+    fn acl(text: &str) -> ClusterCommand {
         ClusterCommand::LoadAccess(LoadAccess { text: text.into(), replaces: LogIndex(7), from_file: false })
     }
 
@@ -187,37 +186,37 @@ mod tests {
     }
 
     #[test]
-    fn a_repeated_command_waits_once() {
-        let (one, other) = (list("allow everyone all a"), list("allow everyone all b"));
-        assert_eq!(left(&[one.clone(), other.clone(), one.clone(), one.clone()]), [one, other]);
+    fn duplicate_cluster_command_is_queued_only_once() {
+        let (one, other) = (acl("allow everyone all a"), acl("allow everyone all b"));
+        assert_eq!(remaining(&[one.clone(), other.clone(), one.clone(), one.clone()]), [one, other]);
         let time = ClusterCommand::AdvanceTime(AdvanceTime);
-        assert_eq!(left(&[time.clone(), time.clone()]), [time]);
+        assert_eq!(remaining(&[time.clone(), time.clone()]), [time]);
     }
 
     #[test]
-    fn the_newest_report_and_settings_move_to_the_end() {
+    fn newer_report_or_settings_replace_the_queued_ones_and_go_last() {
         let origin = Origin { node: NodeId(1), boot: Boot(1) };
         let disk = |short| ClusterCommand::ReportDisk(ReportDisk { origin, short });
-        let commands = [configure(1), disk(true), list("a"), disk(false), configure(2), configure(1)];
-        assert_eq!(left(&commands), [list("a"), disk(false), configure(1)]);
+        let commands = [configure(1), disk(true), acl("a"), disk(false), configure(2), configure(1)];
+        assert_eq!(remaining(&commands), [acl("a"), disk(false), configure(1)]);
     }
 
     #[test]
-    fn a_boot_ends_after_it_has_begun() {
+    fn deduplication_keeps_the_order_of_node_up_and_node_down() {
         let origin = Origin { node: NodeId(1), boot: Boot(1) };
         let (up, down) =
             (ClusterCommand::NodeUp(NodeUp { origin }), ClusterCommand::NodeDown(NodeDown { origin }));
         let commands = [up.clone(), up.clone(), down.clone(), down.clone(), up.clone()];
-        assert_eq!(left(&commands), [up.clone(), down, up]);
+        assert_eq!(remaining(&commands), [up.clone(), down, up]);
     }
 
     #[test]
-    fn the_queue_is_bounded_in_bytes_and_drops_the_oldest() {
-        let lists: Vec<ClusterCommand> =
-            (0..20).map(|n| list(&format!("{n}{}", " ".repeat(1 << 20)))).collect();
-        let newest = left(&lists);
-        assert_eq!((newest.len(), newest.last()), (7, lists.last()));
-        let huge = list(&" ".repeat(2 * CLUSTER_BYTES));
-        assert_eq!(left(&[list("a"), huge.clone()]), [huge], "one always fits");
+    fn queue_over_its_byte_limit_drops_the_oldest_commands() {
+        let acls: Vec<ClusterCommand> =
+            (0..20).map(|n| acl(&format!("{n}{}", " ".repeat(1 << 20)))).collect();
+        let newest = remaining(&acls);
+        assert_eq!((newest.len(), newest.last()), (7, acls.last()));
+        let huge = acl(&" ".repeat(2 * MAX_BYTES));
+        assert_eq!(remaining(&[acl("a"), huge.clone()]), [huge], "a single command always fits");
     }
 }

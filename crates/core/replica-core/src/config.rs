@@ -1,4 +1,4 @@
-//! What a member is told at its start.
+//! The configuration that a [`Member`](crate::Member) gets at startup.
 
 use core::time::Duration;
 
@@ -9,38 +9,38 @@ use quartet_broker::{LogIndex, Mutants, NodeId};
 pub struct Config {
     /// The node's Raft id.
     pub node: NodeId,
-    /// The last entry in the node's log. Entries up to there were made before this process.
+    /// The last index of the node's log when this process started. Entries up to this index are replayed rather than new.
     pub log_at_start: LogIndex,
-    /// Most bytes of commands in one entry. A larger command gets its own.
+    /// The maximum bytes of commands in one log entry. A larger command gets an entry of its own.
     pub batch_bytes: usize,
-    /// Most commands in one entry.
+    /// The maximum number of commands in one log entry.
     pub batch_commands: u32,
-    /// Entries that a leader proposes before the first of them is applied.
+    /// The maximum number of entries that a leader has proposed but not yet applied.
     pub entries_in_flight: usize,
-    /// The least time between two small entries. With zero the leader decides.
+    /// The minimum time between two small log entries. With zero, only the leader's adaptive batching delays entries.
     pub commit_interval: Duration,
-    /// Clients are closed after this time without a leader.
+    /// The node closes its client connections after this time without a leader.
     pub leaderless: Duration,
-    /// A leader ends the boot of a node that is silent for this long.
+    /// The leader declares a node down after the node has not answered for this long.
     pub silence: Duration,
-    /// A stop waits this long until the last commands of clients are applied.
+    /// How long a stopping node waits at most for its clients' last commands to be applied.
     pub last_commands: Duration,
-    /// The interval of `$SYS`; zero turns it off.
+    /// The interval between updates of the `$SYS` topics. Zero turns them off.
     pub system: Duration,
-    /// How long all members must have known a newer cluster version before it is put in force.
+    /// How long all members must have supported a newer cluster version before the leader activates it.
     pub upgrade_after: Duration,
     /// A checkpoint is due after this many bytes of applied log.
     pub checkpoint_bytes: u64,
-    /// A checkpoint is also due when backlogs have this many bytes in memory.
+    /// A checkpoint is due when the write buffer for backlogs (on-disk queues) reaches this many bytes.
     pub backlog_bytes: u64,
-    /// Bytes of log that are kept behind the newest checkpoint.
+    /// Bytes of log before the newest checkpoint that are not purged, so that a peer can catch up without a snapshot.
     pub log_kept: u64,
-    /// Guards that a test has removed.
+    /// The bugs that a test has planted, to check that the simulation detects them. Empty in production.
     pub mutants: Mutants,
 }
 
 impl Config {
-    /// The unit of the times after which a node is sick.
+    /// One *beat*, the unit of all health-check timeouts: a fifth of `leaderless`, which is one second by default.
     pub(crate) fn beat(&self) -> Duration {
         self.leaderless / 5
     }

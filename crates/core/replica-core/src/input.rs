@@ -10,67 +10,71 @@ use crate::{Moment, Parcel, PeerAnswer, Proposals, Serving, Sickness, StreamId, 
 
 /// An event for [`Member::handle`](crate::Member::handle).
 pub enum Input<'a> {
-    /// Commands of connections, from the [`Outbox`](crate::Outbox). Each is applied exactly once, unless its boot ends first.
+    /// Commands of local connections, from the [`Outbox`](crate::Outbox). Each is applied exactly once, unless this node is declared down
+    /// first.
     Commands(Parcel),
-    /// A command of the cluster. It is sent once and may be lost: its proposer looks at the state, and proposes it again.
+    /// A cluster command to propose. It is sent once and may be lost, so the caller must watch the state and retry.
     Cluster(&'a ClusterCommand),
-    /// The time of [`due`](crate::Member::due) has come, or the stream to the leader has room again.
+    /// The deadline from [`due`](crate::Member::due) has passed, or the stream to the leader can accept messages again.
     Turn {
-        /// The messages that this stream takes now.
+        /// The number of messages that the stream to the leader can accept now.
         room: usize,
     },
-    /// The time of [`check_due`](crate::Member::check_due) has come.
+    /// The periodic check is due (see [`check_due`](crate::Member::check_due)). Carries the current status of Raft, the disk and the peers.
     Check(&'a Report),
-    /// Raft has another term or leader, or the leader has another address.
+    /// The Raft term, the leader or the leader's address has changed.
     Leader {
-        /// The term.
+        /// The current Raft term.
         term: u64,
         /// The term's leader, if one is known.
         leader: Option<NodeId>,
-        /// The wall clock, for a leader that has never heard a time stamp.
+        /// The local wall-clock time. A new leader falls back on it if no time-stamped entry has arrived since the process started.
         wall: Timestamp,
     },
-    /// A heartbeat or its answer has come from this node.
+    /// A heartbeat or a heartbeat response has arrived from the given node, with that node's health data.
     Heard(NodeId, Vitals),
-    /// The stream to the leader has ended at the other side, or broke.
+    /// The leader has closed this node's proposal stream, or the connection broke.
     StreamBroke,
-    /// A peer has opened a stream to this leader. It replaces that peer's earlier one.
+    /// A peer has opened a proposal stream to this leader. The stream replaces any earlier stream of that peer.
     PeerOpened(StreamId),
-    /// A message of such a stream. Wait for [`has_room`](crate::Member::has_room) before the next.
+    /// A peer has sent proposals to this leader. Wait for [`has_room`](crate::Member::has_room) before passing on the stream's next
+    /// message.
     PeerSent(StreamId, Proposals),
-    /// An entry of [`Append`](crate::Output::Append) is applied here, or will never be.
+    /// An entry requested by [`Append`](crate::Output::Append) has been applied on this node, or has failed.
     EntryDone {
         /// The term in which the entry was proposed.
         term: u64,
         /// Whether Raft has refused the entry, or another leader has replaced it.
         is_refused: bool,
     },
-    /// An entry is applied, and its effects are performed.
+    /// A log entry has been applied, and its effects have been performed.
     Applied(AppliedEntry<'a>),
     /// A snapshot has replaced the state.
     Installed(&'a Broker),
     /// The result of [`ReadBacklog`](crate::Output::ReadBacklog).
     BacklogRead(BacklogFind),
-    /// The log behind the checkpoint of this start: some entries, descending, each with the bytes from there up to that checkpoint.
+    /// The size of the log before the checkpoint that was loaded at startup, so that this part can be purged too. Each sample is (log
+    /// index, bytes from that entry to the checkpoint), newest first.
     EarlierLog(&'a [(u64, u64)]),
-    /// A checkpoint begins.
+    /// The driver has begun to write a checkpoint.
     CheckpointBegun,
-    /// The boot of [`NextBoot`](crate::Output::NextBoot) is on disk.
+    /// The new boot number that [`NextBoot`](crate::Output::NextBoot) requested is now on disk.
     BootStored(Boot),
-    /// The work of [`Upgrade`](crate::Output::Upgrade) is over.
+    /// The attempt to activate a new cluster version, requested by [`Upgrade`](crate::Output::Upgrade), has finished.
     UpgradeTried {
-        /// Whether the cluster version is in force.
+        /// Whether the new cluster version is now active.
         is_done: bool,
     },
-    /// A CONNECT here waits for the last commands of a connection on another node.
+    /// A client is connecting to this node. Its CONNECT has to wait until the commands of its old connection on another node are applied.
     AwaitTakeoverDrain(Ticket, ConnectionId),
     /// The answer to [`AskPeer`](crate::Output::AskPeer).
     PeerAnswered(Ticket, PeerAnswer),
-    /// A peer waits for the last commands of a connection here.
+    /// A client has reconnected to a peer. The peer asks this node to drain the client's old connection: to read and apply its last
+    /// commands.
     Finish(Ticket, ConnectionId),
-    /// The work of [`ReadToEnd`](crate::Output::ReadToEnd) is done, and the outbox was emptied since.
+    /// The socket named by [`ReadToEnd`](crate::Output::ReadToEnd) has been read, and all its commands have been passed to the member.
     WasRead(Ticket),
-    /// The process stops: its boot is to end, and no other follows. Empty the outbox first.
+    /// The process is stopping, so the member should declare this node down for good. Pass in all commands from the outbox first.
     Retire,
 }
 
@@ -78,7 +82,7 @@ pub enum Input<'a> {
 pub struct AppliedEntry<'a> {
     /// The state after the entry.
     pub broker: &'a Broker,
-    /// Lists the voters after it.
+    /// Returns the Raft voters as of this entry.
     pub voters: &'a dyn Fn() -> Vec<NodeId>,
     /// The entry's size in the log, in bytes.
     pub bytes: u64,
@@ -86,59 +90,59 @@ pub struct AppliedEntry<'a> {
     pub took: Duration,
     /// Whether the entry has a leader's time stamp.
     pub is_stamped: bool,
-    /// Whether the entry has a gap in this node's stream.
+    /// Whether commands of this node were dropped because an earlier command number is missing.
     pub has_own_gap: bool,
-    /// The messages that the next checkpoint deletes.
+    /// The number of messages that the next checkpoint deletes from disk.
     pub released_messages: usize,
-    /// The bytes that it takes out of memory: those of backlogs, and of messages that last.
+    /// The bytes of memory that the next checkpoint can free, by writing buffered queue items and long-lived messages.
     pub backlog_bytes: u64,
-    /// The number of these backlogs.
+    /// The number of backlogs (on-disk queues) that have new items for the next checkpoint.
     pub grown_backlogs: usize,
 }
 
-/// What the driver knows of Raft, the disk and the peers.
+/// The status of Raft, the disk and the peers, which the driver collects for each periodic check.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
-    /// How long ago a leader was heard, or this leader heard a majority.
+    /// The time since this node last heard from a leader or, as the leader, from a majority. `None` if that is unknown.
     pub led: Option<Duration>,
-    /// Whether other nodes say that they hear a leader, while this one does not.
+    /// Whether other nodes report contact with a leader while this node has none.
     pub are_others_led: bool,
-    /// The last committed entry, as far as any leader has told. This node may not have it yet.
+    /// The highest commit index that any leader has reported. This node may not have that entry yet.
     pub committed: LogIndex,
     /// The last entry of this node's log.
     pub last: LogIndex,
-    /// The last entry of the newest checkpoint that is synced.
+    /// The log index of the newest checkpoint that is synced to disk. `None` if there is no checkpoint yet.
     pub checkpoint: Option<LogIndex>,
     /// The last purged entry.
     pub purged: LogIndex,
-    /// What clients wait for in a new cluster or after a start: its first settings, or its ACL.
+    /// A reason of the driver not to serve clients yet, such as initial settings or an ACL that are not committed. `None` if it has none.
     pub awaited: Option<Serving>,
-    /// All members, if this node leads.
+    /// The status of all members. Empty unless this node is the leader.
     pub members: Vec<MemberReport>,
-    /// How far the other members are, if this node leads. A member may be listed twice: with its log, and with a snapshot.
+    /// The replication progress of the other members, if this node leads. A member may be listed twice: for its log, and for a snapshot.
     pub followers: Vec<FollowerReport>,
-    /// Whether this node is a standby.
+    /// Whether this node is a standby: it replicates the log at a backup site, and serves no clients.
     pub stands_by: bool,
-    /// The members that are, each with its last entry if this node leads and knows that.
+    /// The standby members, each with its last replicated index. The index is `None` unless this node leads and knows it.
     pub standbys: Vec<(NodeId, Option<LogIndex>)>,
     /// Whether a node of the cluster is short of disk.
     pub is_short_of_disk: bool,
-    /// What this node itself is short of.
+    /// Whether this node is short of disk or of memory. `None` if it has enough of both.
     pub shortage: Option<Sickness>,
-    /// How long the answer of a leader to the stream of proposals is overdue.
+    /// How long the leader's response on this node's proposal stream is overdue. Zero if it is not overdue.
     pub unanswered: Duration,
-    /// The wall clock.
+    /// The local wall-clock time.
     pub wall: Timestamp,
-    /// What waits in the state, and when that was read; `None` while the state is busy.
+    /// The amount of message data in the state, and when it was measured. `None` if the state was locked.
     pub waiting: Option<(Moment, Waiting)>,
 }
 
-/// The place in the log from which a follower goes on.
+/// A follower's replication progress, from which the leader decides how much log to keep.
 #[derive(Clone, Copy, Debug)]
 pub struct FollowerReport {
-    /// The last entry that the follower has, or that it will have with the snapshot that is under way.
+    /// The follower's last log index, or the index of the snapshot that it is receiving.
     pub reached: LogIndex,
-    /// How long ago the follower answered. It is zero while a snapshot is under way.
+    /// The time since the follower last answered. Zero while it is receiving a snapshot.
     pub silent: Duration,
 }
 
@@ -149,10 +153,10 @@ pub struct MemberReport {
     pub node: NodeId,
     /// Whether the member has a vote.
     pub is_voter: bool,
-    /// Whether the member should lead.
+    /// The member's priority for becoming the leader.
     pub rank: crate::LeadRank,
     /// How long ago the member answered; `None` if it never has.
     pub silent: Option<Duration>,
-    /// The newest cluster version that the member knows; `None` if it has not said.
+    /// The newest cluster version that the member supports. `None` if the member has not reported one.
     pub cluster_version: Option<u16>,
 }

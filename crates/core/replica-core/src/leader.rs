@@ -2,16 +2,16 @@
 //!
 //! ```text
 //!   stream of node 1 ─► queue ┐
-//!   stream of node 2 ─► queue ┼─ in turns, a segment each ─► entry ─► Raft     at most `entries_in_flight` unapplied
+//!   stream of node 2 ─► queue ┼─ round-robin by segment ───► entry ─► Raft     at most `entries_in_flight` unapplied
 //!   stream of node 3 ─► queue ┘
-//!   commands of the cluster ──── first
+//!   cluster commands ─────────── first
 //! ```
 //!
-//! An idle leader proposes at once, a busy one fills its entries (`schedule`). An entry is bounded in commands, in bytes and in the steps
-//! of applying it (`entry_budget`), and has at least one command. The nodes take turns.
+//! An idle leader proposes at once, and a busy leader batches commands (`schedule`). An entry has at least one command, and is limited in
+//! commands, in bytes and in the work of applying it (`entry_budget`). The nodes' queues are served round-robin.
 //!
-//! An entry that Raft refuses, or that a new leader overwrites, is lost without an error. Its commands are still in the windows of their
-//! nodes, which send them again.
+//! An entry that Raft rejects, or that a new leader overwrites, is lost without an error. Each node keeps its commands until they are
+//! applied, and sends them again.
 
 pub(crate) mod clock;
 pub(crate) mod date;
@@ -33,14 +33,14 @@ use crate::leader::voters::Voters;
 use crate::state_facts::StateFacts;
 use crate::vitals::PeerVitals;
 use crate::{Config, Moment, Notice, Output, Report};
-use clock::{DoubtfulStart, ReplicatedClock};
+use clock::{ReplicatedClock, UnsyncedStart};
 use duties::Duties;
 use entry_budget::EntryBudget;
 use queues::Queues;
 use schedule::Schedule;
 use upgrade::UpgradeWait;
 
-/// A leader during one term.
+/// The state that a node keeps while it is the leader, for one term.
 #[derive(Debug)]
 pub(crate) struct Leader {
     pub(crate) term: u64,
@@ -48,11 +48,12 @@ pub(crate) struct Leader {
     pub(crate) duties: Duties,
     pub(crate) upgrade: UpgradeWait,
     pub(crate) voters: Voters,
-    /// `None` after all nodes were down, until the date says for how long. No entry is made meanwhile.
+    /// The clock that stamps new entries. After a restart of the whole cluster it is `None`, and no entry is proposed, until the voters'
+    /// wall clocks show how long the cluster was down.
     clock: Option<ReplicatedClock>,
-    doubtful_start: Option<DoubtfulStart>,
+    unsynced_start: Option<UnsyncedStart>,
     schedule: Schedule,
-    /// Until when the schedule holds the waiting commands.
+    /// The time until which the waiting commands are delayed for batching. `None` if they are not delayed.
     held_until: Option<Moment>,
     in_flight: usize,
 }
@@ -68,7 +69,7 @@ impl Leader {
             upgrade,
             voters,
             clock,
-            doubtful_start: None,
+            unsynced_start: None,
             schedule,
             held_until: None,
             in_flight: 0,
@@ -104,16 +105,17 @@ impl Leader {
                     .map(|voter| wall(voter.node))
                     .collect(),
             );
-            self.follow_clocks(now, &clocks, facts, report.last <= facts.applied, outputs);
+            self.sync_with_wall_clocks(now, &clocks, facts, report.last <= facts.applied, outputs);
         }
         let time = self.clock.as_mut().map_or(facts.time, |clock| clock.stamp(now));
         self.duties.advance_time(now, time, facts, &mut self.queues);
-        self.duties.end_silent_boots(now, (report, peers, facts), config, &mut self.queues, outputs);
+        outputs.extend(self.duties.end_silent_boots(now, report, peers, facts, config, &mut self.queues));
         outputs.extend(self.upgrade.check(now, &report.members, facts, config.upgrade_after));
     }
 
-    /// Starts the clock, and corrects the date. An entry that is not applied yet may have a later date than `facts`.
-    fn follow_clocks(
+    /// Uses the voters' wall clocks to start the replicated clock after a downtime, and to correct the cluster's date. The clock starts
+    /// only if `has_applied_all`, because an unapplied entry may have a later date than `facts`.
+    fn sync_with_wall_clocks(
         &mut self,
         now: Moment,
         clocks: &Clocks,
@@ -128,7 +130,7 @@ impl Leader {
             .flatten();
         let mut skipped_to = None;
         if let Some(date) = begins {
-            self.doubtful_start = DoubtfulStart::of(facts.date, date, now);
+            self.unsynced_start = UnsyncedStart::of(facts.date, date, now);
             let downtime = date.0.saturating_sub(facts.date.0);
             let (clock, cut) = ReplicatedClock::begin(
                 facts.time,
@@ -143,12 +145,12 @@ impl Leader {
         let date = Timestamp(facts.date.0 + at.0.saturating_sub(facts.time.0));
         let correction = clocks.correction(date);
         if let Some(missed) =
-            self.doubtful_start.zip(correction).and_then(|(start, agreed)| start.missed(date, agreed, now))
+            self.unsynced_start.zip(correction).and_then(|(start, agreed)| start.missed(date, agreed, now))
         {
-            // The next check corrects the date by what a day does not cover.
+            // The clock jumps by one day at most. The next check corrects the date by the remainder.
             self.clock =
                 Some(ReplicatedClock::begin(at, None, now, Timestamp(at.0.saturating_add(missed))).0);
-            self.doubtful_start = None;
+            self.unsynced_start = None;
         } else if let Some(date) = skipped_to.or(correction) {
             self.queues.propose(&ClusterCommand::SetDate(SetDate { at, date }));
         }
@@ -168,7 +170,7 @@ impl Leader {
         if self.in_flight >= config.entries_in_flight || self.clock.is_none() {
             return None;
         }
-        if self.queues.is_all_routine() && self.duties.rests(now, facts) {
+        if self.queues.is_all_periodic() && self.duties.is_resting(now, facts) {
             return None;
         }
         let waiting = self.queues.waiting()?;

@@ -6,11 +6,12 @@
 //!                              └──── Input::Applied ◄──── apply ◄─────────────┘
 //! ```
 //!
-//! Raft, disks, sockets and the clock belong to the driver: `replica` in the product, `sim` in tests. It is mostly this loop:
+//! Raft, disks, sockets and the clock belong to the *driver*: the crate `replica` in the product, and `sim` in tests. A driver is mostly
+//! this loop:
 //!
 //! ```text
 //! loop {
-//!     input = first of: commands, news of Raft, the end of work that an output asked for, the time of member.due()
+//!     input = first of: commands, a Raft event, the result of an earlier output, the deadline member.due()
 //!     member.handle(now, input, &mut outputs)
 //!     carry out every output, in order
 //! }

@@ -1,4 +1,4 @@
-//! [`Member`], and what each input does.
+//! [`Member`]: the state machine of one node, which dispatches each [`Input`] to the part of the protocol that handles it.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -8,13 +8,13 @@ use quartet_broker::{
 };
 
 use crate::backlog::BacklogReads;
-use crate::boot::OwnBoot;
+use crate::boot::LocalBoot;
 use crate::checkpoints::CheckpointRule;
 use crate::cluster_queue::{ClusterQueue, QueuedCommand};
 use crate::digests::DigestVotes;
 use crate::leader::Leader;
 use crate::leader::clock::{HeardStamp, ReplicatedClock};
-use crate::serving::{OwnState, ServingRule};
+use crate::serving::{LocalState, ServingRule};
 use crate::standby::StandbyProgress;
 use crate::state_facts::StateFacts;
 use crate::stream::Stream;
@@ -26,26 +26,27 @@ use crate::{
     StreamEnd, StreamId, Vitals,
 };
 
-/// The beats for which the vitals of a peer count: several heartbeats.
-const VITALS_HOLD: u32 = 2;
+/// A peer's health data expires after this many beats (seconds, by default), which covers several heartbeats.
+const VITALS_EXPIRY_BEATS: u32 = 2;
 
-/// The beats for which a node that has failed as leader is not made one for its rank. Each further failure would stop all clients.
-const DECLINES_LEAD: u32 = 300;
+/// After a node has failed as leader, it declines the leadership for this many beats (seconds, by default), even in the preferred site.
+/// Each further failure would stall all clients.
+const DECLINE_LEAD_BEATS: u32 = 300;
 
-/// The protocol of one node: see the documentation of the crate.
+/// The protocol of one node, as a state machine without I/O: it turns each [`Input`] into [`Output`]s for the caller to perform.
 #[derive(Debug)]
 pub struct Member {
     config: Config,
     facts: StateFacts,
-    boot: OwnBoot,
+    boot: LocalBoot,
     window: Window,
-    /// Commands of the cluster that wait for the stream.
+    /// Cluster commands that wait to be sent to the leader.
     cluster: ClusterQueue,
-    /// `None` while no leader is known.
+    /// The proposal stream to the leader. `None` while no leader is known.
     stream: Option<Stream>,
-    /// `None` unless this node leads.
+    /// The leader's state. `None` unless this node is the leader.
     leader: Option<Leader>,
-    /// The last time stamp heard from a leader. Every node keeps it, so that a new leader has it.
+    /// The last time stamp received from a leader. If this node becomes the leader, it continues replicated time from there.
     heard: Option<HeardStamp>,
     serving: ServingRule,
     peers: PeerVitals,
@@ -55,22 +56,22 @@ pub struct Member {
     checkpoints: CheckpointRule,
     takeover_drain: TakeoverDrain,
     reads: BacklogReads,
-    /// An input has left something to send or to append.
-    has_news: bool,
+    /// Whether there may be new commands to send or append, so that an [`Input::Turn`] is due at once.
+    needs_turn: bool,
     check_due: Moment,
 }
 
 impl Member {
-    /// A member whose `boot` is on disk, with the state of its checkpoint.
+    /// Creates a member. `broker` is the state loaded from the checkpoint. The boot number `boot` must already be on disk.
     #[must_use]
     pub fn new(config: Config, boot: Boot, broker: &Broker) -> Self {
         let mut facts = StateFacts::default();
-        facts.follow(broker);
+        facts.update(broker);
         let mut standby = StandbyProgress::default();
         standby.gaps.clone_from(&broker.sites().gaps);
         Self {
             facts,
-            boot: OwnBoot::new(Origin { node: config.node, boot }),
+            boot: LocalBoot::new(Origin { node: config.node, boot }),
             window: Window::default(),
             cluster: ClusterQueue::default(),
             stream: None,
@@ -85,7 +86,7 @@ impl Member {
             checkpoints: CheckpointRule::default(),
             takeover_drain: TakeoverDrain::default(),
             reads: BacklogReads::default(),
-            has_news: false,
+            needs_turn: false,
             check_due: Moment::START,
             config,
         }
@@ -94,25 +95,25 @@ impl Member {
     /// Handles one input at the time `now`, which never decreases, and appends the outputs.
     pub fn handle(&mut self, now: Moment, input: Input<'_>, outputs: &mut Vec<Output>) {
         match input {
-            Input::Commands(parcel) => self.number(now, parcel, outputs),
+            Input::Commands(parcel) => self.add_to_window(now, parcel, outputs),
             Input::Cluster(command) => self.propose(command),
             Input::Turn { room } => self.turn(now, room, outputs),
             Input::Check(report) => self.check(now, report, outputs),
-            Input::Leader { term, leader, wall } => self.follow_leader(now, (term, leader), wall, outputs),
+            Input::Leader { term, leader, wall } => self.leader_changed(now, term, leader, wall, outputs),
             Input::Heard(node, vitals) => self.peers.hear(node, vitals, now),
             Input::StreamBroke => self.end_stream(now, StreamEnd::Broken, outputs),
             Input::PeerOpened(stream) => self.leader.iter_mut().for_each(|leader| leader.queues.open(stream)),
             Input::PeerSent(stream, proposals) => {
                 if let Some(leader) = &mut self.leader {
                     leader.queues.push(stream, proposals);
-                    self.has_news = true;
+                    self.needs_turn = true;
                 }
             }
             Input::EntryDone { term, is_refused } => self.entry_done(now, term, is_refused, outputs),
             Input::Applied(entry) => self.applied(now, &entry, outputs),
             Input::Installed(broker) => self.installed(now, broker, outputs),
             Input::BacklogRead(find) => {
-                let command = self.reads.found(now, find);
+                let command = self.reads.finish_read(now, find);
                 self.propose(&command);
             }
             Input::EarlierLog(marks) => self.checkpoints.add_earlier(marks),
@@ -132,7 +133,7 @@ impl Member {
             Input::Finish(ticket, connection) if self.boot.live() == Some(connection.origin()) => {
                 self.takeover_drain.finish(now, ticket, connection.serial, outputs);
             }
-            // Connections of earlier boots have ended.
+            // The connection belongs to a boot that has ended, so there is nothing left to drain.
             Input::Finish(ticket, _) => outputs.push(Output::WaitOver { ticket, is_complete: true }),
             Input::WasRead(ticket) => {
                 let skips = mutant!(self.config.mutants, LastCommandsNotAwaited);
@@ -151,8 +152,8 @@ impl Member {
     pub fn due(&self) -> Option<Moment> {
         let stream = self.stream.as_ref().and_then(Stream::opens_at);
         let leader = self.leader.as_ref().and_then(|leader| leader.due(&self.facts, &self.config));
-        let news = self.has_news.then_some(Moment::START);
-        [news, self.boot.due, stream, leader, self.takeover_drain.due()].into_iter().flatten().min()
+        let at_once = self.needs_turn.then_some(Moment::START);
+        [at_once, self.boot.due, stream, leader, self.takeover_drain.due()].into_iter().flatten().min()
     }
 
     /// When the next [`Input::Check`] is due.
@@ -161,37 +162,37 @@ impl Member {
         self.check_due
     }
 
-    /// The boot of this node's connections, live or not.
+    /// This node's id and current boot number, whether or not the log has registered that boot yet.
     #[must_use]
     pub fn origin(&self) -> Origin {
         self.boot.origin
     }
 
-    /// Whether commands wait for room in the stream. New ones then better stay in the outbox, where they fill larger parcels.
+    /// Whether commands are waiting to be sent to the leader. If so, leave new commands in the outbox, where they form larger batches.
     #[must_use]
     pub fn has_unsent(&self) -> bool {
         self.window.has_unsent() || !self.cluster.is_empty()
     }
 
-    /// Whether this leader takes another message of a peer's stream; `None` if the stream is over.
+    /// Whether this leader can accept another message from a peer's stream. `None` if the stream was replaced or this node no longer leads.
     #[must_use]
     pub fn has_room(&self, stream: StreamId) -> Option<bool> {
-        self.leader.as_ref()?.queues.has_room(stream)
+        self.leader.as_ref()?.queues.has_capacity(stream)
     }
 
-    /// The last number that was given under this boot; `None` if it is not live.
+    /// The last command number that this node has assigned. `None` if `origin` is not this node's live boot.
     #[must_use]
     pub fn last_number(&self, origin: Origin) -> Option<CommandNumber> {
         (self.boot.live() == Some(origin)).then(|| self.window.last())
     }
 
-    /// The number of commands in the window, and their bytes.
+    /// The count and the total bytes of this node's commands that are numbered but not yet applied.
     #[must_use]
     pub fn held(&self) -> (u64, u64) {
-        self.window.held()
+        self.window.size()
     }
 
-    /// Bytes of commands that wait for an entry of this leader.
+    /// Bytes of commands that are queued for the next log entries. 0 unless this node is the leader.
     #[must_use]
     pub fn queued_bytes(&self) -> usize {
         self.leader.as_ref().map_or(0, |leader| leader.queues.bytes())
@@ -203,70 +204,71 @@ impl Member {
         self.checkpoints.log_bytes
     }
 
-    /// When this leader puts a newer cluster version in force, if every member knows one.
+    /// When this leader will activate a newer cluster version. `None` unless this node leads and all members support a newer version.
     #[must_use]
     pub fn upgrade_due(&self) -> Option<Moment> {
         self.leader.as_ref()?.upgrade.due()
     }
 
-    /// What this node tells another with a heartbeat, or with its answer.
+    /// The health data to send to `node` with a heartbeat or a heartbeat response.
     #[must_use]
     pub fn vitals_for(&self, node: NodeId) -> Vitals {
         Vitals {
-            is_spared: self.leader.as_ref().and_then(|leader| leader.voters.spare(node)),
+            is_spared: self.leader.as_ref().and_then(|leader| leader.voters.can_spare(node)),
             declines_lead: self.declines_lead_until.is_some(),
             standby_reached: self.standby.reached,
             ..self.serving.vitals
         }
     }
 
-    /// How long ago the first entry was applied that a standby lacks. `reached` is its last entry, if Raft knows it.
+    /// A standby's replication lag: the age of the first entry that it lacks. `reached` is the standby's last index, if Raft knows it.
     #[must_use]
     pub fn standby_lag(&self, node: NodeId, reached: Option<LogIndex>, now: Moment) -> Duration {
         self.standby.lag(node, reached, self.time(now).unwrap_or(self.facts.time))
     }
 
-    /// Replicated time, once a leader has stamped an entry since this start.
+    /// Estimates the current replicated time. `None` until this process has applied a newly stamped entry.
     fn time(&self, now: Moment) -> Option<Timestamp> {
         let (stamp, ago) = self.last_stamp(now)?;
         Some(Timestamp(stamp.0.saturating_add(ago.as_millis().try_into().ok()?)))
     }
 
-    /// The time stamp of the last entry that was made since this start, and how long ago that was applied.
+    /// The time stamp of the last applied entry, and how long ago it was applied. `None` if this process has only replayed old entries.
     #[must_use]
     pub fn last_stamp(&self, now: Moment) -> Option<(Timestamp, Duration)> {
         self.heard.map(|heard| (heard.stamp, now - heard.at))
     }
 
-    /// Whether no majority is fit without this node. Only then do its disk and memory set terms for the cluster.
+    /// Whether the cluster has no healthy majority without this node. Only then does a shortage of its disk or memory limit the whole
+    /// cluster.
     #[must_use]
     pub fn is_needed(&self) -> bool {
         self.serving.is_needed()
     }
 
-    fn number(&mut self, now: Moment, parcel: Parcel, outputs: &mut Vec<Output>) {
+    fn add_to_window(&mut self, now: Moment, parcel: Parcel, outputs: &mut Vec<Output>) {
         if self.boot.live() != Some(parcel.origin) {
             return outputs
                 .extend([Output::Free(parcel.cost), Output::Notice(Notice::DeadBoot(parcel.count))]);
         }
         self.window.push(now, parcel);
-        self.has_news = true;
+        self.needs_turn = true;
     }
 
     fn propose(&mut self, command: &ClusterCommand) {
         self.cluster.push(QueuedCommand::of(command));
-        self.has_news = true;
+        self.needs_turn = true;
     }
 
-    fn turn(&mut self, now: Moment, room: usize, outputs: &mut Vec<Output>) {
+    fn turn(&mut self, now: Moment, free_slots: usize, outputs: &mut Vec<Output>) {
         if let Some(command) = self.boot.turn(now, &self.facts, self.config.mutants, outputs)
             && !(self.serving.is_sick() && matches!(command, ClusterCommand::NodeUp(_)))
         {
             self.propose(&command);
         }
-        self.has_news = false;
+        self.needs_turn = false;
         self.takeover_drain.turn(now, outputs);
-        let own = StreamId { node: self.config.node, number: 0 };
+        let local = StreamId { node: self.config.node, number: 0 };
         let Some(stream) = &mut self.stream else { return };
         let is_new = stream.open(now);
         if is_new && !mutant!(self.config.mutants, SentCommandsForgotten) && self.window.rewind(now) {
@@ -277,22 +279,22 @@ impl Member {
         match &mut self.leader {
             Some(leader) => {
                 if is_new {
-                    leader.queues.open(own);
+                    leader.queues.open(local);
                 }
                 leader.duties.turn(now, &self.facts, &self.config, &mut leader.queues);
-                // An entry makes room for more of this node's own commands.
+                // Each new entry frees queue capacity for more local commands, so repeat until no entry is due.
                 loop {
-                    while leader.queues.has_room(own) == Some(true)
+                    while leader.queues.has_capacity(local) == Some(true)
                         && let Some(proposals) = next()
                     {
-                        leader.queues.push(own, proposals);
+                        leader.queues.push(local, proposals);
                     }
                     let Some(entry) = leader.next_entry(now, &self.config, &self.facts) else { break };
                     outputs.push(entry);
                 }
             }
             None if is_new => outputs.push(Output::OpenStream(stream.leader)),
-            None => outputs.extend(core::iter::from_fn(next).take(room).map(Output::Send)),
+            None => outputs.extend(core::iter::from_fn(next).take(free_slots).map(Output::Send)),
         }
     }
 
@@ -301,21 +303,22 @@ impl Member {
         if has_stalled && !mutant!(self.config.mutants, StallIgnored) {
             self.end_stream(now, StreamEnd::Stall, outputs);
         }
-        self.peers.forget_older(self.config.beat() * VITALS_HOLD, now);
+        self.peers.forget_older(self.config.beat() * VITALS_EXPIRY_BEATS, now);
         self.check_voters(now, report, outputs);
         if let Some(leader) = &mut self.leader {
             leader.check(now, report, &self.peers, &self.facts, &self.config, outputs);
-            self.has_news |= !leader.queues.is_empty();
+            self.needs_turn |= !leader.queues.is_empty();
         }
-        let own = self.own_state(now, report);
-        let serving = self.serving.check(now, report, own, outputs);
-        self.check_standbys(now, report, own.leader);
+        let local = self.local_state(now, report);
+        let serving = self.serving.check(now, report, local, outputs);
+        self.check_standbys(now, report, local.leader);
         let checkpoints = self.checkpoints.check(report, self.facts.applied, &self.config, outputs);
         self.check_due = now.next_tick(Duration::min(serving, checkpoints));
     }
 
     fn check_standbys(&mut self, now: Moment, report: &Report, leader: Option<Vitals>) {
-        // One that has not answered this leader, and has no note, is still where the slowest was.
+        // A standby's progress is unknown if it has not answered this leader and the state records no lag for it. In that case, keep the
+        // previous index of the slowest standby.
         let is_known = report
             .standbys
             .iter()
@@ -325,14 +328,14 @@ impl Member {
             .iter()
             .filter_map(|(_, reached)| *reached)
             .filter(|reached| *reached >= report.purged);
-        let takes_notes = Capability::RankedForks.is_in(self.facts.cluster_version);
-        let reached = served.min().filter(|_| is_known || !takes_notes);
-        self.standby.follow(
+        let records_lag = Capability::RankedForks.is_in(self.facts.cluster_version);
+        let reached = served.min().filter(|_| is_known || !records_lag);
+        self.standby.update(
             !report.standbys.is_empty(),
             reached.or(leader.and_then(|leader| leader.standby_reached)),
         );
         self.checkpoints.standby_reached = self.standby.kept_after(report.purged);
-        if let Some(time) = self.time(now).filter(|_| takes_notes && self.leader.is_some()) {
+        if let Some(time) = self.time(now).filter(|_| records_lag && self.leader.is_some()) {
             self.standby
                 .notes(&report.standbys, time)
                 .into_iter()
@@ -344,13 +347,13 @@ impl Member {
         if node == self.config.node { Some(self.vitals_for(node)) } else { self.peers.of(node) }
     }
 
-    fn own_state(&self, now: Moment, report: &Report) -> OwnState {
+    fn local_state(&self, now: Moment, report: &Report) -> LocalState {
         let stall = self.window.stall(now).max(if self.leader.is_some() {
             Duration::ZERO
         } else {
             report.unanswered
         });
-        OwnState {
+        LocalState {
             applied: self.facts.applied,
             is_live: self.boot.is_live,
             stall: self.stream.as_ref().map_or(Duration::ZERO, |stream| stall.min(now - stream.since)),
@@ -366,33 +369,37 @@ impl Member {
             .filter(|member| member.is_voter)
             .map(|voter| (voter.node, self.vitals_of(voter.node)))
             .collect();
-        let (beat, own, Some(leader)) =
-            (self.config.beat(), (self.config.node, self.serving.vitals), &mut self.leader)
-        else {
-            return;
-        };
-        leader.voters.follow(now, beat, voters);
+        let Some(leader) = &mut self.leader else { return };
+        let (beat, node) = (self.config.beat(), self.config.node);
+        leader.voters.update(now, beat, voters);
         leader.voters.set_ranks(report.members.iter().map(|member| (member.node, member.rank)).collect());
-        let hand_over =
-            leader.voters.hand_over(now, beat, own, self.serving.unapplied(now), self.serving.is_sick());
+        let hand_over = leader.voters.hand_over(
+            now,
+            beat,
+            node,
+            self.serving.vitals,
+            self.serving.unapplied(now),
+            self.serving.is_sick(),
+        );
         if hand_over.is_some() {
-            self.declines_lead_until = Some(now + beat * DECLINES_LEAD);
+            self.declines_lead_until = Some(now + beat * DECLINE_LEAD_BEATS);
         }
-        let hand_over = hand_over.or_else(|| leader.voters.give_way(now, beat, own.0));
+        let hand_over = hand_over.or_else(|| leader.voters.hand_over_by_rank(now, beat, node));
         outputs.extend(hand_over.filter(|_| !mutant!(self.config.mutants, SickLeaderStays)));
     }
 
-    fn follow_leader(
+    fn leader_changed(
         &mut self,
         now: Moment,
-        (term, leader): (u64, Option<NodeId>),
+        term: u64,
+        leader: Option<NodeId>,
         wall: Timestamp,
         outputs: &mut Vec<Output>,
     ) {
         self.stream = leader.map(|leader| Stream::to(leader, now));
         outputs.push(Output::CloseStream);
         let leads = leader == Some(self.config.node);
-        if self.leader.take_if(|own| !leads || own.term != term).is_some() {
+        if self.leader.take_if(|current| !leads || current.term != term).is_some() {
             outputs.push(Output::EndPeerStreams);
         }
         if leads && self.leader.is_none() {
@@ -415,7 +422,7 @@ impl Member {
     fn entry_done(&mut self, now: Moment, term: u64, is_refused: bool, outputs: &mut Vec<Output>) {
         let Some(leader) = self.leader.as_mut().filter(|leader| leader.term == term) else { return };
         leader.entry_done(now);
-        self.has_news = true;
+        self.needs_turn = true;
         if is_refused {
             outputs.extend([Output::Notice(Notice::EntryRefused), Output::EndPeerStreams]);
             self.end_stream(now, StreamEnd::Broken, outputs);
@@ -424,7 +431,7 @@ impl Member {
 
     fn applied(&mut self, now: Moment, entry: &AppliedEntry<'_>, outputs: &mut Vec<Output>) {
         let broker = entry.broker;
-        self.follow_state(now, broker, outputs);
+        self.state_changed(now, broker, outputs);
         if entry.has_own_gap {
             self.end_stream(now, StreamEnd::Gap, outputs);
         }
@@ -433,37 +440,38 @@ impl Member {
         }
 
         self.time(now).into_iter().for_each(|time| self.standby.applied(broker.index(), time));
-        // Each broadcast changes the same sessions again. The bytes of their items say when these are due.
+        // Do not count sessions whose backlog has grown, because each broadcast changes them all again. For these sessions, the size of the
+        // backlog buffer triggers the checkpoint.
         let changed = broker.changed().saturating_sub(entry.grown_backlogs);
         self.checkpoints.applied(broker.index(), entry.bytes, changed + entry.released_messages);
-        self.checkpoints.worked(entry.took, entry.grown_backlogs);
+        self.checkpoints.add_apply_time(entry.took, entry.grown_backlogs);
         self.checkpoints.backlog_bytes = entry.backlog_bytes;
         if self.leader.is_some() {
-            outputs.extend(self.reads.follow(now, broker).map(Output::ReadBacklog));
+            outputs.extend(self.reads.next_reads(now, broker).map(Output::ReadBacklog));
         }
         if let Some(vote) = self.digests.vote(self.config.node, broker) {
             self.propose(&ClusterCommand::VoteDigest(vote));
         }
-        self.digests.judge(self.config.node, entry, outputs);
+        self.digests.count_votes(self.config.node, entry, outputs);
     }
 
     fn installed(&mut self, now: Moment, broker: &Broker, outputs: &mut Vec<Output>) {
         self.digests = DigestVotes::new(self.config.log_at_start);
         self.checkpoints.begun();
-        // The effects of its entries were skipped, so this node does not know what its clients should have received.
+        // A snapshot skips the effects of the entries that it covers, so this node does not know what its clients should have received.
         if !mutant!(self.config.mutants, SnapshotKeepsConnections) {
             outputs.push(Output::CloseAll(CloseAllReason::SnapshotInstalled));
         }
-        self.follow_state(now, broker, outputs);
+        self.state_changed(now, broker, outputs);
     }
 
     /// Reads from the state whether this node's boot is live, and how many of its commands are applied.
-    fn follow_state(&mut self, now: Moment, broker: &Broker, outputs: &mut Vec<Output>) {
-        self.facts.follow(broker);
+    fn state_changed(&mut self, now: Moment, broker: &Broker, outputs: &mut Vec<Output>) {
+        self.facts.update(broker);
         self.standby.gaps.clone_from(&broker.sites().gaps);
-        let (own, was_live) = (self.boot.origin, self.boot.is_live);
-        let cursor = broker.cursor(own);
-        self.boot.follow(cursor);
+        let (local, was_live) = (self.boot.origin, self.boot.is_live);
+        let cursor = broker.cursor(local);
+        self.boot.update(cursor);
         if was_live != self.boot.is_live {
             self.check_due = Moment::START;
             if !mutant!(self.config.mutants, OldCommandsKept) {
@@ -471,17 +479,17 @@ impl Member {
             }
             outputs.push(Output::Live(self.boot.live()));
             if was_live && !mutant!(self.config.mutants, ConnectionsOutliveBoot) {
-                outputs.push(Output::CloseAll(CloseAllReason::BootEnded(own)));
+                outputs.push(Output::CloseAll(CloseAllReason::BootEnded(local)));
             }
         }
         if let Some(cursor) = cursor {
-            self.window.pass(now, cursor, broker.is_broadcasting(), outputs);
+            self.window.advance(now, cursor, broker.is_broadcasting(), outputs);
         }
         self.end_waits(outputs);
     }
 
     fn end_waits(&mut self, outputs: &mut Vec<Output>) {
-        self.takeover_drain.follow(
+        self.takeover_drain.update(
             self.facts.applied,
             self.boot.is_live.then(|| self.window.cursor()),
             outputs,

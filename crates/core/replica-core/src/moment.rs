@@ -3,7 +3,7 @@
 use core::ops::{Add, Sub};
 use core::time::Duration;
 
-/// The interval of checks that have found nothing to do. Other intervals divide it, or are multiples of it.
+/// The interval of periodic checks on an idle node. Other intervals are divisors or multiples of it, so that their timers fire together.
 pub const IDLE_TICK: Duration = Duration::from_millis(500);
 
 /// The time since the start of the process.
@@ -11,10 +11,10 @@ pub const IDLE_TICK: Duration = Duration::from_millis(500);
 pub struct Moment(pub Duration);
 
 impl Moment {
-    /// The start. What is due then is due at once.
+    /// The start of the process. As a deadline, it means "at once".
     pub const START: Self = Self(Duration::ZERO);
 
-    /// The next multiple of `interval`. Checks that are due together wake their thread once.
+    /// Returns the next multiple of `interval` after this moment. Aligning timers in this way lets several checks share one wake-up.
     #[must_use]
     pub fn next_tick(self, interval: Duration) -> Self {
         Self(Duration::from_nanos_u128((self.0.as_nanos() / interval.as_nanos() + 1) * interval.as_nanos()))

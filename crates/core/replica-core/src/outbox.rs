@@ -1,4 +1,4 @@
-//! Where connections leave their commands, encoded once, until the member takes them.
+//! The outbox encodes the commands of local connections, and collects them in *parcels* (batches) until the member takes them.
 
 #[cfg(test)]
 mod tests;
@@ -13,39 +13,40 @@ use quartet_broker::{ConnectionCommand, Mutants, Origin, mutant};
 use quartet_codec::batch::put_numbered_command;
 
 use crate::Moment;
-use crate::outbox::turns::{HeldCommand, Turns, WIDE};
+use crate::outbox::turns::{FairQueue, HeldCommand, WIDE};
 
-/// A parcel is closed at this size. The leader takes turns between nodes by parcels.
-const PARCEL_BYTES: usize = 64 << 10;
+/// A parcel (batch of commands) is full at this many bytes. The leader serves the nodes one parcel at a time, so small parcels keep that
+/// fair.
+const MAX_PARCEL_BYTES: usize = 64 << 10;
 
-/// Maximum commands in one parcel.
-const PARCEL_COMMANDS: u32 = 1024;
+/// The maximum number of commands in one parcel (batch of commands).
+const MAX_PARCEL_COMMANDS: u32 = 1024;
 
-/// Most [`steps`] of one parcel. A command with more has its own.
-const PARCEL_STEPS: u64 = 4096;
+/// The maximum estimated work of applying one parcel, in [`steps`]. A more expensive command gets a parcel of its own.
+const MAX_PARCEL_STEPS: u64 = 4096;
 
-/// A CONNECT, a disconnect or a filter costs about as much as this many deliveries.
+/// Applying a CONNECT, a disconnect or one subscription filter costs about as much as this many deliveries.
 const SESSION_STEPS: u64 = 8;
 
-/// What became of a command.
+/// What [`Outbox::push`] did with a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pushed {
-    /// The command is in a parcel.
+    /// The command was added to a batch, and is ready to be proposed.
     Packed,
-    /// The command takes turns with the wide commands of other connections.
+    /// The command went into the fair queue, because it or an earlier command of its connection has many receivers.
     Held,
-    /// The command's boot is not live, so it could never be applied.
+    /// The command was dropped. Its connection belongs to a boot of this node that is not live, so it could never be applied.
     Dropped,
 }
 
-/// Bytes taken from each part of the window. The driver gives out permits for them.
+/// The capacity that commands occupy in the node's window (its budget for unapplied commands). The driver issues permits for this capacity.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WindowCost {
-    /// Bytes taken from the part for all commands.
+    /// Bytes charged to the general budget, which all commands use.
     pub small: usize,
-    /// Bytes taken from the part for large payloads.
+    /// Bytes charged to the separate budget for large payloads.
     pub large: usize,
-    /// The receivers of wide commands. Tell them to [`Outbox::free`].
+    /// The total receivers of the commands that have at least [`WIDE`] receivers each. Release them with [`Outbox::free`].
     pub receivers: u64,
 }
 
@@ -57,7 +58,7 @@ impl AddAssign for WindowCost {
     }
 }
 
-/// Commands of one boot in one buffer.
+/// A batch of encoded commands from this node's connections, all of the same boot.
 #[derive(Debug)]
 pub struct Parcel {
     pub(crate) origin: Origin,
@@ -69,13 +70,13 @@ pub struct Parcel {
     pub(crate) since: Moment,
 }
 
-/// The commands that have no number yet. Permits bound them.
+/// Collects the commands of local connections until the member numbers them. Its size is bounded because each command needs a permit.
 #[derive(Debug, Default)]
 pub struct Outbox {
     live: Option<Origin>,
     parcels: Vec<Parcel>,
 
-    turns: Turns,
+    turns: FairQueue,
     mutants: Mutants,
 }
 
@@ -86,13 +87,14 @@ impl Outbox {
         Self { mutants, ..Self::default() }
     }
 
-    /// Follows [`Output::Live`](crate::Output::Live).
+    /// Sets the boot whose commands are accepted, or `None` to accept none. Call it for each [`Output::Live`](crate::Output::Live).
     pub fn set_live(&mut self, live: Option<Origin>, now: Moment) {
         self.end_turns(now);
         self.live = live;
     }
 
-    /// Adds a command with the number of receivers of its messages. Calls `pay` to charge its length to the window.
+    /// Adds a command. `receivers` is the number of receivers of its messages. `pay` gets the command's encoded length, and returns the
+    /// capacity that the caller has reserved for it.
     pub fn push(
         &mut self,
         command: &ConnectionCommand,
@@ -107,7 +109,7 @@ impl Outbox {
         let counted = mutant!(self.mutants, StepsUncounted, right = receivers, wrong = 0);
         let (steps, receivers) = (steps(command) + counted, if receivers < WIDE { 0 } else { receivers });
         let encode = |out: &mut BytesMut| WindowCost { receivers, ..pay(put_numbered_command(command, out)) };
-        if self.turns.lets_pass(connection.serial, receivers)
+        if self.turns.try_bypass(connection.serial, receivers)
             || receivers == 0 && mutant!(self.mutants, TurnOvertaken)
         {
             pack(&mut self.parcels, connection.origin(), steps, now, encode);
@@ -116,28 +118,29 @@ impl Outbox {
         let mut bytes = BytesMut::new();
         let cost = encode(&mut bytes);
         self.turns.hold(connection.serial, HeldCommand { bytes, steps, cost });
-        self.release(now(), Turns::is_due);
+        self.release(now(), FairQueue::is_due);
         Pushed::Held
     }
 
-    /// Follows [`Output::Free`](crate::Output::Free). Returns whether that gives a command its turn.
+    /// Releases the capacity of applied commands. Call it for each [`Output::Free`](crate::Output::Free). Returns whether a delayed command
+    /// became ready to be proposed.
     pub fn free(&mut self, cost: WindowCost, now: Moment) -> bool {
         self.turns.free(cost.receivers);
-        self.release(now, Turns::is_due)
+        self.release(now, FairQueue::is_due)
     }
 
-    /// Lets no command wait for its turn any longer, before its boot ends.
+    /// Makes all commands in the fair queue ready to be proposed. Call it before the node's boot ends, so that none is left behind.
     pub fn end_turns(&mut self, now: Moment) {
         self.release(now, |_| true);
     }
 
-    /// The bytes of a connection's commands that wait for their turn.
+    /// The bytes of commands that the connection with this serial number has waiting in the fair queue.
     #[must_use]
     pub fn awaiting_turn(&self, serial: u64) -> usize {
         self.turns.bytes_of(serial)
     }
 
-    fn release(&mut self, now: Moment, is_due: impl Fn(&Turns) -> bool) -> bool {
+    fn release(&mut self, now: Moment, is_due: impl Fn(&FairQueue) -> bool) -> bool {
         let mut has_released = false;
         while let Some(origin) = self.live
             && is_due(&self.turns)
@@ -158,7 +161,7 @@ impl Outbox {
         has_released
     }
 
-    /// Takes all parcels, for [`Input::Commands`](crate::Input::Commands).
+    /// Removes and returns all batches that are ready, to be passed to [`Input::Commands`](crate::Input::Commands).
     pub fn take(&mut self) -> Vec<Parcel> {
         take(&mut self.parcels)
     }
@@ -171,7 +174,7 @@ impl Outbox {
     }
 }
 
-/// Has `write` add a command to the last parcel, or to a new one.
+/// Appends a command to the last parcel, or to a new parcel if the last is full. `write` encodes the command.
 fn pack(
     parcels: &mut Vec<Parcel>,
     origin: Origin,
@@ -179,13 +182,13 @@ fn pack(
     now: impl Fn() -> Moment,
     write: impl FnOnce(&mut BytesMut) -> WindowCost,
 ) {
-    let has_room = |last: &Parcel| {
+    let fits = |last: &Parcel| {
         last.origin == origin
-            && last.commands.len() < PARCEL_BYTES
-            && last.count < PARCEL_COMMANDS
-            && last.steps + steps <= PARCEL_STEPS
+            && last.commands.len() < MAX_PARCEL_BYTES
+            && last.count < MAX_PARCEL_COMMANDS
+            && last.steps + steps <= MAX_PARCEL_STEPS
     };
-    if !parcels.last().is_some_and(has_room) {
+    if !parcels.last().is_some_and(fits) {
         let (commands, cost) = Default::default();
         parcels.push(Parcel { origin, count: 0, commands, cost, steps: 0, since: now() });
     }
@@ -196,7 +199,7 @@ fn pack(
     }
 }
 
-/// The work of applying a command, beside one step for each receiver.
+/// Estimates the work of applying a command, in steps. One step is the cost of one delivery. The caller adds a step for each receiver.
 fn steps(command: &ConnectionCommand) -> u64 {
     match command {
         ConnectionCommand::Publish(_) => 1,

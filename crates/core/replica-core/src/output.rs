@@ -8,16 +8,17 @@ use quartet_broker::{Boot, ConnectionId, DigestVerdict, LogIndex, NodeId, Origin
 use crate::backlog::BacklogRead;
 use crate::{HandOverReason, Proposals, Serving, StreamEnd, Ticket, WindowCost};
 
-/// An action, to be carried out in order.
+/// An action that the member asks its driver (the I/O layer) to perform. Actions must be performed in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
     /// Open a stream of proposals to this leader.
     OpenStream(NodeId),
-    /// Drop the stream to the leader, with all that it has not sent.
+    /// Close the stream to the leader, and discard any proposals that it has not sent yet.
     CloseStream,
     /// Send these proposals on the stream to the leader.
     Send(Proposals),
-    /// End the streams of all peers: this node leads no more, or an entry was refused. They send their commands again.
+    /// Close the proposal streams of all peers, because this node no longer leads or Raft rejected an entry. The peers then resend their
+    /// commands.
     EndPeerStreams,
     /// Append this batch to the log, and answer with [`EntryDone`](crate::Input::EntryDone).
     Append {
@@ -28,13 +29,13 @@ pub enum Output {
         /// The number of the entry's commands.
         commands: u32,
     },
-    /// These bytes of the window are free again.
+    /// Release this capacity for new commands. The commands that occupied it were applied or dropped.
     Free(WindowCost),
-    /// This boot is live now, or none. Tell the [`Outbox`](crate::Outbox) before the next input.
+    /// This node's boot has become live, or has ended (`None`). Call [`Outbox::set_live`](crate::Outbox::set_live) before the next input.
     Live(Option<Origin>),
-    /// Store the next boot, and answer with [`BootStored`](crate::Input::BootStored).
+    /// Increment the node's boot number on disk, and answer with [`BootStored`](crate::Input::BootStored).
     NextBoot,
-    /// Whether clients are served has changed.
+    /// The node has started or stopped serving clients, or its reason for not serving has changed.
     Serving(Serving),
     /// Close all connections of this node, before the next entry is applied.
     CloseAll(CloseAllReason),
@@ -42,41 +43,44 @@ pub enum Output {
     HandOver(NodeId, HandOverReason),
     /// Begin a checkpoint, unless one is being written.
     Checkpoint,
-    /// [`Run`](BacklogRead::run) this, and answer with [`BacklogRead`](crate::Input::BacklogRead).
+    /// Perform this disk read with [`BacklogRead::run`], and answer with [`BacklogRead`](crate::Input::BacklogRead).
     ReadBacklog(BacklogRead),
     /// Purge the log up to this entry.
     Purge(LogIndex),
-    /// Ask all members once more, put the next cluster version in force, and answer with [`UpgradeTried`](crate::Input::UpgradeTried).
+    /// Confirm that all members support the next cluster version, activate it, and answer with
+    /// [`UpgradeTried`](crate::Input::UpgradeTried).
     Upgrade,
-    /// Pass [`Finish`](crate::Input::Finish) to the node of this connection, and answer with [`PeerAnswered`](crate::Input::PeerAnswered).
+    /// Ask the node that has this connection to drain it ([`Finish`](crate::Input::Finish)), and answer with
+    /// [`PeerAnswered`](crate::Input::PeerAnswered).
     AskPeer(Ticket, ConnectionId),
-    /// A wait is over, but the peer is still at work on the last commands. Begin another one.
+    /// The peer is still draining the client's old connection. This wait has ended, so start a new one.
     AskAgain(Ticket),
     /// Read the socket of the connection with this serial to its end, and answer with [`WasRead`](crate::Input::WasRead).
     ReadToEnd(Ticket, u64),
-    /// A wait for last commands is over.
+    /// The wait for the last commands of a client's old connection has ended.
     WaitOver {
-        /// The wait.
+        /// Identifies the wait.
         ticket: Ticket,
-        /// False if the wait was given up.
+        /// True if the old connection's commands are all applied. False if the wait timed out or the peer failed.
         is_complete: bool,
     },
     /// This node must stop.
     Fail(Failure),
-    /// Something for the log or the metrics.
+    /// Record this event in the node's log output or metrics.
     Notice(Notice),
 }
 
 /// Why all connections of this node are to be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CloseAllReason {
-    /// The boot of the connections is over. The node continues with the next boot.
+    /// The cluster has declared this boot (incarnation of the node) down, which ends its connections. The node continues under its next
+    /// boot.
     BootEnded(Origin),
-    /// No leader was heard for the time [`leaderless`](crate::Config::leaderless), so nothing can be acknowledged here.
+    /// The node has had no leader for [`leaderless`](crate::Config::leaderless), has become a standby, or its cluster was replaced.
     NoLeader,
     /// A snapshot was installed, and the effects of its entries were skipped. Connections that wait for CONNACK are closed too.
     SnapshotInstalled,
-    /// This node has left service, and its clients are better off at another.
+    /// This node is unhealthy and has left service. Its clients should reconnect to another node.
     Sick,
 }
 
@@ -85,38 +89,38 @@ pub enum CloseAllReason {
 pub enum Failure {
     /// The node was removed from the cluster.
     Removed,
-    /// The log knows a later boot than the disk, so the disk is an old copy.
+    /// The log has a higher boot number for this node than its disk has, so the data directory is an old copy.
     StaleBoot {
-        /// The boot of this process.
+        /// The boot number of this process.
         own: Boot,
-        /// The boot in the log.
+        /// The highest boot number that the log has for this node.
         known: Boot,
     },
     /// The node's state differed from the majority's after this entry.
     Diverged(LogIndex),
 }
 
-/// An event that changes nothing.
+/// An event that is only logged or counted, and needs no other action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// A command took this long until it was applied here.
+    /// A latency sample: the time from a command's arrival until it was applied on this node.
     CommandTook(Duration),
-    /// This many commands were dropped, because their boot is over.
+    /// This many commands were dropped, because the node was declared down after they were made.
     DeadBoot(u32),
     /// The stream to the leader has ended.
     StreamEnded(StreamEnd),
-    /// Commands are sent again.
+    /// Unapplied commands are being sent to the leader again.
     Resent,
-    /// An entry of this leader was refused.
+    /// Raft rejected an entry that this leader proposed.
     EntryRefused,
-    /// This new leader's wall clock is far ahead, and this much of the jump is left out.
+    /// This new leader's wall clock is far ahead of replicated time. The jump was capped, and the duration is the part that was cut off.
     ClockJumped(Duration),
-    /// This leader ends the boot of a node that has been silent for so long.
+    /// This leader declares a node down because the node has not answered for the given time.
     DeclaredDown(Origin, Duration),
-    /// The same for a node that answers, and has been out of service for this time.
+    /// This leader declares a node down that still answers, but has been out of service for the given time.
     DeclaredOut(Origin, Duration),
-    /// The votes on the state after this entry have a new result.
+    /// The comparison of the nodes' state digests at this log index has a new result.
     Voted(LogIndex, DigestVerdict),
-    /// The boot ends although not all of its commands are applied.
+    /// The stopping node has given up waiting for its clients' last commands to be applied.
     LastCommandsLate,
 }

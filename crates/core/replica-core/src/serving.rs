@@ -1,6 +1,6 @@
-//! Whether this node serves clients. It must be able to acknowledge messages.
+//! Decides whether this node serves clients. A node serves only while it can get their messages committed and acknowledged.
 
-mod keeping_up;
+mod apply_lag;
 pub(crate) mod sickness;
 
 use alloc::vec::Vec;
@@ -10,44 +10,46 @@ use quartet_broker::{LogIndex, Mutants, mutant};
 
 use crate::serving::sickness::{DelayRule, ShortageRule, Sickness, Since};
 use crate::{CloseAllReason, Config, IDLE_TICK, Moment, Output, Report, Vitals};
-use keeping_up::{KeepingUp, LogPosition};
+use apply_lag::{ApplyLag, LogPosition};
 
-/// The interval of checks while this node does not serve, or may have to stop soon.
+/// The interval of health checks while this node is not serving clients, or may soon have to stop serving.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
-/// The most of an earlier wait that the vitals still show. After an outage of hours, nodes are compared again within seconds.
-const LONGEST_MEMORY: Duration = Duration::from_secs(5);
+/// The reported lag decays slowly after a peak, but exceeds the current lag by at most this much. So even after an outage of hours, the
+/// report is accurate again within seconds.
+const MAX_LAG_CARRY_OVER: Duration = Duration::from_secs(5);
 
-/// A new leader has called each node that it can reach after so many beats.
-const UNCALLED: u32 = 2;
+/// If other nodes have had a leader for this many beats (seconds, by default) and this node has not, the leader cannot reach this node.
+const UNREACHABLE_BEATS: u32 = 2;
 
-/// After a switch-over a node serves on for so many beats, until balancers have noticed.
-const HANDING_OVER: u32 = 5;
+/// A node that becomes a standby keeps serving for this many beats (seconds, by default), so that load balancers can notice the
+/// switch-over.
+const SWITCH_OVER_BEATS: u32 = 5;
 
 /// Whether this node serves clients, or why not. Unless it is [`Serving::Yes`], CONNECT is refused and the node is reported as not ready.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Serving {
-    /// This node has heard from a leader, has applied the log, and its boot is live.
+    /// The node serves clients: it has a leader, has caught up with the log, and its `NodeUp` is applied.
     Yes,
     /// The node is not part of a cluster yet.
     Forming,
     /// No leader was heard for the time [`leaderless`](Config::leaderless).
     NoLeader,
-    /// The node would fail its clients, and other nodes do not.
+    /// The node has left service because it is unhealthy, while other nodes are healthy.
     Sick(Sickness),
     /// There is a leader, but this node has too many entries to apply, or one has waited too long.
     Behind,
-    /// The start of this boot is not applied yet.
+    /// The `NodeUp` command that registers this run of the node is not applied yet.
     BootNotApplied,
     /// The node asks the other members whether another cluster has replaced this one.
     AskingMembers,
-    /// This cluster has given way to another, which the node is about to join.
+    /// Another cluster has replaced this one, and the node is about to join the other cluster.
     Replaced,
-    /// This node has formed the cluster, and the first settings are not in force yet.
+    /// This node has formed a new cluster, whose initial settings are not committed yet.
     FirstRules,
     /// The configured ACL is not in force yet.
     AccessList,
-    /// The node is well, and follows the log for a standby site.
+    /// The node is healthy, but belongs to a standby site and only replicates the log.
     Standby,
     /// The node is shutting down or has failed.
     Stopping,
@@ -63,10 +65,10 @@ impl Serving {
     /// Whether this node has lost its leader.
     #[must_use]
     pub fn is_leaderless(self) -> bool {
-        matches!(self, Self::NoLeader | Self::Sick(Sickness::Uncalled))
+        matches!(self, Self::NoLeader | Self::Sick(Sickness::Unreachable))
     }
 
-    /// The reason as text.
+    /// Describes the status for operators.
     #[must_use]
     pub fn reason(self) -> &'static str {
         match self {
@@ -86,14 +88,14 @@ impl Serving {
     }
 }
 
-/// What the member knows at a check, beside its driver's report.
+/// The member's own inputs to the health check, in addition to the driver's [`Report`].
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct OwnState {
+pub(crate) struct LocalState {
     pub(crate) applied: LogIndex,
     pub(crate) is_live: bool,
-    /// See [`Vitals::stall`].
+    /// How long this node's proposals have made no progress. See [`Vitals::stall`].
     pub(crate) stall: Duration,
-    /// The vitals of the leader, which may be this node.
+    /// The health data of the leader, which may be this node. `None` if there is no recent data.
     pub(crate) leader: Option<Vitals>,
 }
 
@@ -102,12 +104,12 @@ pub(crate) struct OwnState {
 pub(crate) struct ServingRule {
     serving: Serving,
     leaderless: Duration,
-    /// When this node was last part of a cluster with a leader, whichever node led. A new leader has no answers of a majority yet, and a
-    /// deposed one has not heard from the next yet. Neither may close its clients.
+    /// When this node last had contact with a leader or, as the leader, with a majority. The time is kept across terms, so that neither a
+    /// newly elected nor a just deposed leader closes its connections.
     led: Option<Moment>,
-    keeping_up: KeepingUp,
+    apply_lag: ApplyLag,
     beat: Duration,
-    /// The node has served since it last closed its clients.
+    /// Whether the node may have connected clients: it is serving, or was serving and has only fallen behind.
     has_clients: bool,
     delays: DelayRule,
     shortage: ShortageRule,
@@ -121,13 +123,13 @@ pub(crate) struct ServingRule {
 
 impl ServingRule {
     pub(crate) fn new(config: &Config) -> Self {
-        let keeping_up = KeepingUp::new(config.silence);
+        let apply_lag = ApplyLag::new(config.silence);
         let (has_clients, delays, shortage, out, others_led, standby, checked, vitals) = Default::default();
         Self {
             serving: Serving::Forming,
             leaderless: config.leaderless,
             led: None,
-            keeping_up,
+            apply_lag,
             beat: config.beat(),
             mutants: config.mutants,
             has_clients,
@@ -150,45 +152,47 @@ impl ServingRule {
     }
 
     pub(crate) fn unapplied(&self, now: Moment) -> Duration {
-        self.keeping_up.unapplied(now)
+        self.apply_lag.unapplied(now)
     }
 
-    /// Returns the interval until the next check.
+    /// Decides whether the node serves clients, reports any change, and updates the node's health data. Returns the interval until the next
+    /// check.
     pub(crate) fn check(
         &mut self,
         now: Moment,
         report: &Report,
-        OwnState { applied, is_live, stall, leader }: OwnState,
+        LocalState { applied, is_live, stall, leader }: LocalState,
         outputs: &mut Vec<Output>,
     ) -> Duration {
         self.led = self.led.max(report.led.and_then(|ago| now.0.checked_sub(ago)).map(Moment));
         let silent = self.led.map_or(Duration::MAX, |led| now - led);
         let position = LogPosition { applied: applied.0, committed: report.committed.0, last: report.last.0 };
-        let is_behind = self.keeping_up.is_behind(position, now);
-        let lag = self.keeping_up.lag(now);
-        // A node that catches up after its start is not sick.
-        let usual = leader.filter(|_| {
+        let is_behind = self.apply_lag.is_behind(position, now);
+        let lag = self.apply_lag.lag(now);
+        // Compare with the leader only once the node has served: a node that is catching up after its start is not unhealthy.
+        let baseline = leader.filter(|_| {
             self.has_clients || matches!(self.serving, Serving::Sick(Sickness::Slow | Sickness::CutOff))
         });
-        // While the leader answers its calls, the network is not why its proposals wait.
-        let own_fault = if report.unanswered.is_zero() { lag.max(stall) } else { lag };
+        // If the leader answers this node's calls, the network works. Stalled proposals then count as slowness of this node.
+        let local_delay = if report.unanswered.is_zero() { lag.max(stall) } else { lag };
         let delay = self
             .delays
-            .check(now, self.beat, (own_fault, stall), usual)
+            .check(now, self.beat, local_delay, stall, baseline)
             .filter(|_| !mutant!(self.mutants, SlowNodeStays));
         let shortage = self
             .shortage
             .check(now, self.beat, report.shortage, leader.and_then(|leader| leader.is_spared))
             .filter(|_| !mutant!(self.mutants, ShortNodeStays));
-        let is_uncalled = self.others_led.follow(report.are_others_led, now) >= Some(self.beat * UNCALLED);
+        let is_unreachable =
+            self.others_led.update(report.are_others_led, now) >= Some(self.beat * UNREACHABLE_BEATS);
         let stands_by = self
             .standby
-            .follow(report.stands_by, now)
-            .is_some_and(|time| !self.has_clients || time >= self.beat * HANDING_OVER);
+            .update(report.stands_by, now)
+            .is_some_and(|time| !self.has_clients || time >= self.beat * SWITCH_OVER_BEATS);
         let serving = if report.awaited == Some(Serving::Replaced) {
             Serving::Replaced
         } else if silent >= self.leaderless {
-            if is_uncalled { Serving::Sick(Sickness::Uncalled) } else { Serving::NoLeader }
+            if is_unreachable { Serving::Sick(Sickness::Unreachable) } else { Serving::NoLeader }
         } else if let Some(sickness) = shortage.or(delay) {
             Serving::Sick(sickness)
         } else if is_behind {
@@ -211,13 +215,13 @@ impl ServingRule {
         }
         self.has_clients = serving.is_yes() || self.has_clients && serving == Serving::Behind;
         self.vitals = Vitals {
-            // A long wait fades slowly, since a check may come just after an entry.
+            // Let a high lag decay slowly, because a check just after an entry was applied would see no lag even on a slow node.
             lag: lag
                 .max(self.vitals.lag.saturating_sub((now - core::mem::replace(&mut self.checked, now)) / 2))
-                .min(lag + LONGEST_MEMORY),
+                .min(lag + MAX_LAG_CARRY_OVER),
             stall,
             is_fit: self.has_clients && report.shortage.is_none(),
-            out_for: self.out.follow(self.is_sick() && is_live, now).unwrap_or_default(),
+            out_for: self.out.update(self.is_sick() && is_live, now).unwrap_or_default(),
             wall: report.wall,
             ..Vitals::default()
         };

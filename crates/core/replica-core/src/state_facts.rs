@@ -1,10 +1,10 @@
-//! What a member remembers of the replicated state, so that it never waits for the entry that is being applied.
+//! A copy of the few values that the member needs from the replicated state, so that it never has to wait for the state's lock.
 
 use alloc::vec::Vec;
 
 use quartet_broker::{Boot, Broker, Capability, LogIndex, NodeId, Origin, Timestamp};
 
-/// Facts of the state after the last entry.
+/// Values copied from the replicated state after the last applied entry.
 #[derive(Debug, Default)]
 pub(crate) struct StateFacts {
     pub(crate) applied: LogIndex,
@@ -14,20 +14,20 @@ pub(crate) struct StateFacts {
     pub(crate) reach: u64,
     pub(crate) has_work: bool,
     pub(crate) has_system: bool,
-    /// When the state next needs an entry.
+    /// The replicated time at which the state next needs a log entry, for example to expire a session. `None` if nothing is scheduled.
     pub(crate) deadline: Option<Timestamp>,
-    /// Whether an idle leader may leave out entries that nobody needs.
+    /// Whether the leader of an idle cluster may propose its periodic entries less often.
     pub(crate) may_rest: bool,
-    /// The highest boot of each node, and whether it is live.
+    /// Each node's latest boot (incarnation), and whether that boot is still live.
     boots: Vec<(Origin, bool)>,
 }
 
 impl StateFacts {
-    pub(crate) fn follow(&mut self, broker: &Broker) {
+    pub(crate) fn update(&mut self, broker: &Broker) {
         (self.applied, self.time, self.cluster_version) =
             (broker.index(), broker.time(), broker.cluster_version());
         (self.has_work, self.has_system) = (broker.has_work(), broker.has_system());
-        // A lost read is noticed after an entry.
+        // The leader retries a lost disk read only after it applies an entry. So ask for an entry while a read is pending.
         self.deadline =
             if crate::backlog::is_awaited(broker) { Some(self.time) } else { broker.next_deadline() };
         self.may_rest = Capability::QuietLog.is_in(self.cluster_version) && !broker.has_system_subscriber();

@@ -1,4 +1,5 @@
-//! This node's stream of proposals to the leader. There is one at a time, and it starts after the last applied command.
+//! This node's stream of proposals to the leader. Only one stream is open at a time, and a new stream starts at the first unapplied
+//! command.
 //!
 //! ```text
 //!            no leader known ◄───────────────────────────────┐
@@ -23,40 +24,41 @@ use crate::cluster_queue::ClusterQueue;
 use crate::window::Window;
 use crate::{Moment, Notice, Output};
 
-/// The stream starts again if sent commands are not applied for this long. It is longer than a stalled fsync or a failover, since sending
-/// again only makes the log longer.
-const STALL: Duration = Duration::from_secs(2);
+/// The stream is restarted if no sent command is applied for this long. The timeout is longer than a slow fsync or a failover, because
+/// resending in those cases would only add duplicates to the log.
+const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The longest stall timeout, reached after several stalls in a row.
-const LONGEST_STALL: Duration = Duration::from_secs(16);
+/// The maximum stall timeout. The timeout doubles with each stall, and is reset when the leader or the term changes.
+const MAX_STALL_TIMEOUT: Duration = Duration::from_secs(16);
 
-/// The wait between two attempts. It is doubled up to the maximum.
-const SHORTEST_BACKOFF: Duration = Duration::from_millis(20);
-const LONGEST_BACKOFF: Duration = Duration::from_millis(500);
+/// The initial wait before the stream is reopened. The wait doubles with each failure, up to [`MAX_BACKOFF`].
+const MIN_BACKOFF: Duration = Duration::from_millis(20);
+const MAX_BACKOFF: Duration = Duration::from_millis(500);
 
-/// Bytes of each kind of commands in one message. A single command or segment may be larger.
+/// The size limit of one stream message in bytes, applied separately to cluster commands and to client commands. A single command or
+/// segment may exceed it.
 const MESSAGE_BYTES: usize = 256 << 10;
 
-/// One message of a stream.
+/// One message of a node's proposal stream to the leader.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Proposals {
-    /// Encoded commands of the cluster.
+    /// Encoded cluster commands, which belong to no connection and have no sequence number.
     pub cluster: Vec<Bytes>,
-    /// Commands of connections.
+    /// The commands of client connections, in runs with consecutive numbers.
     pub segments: Vec<PricedCommands>,
 }
 
-/// Commands with the work of applying them.
+/// A run of numbered commands, with an estimate of the work of applying them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PricedCommands {
-    /// The commands.
+    /// The encoded commands and their sequence numbers.
     pub numbered: NumberedCommands,
-    /// The steps of applying the commands, as their node has counted them. Nodes before 0.5.0 do not count them.
+    /// The sending node's estimate of the work, in steps (about one per command and one per receiver). `None` if it sent no estimate.
     pub steps: Option<u64>,
 }
 
 impl Proposals {
-    /// Takes the next message; `None` if everything was sent.
+    /// Builds the next message for the leader from the unsent commands. Returns `None` if there are none.
     pub(crate) fn take(cluster: &mut ClusterQueue, window: &mut Window) -> Option<Self> {
         let (mut plain, mut numbered) = (0, 0);
         let next_command = || {
@@ -75,10 +77,10 @@ impl Proposals {
     }
 }
 
-/// Why a stream to the same leader starts again.
+/// Why the proposal stream is restarted although the leader has not changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StreamEnd {
-    /// This node applied an entry with a gap.
+    /// An applied entry showed that one of this node's commands was lost: a command number is missing.
     Gap,
     /// No command was applied for too long.
     Stall,
@@ -86,15 +88,15 @@ pub enum StreamEnd {
     Broken,
 }
 
-/// The stream to one leader in one term.
+/// The state of this node's proposal stream to one leader, in one term.
 #[derive(Debug)]
 pub(crate) struct Stream {
     pub(crate) leader: NodeId,
-    /// When this node learnt of that leader.
+    /// When this node learnt of the current leader.
     pub(crate) since: Moment,
     phase: Phase,
     backoff: Duration,
-    stall: Duration,
+    stall_timeout: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -109,8 +111,8 @@ impl Stream {
             leader,
             since,
             phase: Phase::Paused { until: Moment::START },
-            backoff: SHORTEST_BACKOFF,
-            stall: STALL,
+            backoff: MIN_BACKOFF,
+            stall_timeout: STALL_TIMEOUT,
         }
     }
 
@@ -125,7 +127,7 @@ impl Stream {
         }
     }
 
-    /// Opens the stream if its pause is over, and returns whether it did.
+    /// Opens the stream if its backoff has elapsed. Returns whether this call opened it.
     pub(crate) fn open(&mut self, now: Moment) -> bool {
         let is_due = self.opens_at().is_some_and(|until| until <= now);
         if is_due {
@@ -135,20 +137,20 @@ impl Stream {
     }
 
     pub(crate) fn has_stalled(&self, now: Moment, window: &Window) -> bool {
-        window.stalled_since().is_some_and(|since| now - since > self.stall)
+        window.stalled_since().is_some_and(|since| now - since > self.stall_timeout)
     }
 
-    /// Ends the stream, if it is open.
+    /// Closes the stream if it is open, and schedules its reopening after a backoff.
     pub(crate) fn end(&mut self, now: Moment, why: StreamEnd, outputs: &mut Vec<Output>) {
         let Phase::Open { since } = self.phase else { return };
-        if now - since > LONGEST_BACKOFF * 2 {
-            self.backoff = SHORTEST_BACKOFF;
+        if now - since > MAX_BACKOFF * 2 {
+            self.backoff = MIN_BACKOFF;
         }
         if why == StreamEnd::Stall {
-            self.stall = (self.stall * 2).min(LONGEST_STALL);
+            self.stall_timeout = (self.stall_timeout * 2).min(MAX_STALL_TIMEOUT);
         }
         self.phase = Phase::Paused { until: now + self.backoff };
-        self.backoff = (self.backoff * 2).min(LONGEST_BACKOFF);
+        self.backoff = (self.backoff * 2).min(MAX_BACKOFF);
         outputs.extend([Output::CloseStream, Output::Notice(Notice::StreamEnded(why))]);
     }
 }

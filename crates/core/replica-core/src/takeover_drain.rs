@@ -1,5 +1,5 @@
-//! Orders the last commands of a client before its new CONNECT. If its session belongs to a connection on another node, that node is asked
-//! to read everything that the client has sent there.
+//! Orders a client's last commands before its new CONNECT. If the client's session belongs to a connection on another node, that node is
+//! asked to *drain* the connection: to read and propose everything that the client has sent there.
 //!
 //! ```text
 //!   this node                                node of the old connection
@@ -7,8 +7,7 @@
 //!                ◄── index ───────────────── … and applied there
 //!   applied up to index ─► CONNECT proposed
 //! ```
-//! This only improves the order; safety does not depend on it. So there is no further wait for a node that does not answer in time, or
-//! that does not know the call (release 0.2.0).
+//! Draining only improves the order, and safety does not depend on it. So the CONNECT proceeds if the other node does not answer in time.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -18,35 +17,37 @@ use quartet_broker::{CommandNumber, ConnectionId, LogIndex, NodeId};
 
 use crate::{Moment, Output};
 
-/// The longest wait: many commits of a busy cluster. It also bounds the number of waits.
+/// The timeout of one wait for a client's old connection to be drained. It allows for many commits of a busy cluster, and bounds how many
+/// waits can pile up.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_millis(1800);
 
-/// A node that did not answer is not asked again for this time: otherwise all clients that leave it would wait.
-const SILENT: Duration = Duration::from_secs(2);
+/// A node that did not answer is not asked again for this long. Otherwise every client that fails over from that node would have to wait.
+const SILENT_BACKOFF: Duration = Duration::from_secs(2);
 
-/// A node that has said that it is busy may answer late for this time. That is as long as a leader waits for a silent node by default.
-const BUSY: Duration = Duration::from_secs(10);
+/// After a node has answered `Busy`, requests to it that time out are retried for this long. By default, a leader waits equally long before
+/// it declares a silent node down.
+const BUSY_GRACE: Duration = Duration::from_secs(10);
 
-/// Identifies a wait. A later wait has a higher number.
+/// Identifies one wait for a client's old connection to be drained. A later wait has a higher number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// What a peer says to [`Finish`](crate::Input::Finish).
+/// The result of asking a peer to drain a client's old connection (see [`Finish`](crate::Input::Finish)).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerAnswer {
     /// All commands of the connection are in the log up to this entry.
     Applied(LogIndex),
-    /// Some of them still wait for their turn.
+    /// Some commands of the connection are still queued at the peer.
     Busy,
-    /// The peer's release does not know the call.
+    /// The peer does not implement the call.
     Unknown,
     /// The peer cannot be reached.
     Failed,
-    /// The call was sent, and has no answer in time.
+    /// The request was sent, but timed out.
     Late,
 }
 
-/// What is waited for.
+/// What a drain is waiting for: a peer's answer, a log entry to be applied, a socket to be read, or a local command to be applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Awaited {
     Peer(NodeId),
@@ -55,15 +56,15 @@ enum Awaited {
     Command(u64),
 }
 
-/// This node's waits, both as the node that asks and as the node that is asked.
+/// Tracks the waits for old connections to be drained before a session takeover: both this node's requests and those of its peers.
 #[derive(Debug, Default)]
 pub(crate) struct TakeoverDrain {
-    /// The open waits with their deadlines, which rise with the tickets.
+    /// The open waits with their deadlines. A higher ticket never has an earlier deadline, so the first wait expires first.
     waits: BTreeMap<Ticket, (Moment, Awaited)>,
     by_awaited: BTreeSet<(Awaited, Ticket)>,
-    /// The nodes that did not answer, and since when. Each member has at most one entry.
+    /// When each node last failed to answer. The map is bounded by the number of members.
     silent: BTreeMap<NodeId, Moment>,
-    /// When each member last said that it is busy.
+    /// When each node last answered [`PeerAnswer::Busy`].
     busy: BTreeMap<NodeId, Moment>,
 }
 
@@ -75,7 +76,7 @@ impl TakeoverDrain {
         owner: ConnectionId,
         outputs: &mut Vec<Output>,
     ) {
-        if self.silent.get(&owner.node).is_some_and(|since| now - *since < SILENT) {
+        if self.silent.get(&owner.node).is_some_and(|since| now - *since < SILENT_BACKOFF) {
             return outputs.push(Output::WaitOver { ticket, is_complete: false });
         }
         self.wait(ticket, now + DRAIN_TIMEOUT, Awaited::Peer(owner.node));
@@ -111,15 +112,16 @@ impl TakeoverDrain {
         outputs.push(Output::ReadToEnd(ticket, serial));
     }
 
-    /// All commands of the socket have numbers up to `last`.
+    /// Called when the old connection's socket has been read to its end. The drain now waits until the commands up to `last` are applied.
     pub(crate) fn was_read(&mut self, ticket: Ticket, last: CommandNumber) {
         if let Some((until, _)) = self.remove(ticket) {
             self.wait(ticket, until, Awaited::Command(last.0));
         }
     }
 
-    /// Ends the waits for entries up to `applied`, and for commands up to `cursor`: all of them if no boot is live.
-    pub(crate) fn follow(
+    /// Completes the waits for log entries up to `applied`, and for local commands up to `cursor`. If `cursor` is `None`, this node's boot
+    /// has ended, and all waits for commands complete.
+    pub(crate) fn update(
         &mut self,
         applied: LogIndex,
         cursor: Option<CommandNumber>,
@@ -142,7 +144,7 @@ impl TakeoverDrain {
         self.waits.first_key_value().map(|(_, (until, _))| *until)
     }
 
-    /// Gives up the waits whose time is over.
+    /// Ends the waits that have timed out.
     pub(crate) fn turn(&mut self, now: Moment, outputs: &mut Vec<Output>) {
         while let Some((&ticket, &(until, awaited))) = self.waits.first_key_value()
             && until <= now
@@ -150,13 +152,15 @@ impl TakeoverDrain {
             self.remove(ticket);
             outputs.push(match awaited {
                 Awaited::Peer(node) => self.unanswered(now, ticket, node),
-                _ => Output::WaitOver { ticket, is_complete: false },
+                Awaited::Entry(_) | Awaited::Socket | Awaited::Command(_) => {
+                    Output::WaitOver { ticket, is_complete: false }
+                }
             });
         }
     }
 
     fn unanswered(&mut self, now: Moment, ticket: Ticket, node: NodeId) -> Output {
-        if self.busy.get(&node).is_some_and(|said| now - *said < BUSY) {
+        if self.busy.get(&node).is_some_and(|reported| now - *reported < BUSY_GRACE) {
             return Output::AskAgain(ticket);
         }
         self.silent.insert(node, now);

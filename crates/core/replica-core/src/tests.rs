@@ -1,4 +1,4 @@
-//! One member and its log, step by step. The simulation tries the orders that these tests do not.
+//! Tests that drive a single member through fixed sequences of inputs. The simulation covers other orders of events.
 
 use core::time::Duration;
 
@@ -12,22 +12,22 @@ use quartet_codec::command::decode_cluster_command;
 use super::*;
 use crate::backlog::Sweep;
 
-const OWN: Origin = Origin { node: NodeId(1), boot: Boot(4) };
+const LOCAL: Origin = Origin { node: NodeId(1), boot: Boot(4) };
 const OTHER: Origin = Origin { node: NodeId(2), boot: Boot(1) };
 
-struct Bench {
+struct Fixture {
     member: Member,
     broker: Broker,
     outbox: Outbox,
     now: Moment,
 }
 
-impl Bench {
-    /// A member with a live boot and an open stream to this leader.
+impl Fixture {
+    /// Creates a member whose `NodeUp` is applied, and whose proposal stream to `leader` is open.
     fn led_by(leader: NodeId) -> Self {
         let seconds = Duration::from_secs;
         let config = Config {
-            node: OWN.node,
+            node: LOCAL.node,
             log_at_start: LogIndex(0),
             batch_bytes: 1 << 20,
             batch_commands: 4096,
@@ -44,28 +44,28 @@ impl Bench {
             mutants: Default::default(),
         };
         let broker = Broker::new(1, Settings::default());
-        let member = Member::new(config, OWN.boot, &broker);
-        let mut bench = Self { member, broker, outbox: Outbox::default(), now: Moment(seconds(1)) };
-        for origin in [OTHER, OWN] {
-            bench.apply(ClusterCommand::NodeUp(NodeUp { origin }));
+        let member = Member::new(config, LOCAL.boot, &broker);
+        let mut fixture = Self { member, broker, outbox: Outbox::default(), now: Moment(seconds(1)) };
+        for origin in [OTHER, LOCAL] {
+            fixture.apply(ClusterCommand::NodeUp(NodeUp { origin }));
         }
-        bench.outbox.set_live(Some(OWN), Moment::START);
-        bench.tell(Input::Leader { term: 1, leader: Some(leader), wall: Timestamp(0) });
-        bench.turn();
-        bench
+        fixture.outbox.set_live(Some(LOCAL), Moment::START);
+        fixture.handle(Input::Leader { term: 1, leader: Some(leader), wall: Timestamp(0) });
+        fixture.turn();
+        fixture
     }
 
-    fn tell(&mut self, input: Input<'_>) -> Vec<Output> {
+    fn handle(&mut self, input: Input<'_>) -> Vec<Output> {
         let mut outputs = Vec::new();
         self.member.handle(self.now, input, &mut outputs);
         outputs
     }
 
     fn turn(&mut self) -> Vec<Output> {
-        self.tell(Input::Turn { room: 100 })
+        self.handle(Input::Turn { room: 100 })
     }
 
-    fn pass(&mut self, milliseconds: u64) {
+    fn advance_millis(&mut self, milliseconds: u64) {
         self.now = self.now + Duration::from_millis(milliseconds);
     }
 
@@ -96,11 +96,11 @@ impl Bench {
     }
 
     fn apply_up_to(&mut self, last: u64) -> Vec<Output> {
-        self.entry(|broker| (1..=last).for_each(|number| _ = broker.admit(OWN, CommandNumber(number))))
+        self.entry(|broker| (1..=last).for_each(|number| _ = broker.admit(LOCAL, CommandNumber(number))))
     }
 
     fn propose(&mut self, count: usize) -> Vec<Output> {
-        let command = ConnectionCommand::Disconnect(Disconnect::lost(connection(OWN), SessionSlot(1)));
+        let command = ConnectionCommand::Disconnect(Disconnect::lost(connection(LOCAL), SessionSlot(1)));
         for _ in 0..count {
             assert_eq!(
                 Pushed::Packed,
@@ -111,10 +111,10 @@ impl Bench {
                 })
             );
         }
-        self.outbox.take().into_iter().flat_map(|parcel| self.tell(Input::Commands(parcel))).collect()
+        self.outbox.take().into_iter().flat_map(|parcel| self.handle(Input::Commands(parcel))).collect()
     }
 
-    /// First number and count of each segment that is sent now.
+    /// Lets the member send its pending commands. Returns (first command number, number of commands) for each segment sent.
     fn sent(&mut self) -> Vec<(u64, u32)> {
         let segments =
             self.messages().into_iter().flat_map(|message| message.segments).map(|segment| segment.numbered);
@@ -146,121 +146,125 @@ fn led() -> Report {
 }
 
 #[test]
-fn commands_are_numbered_once_and_sent_again_under_their_numbers() {
-    let mut bench = Bench::led_by(OTHER.node);
-    bench.propose(3);
-    assert_eq!((bench.sent(), bench.sent()), (vec![(1, 3)], vec![]));
-    bench.propose(1200);
-    assert_eq!(bench.sent(), [(4, 512), (516, 512), (1028, 176)]);
-    let freed = bench.apply_up_to(518);
+fn unapplied_commands_are_resent_with_their_original_numbers() {
+    let mut fixture = Fixture::led_by(OTHER.node);
+    fixture.propose(3);
+    assert_eq!((fixture.sent(), fixture.sent()), (vec![(1, 3)], vec![]));
+    fixture.propose(1200);
+    assert_eq!(fixture.sent(), [(4, 512), (516, 512), (1028, 176)]);
+    let freed = fixture.apply_up_to(518);
     assert!(freed.contains(&Output::Free(WindowCost { small: 515, large: 0, receivers: 0 })), "{freed:?}");
-    bench.tell(Input::StreamBroke);
-    assert_eq!(bench.sent(), [], "it waits a little");
-    bench.pass(20);
-    assert_eq!(bench.sent(), [(519, 509), (1028, 176)]);
-    bench.apply_up_to(1203);
-    assert_eq!(bench.member.held(), (0, 0));
+    fixture.handle(Input::StreamBroke);
+    assert_eq!(fixture.sent(), [], "it waits a little");
+    fixture.advance_millis(20);
+    assert_eq!(fixture.sent(), [(519, 509), (1028, 176)]);
+    fixture.apply_up_to(1203);
+    assert_eq!(fixture.member.held(), (0, 0));
 }
 
 #[test]
-fn the_stream_starts_again_only_while_a_sent_command_waits() {
-    let mut bench = Bench::led_by(OTHER.node);
-    let stalls = |bench: &mut Bench| {
-        bench.pass(2001);
-        bench.tell(Input::Check(&led())).contains(&Output::CloseStream)
+fn proposal_stream_restarts_only_when_a_sent_command_stays_unapplied() {
+    let mut fixture = Fixture::led_by(OTHER.node);
+    let stalls = |fixture: &mut Fixture| {
+        fixture.advance_millis(2001);
+        fixture.handle(Input::Check(&led())).contains(&Output::CloseStream)
     };
-    bench.propose(1);
-    assert!(!stalls(&mut bench), "not sent yet");
-    bench.sent();
-    assert!(stalls(&mut bench));
-    bench.pass(20);
-    assert_eq!(bench.sent(), [(1, 1)]);
-    assert_eq!([stalls(&mut bench), stalls(&mut bench)], [false, true], "twice as late");
+    fixture.propose(1);
+    assert!(!stalls(&mut fixture), "not sent yet");
+    fixture.sent();
+    assert!(stalls(&mut fixture));
+    fixture.advance_millis(20);
+    assert_eq!(fixture.sent(), [(1, 1)]);
+    assert_eq!([stalls(&mut fixture), stalls(&mut fixture)], [false, true], "twice as late");
 }
 
 #[test]
-fn a_boot_that_was_ended_drops_its_commands_and_is_followed_by_a_stored_one() {
-    let mut bench = Bench::led_by(OTHER.node);
-    bench.propose(3);
+fn node_declared_down_drops_its_commands_and_stores_a_new_boot_number_before_node_up() {
+    let mut fixture = Fixture::led_by(OTHER.node);
+    fixture.propose(3);
     let freed = Output::Free(WindowCost { small: 3, large: 0, receivers: 0 });
-    let closed = Output::CloseAll(CloseAllReason::BootEnded(OWN));
+    let closed = Output::CloseAll(CloseAllReason::BootEnded(LOCAL));
     assert_eq!(
-        bench.apply(ClusterCommand::NodeDown(NodeDown { origin: OWN })),
+        fixture.apply(ClusterCommand::NodeDown(NodeDown { origin: LOCAL })),
         [freed, Output::Live(None), closed]
     );
-    assert!(bench.propose(1).contains(&Output::Notice(Notice::DeadBoot(1))));
-    assert_eq!((bench.turn(), bench.sent_cluster()), (vec![Output::NextBoot], vec![]));
-    bench.tell(Input::BootStored(Boot(5)));
+    assert!(fixture.propose(1).contains(&Output::Notice(Notice::DeadBoot(1))));
+    assert_eq!((fixture.turn(), fixture.sent_cluster()), (vec![Output::NextBoot], vec![]));
+    fixture.handle(Input::BootStored(Boot(5)));
     assert_eq!(
-        bench.sent_cluster(),
-        [ClusterCommand::NodeUp(NodeUp { origin: Origin { boot: Boot(5), ..OWN } })]
+        fixture.sent_cluster(),
+        [ClusterCommand::NodeUp(NodeUp { origin: Origin { boot: Boot(5), ..LOCAL } })]
     );
 }
 
 #[test]
-fn a_boot_ends_after_its_last_commands_or_after_a_while() {
+fn stopping_node_proposes_node_down_after_its_last_commands_or_a_timeout() {
     for is_applied in [true, false] {
-        let mut bench = Bench::led_by(OTHER.node);
-        bench.propose(1);
-        bench.tell(Input::Retire);
-        assert_eq!(bench.sent_cluster(), []);
+        let mut fixture = Fixture::led_by(OTHER.node);
+        fixture.propose(1);
+        fixture.handle(Input::Retire);
+        assert_eq!(fixture.sent_cluster(), []);
         if is_applied {
-            drop(bench.apply_up_to(1))
+            drop(fixture.apply_up_to(1))
         } else {
-            bench.pass(2000)
+            fixture.advance_millis(2000)
         }
-        let down = ClusterCommand::NodeDown(NodeDown { origin: OWN });
-        assert_eq!(bench.sent_cluster(), std::slice::from_ref(&down));
-        bench.apply(down);
-        assert_eq!((bench.turn(), bench.member.due()), (vec![], None), "no boot follows");
+        let down = ClusterCommand::NodeDown(NodeDown { origin: LOCAL });
+        assert_eq!(fixture.sent_cluster(), std::slice::from_ref(&down));
+        fixture.apply(down);
+        assert_eq!((fixture.turn(), fixture.member.due()), (vec![], None), "no boot follows");
     }
 }
 
 #[test]
 fn clients_are_closed_once_after_some_seconds_without_a_leader() {
-    let mut bench = Bench::led_by(OTHER.node);
-    assert_eq!(bench.tell(Input::Check(&led())), [Output::Serving(Serving::Yes)]);
+    let mut fixture = Fixture::led_by(OTHER.node);
+    assert_eq!(fixture.handle(Input::Check(&led())), [Output::Serving(Serving::Yes)]);
     let closed = vec![Output::Serving(Serving::NoLeader), Output::CloseAll(CloseAllReason::NoLeader)];
     for (milliseconds, expected) in [(4999, vec![]), (1, closed), (5000, vec![])] {
-        bench.pass(milliseconds);
-        assert_eq!(bench.tell(Input::Check(&Report::default())), expected);
+        fixture.advance_millis(milliseconds);
+        assert_eq!(fixture.handle(Input::Check(&Report::default())), expected);
     }
 }
 
 #[test]
-fn no_client_waits_at_a_node_that_alone_hears_no_leader() {
-    let mut bench = Bench::led_by(OTHER.node);
-    bench.tell(Input::Check(&led()));
+fn node_closes_its_clients_as_sick_when_only_other_nodes_hear_the_leader() {
+    let mut fixture = Fixture::led_by(OTHER.node);
+    fixture.handle(Input::Check(&led()));
     let closed =
-        vec![Output::Serving(Serving::Sick(Sickness::Uncalled)), Output::CloseAll(CloseAllReason::Sick)];
+        vec![Output::Serving(Serving::Sick(Sickness::Unreachable)), Output::CloseAll(CloseAllReason::Sick)];
     for (milliseconds, expected) in [(2000, vec![]), (3000, closed)] {
-        bench.pass(milliseconds);
-        assert_eq!(bench.tell(Input::Check(&Report { are_others_led: true, ..Report::default() })), expected);
+        fixture.advance_millis(milliseconds);
+        assert_eq!(
+            fixture.handle(Input::Check(&Report { are_others_led: true, ..Report::default() })),
+            expected
+        );
     }
-    assert_eq!(bench.tell(Input::Check(&led())), [Output::Serving(Serving::Yes)]);
+    assert_eq!(fixture.handle(Input::Check(&led())), [Output::Serving(Serving::Yes)]);
 }
 
 #[test]
-fn a_node_that_did_not_answer_is_not_waited_for_again() {
-    let mut bench = Bench::led_by(OTHER.node);
-    let ask =
-        |bench: &mut Bench, ticket| bench.tell(Input::AwaitTakeoverDrain(Ticket(ticket), connection(OTHER)));
+fn session_takeover_does_not_wait_for_a_node_that_just_timed_out() {
+    let mut fixture = Fixture::led_by(OTHER.node);
+    let ask = |fixture: &mut Fixture, ticket| {
+        fixture.handle(Input::AwaitTakeoverDrain(Ticket(ticket), connection(OTHER)))
+    };
     let over = |ticket, is_complete| [Output::WaitOver { ticket: Ticket(ticket), is_complete }];
-    assert_eq!(ask(&mut bench, 1), [Output::AskPeer(Ticket(1), connection(OTHER))]);
-    assert_eq!(bench.tell(Input::PeerAnswered(Ticket(1), PeerAnswer::Applied(LogIndex(3)))), []);
-    assert_eq!(bench.entry(|_| ()), over(1, true));
-    ask(&mut bench, 2);
-    bench.pass(1800);
-    assert_eq!((bench.turn(), ask(&mut bench, 3)), (over(2, false).into(), over(3, false).into()));
+    assert_eq!(ask(&mut fixture, 1), [Output::AskPeer(Ticket(1), connection(OTHER))]);
+    assert_eq!(fixture.handle(Input::PeerAnswered(Ticket(1), PeerAnswer::Applied(LogIndex(3)))), []);
+    assert_eq!(fixture.entry(|_| ()), over(1, true));
+    ask(&mut fixture, 2);
+    fixture.advance_millis(1800);
+    assert_eq!((fixture.turn(), ask(&mut fixture, 3)), (over(2, false).into(), over(3, false).into()));
 }
 
 #[test]
-fn a_busy_node_may_answer_late_for_a_while() {
-    let mut bench = Bench::led_by(OTHER.node);
+fn session_takeover_retries_a_busy_node_for_a_limited_time() {
+    let mut fixture = Fixture::led_by(OTHER.node);
     let mut ask = |pause, answer| {
-        bench.pass(pause);
-        bench.tell(Input::AwaitTakeoverDrain(Ticket(1), connection(OTHER)));
-        bench.tell(Input::PeerAnswered(Ticket(1), answer)) == [Output::AskAgain(Ticket(1))]
+        fixture.advance_millis(pause);
+        fixture.handle(Input::AwaitTakeoverDrain(Ticket(1), connection(OTHER)));
+        fixture.handle(Input::PeerAnswered(Ticket(1), answer)) == [Output::AskAgain(Ticket(1))]
     };
     assert_eq!(
         [ask(0, PeerAnswer::Busy), ask(9000, PeerAnswer::Late), ask(1000, PeerAnswer::Late)],
@@ -269,8 +273,8 @@ fn a_busy_node_may_answer_late_for_a_while() {
 }
 
 #[test]
-fn a_leader_ends_silent_boots_and_upgrades_when_all_have_been_ready_for_long() {
-    let mut bench = Bench::led_by(OWN.node);
+fn leader_declares_silent_nodes_down_and_upgrades_the_cluster_after_the_wait() {
+    let mut fixture = Fixture::led_by(LOCAL.node);
     let mut check = |milliseconds, silent| {
         let member = |node| MemberReport {
             is_voter: true,
@@ -279,10 +283,10 @@ fn a_leader_ends_silent_boots_and_upgrades_when_all_have_been_ready_for_long() {
             silent: Some(Duration::from_secs(silent)),
             cluster_version: Some(9),
         };
-        bench.pass(milliseconds);
-        let mut outputs =
-            bench.tell(Input::Check(&Report { members: [OWN.node, OTHER.node].map(member).into(), ..led() }));
-        outputs.extend(bench.turn());
+        fixture.advance_millis(milliseconds);
+        let mut outputs = fixture
+            .handle(Input::Check(&Report { members: [LOCAL.node, OTHER.node].map(member).into(), ..led() }));
+        outputs.extend(fixture.turn());
         let down = Segment::Cluster(ClusterCommand::NodeDown(NodeDown { origin: OTHER }));
         let has_down = |output: &Output| matches!(output, Output::Append { batch, .. } if BatchReader::new(batch.clone()).unwrap().flatten().any(|segment| segment == down));
         (outputs.iter().any(has_down), outputs.contains(&Output::Upgrade))
@@ -296,7 +300,7 @@ fn a_leader_ends_silent_boots_and_upgrades_when_all_have_been_ready_for_long() {
 }
 
 #[test]
-fn a_stored_broadcast_keeps_its_message_alive() {
+fn garbage_collection_keeps_the_message_of_an_unfinished_broadcast() {
     use quartet_broker::{Broadcast, Delivery, MessageHandle, NEWEST_CLUSTER_VERSION, Row, RowKey};
     use quartet_codec::rows::{decode_row, put_key, put_row};
     let mut header = Broker::new(1, Settings::default()).freeze().header().clone();
@@ -318,37 +322,37 @@ fn a_stored_broadcast_keeps_its_message_alive() {
 }
 
 #[test]
-fn the_next_broadcast_waits_until_the_last_one_is_spread() {
+fn window_withholds_capacity_until_a_broadcast_is_fully_delivered() {
     let (mut window, mut outputs) = (window::Window::default(), Vec::new());
     let cost = |receivers| WindowCost { receivers, ..WindowCost::default() };
     let since = Moment::START;
     window.push(
         since,
-        Parcel { origin: OWN, count: 1, commands: Default::default(), cost: cost(50_000), steps: 1, since },
+        Parcel { origin: LOCAL, count: 1, commands: Default::default(), cost: cost(50_000), steps: 1, since },
     );
     for (is_broadcasting, freed) in [(true, 49_999), (true, 49_999), (false, 1)] {
-        window.pass(since, CommandNumber(1), is_broadcasting, &mut outputs);
+        window.advance(since, CommandNumber(1), is_broadcasting, &mut outputs);
         assert_eq!(outputs.last(), Some(&Output::Free(cost(freed))));
     }
 }
 
 #[test]
-fn a_checkpoint_is_due_after_much_work_in_few_bytes() {
-    let mut bench = Bench::led_by(OTHER.node);
-    let is_due_after = |bench: &mut Bench, milliseconds| {
-        (0..milliseconds).for_each(|_| drop(bench.entry(|_| ())));
-        bench.tell(Input::Check(&led())).contains(&Output::Checkpoint)
+fn checkpoint_is_due_when_replaying_a_small_log_would_be_slow() {
+    let mut fixture = Fixture::led_by(OTHER.node);
+    let is_due_after = |fixture: &mut Fixture, milliseconds| {
+        (0..milliseconds).for_each(|_| drop(fixture.entry(|_| ())));
+        fixture.handle(Input::Check(&led())).contains(&Output::Checkpoint)
     };
-    assert_eq!([is_due_after(&mut bench, 1000), is_due_after(&mut bench, 500)], [false, true]);
-    bench.tell(Input::CheckpointBegun);
-    assert!(!is_due_after(&mut bench, 1000));
+    assert_eq!([is_due_after(&mut fixture, 1000), is_due_after(&mut fixture, 500)], [false, true]);
+    fixture.handle(Input::CheckpointBegun);
+    assert!(!is_due_after(&mut fixture, 1000));
 }
 
 #[test]
-fn a_leader_rests_until_a_client_or_a_deadline_needs_an_entry() {
+fn idle_leader_proposes_few_entries_until_a_client_sends_a_command() {
     use quartet_broker::{NEWEST_CLUSTER_VERSION, Upgrade, VoteDigest};
-    let mut bench = Bench::led_by(OWN.node);
-    let entries_in = |bench: &mut Bench, seconds: u64| {
+    let mut fixture = Fixture::led_by(LOCAL.node);
+    let entries_in = |fixture: &mut Fixture, seconds: u64| {
         let voter = |node| MemberReport {
             is_voter: true,
             rank: Default::default(),
@@ -357,22 +361,28 @@ fn a_leader_rests_until_a_client_or_a_deadline_needs_an_entry() {
             cluster_version: None,
         };
         let has_entry = |tick: &u64| {
-            bench.pass(500);
+            fixture.advance_millis(500);
             if tick.is_multiple_of(20) {
-                bench.tell(Input::Cluster(&ClusterCommand::VoteDigest(VoteDigest {
-                    node: OWN.node,
+                fixture.handle(Input::Cluster(&ClusterCommand::VoteDigest(VoteDigest {
+                    node: LOCAL.node,
                     index: LogIndex(*tick),
                     digest: 0,
                 })));
             }
-            bench.tell(Input::Check(&Report { members: [OWN.node, OTHER.node].map(voter).into(), ..led() }));
-            bench.turn().iter().any(|output| matches!(output, Output::Append { .. }))
+            fixture.handle(Input::Check(&Report {
+                members: [LOCAL.node, OTHER.node].map(voter).into(),
+                ..led()
+            }));
+            fixture.turn().iter().any(|output| matches!(output, Output::Append { .. }))
         };
         (0..2 * seconds).filter(has_entry).count()
     };
-    assert!(entries_in(&mut bench, 60) >= 15, "nodes of older releases take an old entry for a wrong clock");
-    bench.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }));
-    assert_eq!(entries_in(&mut bench, 300), 10);
-    bench.propose(1);
-    assert_eq!(entries_in(&mut bench, 10), 4, "the command, the vote, and one in four seconds");
+    assert!(
+        entries_in(&mut fixture, 60) >= 15,
+        "nodes of older releases take an old entry for a wrong clock"
+    );
+    fixture.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }));
+    assert_eq!(entries_in(&mut fixture, 300), 10);
+    fixture.propose(1);
+    assert_eq!(entries_in(&mut fixture, 10), 4, "the command, the vote, and one in four seconds");
 }

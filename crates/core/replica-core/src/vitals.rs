@@ -1,4 +1,5 @@
-//! What a leader and a follower tell each other with each heartbeat. It does not pass the log: it has to work when the log does not.
+//! The health data that a leader and a follower exchange with each heartbeat. It bypasses the log, because it is needed when the log is
+//! stuck.
 
 use alloc::collections::BTreeMap;
 use core::time::Duration;
@@ -8,28 +9,28 @@ use quartet_broker::{LogIndex, NodeId, Timestamp};
 use crate::Moment;
 use crate::leader::clock::later;
 
-/// How one node is.
+/// A node's health data, sent with heartbeats and their responses.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Vitals {
-    /// How long entries have lately waited there until they were applied.
+    /// How long log entries have recently waited on the node before they were applied.
     pub lag: Duration,
-    /// How long none of the node's own proposals has been applied, or its calls to the leader have failed.
+    /// How long the node's proposals have made no progress: none was applied, or the leader did not answer.
     pub stall: Duration,
-    /// The node serves clients, and has disk and memory.
+    /// Whether the node serves clients, and has enough disk and memory.
     pub is_fit: bool,
-    /// How long the node has been out of service while its boot is live.
+    /// How long the node has been out of service without having been declared down. Zero while it is healthy.
     pub out_for: Duration,
-    /// From a leader: whether a majority is fit without the node that is told. `None` while that is not known.
+    /// Set by the leader: whether the healthy voters form a majority without the recipient. `None` while that is unknown.
     pub is_spared: Option<bool>,
-    /// The node has lately handed the leadership over for a fault of its own, and does not want it back.
+    /// Whether the node recently gave up the leadership because it was unhealthy, and should not get it back yet.
     pub declines_lead: bool,
-    /// From a leader: the log is to be kept from here on, for a standby.
+    /// Set by the leader: the last log index of the slowest standby. Followers keep the log after this index.
     pub standby_reached: Option<LogIndex>,
     /// The node's wall clock.
     pub wall: Timestamp,
 }
 
-/// The recent vitals of the other members. A release before 0.5.0 has none.
+/// The latest health data of each other member, with the time at which it arrived.
 #[derive(Debug, Default)]
 pub(crate) struct PeerVitals(BTreeMap<NodeId, (Vitals, Moment)>);
 
@@ -46,7 +47,7 @@ impl PeerVitals {
         self.0.get(&node).map(|(vitals, _)| *vitals)
     }
 
-    /// What the wall clock of a node shows by now.
+    /// Estimates a peer's current wall-clock time: its last reported time plus the time since that report.
     pub(crate) fn wall_of(&self, node: NodeId, now: Moment) -> Option<Timestamp> {
         self.0.get(&node).map(|(vitals, heard)| later(vitals.wall, now - *heard))
     }

@@ -1,4 +1,4 @@
-//! The commands that this node has numbered and not yet applied.
+//! The send window: the commands that this node has numbered and not yet applied.
 //!
 //! ```text
 //!   numbers   1 … cursor | cursor+1 … sent  | sent+1 … last
@@ -6,9 +6,9 @@
 //!                        ◄───── rewind ─────┘
 //! ```
 //!
-//! A time-out does not show whether a proposal was committed: a retry without a number could duplicate it, and no retry could lose it. So
-//! only this node's own log shows that a command was applied, never an answer of the leader. Until then a command is kept, even if its
-//! connection has ended. Numbers belong to a boot: when the boot ends, its commands can never be applied, and the window drops them.
+//! A timeout does not show whether a proposal was committed. Retrying without a number could duplicate a command, and not retrying could
+//! lose it. So a command is kept until this node applies it from its own log, even if its connection has ended. No answer of the leader
+//! counts as proof. Numbers belong to a boot: when the boot ends, its commands can never be applied, and the window drops them.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -19,24 +19,26 @@ use quartet_codec::batch::NumberedCommands;
 
 use crate::{Moment, Notice, Output, Parcel, PricedCommands, WindowCost};
 
-/// The time allowed per byte of a large command, as at 4 Mbit/s. The command travels to the leader, and back in its entry.
+/// The transfer time allowed per byte before a command counts as stalled, equal to 4 Mbit/s. A large command needs this time to travel to
+/// the leader, and back in its log entry.
 const BYTE_TIME: Duration = Duration::from_micros(2);
 
-/// The window of one boot.
+/// Numbers this node's commands, and keeps them for resending until they are applied.
 #[derive(Debug, Default)]
 pub(crate) struct Window {
     cursor: u64,
     sent: u64,
     last: u64,
-    /// When the cursor last moved, or began to be waited for.
-    moved: Moment,
+    /// When a command was last applied, or was added to an empty window. Stalls are measured from this time.
+    progressed_at: Moment,
     /// When the commands were last marked for sending again.
     rewound: Moment,
-    /// The command whose time is measured. One at a time, so that the cost does not depend on the size of the window.
+    /// The number and arrival time of the command whose latency is being sampled. Sampling one at a time keeps the cost constant.
     timed: Option<(u64, Moment)>,
-    kept: VecDeque<(PricedCommands, WindowCost)>,
+    segments: VecDeque<(PricedCommands, WindowCost)>,
     bytes: usize,
-    /// One receiver stays under way while the state spreads a broadcast. So the next command that has to go alone waits, and no other.
+    /// 1 while the state is still delivering a broadcast over several entries, and otherwise 0. This many receivers are not yet released to
+    /// the outbox, which delays the next very large broadcast but no smaller command.
     withheld: u64,
 }
 
@@ -45,17 +47,17 @@ fn last_of(PricedCommands { numbered, .. }: &PricedCommands) -> u64 {
 }
 
 impl Window {
-    /// Gives the commands the next numbers.
+    /// Adds a batch of commands to the window, and assigns them the next sequence numbers.
     pub(crate) fn push(&mut self, now: Moment, parcel: Parcel) {
         let Parcel { origin, count, commands, cost, steps, since } = parcel;
         if self.last <= self.cursor {
-            self.moved = now;
+            self.progressed_at = now;
         }
         let first = CommandNumber(self.last + 1);
         self.timed.get_or_insert((first.0, since));
         self.last += u64::from(count);
         self.bytes += commands.len();
-        self.kept.push_back((
+        self.segments.push_back((
             PricedCommands {
                 numbered: NumberedCommands { origin, first, count, commands: commands.freeze() },
                 steps: Some(steps),
@@ -68,24 +70,24 @@ impl Window {
         self.sent < self.last
     }
 
-    /// The next commands to send.
+    /// Returns the next run of unsent commands, and marks them as sent. `None` if all commands were sent.
     pub(crate) fn take_unsent(&mut self) -> Option<PricedCommands> {
-        let at = self.kept.partition_point(|(segment, _)| last_of(segment) <= self.sent);
-        let (PricedCommands { numbered, steps }, _) = self.kept.get(at)?;
+        let at = self.segments.partition_point(|(segment, _)| last_of(segment) <= self.sent);
+        let (PricedCommands { numbered, steps }, _) = self.segments.get(at)?;
         let unsent =
             PricedCommands { numbered: numbered.starting_at(CommandNumber(self.sent + 1)), steps: *steps };
         self.sent = last_of(&unsent);
         Some(unsent)
     }
 
-    /// Marks all commands that are not applied for sending again. Returns whether any was sent.
+    /// Marks all unapplied commands as unsent. Returns whether any of them had already been sent.
     pub(crate) fn rewind(&mut self, now: Moment) -> bool {
         self.rewound = now;
         core::mem::replace(&mut self.sent, self.cursor) > self.cursor
     }
 
-    /// This node has applied all commands up to `cursor`. They are dropped.
-    pub(crate) fn pass(
+    /// Drops the commands up to `cursor`, which this node has applied, and releases their capacity.
+    pub(crate) fn advance(
         &mut self,
         now: Moment,
         CommandNumber(cursor): CommandNumber,
@@ -98,7 +100,7 @@ impl Window {
         if cursor <= self.cursor {
             return;
         }
-        (self.cursor, self.sent, self.moved) = (cursor, self.sent.max(cursor), now);
+        (self.cursor, self.sent, self.progressed_at) = (cursor, self.sent.max(cursor), now);
         if let Some((_, since)) = self.timed.take_if(|(number, _)| *number <= cursor) {
             outputs.push(Output::Notice(Notice::CommandTook(now - since)));
         }
@@ -108,7 +110,7 @@ impl Window {
         outputs.push(Output::Free(freed));
     }
 
-    /// Drops all commands. The next one has the number 1.
+    /// Drops all commands, and restarts the numbering at 1. Returns the capacity that the commands occupied.
     pub(crate) fn clear(&mut self) -> WindowCost {
         core::mem::take(self).drop_up_to(u64::MAX)
     }
@@ -116,7 +118,9 @@ impl Window {
     fn drop_up_to(&mut self, number: u64) -> WindowCost {
         let mut freed =
             WindowCost { receivers: core::mem::take(&mut self.withheld), ..WindowCost::default() };
-        while let Some((segment, cost)) = self.kept.pop_front_if(|(segment, _)| last_of(segment) <= number) {
+        while let Some((segment, cost)) =
+            self.segments.pop_front_if(|(segment, _)| last_of(segment) <= number)
+        {
             self.bytes -= segment.numbered.commands.len();
             freed += cost;
         }
@@ -128,28 +132,28 @@ impl Window {
         CommandNumber(self.last)
     }
 
-    /// The last number that is applied here.
+    /// The number of the last command that this node has applied.
     pub(crate) fn cursor(&self) -> CommandNumber {
         CommandNumber(self.cursor)
     }
 
-    /// Since when no sent command was applied; `None` if none is waiting.
+    /// The time from which the sent commands count as stalled. Resending resets it. `None` if no sent command is waiting to be applied.
     pub(crate) fn stalled_since(&self) -> Option<Moment> {
-        (self.sent > self.cursor).then(|| self.moved.max(self.rewound) + self.travel_time())
+        (self.sent > self.cursor).then(|| self.progressed_at.max(self.rewound) + self.travel_time())
     }
 
-    /// How long no command has been applied, however often they were sent.
+    /// How long commands have been waiting without any being applied. Resending does not reset this time.
     pub(crate) fn stall(&self, now: Moment) -> Duration {
-        if self.last > self.cursor { now - (self.moved + self.travel_time()) } else { Duration::ZERO }
+        if self.last > self.cursor { now - (self.progressed_at + self.travel_time()) } else { Duration::ZERO }
     }
 
     fn travel_time(&self) -> Duration {
-        let bytes = self.kept.front().map_or(0, |(first, _)| first.numbered.commands.len());
+        let bytes = self.segments.front().map_or(0, |(first, _)| first.numbered.commands.len());
         BYTE_TIME * u32::try_from(bytes).unwrap_or(u32::MAX)
     }
 
     /// The number of commands in the window, and their bytes.
-    pub(crate) fn held(&self) -> (u64, u64) {
+    pub(crate) fn size(&self) -> (u64, u64) {
         (self.last.saturating_sub(self.cursor), self.bytes as u64)
     }
 }

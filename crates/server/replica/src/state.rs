@@ -107,7 +107,7 @@ impl Applier {
         };
         let Self { broker, messages, poisoned, hooks, witness, .. } = self;
         let mut host = Process { index, poisoned, hooks, witness, faults: Faults::default() };
-        let applied = apply_entry((broker, messages), (LogIndex(index), content), own, &mut host);
+        let applied = apply_entry(broker, messages, LogIndex(index), content, own, &mut host);
         self.torn |= applied.is_err();
         match applied {
             Ok(mut outcome) => {

@@ -71,7 +71,7 @@ impl SimulatedEntry {
     /// Applies the entry at the node of the boot `own`. With `sees_all`, also returns the effects on all nodes.
     pub(crate) fn apply(
         &self,
-        state: (&mut Broker, &mut MessageStore),
+        (broker, messages): (&mut Broker, &mut MessageStore),
         own: Option<Origin>,
         sees_all: bool,
     ) -> Result<(EntryOutcome, Option<Vec<Effect>>), Finding> {
@@ -80,7 +80,7 @@ impl SimulatedEntry {
             poisoned: self.proposal.as_ref().and_then(|proposal| proposal.poisoned),
             effects: sees_all.then(Vec::new),
         };
-        match apply_entry(state, (self.index, content), own, &mut host) {
+        match apply_entry(broker, messages, self.index, content, own, &mut host) {
             Ok(outcome) if outcome.malformed.is_empty() => Ok((outcome, host.effects)),
             other => Err(Finding::new("every entry decodes", format!("{:?}: {other:?}", self.index))),
         }

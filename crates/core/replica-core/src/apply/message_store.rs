@@ -2,19 +2,19 @@
 //!
 //! ```text
 //!   handles:   … on disk only …          │ … in memory and on disk … │ … being written … │ … in memory only …
-//!                                                                    ▲ written            ▲ due        store ─►
+//!                                                                    ▲ written            ▲ checkpoint_end   store ─►
 //! ```
 //!
-//! Handles count up, so three cursors show where a message is. A checkpoint writes the messages that are still referred to, and deletes
-//! those that were released since the last checkpoint. A message that is stored and released between two checkpoints never touches the
-//! disk. The messages of a checkpoint are fetched in steps. A message that is released before its step is kept for it, so that a
-//! checkpoint has all messages of one log index.
+//! Handles are assigned in ascending order, so three cursors show where a message is. A checkpoint writes the messages that are still
+//! referenced, and deletes the messages that were released since the last checkpoint. A message that is stored and released between two
+//! checkpoints never touches the disk. A checkpoint fetches its messages in steps. If a message is released before it is fetched, the store
+//! keeps it for the checkpoint, which must contain all messages that existed at its log index.
 //!
-//! A new message is a slice of its log entry. Most are released a few entries later, and are never copied. The others get their own
-//! memory when they leave the store or have stayed for a while, so that a small message does not keep a large entry in memory.
+//! A new message is a slice of its log entry's buffer. Most messages are released a few entries later, and are never copied. A message is
+//! copied when it is handed to a connection or has stayed for a while, so that a small message does not keep a large entry in memory.
 //!
-//! Above the memory limit the oldest messages that are on disk leave the memory: those that have waited longest in queues. The task of a
-//! connection reads them back when they are to be sent, never `apply`.
+//! Above the memory limit, the oldest messages that are already on disk are evicted. A connection's task reads an evicted message back when
+//! it is about to send it. `apply` never reads the disk.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -27,27 +27,29 @@ use quartet_codec::message::decode_message;
 use super::unwritten_bytes::UnwrittenBytes;
 use crate::backlog::{BacklogBuffer, UnwrittenMessage};
 
-/// Slices are copied after once or twice this many bytes of further entries. The log keeps as many in memory anyway.
-const SLICES_FOR: usize = 4 << 20;
+/// A message is copied out of its log entry after one to two times this many bytes of later entries. Copying sooner would free nothing,
+/// because the log caches this many bytes anyway.
+const COPY_AFTER_BYTES: usize = 4 << 20;
 
-/// Messages from this size on leave the memory first: one read brings many bytes back.
-const LARGE: u64 = 32 << 10;
+/// Messages of at least this many bytes are evicted first, because they free much memory and cost only one read to load again.
+const LARGE_BYTES: u64 = 32 << 10;
 
-/// They may take this part of the limit.
-const LARGE_PART: u64 = 8;
+/// Large messages are evicted as soon as the store uses more than the memory limit divided by this number.
+const LARGE_LIMIT_DIVISOR: u64 = 8;
 
-/// A checkpoint has a message in the store, in a batch that grows by doubling, and in a memtable.
+/// While a checkpoint writes a message, the message takes up to this many times its size in memory: once in the store, twice in a write
+/// batch that grows by doubling, and once in a memtable.
 const COPIES_WHILE_WRITTEN: u64 = 4;
 
-/// All stored messages. `apply` changes them, a checkpoint fetches from them.
+/// All stored messages, by handle. `apply` adds and releases messages, and checkpoints fetch them to write them to disk.
 #[derive(Debug, Default)]
 pub struct MessageStore {
-    held: PagedMap<u64, Arc<Message>>,
-    /// New messages that are slices of their entries. They belong to no checkpoint yet.
+    owned: PagedMap<u64, Arc<Message>>,
+    /// New messages that still point into the buffers of their log entries. No checkpoint includes them yet.
     slices: PagedMap<u64, Message>,
-    /// Slices below this handle are copied next.
+    /// The next round of copying moves the messages below this handle out of `slices`.
     older_slices: u64,
-    /// Bytes of entries since slices were last copied.
+    /// Bytes of log entries that were applied since messages were last copied out of `slices`.
     entry_bytes: usize,
     bytes: u64,
     /// The handles of the large messages in memory.
@@ -58,34 +60,34 @@ pub struct MessageStore {
     /// Messages below this handle were fetched by the current checkpoint.
     fetched: u64,
     /// Messages below this handle belong to the current checkpoint.
-    due: u64,
-    /// Messages on disk, or in the current checkpoint, that were released since that checkpoint began.
+    checkpoint_end: u64,
+    /// The messages that the next checkpoint deletes from disk: they were released after a checkpoint had included them.
     released: Vec<MessageHandle>,
     /// Messages of the current checkpoint that were released before they were fetched.
-    kept: Vec<(MessageHandle, Arc<Message>)>,
-    /// Items and messages of backlogs. The fields above know nothing of them.
+    released_unfetched: Vec<(MessageHandle, Arc<Message>)>,
+    /// The write buffer for backlogs (the on-disk parts of queues). Its messages are not counted in the other fields.
     pub backlog: BacklogBuffer,
-    /// Guards that a test has removed.
+    /// The bugs that a test has planted, to check that the simulation detects them. Empty in production.
     pub mutants: Mutants,
 }
 
-/// Where a message is.
+/// Where a stored message can be found.
 #[derive(Debug)]
 pub enum MessageLocation {
-    /// In memory.
+    /// The message is in memory.
     Memory(Arc<Message>),
-    /// On disk only, under this handle.
+    /// The message is only on disk, under this handle.
     Disk(MessageHandle),
-    /// Nowhere.
+    /// The store does not have the message.
     Missing,
 }
 
 impl MessageStore {
-    /// The store of a state that was read from disk. All messages below `next` are on disk.
+    /// Creates the store for a state that was loaded from disk. All messages with handles below `next` are on disk.
     #[must_use]
     pub fn on_disk(next: MessageHandle) -> Self {
         let next = next.0;
-        Self { written: next, fetched: next, due: next, ..Self::default() }
+        Self { written: next, fetched: next, checkpoint_end: next, ..Self::default() }
     }
 
     /// Stores a message under a new handle.
@@ -95,13 +97,13 @@ impl MessageStore {
         }
         self.bytes += size(&message);
         self.unwritten.add(size(&message));
-        self.large.extend((size(&message) >= LARGE).then_some(handle.0));
+        self.large.extend((size(&message) >= LARGE_BYTES).then_some(handle.0));
         if let Some(before) = self.slices.insert(handle.0, message) {
             self.bytes -= size(&before);
         }
     }
 
-    /// Stores a copy of a message for backlogs.
+    /// Copies the message `from` into the write buffer for backlogs (on-disk queues), under the handle `to`.
     pub(crate) fn copy(&mut self, from: MessageHandle, to: MessageHandle) {
         match self.slices.get(&from.0) {
             Some(message) => self.backlog.add_message(to.number(), message),
@@ -112,25 +114,27 @@ impl MessageStore {
         }
     }
 
-    /// An entry of `bytes` was applied, and the next message will get the handle `next`.
+    /// Called after each applied entry, with its size in `bytes` and the `next` unused handle. From time to time this copies older messages
+    /// out of their log entries, so that the entries can be freed.
     pub(crate) fn end_entry(&mut self, bytes: usize, next: MessageHandle) {
         self.entry_bytes += bytes;
-        if self.entry_bytes >= SLICES_FOR {
-            self.copy_slices_below(if bytes >= SLICES_FOR { next.0 } else { self.older_slices });
+        if self.entry_bytes >= COPY_AFTER_BYTES {
+            self.copy_slices_below(if bytes >= COPY_AFTER_BYTES { next.0 } else { self.older_slices });
             (self.older_slices, self.entry_bytes) = (next.0, 0);
         }
     }
 
-    /// The memory of the messages that last, and can leave it only after a checkpoint. It includes the copies that writing them needs.
+    /// Bytes of memory for long-lived messages that cannot be evicted until a checkpoint has written them. Includes the temporary copies
+    /// that the checkpoint will make.
     pub fn lasting_bytes(&mut self, now: Timestamp, next: MessageHandle) -> u64 {
-        self.unwritten.lasting(now, next.0) * COPIES_WHILE_WRITTEN
+        self.unwritten.long_lived(now, next.0) * COPIES_WHILE_WRITTEN
     }
 
-    fn forget(&mut self, handle: u64, message: &Message) {
+    fn subtract_size(&mut self, handle: u64, message: &Message) {
         let size = size(message);
         self.bytes -= size;
         self.unwritten.remove(handle, size);
-        if size >= LARGE {
+        if size >= LARGE_BYTES {
             self.large.remove(&handle);
         }
     }
@@ -145,34 +149,34 @@ impl MessageStore {
 
     fn copy_slice(&mut self, handle: u64) {
         if let Some(message) = self.slices.remove(&handle) {
-            self.held.insert(handle, Arc::new(message.detach()));
+            self.owned.insert(handle, Arc::new(message.detach()));
         }
     }
 
     /// Removes a message from the store. Connections that are still sending it keep their reference.
     pub fn release(&mut self, handle: MessageHandle) {
         if let Some(message) = self.slices.remove(&handle.0) {
-            return self.forget(handle.0, &message);
+            return self.subtract_size(handle.0, &message);
         }
-        let held = self.held.remove(&handle.0);
-        if let Some(message) = &held {
-            self.forget(handle.0, message);
+        let owned = self.owned.remove(&handle.0);
+        if let Some(message) = &owned {
+            self.subtract_size(handle.0, message);
         }
-        if handle.0 < self.due {
+        if handle.0 < self.checkpoint_end {
             self.released.push(handle);
             if handle.0 >= self.fetched && !mutant!(self.mutants, ReleasedMessagesNotKept) {
-                self.kept.extend(held.map(|message| (handle, message)));
+                self.released_unfetched.extend(owned.map(|message| (handle, message)));
             }
         }
     }
 
-    /// Like [`get`](Self::get), and all receivers of a message share one copy.
+    /// Like [`get`](Self::get), but first copies the message out of its log entry, so that all receivers share that one copy.
     pub fn share(&mut self, handle: MessageHandle) -> MessageLocation {
         self.copy_slice(handle.0);
         self.get(handle)
     }
 
-    /// Where a message is.
+    /// Looks up a message. Returns the message if it is in memory, and otherwise the handle under which to read it from disk.
     #[must_use]
     pub fn get(&self, handle: MessageHandle) -> MessageLocation {
         if handle.is_in_backlog() {
@@ -183,7 +187,7 @@ impl MessageStore {
                 None => MessageLocation::Disk(handle),
             };
         }
-        match self.held.get(&handle.0) {
+        match self.owned.get(&handle.0) {
             Some(message) => MessageLocation::Memory(Arc::clone(message)),
             None if let Some(slice) = self.slices.get(&handle.0) => {
                 MessageLocation::Memory(Arc::new(slice.detach()))
@@ -193,49 +197,54 @@ impl MessageStore {
         }
     }
 
-    /// Starts a checkpoint with all messages below `next`. Returns the messages that it has to delete on disk.
+    /// Starts a checkpoint of all messages with handles below `next`. Returns the messages that the checkpoint must delete from disk.
     pub fn begin(&mut self, next: MessageHandle) -> Vec<MessageHandle> {
         self.copy_slices_below(next.0);
-        self.due = next.0;
+        self.checkpoint_end = next.0;
         self.unwritten.clear(next.0);
         mem::take(&mut self.released)
     }
 
-    /// Fetches up to `most` messages for the checkpoint, and the released ones that were kept for it. Returns false after the last step.
-    pub fn fetch(&mut self, most: usize, into: &mut Vec<(MessageHandle, Arc<Message>)>) -> bool {
-        into.append(&mut self.kept);
+    /// Appends up to `max` messages of the current checkpoint to `into`, plus any that were released before they could be fetched. Returns
+    /// whether more messages may remain.
+    pub fn fetch(&mut self, max: usize, into: &mut Vec<(MessageHandle, Arc<Message>)>) -> bool {
+        into.append(&mut self.released_unfetched);
         let mut fetched = 0;
-        for (handle, message) in
-            self.held.iter_from(self.fetched).take_while(|(handle, _)| **handle < self.due).take(most)
+        for (handle, message) in self
+            .owned
+            .iter_from(self.fetched)
+            .take_while(|(handle, _)| **handle < self.checkpoint_end)
+            .take(max)
         {
             into.push((MessageHandle(*handle), Arc::clone(message)));
             self.fetched = handle + 1;
             fetched += 1;
         }
-        if fetched < most {
-            self.fetched = self.due;
+        if fetched < max {
+            self.fetched = self.checkpoint_end;
         }
-        self.fetched < self.due
+        self.fetched < self.checkpoint_end
     }
 
-    /// The fetched messages are on disk.
+    /// Records that the checkpoint has written all fetched messages to disk, so they may be evicted.
     pub fn written(&mut self) {
         self.written = self.fetched;
     }
 
-    /// Removes up to `most` messages from memory while they take more than `limit` bytes. They are returned, so that the caller can free
-    /// them without delaying `apply`. Returns none if there is nothing to do.
-    pub fn evict(&mut self, limit: u64, most: usize) -> Vec<Arc<Message>> {
+    /// Evicts up to `max` messages that are already on disk, to bring the store below `limit` bytes. Returns the evicted messages, so that
+    /// the caller can free them without delaying `apply`.
+    pub fn evict(&mut self, limit: u64, max: usize) -> Vec<Arc<Message>> {
         let mut evicted = Vec::new();
-        while self.bytes > limit / LARGE_PART && evicted.len() < most {
-            let oldest = self.held.first_key_value().map(|(handle, _)| handle).filter(|_| self.bytes > limit);
+        while self.bytes > limit / LARGE_LIMIT_DIVISOR && evicted.len() < max {
+            let oldest =
+                self.owned.first_key_value().map(|(handle, _)| handle).filter(|_| self.bytes > limit);
             let is_written =
                 |handle: &u64| *handle < self.written || mutant!(self.mutants, EvictedBeforeWritten);
             let Some(handle) = self.large.first().into_iter().chain(oldest).copied().find(is_written) else {
                 break;
             };
-            let Some(message) = self.held.remove(&handle) else { break };
-            self.forget(handle, &message);
+            let Some(message) = self.owned.remove(&handle) else { break };
+            self.subtract_size(handle, &message);
             evicted.push(message);
         }
         evicted
@@ -244,16 +253,16 @@ impl MessageStore {
     /// The number of messages in memory.
     #[must_use]
     pub fn count(&self) -> u64 {
-        (self.held.len() + self.slices.len()) as u64
+        (self.owned.len() + self.slices.len()) as u64
     }
 
-    /// Bytes of the messages' payloads, properties and topics.
+    /// The size of the messages in memory: bytes of payloads, properties and topics.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Messages that the next checkpoint deletes.
+    /// The number of messages that the next checkpoint deletes from disk.
     #[must_use]
     pub fn to_delete(&self) -> usize {
         self.released.len()
@@ -297,16 +306,16 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_stays_or_is_sent_does_not_keep_its_entry_in_memory() {
+    fn long_lived_or_sent_message_does_not_keep_its_log_entry_in_memory() {
         let (mut store, entry) = (MessageStore::default(), Bytes::from(vec![7; 1000]));
         let slice = || Message { payload: entry.slice(..3), ..message("") };
         store.store(MessageHandle(1), slice());
         store.end_entry(1000, MessageHandle(2));
         assert!(!entry.is_unique(), "it is not copied at once");
-        (0..4).for_each(|_| store.end_entry(SLICES_FOR / 2, MessageHandle(2)));
+        (0..4).for_each(|_| store.end_entry(COPY_AFTER_BYTES / 2, MessageHandle(2)));
         assert!(entry.is_unique());
         store.store(MessageHandle(2), slice());
-        store.end_entry(SLICES_FOR, MessageHandle(3));
+        store.end_entry(COPY_AFTER_BYTES, MessageHandle(3));
         assert!(entry.is_unique(), "a large entry is freed at once");
         store.store(MessageHandle(3), slice());
         let sent = store.share(MessageHandle(3));
@@ -315,14 +324,14 @@ mod tests {
     }
 
     #[test]
-    fn a_checkpoint_has_exactly_the_messages_of_its_index() {
+    fn checkpoint_contains_exactly_the_messages_stored_when_it_began() {
         let mut store = store(1..=6);
         store.release(MessageHandle(2));
         assert_eq!(store.begin(MessageHandle(7)), [], "it was never on disk");
         let mut fetched = Vec::new();
         assert!(store.fetch(2, &mut fetched));
         assert_eq!(handles(&fetched), [1, 3]);
-        // While the rest is fetched: messages are released before and after their step, or stored too late.
+        // During the checkpoint, 1 is released after it was fetched and 5 before. 7 and 8 are too new for this checkpoint.
         store.release(MessageHandle(1));
         store.release(MessageHandle(5));
         store.store(MessageHandle(7), message("other"));
@@ -338,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn only_messages_on_disk_leave_the_memory_and_the_oldest_first() {
+    fn eviction_removes_only_written_messages_oldest_first() {
         let mut store = store(1..=6);
         assert_eq!((store.count(), store.bytes()), (6, 24));
         assert!(store.evict(0, 10).is_empty(), "nothing is on disk yet");
@@ -350,11 +359,11 @@ mod tests {
         assert!(matches!(store.get(MessageHandle(2)), MessageLocation::Disk(_)));
         assert!(matches!(store.get(MessageHandle(3)), MessageLocation::Memory(_)));
         assert_eq!(store.evict(12, 2).len(), 1, "until the limit");
-        assert_eq!(store.evict(0, 10).len(), 1, "not those that are in memory alone");
+        assert_eq!(store.evict(0, 10).len(), 1, "unwritten messages stay in memory");
         assert!(matches!(store.get(MessageHandle(5)), MessageLocation::Memory(_)));
         assert!(matches!(store.get(MessageHandle(7)), MessageLocation::Missing));
         store.release(MessageHandle(2));
-        assert_eq!(store.to_delete(), 1, "its row goes with the next checkpoint");
+        assert_eq!(store.to_delete(), 1, "the next checkpoint deletes its row");
         let read = MessageStore::on_disk(MessageHandle(9));
         assert!(matches!(read.get(MessageHandle(8)), MessageLocation::Disk(_)));
         assert!(matches!(read.get(MessageHandle(9)), MessageLocation::Missing));

@@ -1,4 +1,4 @@
-//! What one entry means for this node.
+//! The result of applying one log entry: what this node has to send, close, count and report.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -15,43 +15,44 @@ use super::ClientWarning;
 /// The effects of one entry on this node.
 #[derive(Debug, Default)]
 pub struct EntryOutcome {
-    /// Packets and closes for this node's connections, in order.
+    /// The packets to send and the connections to close on this node, in order.
     pub deliveries: Vec<ConnectionEffect>,
-    /// Changes of the published routes, in order.
+    /// Changes to the routing table for QoS 0 messages that bypass the log, in order.
     pub routes: Vec<RouteChange>,
-    /// The entry has a gap in this node's own stream.
+    /// Whether commands of this node were dropped because an earlier command number is missing. The node must then resend them.
     pub own_gap: bool,
-    /// The entry has a QoS 0 message of one of this node's connections.
+    /// Whether the entry has routed a QoS 0 message that was published on this node.
     pub own_qos0: bool,
     /// Publisher and topic of the entry's QoS 0 messages from other nodes.
     pub peers_qos0: Vec<(ConnectionId, Topic)>,
-    /// The ACL, if the entry changed it, or the groups of a user with sessions.
+    /// The current ACL, if the entry changed either the ACL or the groups of a user who has sessions. Otherwise `None`.
     pub access: Option<AccessState>,
     /// Clients whose sessions an operator has ended.
     pub ended: Vec<Utf8String>,
     /// Warnings about clients for this node's operator.
     pub warnings: Vec<ClientWarning>,
-    /// Messages that receivers will never get.
+    /// Messages that will never be delivered, as (receiver, reason, number of messages).
     pub missed: Vec<(Receiver, Undelivered, u64)>,
-    /// Position and node of commands that do not decode. A node with the same format wrote them, so it is a bug. All nodes skip them.
+    /// Commands that could not be decoded, as (position in the entry, proposing node, error). All nodes skip such a command. Only a bug can
+    /// cause this, because the proposing node uses the same format.
     pub malformed: Vec<(u32, NodeId, Malformed)>,
-    /// Internal faults that the broker found in its accounts.
+    /// Inconsistencies that the broker found in its own bookkeeping. Each is a bug.
     pub faults: Faults,
 
-    /// What became of the entry's commands.
+    /// How many of the entry's commands were applied or skipped.
     pub tally: Tally,
 }
 
-/// Counts of one entry.
+/// Counts of the commands and deliveries of one log entry, for the metrics.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Tally {
     /// Commands that were applied.
     pub applied: u64,
-    /// Numbered commands that were applied before.
+    /// Commands that were skipped as duplicates, because their number was already applied.
     pub repeated: u64,
-    /// Segments behind a missing command.
+    /// Segments (runs of commands from one node) that were dropped because an earlier command is missing.
     pub gaps: u64,
-    /// Segments of boots that are over or unknown.
+    /// Segments (runs of commands from one node) that were dropped because the node's boot has ended or is unknown.
     pub not_alive: u64,
     /// Commands that are skipped because they panic.
     pub poisoned: u64,
@@ -68,7 +69,7 @@ pub enum ConnectionEffect {
     Send {
         /// The serial number of the connection.
         to: u64,
-        /// The packet.
+        /// The packet to send.
         packet: ServerPacket,
         /// The message of a PUBLISH.
         content: DeliveryContent,
@@ -77,7 +78,7 @@ pub enum ConnectionEffect {
     Close {
         /// The serial number of the connection.
         connection: u64,
-        /// The reason.
+        /// Why the connection is closed.
         reason: CloseReason,
     },
 }

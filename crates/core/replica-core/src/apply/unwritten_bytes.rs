@@ -1,13 +1,15 @@
-//! The bytes of the messages that no checkpoint has written, by their age. Only those that last are worth a checkpoint.
+//! Counts the bytes of the messages that are not on disk yet, by age. Only long-lived messages should trigger a checkpoint, because the
+//! others are released before writing them would pay off.
 
 use quartet_broker::Timestamp;
 
-/// A message that is not acknowledged within one or two such spans, in milliseconds, has a slow receiver or is retained.
+/// The length of one age bucket, in milliseconds. A message that is still stored after one or two such spans counts as long-lived: it has a
+/// slow receiver or is retained.
 const SPAN: u64 = 300;
 
 #[derive(Debug, Default)]
 pub(super) struct UnwrittenBytes {
-    /// The first handle and the bytes of the present span, of the one before it, and of all earlier ones.
+    /// Three age buckets, each as (first message handle, bytes): the current time span, the previous span, and everything older.
     ages: [(u64, u64); 3],
     span_ends: u64,
 }
@@ -23,12 +25,12 @@ impl UnwrittenBytes {
         }
     }
 
-    /// A checkpoint takes all messages below the handle `next`.
+    /// Resets the counts when a checkpoint starts to write all messages below the handle `next`.
     pub(super) fn clear(&mut self, next: u64) {
         self.ages = [(next, 0); 3];
     }
 
-    pub(super) fn lasting(&mut self, now: Timestamp, next: u64) -> u64 {
+    pub(super) fn long_lived(&mut self, now: Timestamp, next: u64) -> u64 {
         if now.0 >= self.span_ends {
             let [young, middle, old] = self.ages;
             (self.ages, self.span_ends) = ([(next, 0), young, (old.0, old.1 + middle.1)], now.0 + SPAN);
@@ -42,14 +44,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_messages_that_stay_count() {
+    fn unwritten_bytes_count_only_long_lived_messages() {
         let mut bytes = UnwrittenBytes::default();
         [10, 200].into_iter().for_each(|size| bytes.add(size));
-        assert_eq!(bytes.lasting(Timestamp(0), 2), 0);
+        assert_eq!(bytes.long_lived(Timestamp(0), 2), 0);
         bytes.remove(0, 10);
         bytes.add(3000);
-        assert_eq!([SPAN - 1, SPAN].map(|now| bytes.lasting(Timestamp(now), 3)), [0, 200]);
+        assert_eq!([SPAN - 1, SPAN].map(|now| bytes.long_lived(Timestamp(now), 3)), [0, 200]);
         bytes.clear(3);
-        assert_eq!(bytes.lasting(Timestamp(2000), 3), 0);
+        assert_eq!(bytes.long_lived(Timestamp(2000), 3), 0);
     }
 }

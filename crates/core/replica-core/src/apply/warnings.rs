@@ -1,4 +1,5 @@
-//! Finds a PUBLISH that was dropped, was a repetition, or had a held identifier. Its client gets no error, so the operator is warned.
+//! Detects a PUBLISH that was denied, was a duplicate, or reused a packet identifier that was still in use. The client gets no error in
+//! these cases, so the operator is warned.
 
 use quartet_broker::{Broker, ConnectionCommand, ConnectionId, Origin};
 use quartet_packet::{Topic, Utf8String};
@@ -15,17 +16,17 @@ pub struct ClientWarning {
 /// Why there is a warning.
 #[derive(Debug)]
 pub enum WarningCause {
-    /// The client sent the message again after its PUBREL, and it was recognised.
+    /// The client sent the message again after its PUBREL, and the broker recognised the duplicate.
     Repetition,
-    /// The message is new, and its identifier was held for an earlier message.
+    /// The message is new, but its packet identifier was still in use for an earlier message.
     HeldIdentifier,
     /// The message was acknowledged and dropped, since the client may not publish to this topic.
     Denied(Topic),
-    /// The same for a delayed message, when it was due.
+    /// A delayed message was dropped when it became due, because its client may no longer publish to this topic.
     DelayedDenied(Topic),
 }
 
-/// A PUBLISH of this node before it is applied. The broker's counters show afterwards whether there is a warning.
+/// A local client's PUBLISH, with the broker's counters from before it was applied. A counter that has risen afterwards causes a warning.
 pub(crate) struct WatchedPublish {
     connection: ConnectionId,
     topic: Topic,
@@ -50,11 +51,11 @@ impl PublishCounts {
 }
 
 impl WatchedPublish {
-    /// `None` for other commands, and for those of other nodes.
-    pub(crate) fn new(command: &ConnectionCommand, own: Option<Origin>, broker: &Broker) -> Option<Self> {
+    /// Records the counters before `command` is applied. Returns `None` unless the command is a PUBLISH from a client of this node.
+    pub(crate) fn new(command: &ConnectionCommand, local: Option<Origin>, broker: &Broker) -> Option<Self> {
         let ConnectionCommand::Publish(publish) = command else { return None };
-        let is_own = own == Some(publish.connection.origin());
-        is_own.then(|| Self {
+        let is_local = local == Some(publish.connection.origin());
+        is_local.then(|| Self {
             connection: publish.connection,
             topic: publish.message.topic.clone(),
             before: PublishCounts::of(broker),

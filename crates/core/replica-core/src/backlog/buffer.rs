@@ -1,4 +1,4 @@
-//! [`BacklogBuffer`]: the items and messages of backlogs that no checkpoint has written yet.
+//! [`BacklogBuffer`]: the write buffer for backlogs (the on-disk parts of queues). Each checkpoint flushes it.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -12,50 +12,50 @@ use quartet_codec::message::encode_message;
 
 use super::Piece;
 
-/// Most items of one piece, about 4 KiB. A refill reads whole pieces.
-const PIECE_ITEMS: u32 = 1024;
+/// The maximum number of queue items in one piece (one stored row), about 4 KiB. Pieces are kept small because they are read whole.
+const MAX_PIECE_ITEMS: u32 = 1024;
 
-/// Messages are encoded into blocks of this size, so that each costs no allocation.
+/// Messages are encoded into shared blocks of this many bytes, to avoid one allocation per message.
 const BLOCK_BYTES: usize = 64 << 10;
 
-/// Memory of a piece or a message beside its bytes.
+/// The memory overhead of one buffered piece and of one buffered message, in bytes.
 const PIECE_COST: usize = 128;
 const MESSAGE_COST: usize = size_of::<(u64, UnwrittenMessage)>();
 
-/// A message that waits for its checkpoint.
+/// A buffered message that the next checkpoint writes to disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UnwrittenMessage {
     /// The message as [`encode_message`] writes it.
     Encoded(Bytes),
-    /// A copy of this message, which is on disk when the checkpoint begins.
+    /// A copy of the message with this handle. The checkpoint reads the original from disk.
     CopyOf(MessageHandle),
 }
 
-/// What one checkpoint writes.
+/// The queue items and messages that one checkpoint writes to disk.
 #[derive(Debug, Default)]
 pub struct UnwrittenBacklog {
-    /// The last piece of each backlog, with its last place.
+    /// For each backlog id, the piece (row of items) that is still being filled, with the position of its last item.
     open: PagedMap<u64, (u64, PieceWriter)>,
-    /// Full pieces, by their last place.
+    /// The encoded pieces (rows of items) that are full, keyed by backlog and by the position of their last item.
     full: BTreeMap<(BacklogId, u64), Bytes>,
-    /// Ascending by number.
+    /// The messages with their numbers, in ascending order.
     messages: Vec<(u64, UnwrittenMessage)>,
     bytes: usize,
 }
 
-/// The backlog items and messages that no checkpoint has written yet. The buffer's size is bounded by checkpoints, which the member asks
-/// for (`Config::backlog_bytes`).
+/// The write buffer for backlogs (the on-disk parts of queues). Its size is bounded because the member requests a checkpoint when the
+/// buffer reaches `Config::backlog_bytes`.
 #[derive(Debug, Default)]
 pub struct BacklogBuffer {
     next: UnwrittenBacklog,
     writing: Option<Arc<UnwrittenBacklog>>,
     block: BytesMut,
-    /// Guards that a test has removed.
+    /// The bugs that a test has planted, to check that the simulation detects them. Empty in production.
     pub mutants: Mutants,
 }
 
 impl UnwrittenBacklog {
-    /// Key and value of each piece.
+    /// The database key and value of each piece (row of items) to write.
     pub fn pieces(&self) -> impl Iterator<Item = ([u8; 17], Bytes)> {
         let full =
             self.full.iter().map(|((backlog, last), value)| (piece_key(*backlog, *last), value.clone()));
@@ -76,39 +76,39 @@ impl UnwrittenBacklog {
         Some(&self.messages[at].1)
     }
 
-    /// The backlog's first piece that ends at this place or later.
-    fn piece(&self, backlog: BacklogId, place: u64) -> Option<Piece> {
-        let full = self.full.range((backlog, place)..=(backlog, u64::MAX)).next();
-        let open = || self.open.get(&backlog.0).filter(|(last, _)| place <= *last);
+    /// Returns the backlog's first piece (row of items) that ends at or after `position`.
+    fn piece(&self, backlog: BacklogId, position: u64) -> Option<Piece> {
+        let full = self.full.range((backlog, position)..=(backlog, u64::MAX)).next();
+        let open = || self.open.get(&backlog.0).filter(|(last, _)| position <= *last);
         full.map(|((_, last), value)| Piece { last: *last, value: value.clone() })
             .or_else(|| open().map(|(last, piece)| Piece { last: *last, value: piece.value() }))
     }
 }
 
 impl BacklogBuffer {
-    /// Adds the next item of a backlog.
-    pub fn add_item(&mut self, backlog: BacklogId, place: u64, item: &Delivery) {
+    /// Appends an item to a backlog. `position` must follow the position of the previous item.
+    pub fn add_item(&mut self, backlog: BacklogId, position: u64, item: &Delivery) {
         let next = &mut self.next;
         let Some((last, piece)) = next.open.get_mut(&backlog.0) else {
             let mut piece = PieceWriter::default();
             next.bytes += PIECE_COST + piece.push(item);
-            next.open.insert(backlog.0, (place, piece));
+            next.open.insert(backlog.0, (position, piece));
             return;
         };
-        if piece.count() == PIECE_ITEMS {
+        if piece.count() == MAX_PIECE_ITEMS {
             next.full.insert((backlog, *last), mem::take(piece).value());
             next.bytes += PIECE_COST;
         }
-        *last = place;
+        *last = position;
         next.bytes += piece.push(item);
     }
 
-    /// Adds a message, whose number is above all earlier ones.
+    /// Buffers a message. `number` must be higher than the numbers of all earlier messages.
     pub fn add_message(&mut self, number: u64, message: &Message) {
-        // Its flags and lengths have 24 bytes at most, and a publisher 262 more.
-        let most = message.size() as usize + 24 + message.published_by.as_ref().map_or(0, |_| 262);
-        if self.block.capacity() < most {
-            self.block = BytesMut::with_capacity(most.max(BLOCK_BYTES));
+        // The encoding adds at most 24 bytes for flags and lengths, and 262 bytes for the publisher's identity.
+        let max = message.size() as usize + 24 + message.published_by.as_ref().map_or(0, |_| 262);
+        if self.block.capacity() < max {
+            self.block = BytesMut::with_capacity(max.max(BLOCK_BYTES));
         }
         encode_message(message, &mut self.block);
         self.next.bytes += self.block.len() + MESSAGE_COST;
@@ -117,29 +117,30 @@ impl BacklogBuffer {
 
     /// Adds a copy of a message that is not in memory.
     pub(crate) fn add_copy(&mut self, number: u64, of: MessageHandle) {
-        // A copy that the same checkpoint writes is not on disk when it begins.
+        // If the original is buffered for the same checkpoint, that checkpoint cannot read it from disk. So clone it here.
         let earlier = self.next.message(of.number()).filter(|_| of.is_in_backlog()).cloned();
         self.next.bytes += MESSAGE_COST;
         self.next.messages.push((number, earlier.unwrap_or(UnwrittenMessage::CopyOf(of))));
     }
 
-    /// A message that is not on disk yet.
+    /// Looks up a buffered message by its number. Returns `None` once the message has been written to disk.
     #[must_use]
     pub fn message(&self, number: u64) -> Option<&UnwrittenMessage> {
         self.next.message(number).or_else(|| self.writing.as_ref()?.message(number))
     }
 
-    /// The first piece in memory that ends at this place or later. If it begins later, the place is on disk.
+    /// Returns the first buffered piece (row of items) that ends at or after `position`. If that piece also starts after `position`, the
+    /// wanted item is on disk.
     #[must_use]
-    pub fn piece(&self, backlog: BacklogId, place: u64) -> Option<Piece> {
+    pub fn piece(&self, backlog: BacklogId, position: u64) -> Option<Piece> {
         self.writing
             .as_ref()
-            .and_then(|writing| writing.piece(backlog, place))
-            .or_else(|| self.next.piece(backlog, place))
+            .and_then(|writing| writing.piece(backlog, position))
+            .or_else(|| self.next.piece(backlog, position))
     }
 
-    /// The memory of what the next checkpoint writes, beyond one empty piece for each session of the state. Otherwise each message to
-    /// a large fleet would need a checkpoint of its own.
+    /// The size of the buffer in bytes, for deciding when a checkpoint is due. The overhead of one piece per session is not counted:
+    /// otherwise every message to a large fleet of clients would trigger a checkpoint.
     #[must_use]
     pub fn bytes(&self, broker: &Broker) -> u64 {
         (self.next.bytes - PIECE_COST * self.grown().min(broker.receivers().session_count())) as u64
@@ -151,14 +152,15 @@ impl BacklogBuffer {
         self.next.open.len()
     }
 
-    /// A checkpoint begins. What it has to write stays readable here until [`written`](Self::written).
+    /// Starts a checkpoint, and returns the data to write. The data stays readable in this buffer until [`written`](Self::written) is
+    /// called.
     pub fn begin(&mut self) -> Arc<UnwrittenBacklog> {
         let unwritten = Arc::new(mem::take(&mut self.next));
         self.writing = (!mutant!(self.mutants, BacklogFreedBeforeWritten)).then(|| Arc::clone(&unwritten));
         unwritten
     }
 
-    /// The checkpoint is on disk.
+    /// Frees the buffered data that the checkpoint has now written to disk.
     pub fn written(&mut self) {
         self.writing = None;
     }

@@ -1,19 +1,19 @@
-//! The leader reads delayed messages and dead jobs when they are due, and proposes them.
+//! When delayed messages and dead letters of work queues are due, the leader reads them from disk and proposes to publish them.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use quartet_broker::{Broker, DueMessage, MessageHandle, PublishDue};
 
-use super::AGAIN;
+use super::RETRY_INTERVAL;
 use super::source::BacklogSource;
 use crate::Moment;
 
-/// Most messages of one command, and the bytes after which no other is added. They bound how long its entry delays other clients.
-const MESSAGES: usize = 128;
-const BYTES: u64 = 1 << 20;
+/// A `PublishDue` command is full at this many messages or bytes. The limits bound how long its log entry delays other clients.
+const MAX_MESSAGES: usize = 128;
+const MAX_BYTES: u64 = 1 << 20;
 
-/// Reads the due messages. A message that cannot be read now is left out, and holds up no other.
+/// Reads the due messages. A message that cannot be read now is skipped, so that it does not block the others.
 pub(super) fn read_due<S: BacklogSource>(
     due: Vec<DueMessage>,
     source: &mut S,
@@ -25,34 +25,37 @@ pub(super) fn read_due<S: BacklogSource>(
     Ok(PublishDue { messages })
 }
 
-/// One command at a time, so that messages keep their order.
+/// The progress of the leader's current read of due messages. Only one read is in progress at a time, so that messages keep their order.
 #[derive(Debug, Default)]
-pub(super) enum DueTurn {
+pub(super) enum DueRead {
     #[default]
-    Free,
+    Idle,
     Reading,
-    /// With the first message of the command, if it has one.
+    /// The `PublishDue` command was proposed at this time. It counts as applied once its first message, named here, is no longer due.
     Proposed(Option<MessageHandle>, Moment),
 }
 
-impl DueTurn {
-    /// What has to be read after an entry.
-    pub(super) fn follow(&mut self, now: Moment, broker: &Broker) -> Vec<DueMessage> {
-        let waits =
-            |handle| broker.disk_reads().due_messages().take(2 * MESSAGES).any(|due| due.handle == handle);
+impl DueRead {
+    /// Returns the due messages to read now. Returns none while the previous read is still running or waiting to be applied.
+    pub(super) fn next_reads(&mut self, now: Moment, broker: &Broker) -> Vec<DueMessage> {
+        let waits = |handle| {
+            broker.disk_reads().due_messages().take(2 * MAX_MESSAGES).any(|due| due.handle == handle)
+        };
         match *self {
             Self::Reading => return Vec::new(),
-            Self::Proposed(first, at) if now - at < AGAIN && first.is_none_or(waits) => return Vec::new(),
-            Self::Free | Self::Proposed(..) => {}
+            Self::Proposed(first, at) if now - at < RETRY_INTERVAL && first.is_none_or(waits) => {
+                return Vec::new();
+            }
+            Self::Idle | Self::Proposed(..) => {}
         }
         let mut bytes = 0;
-        let fits = |due: &DueMessage| (bytes < BYTES, bytes += u64::from(due.size)).0;
-        let due = Vec::from_iter(broker.disk_reads().due_messages().take(MESSAGES).take_while(fits));
-        *self = if due.is_empty() { Self::Free } else { Self::Reading };
+        let fits = |due: &DueMessage| (bytes < MAX_BYTES, bytes += u64::from(due.size)).0;
+        let due = Vec::from_iter(broker.disk_reads().due_messages().take(MAX_MESSAGES).take_while(fits));
+        *self = if due.is_empty() { Self::Idle } else { Self::Reading };
         due
     }
 
-    pub(super) fn read(&mut self, now: Moment, command: &PublishDue) {
+    pub(super) fn finish_read(&mut self, now: Moment, command: &PublishDue) {
         *self = Self::Proposed(command.messages.first().map(|(_, handle, _)| *handle), now);
     }
 }

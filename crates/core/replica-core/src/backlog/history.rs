@@ -1,7 +1,7 @@
-//! The leader looks through a stream for the messages that a reader wants, in short steps.
+//! The leader searches a stream for the stored messages that a reader has asked for. A search runs in short steps.
 //!
-//! An item has the signature of its topic, so most items are ruled out without their messages. Of the others, one message is read for
-//! each topic.
+//! Each item of a stream carries a signature (a short hash) of its topic, so most items are ruled out without reading their messages. For
+//! the remaining items, the search reads one message per topic to check the topic against the reader's filter.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -16,89 +16,93 @@ use quartet_codec::backlog::sift_piece;
 use quartet_packet::TopicFilter;
 use roaring::RoaringTreemap;
 
-use super::AGAIN;
-use super::source::{BacklogSource, items_around, piece_around};
+use super::RETRY_INTERVAL;
+use super::source::{BacklogSource, decode_piece_containing, piece_containing};
 use crate::Moment;
 
-/// The work of one step, in items: about 10 ms. A message that is read counts as [`MESSAGE_COST`] items.
-const STEP: u64 = 256 << 10;
+/// The number of stream items that one search step may examine, which takes about 10 ms. Reading a message counts as [`MESSAGE_COST`]
+/// items.
+const STEP_BUDGET: u64 = 256 << 10;
 const MESSAGE_COST: u64 = 128;
 
-/// Searches that run at once, and those that are not applied yet. They bound the cores and the part of an entry that readers take.
-const RUNNING: usize = 2;
-const UNDER_WAY: usize = 8;
+/// The maximum number of searches that run at once, and of searches that are started but not yet applied. The first limits the CPU that
+/// stream readers use, and the second their share of a log entry.
+const MAX_RUNNING: usize = 2;
+const MAX_IN_FLIGHT: usize = 8;
 
-/// Most topics that one search remembers, and that all remember between their steps. Each takes about 30 bytes.
-const TOPICS: usize = 1 << 20;
-const ALL_TOPICS: usize = 4 << 20;
+/// The maximum number of topics cached by one search, and by all paused searches together. Each topic takes about 30 bytes.
+const MAX_TOPICS: usize = 1 << 20;
+const MAX_TOTAL_TOPICS: usize = 4 << 20;
 
-/// One step for one reader.
+/// A search of a stream for one reader. Each run performs one step of bounded work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Search {
     request: HistoryRequest,
     signatures: SignatureFilter,
-    /// Positions without items, ascending.
+    /// The ranges of stream positions that have no items, in ascending order.
     gaps: Vec<Range<u64>>,
     findings: Findings,
-    /// The work that is left for this step.
-    work: u64,
+    /// How many more items the current step may examine.
+    budget: u64,
 }
 
-/// What earlier steps have found out.
+/// The results that a search carries from one step to the next.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Findings {
-    /// `None` for a topic that the filter does not match. Else how many of its last messages are chosen.
+    /// The topics seen so far. The value is `None` if the filter does not match the topic, and otherwise the number of the topic's messages
+    /// in `chosen`.
     topics: BTreeMap<TopicSignature, Option<u32>>,
-    /// For the last ones of each topic: their positions, among so many before the end.
+    /// If the reader wants the last N messages of each topic: the positions of those messages, as found in the final `looked_back`
+    /// positions of the range.
     chosen: RoaringTreemap,
     looked_back: u64,
 }
 
 impl Search {
-    /// Takes the step.
+    /// Runs one step of the search. Returns the messages found, and the range of positions that the step has covered.
     pub(super) fn run<S: BacklogSource>(&mut self, source: &mut S) -> Result<History, S::Error> {
         let (mut request, mut items) = (self.request.clone(), Vec::new());
         let until = request.unread.end;
         request.unread.end = match request.last {
-            0 => self.look_ahead(source, &mut items)?,
-            _ if self.look_back(source)? => self.take_chosen(source, &mut items)?,
+            0 => self.scan_forwards(source, &mut items)?,
+            _ if self.scan_backwards(source)? => self.take_chosen(source, &mut items)?,
             _ => request.unread.start,
         };
         Ok(History { request, until, items })
     }
 
-    /// Returns the position at which it has stopped.
-    fn look_ahead<S: BacklogSource>(
+    /// Scans the stream forwards, and adds matching items to `found`. Returns the position at which the next step continues.
+    fn scan_forwards<S: BacklogSource>(
         &mut self,
         source: &mut S,
         found: &mut Vec<Delivery>,
     ) -> Result<u64, S::Error> {
-        let (mut place, end) = (self.past_gaps(self.skip_earlier(source)?), self.request.unread.end);
+        let (mut position, end) = (self.past_gaps(self.skip_earlier(source)?), self.request.unread.end);
         let count = self.request.count;
-        while place < end
-            && self.work > 0
+        while position < end
+            && self.budget > 0
             && (found.len() as u64) < count
-            && let Some(piece) = piece_around(source, self.request.backlog, place)?
+            && let Some(piece) = piece_containing(source, self.request.backlog, position)?
         {
-            let places = place..end.min(piece.last + 1);
+            let positions = position..end.min(piece.last + 1);
             let items = sift_piece(piece.last, piece.value, &self.signatures)?;
-            for (place, item) in items.into_iter().filter(|(place, _)| places.contains(place)) {
+            for (position, item) in items.into_iter().filter(|(position, _)| positions.contains(position)) {
                 if found.len() as u64 == count {
-                    return Ok(place);
+                    return Ok(position);
                 }
-                match self.wants(&item, source)? {
-                    Some(true) => found.push(Delivery { mark: Mark::Position(place), ..item }),
+                match self.is_match(&item, source)? {
+                    Some(true) => found.push(Delivery { mark: Mark::Position(position), ..item }),
                     Some(false) => {}
-                    None => return Ok(place),
+                    None => return Ok(position),
                 }
             }
-            self.work = self.work.saturating_sub(places.end - places.start);
-            place = self.past_gaps(places.end);
+            self.budget = self.budget.saturating_sub(positions.end - positions.start);
+            position = self.past_gaps(positions.end);
         }
-        Ok(place)
+        Ok(position)
     }
 
-    /// The first position from this one on that is in no gap, or the end of the request.
+    /// Returns the first position at or after `position` that is not in a gap, but at most the end of the requested range.
     fn past_gaps(&self, position: u64) -> u64 {
         self.gaps
             .iter()
@@ -106,20 +110,20 @@ impl Search {
             .min(self.request.unread.end)
     }
 
-    /// The end of a range without the gaps that it ends with.
+    /// Moves the exclusive `end` of a range back until the range no longer ends in a gap.
     fn before_gaps(&self, end: u64) -> u64 {
         self.gaps
             .iter()
             .rfold(end, |end, gap| if gap.start < end && end <= gap.end { gap.start } else { end })
     }
 
-    /// A position before which all messages are too early. Times ascend, so it halves the range.
+    /// Returns a position before which all messages are older than the request's `since`. Times ascend, so this is a binary search.
     fn skip_earlier<S: BacklogSource>(&self, source: &mut S) -> Result<u64, S::Error> {
         let HistoryRequest { backlog, since, ref unread, .. } = self.request;
         let (mut low, mut high, mut probe) = (unread.start, unread.end, self.past_gaps(unread.start));
         while since.0 > 0
             && low < high
-            && let Some((first, items)) = items_around(source, backlog, probe)?
+            && let Some((first, items)) = decode_piece_containing(source, backlog, probe)?
         {
             match items.last().is_some_and(|last| last.link_time < since) {
                 true => low = high.min(first + items.len() as u64),
@@ -131,16 +135,18 @@ impl Search {
         Ok(low)
     }
 
-    /// Chooses the last ones of each topic, from the end. Returns whether that is complete.
-    fn look_back<S: BacklogSource>(&mut self, source: &mut S) -> Result<bool, S::Error> {
+    /// Scans the stream backwards to choose the last N messages of each topic. Returns whether the scan is complete.
+    fn scan_backwards<S: BacklogSource>(&mut self, source: &mut S) -> Result<bool, S::Error> {
         let HistoryRequest { backlog, last, unread, .. } = self.request.clone();
         while let end = self.before_gaps(unread.end - self.findings.looked_back)
             && end > unread.start
         {
-            let Some((first, items)) = items_around(source, backlog, end - 1)? else { return Ok(false) };
-            for place in (first.max(unread.start)..end).rev() {
-                let item = &items[(place - first) as usize];
-                let Some(is_wanted) = self.wants(item, source)? else { return Ok(false) };
+            let Some((first, items)) = decode_piece_containing(source, backlog, end - 1)? else {
+                return Ok(false);
+            };
+            for position in (first.max(unread.start)..end).rev() {
+                let item = &items[(position - first) as usize];
+                let Some(is_wanted) = self.is_match(item, source)? else { return Ok(false) };
                 let count = if let Mark::Topic(signature) = item.mark
                     && is_wanted
                 {
@@ -148,15 +154,15 @@ impl Search {
                 } else {
                     None
                 };
-                // A topic that is not remembered gives all of its messages.
+                // A topic that did not fit into the cache has no count, so all of its messages are chosen.
                 if is_wanted
                     && count
                         .and_then(Option::as_mut)
                         .is_none_or(|count| mem::replace(count, last.min(count.saturating_add(1))) < last)
                 {
-                    self.findings.chosen.insert(place);
+                    self.findings.chosen.insert(position);
                 }
-                self.findings.looked_back = unread.end - place;
+                self.findings.looked_back = unread.end - position;
             }
         }
         Ok(true)
@@ -168,25 +174,34 @@ impl Search {
         found: &mut Vec<Delivery>,
     ) -> Result<u64, S::Error> {
         self.findings.chosen.remove_range(..self.request.unread.start);
-        let (mut first, mut items, mut work) = (0, Vec::new(), STEP);
-        for place in &self.findings.chosen {
-            if found.len() as u64 == self.request.count || work == 0 {
-                return Ok(place);
+        let (mut first, mut items, mut budget) = (0, Vec::new(), STEP_BUDGET);
+        for position in &self.findings.chosen {
+            if found.len() as u64 == self.request.count || budget == 0 {
+                return Ok(position);
             }
-            if place >= first + items.len() as u64 {
-                let Some(next) = items_around(source, self.request.backlog, place)? else { return Ok(place) };
+            if position >= first + items.len() as u64 {
+                let Some(next) = decode_piece_containing(source, self.request.backlog, position)? else {
+                    return Ok(position);
+                };
                 (first, items) = next;
-                work = work.saturating_sub(items.len() as u64);
+                budget = budget.saturating_sub(items.len() as u64);
             }
-            found.push(Delivery { mark: Mark::Position(place), ..items[(place - first) as usize].clone() });
+            found.push(Delivery {
+                mark: Mark::Position(position),
+                ..items[(position - first) as usize].clone()
+            });
         }
         Ok(self.request.unread.end)
     }
 
-    /// `None` if this step cannot tell: its work is used up, or the message cannot be read now.
-    fn wants<S: BacklogSource>(&mut self, item: &Delivery, source: &mut S) -> Result<Option<bool>, S::Error> {
-        let Some(work) = self.work.checked_sub(1) else { return Ok(None) };
-        self.work = work;
+    /// Whether the item matches the reader's request. Returns `None` if the step's budget is used up, or the message cannot be read now.
+    fn is_match<S: BacklogSource>(
+        &mut self,
+        item: &Delivery,
+        source: &mut S,
+    ) -> Result<Option<bool>, S::Error> {
+        let Some(budget) = self.budget.checked_sub(1) else { return Ok(None) };
+        self.budget = budget;
         let Mark::Topic(signature) = item.mark else { return Ok(Some(false)) };
         if item.link_time < self.request.since || !self.signatures.may_match(signature) {
             return Ok(Some(false));
@@ -197,26 +212,27 @@ impl Search {
         let mut is_wanted = self.request.filter.as_str() == "#";
         if !is_wanted {
             let Some(message) = source.message(item.handle)? else { return Ok(None) };
-            // It says nothing about its topic.
+            // The placeholder of a lost message lacks the original topic. So treat it as a match, and do not cache the result.
             if message.is_lost() {
                 return Ok(Some(true));
             }
             is_wanted = matches_levels(&self.request.filter, message.topic.as_str());
-            self.work = work.saturating_sub(MESSAGE_COST);
+            self.budget = budget.saturating_sub(MESSAGE_COST);
         }
-        if self.findings.topics.len() < TOPICS {
+        if self.findings.topics.len() < MAX_TOPICS {
             self.findings.topics.insert(signature, is_wanted.then_some(0));
         }
         Ok(Some(is_wanted))
     }
 
-    /// Whether a step with the same request would get further.
+    /// Whether the last step stopped because its budget was used up, so that another step would make progress.
     fn is_unfinished(&self) -> bool {
-        self.work == 0
+        self.budget == 0
     }
 }
 
-/// As for live messages, a wildcard also stands for a first level with `$`: in the reader's filter it is not the first.
+/// Matches a topic against a stream reader's filter. Unlike in plain MQTT, a leading wildcard also matches a level that starts with `$`,
+/// because in the reader's subscription the wildcard follows the stream's prefix. Live messages are matched in the same way.
 fn matches_levels(filter: &TopicFilter, topic: &str) -> bool {
     let mut levels = topic.split('/');
     for wanted in filter.levels() {
@@ -229,70 +245,74 @@ fn matches_levels(filter: &TopicFilter, topic: &str) -> bool {
     levels.next().is_none()
 }
 
-/// The searches of a leader.
+/// Schedules the leader's stream searches among the readers.
 #[derive(Debug, Default)]
 pub(super) struct Searches {
-    /// With the time of its proposal; `None` while it runs.
-    asked: BTreeMap<SessionSlot, (HistoryRequest, Option<Moment>)>,
-    /// The last step of each reader that had found something out.
-    done: BTreeMap<SessionSlot, Box<Search>>,
-    /// The next turn begins behind this reader, so that none starves.
+    /// The request in progress for each reader, with the time at which its result was proposed. The time is `None` while the search runs.
+    pending: BTreeMap<SessionSlot, (HistoryRequest, Option<Moment>)>,
+    /// Each reader's incomplete search between two steps, kept so that the next step can reuse its findings.
+    paused: BTreeMap<SessionSlot, Box<Search>>,
+    /// The reader that was served last. The next round starts after this reader, so that no reader starves.
     last: Option<SessionSlot>,
 }
 
 impl Searches {
-    /// What has to be searched after an entry.
-    pub(super) fn follow(&mut self, now: Moment, broker: &Broker) -> Vec<Search> {
-        let is_open = |asked: &HistoryRequest| {
-            broker.disk_reads().history_request(asked.session).is_some_and(|wanted| wanted == *asked)
+    /// Returns the search steps to start now. Called after each applied entry.
+    pub(super) fn next_reads(&mut self, now: Moment, broker: &Broker) -> Vec<Search> {
+        let is_open = |pending: &HistoryRequest| {
+            broker.disk_reads().history_request(pending.session).is_some_and(|wanted| wanted == *pending)
         };
-        self.asked.retain(|_, (asked, at)| at.is_none_or(|at| now - at < AGAIN && is_open(asked)));
-        let running = self.asked.values().filter(|(_, at)| at.is_none()).count();
-        let room = RUNNING.saturating_sub(running).min(UNDER_WAY.saturating_sub(self.asked.len()));
+        self.pending
+            .retain(|_, (pending, at)| at.is_none_or(|at| now - at < RETRY_INTERVAL && is_open(pending)));
+        let running = self.pending.values().filter(|(_, at)| at.is_none()).count();
+        let free_slots =
+            MAX_RUNNING.saturating_sub(running).min(MAX_IN_FLIGHT.saturating_sub(self.pending.len()));
         let wanted = broker
             .disk_reads()
             .history_requests(self.last)
-            .filter(|request| !self.asked.contains_key(&request.session));
-        let wanted = Vec::from_iter(wanted.take(room));
+            .filter(|request| !self.pending.contains_key(&request.session));
+        let wanted = Vec::from_iter(wanted.take(free_slots));
         let search = |mut request: HistoryRequest| {
             self.last = Some(request.session);
-            self.asked.insert(request.session, (request.clone(), None));
+            self.pending.insert(request.session, (request.clone(), None));
             request.count =
                 request.count.min(broker.disk_reads().ration().of_history(request.session).unwrap_or(1));
             let before =
-                self.done.remove(&request.session).filter(|before| request.continues(&before.request));
+                self.paused.remove(&request.session).filter(|before| request.continues(&before.request));
             let findings = before.map(|before| before.findings).unwrap_or_default();
             Search {
                 signatures: broker.disk_reads().signature_filter(&request.filter),
                 gaps: broker.disk_reads().stream_gaps(request.backlog).to_vec(),
                 request,
                 findings,
-                work: STEP,
+                budget: STEP_BUDGET,
             }
         };
         wanted.into_iter().map(search).collect()
     }
 
-    /// A step has ended, and its history is proposed.
-    pub(super) fn ended(&mut self, now: Moment, search: Box<Search>, history: &History) {
+    /// Records that a search step has finished, and that its result `history` is being proposed.
+    pub(super) fn finish_step(&mut self, now: Moment, search: Box<Search>, history: &History) {
         let session = search.request.session;
         if search.is_unfinished() && history.request.unread.is_empty() {
-            self.asked.remove(&session);
-        } else if let Some((_, at)) = self.asked.get_mut(&session) {
+            self.pending.remove(&session);
+        } else if let Some((_, at)) = self.pending.get_mut(&session) {
             *at = Some(now);
         }
         if history.request.unread.end < history.until {
-            // Readers that have left are forgotten in the same way.
+            // Evict paused searches to bound their memory. This is also how the searches of departed readers are removed.
             let cost = |search: &Search| {
-                search.findings.topics.len() + search.findings.chosen.len() as usize / 16 + ALL_TOPICS / 1024
+                search.findings.topics.len()
+                    + search.findings.chosen.len() as usize / 16
+                    + MAX_TOTAL_TOPICS / 1024
             };
-            let mut all = self.done.values().map(|other| cost(other)).sum::<usize>() + cost(&search);
-            while all > ALL_TOPICS
-                && let Some((_, other)) = self.done.pop_last()
+            let mut all = self.paused.values().map(|other| cost(other)).sum::<usize>() + cost(&search);
+            while all > MAX_TOTAL_TOPICS
+                && let Some((_, other)) = self.paused.pop_last()
             {
                 all -= cost(&other);
             }
-            self.done.insert(session, search);
+            self.paused.insert(session, search);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! [`BacklogSource`]: where a leader reads items and messages.
+//! [`BacklogSource`]: the storage interface through which the leader reads queue items and messages.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -8,59 +8,59 @@ use quartet_broker::{BacklogId, Delivery, Message, MessageHandle};
 use quartet_codec::Malformed;
 use quartet_codec::backlog::{decode_piece, first_place};
 
-/// One row of items.
+/// A run of consecutive items of a backlog (the on-disk part of a queue), stored as one database row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Piece {
-    /// The place of the piece's last item.
+    /// The position of the piece's last item in its backlog.
     pub last: u64,
-    /// The piece's bytes.
+    /// The encoded items.
     pub value: Bytes,
 }
 
-/// The memory and the disk of a node.
+/// Read access to a node's backlogs (the on-disk parts of queues), including data that is still in the write buffer.
 pub trait BacklogSource {
-    /// What makes the node stop.
+    /// A storage failure, after which the node must stop.
     type Error: From<Malformed>;
 
-    /// The first piece that ends at this place or later, among those that no checkpoint has written.
-    fn piece_in_memory(&mut self, backlog: BacklogId, place: u64) -> Option<Piece>;
+    /// Returns the first piece (row of items) in the write buffer that ends at or after `position`.
+    fn piece_in_memory(&mut self, backlog: BacklogId, position: u64) -> Option<Piece>;
 
-    /// The first piece on disk that ends at this place or later.
+    /// Returns the first piece (row of items) on disk that ends at or after `position`.
     ///
     /// # Errors
     /// The disk has failed.
-    fn piece_on_disk(&mut self, backlog: BacklogId, place: u64) -> Result<Option<Piece>, Self::Error>;
+    fn piece_on_disk(&mut self, backlog: BacklogId, position: u64) -> Result<Option<Piece>, Self::Error>;
 
-    /// A message; `None` if it is gone, or has to be repaired first.
+    /// Reads a message. Returns `None` if the message was deleted, or is damaged and not yet repaired.
     ///
     /// # Errors
     /// The disk has failed.
     fn message(&mut self, handle: MessageHandle) -> Result<Option<Arc<Message>>, Self::Error>;
 }
 
-/// The piece that has this place; `None` if it is gone.
-pub(super) fn piece_around<S: BacklogSource>(
+/// Returns the piece (row of items) that contains `position`, or `None` if that piece was deleted.
+pub(super) fn piece_containing<S: BacklogSource>(
     source: &mut S,
     backlog: BacklogId,
-    place: u64,
+    position: u64,
 ) -> Result<Option<Piece>, S::Error> {
-    let with_place = |piece: Option<Piece>| match piece {
-        Some(piece) if first_place(piece.last, piece.value.clone())? <= place => Ok(Some(piece)),
+    let if_containing = |piece: Option<Piece>| match piece {
+        Some(piece) if first_place(piece.last, piece.value.clone())? <= position => Ok(Some(piece)),
         _ => Ok::<_, Malformed>(None),
     };
-    // In this order: a checkpoint moves pieces from memory to disk.
-    Ok(match with_place(source.piece_in_memory(backlog, place))? {
-        None => with_place(source.piece_on_disk(backlog, place)?)?,
+    // Look in memory first. In the other order, a piece that a checkpoint moves to disk between the two lookups would be missed.
+    Ok(match if_containing(source.piece_in_memory(backlog, position))? {
+        None => if_containing(source.piece_on_disk(backlog, position)?)?,
         found => found,
     })
 }
 
-/// The items of the piece that `piece_around` finds, with the place of the first item.
-pub(super) fn items_around<S: BacklogSource>(
+/// Decodes the piece (row of items) that contains `position`. Returns the position of its first item, and all of its items.
+pub(super) fn decode_piece_containing<S: BacklogSource>(
     source: &mut S,
     backlog: BacklogId,
-    place: u64,
+    position: u64,
 ) -> Result<Option<(u64, Vec<Delivery>)>, S::Error> {
-    let piece = piece_around(source, backlog, place)?;
+    let piece = piece_containing(source, backlog, position)?;
     Ok(piece.map(|piece| decode_piece(piece.last, piece.value)).transpose()?)
 }

@@ -1,7 +1,7 @@
-//! [`Sweep`]: finds which pieces and messages of backlogs one checkpoint still needs.
+//! [`Sweep`]: garbage collection for backlogs. It finds the pieces (rows of items) and messages that a checkpoint still refers to.
 //!
-//! What is dead at one entry is dead at all later ones, so it may be deleted once that checkpoint is on disk. There are no counts that
-//! could go wrong, and a sweep that is interrupted is simply done again.
+//! Data that is unreferenced at one log index stays unreferenced, so it may be deleted once that checkpoint is on disk. There are no
+//! reference counts that could go wrong, and an interrupted sweep is simply repeated.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -16,7 +16,7 @@ use quartet_codec::backlog::decode_piece;
 
 use roaring::RoaringTreemap;
 
-/// The messages of one file that are needed.
+/// The number and size of the messages in one file that are still referenced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LiveMessages {
     /// The number of messages.
@@ -25,35 +25,36 @@ pub struct LiveMessages {
     pub bytes: u64,
 }
 
-/// Finds the pieces and messages that a checkpoint still needs. Give it all rows of the checkpoint, and then all pieces. It keeps a bit for
-/// each message, and 24 bytes for each backlog.
+/// Finds the stored queue items and messages that a checkpoint still refers to. Call [`row`](Self::row) for all rows of the checkpoint, and
+/// then [`piece`](Self::piece) for all pieces. A sweep needs one bit of memory per message, and 24 bytes per backlog.
 #[derive(Debug)]
 pub struct Sweep {
-    /// The places of all backlogs; sorted once the pieces begin.
-    places: Vec<(BacklogId, Range<u64>)>,
+    /// The ranges of positions that each backlog still holds. The first call of `piece` sorts them.
+    positions: Vec<(BacklogId, Range<u64>)>,
     is_sorted: bool,
     numbers: RoaringTreemap,
-    /// The numbers that each file has room for, ascending.
+    /// The range of message numbers that each file covers, in ascending order.
     files: Vec<Range<u64>>,
     live: Vec<LiveMessages>,
-    /// Needed messages that no file has room for.
-    homeless: RoaringTreemap,
+    /// The numbers of referenced messages that no file covers.
+    without_file: RoaringTreemap,
     measure: BacklogMeasure,
     missing_items: u64,
-    /// Guards that a test has removed.
+    /// The bugs that a test has planted, to check that the simulation detects them. Empty in production.
     pub mutants: Mutants,
 }
 
 impl Sweep {
-    /// A sweep over files with these ranges of numbers, ascending.
+    /// Creates a sweep. `files` has the range of message numbers of each message file, in ascending order.
     #[must_use]
     pub fn new(files: Vec<Range<u64>>) -> Self {
-        let (places, is_sorted, numbers, homeless, measure, missing_items, mutants) = Default::default();
+        let (positions, is_sorted, numbers, without_file, measure, missing_items, mutants) =
+            Default::default();
         let live = vec![LiveMessages::default(); files.len()];
-        Self { places, is_sorted, numbers, files, live, homeless, measure, missing_items, mutants }
+        Self { positions, is_sorted, numbers, files, live, without_file, measure, missing_items, mutants }
     }
 
-    /// Notes a row of the state.
+    /// Marks the messages and backlog positions that one row of the state refers to as live.
     pub fn row(&mut self, row: &Row) {
         match row {
             Row::Header(header) => {
@@ -97,64 +98,66 @@ impl Sweep {
         }
     }
 
-    /// Notes the piece that ends with the place `last`. Returns whether it is needed.
+    /// Marks the messages of the live items in one piece (a stored row of items), whose last item is at position `last`. Returns false if
+    /// the piece can be deleted.
     ///
     /// # Errors
-    /// [`Malformed`].
+    /// Fails if the piece cannot be decoded.
     pub fn piece(&mut self, backlog: BacklogId, last: u64, value: &[u8]) -> Result<bool, Malformed> {
         if !core::mem::replace(&mut self.is_sorted, true) {
-            self.places.sort_unstable_by_key(|(backlog, places)| (*backlog, places.start));
+            self.positions.sort_unstable_by_key(|(backlog, positions)| (*backlog, positions.start));
         }
-        let begun = self.places.partition_point(|(other, places)| (*other, places.start) <= (backlog, last));
-        if begun.checked_sub(1).is_none_or(|at| self.places[at].0 != backlog) {
+        let begun =
+            self.positions.partition_point(|(other, positions)| (*other, positions.start) <= (backlog, last));
+        if begun.checked_sub(1).is_none_or(|at| self.positions[at].0 != backlog) {
             return Ok(false);
         }
         let (first, items) = decode_piece(last, Bytes::copy_from_slice(value))?;
         let mut is_needed = false;
         for at in (0..begun).rev() {
-            let (other, places) = self.places[at].clone();
-            if other != backlog || places.end <= first {
+            let (other, positions) = self.positions[at].clone();
+            if other != backlog || positions.end <= first {
                 break;
             }
-            let live = &items
-                [(places.start.max(first) - first) as usize..(places.end.min(last + 1) - first) as usize];
+            let live = &items[(positions.start.max(first) - first) as usize
+                ..(positions.end.min(last + 1) - first) as usize];
             live.iter().for_each(|item| self.mark(item.handle.number(), item.size));
             self.measure.live += live.len() as u64 * ITEM_BYTES;
             self.missing_items = self.missing_items.saturating_sub(live.len() as u64);
-            is_needed |= places.start <= first || !mutant!(self.mutants, SweepTakesBegunPieces);
+            is_needed |= positions.start <= first || !mutant!(self.mutants, SweepTakesBegunPieces);
         }
         Ok(is_needed)
     }
 
-    /// Whether the message with this number is needed.
+    /// Whether the message with this number is still referenced.
     #[must_use]
     pub fn is_live(&self, number: u64) -> bool {
         self.numbers.contains(number)
     }
 
-    /// The numbers of all needed messages, ascending.
+    /// The numbers of all messages that are still referenced, in ascending order.
     pub fn live_numbers(&self) -> impl Iterator<Item = u64> {
         self.numbers.iter()
     }
 
-    /// The needed messages of each file.
+    /// The number and size of the referenced messages in each file, in the order given to [`new`](Self::new).
     #[must_use]
     pub fn files(&self) -> &[LiveMessages] {
         &self.live
     }
 
-    /// The numbers of needed messages that are in the range of no file, ascending.
+    /// The numbers of referenced messages that no file covers, in ascending order.
     pub fn homeless(&self) -> impl Iterator<Item = u64> {
-        self.homeless.iter()
+        self.without_file.iter()
     }
 
-    /// The number of items that the state has and no piece had. Only damage makes it more than 0.
+    /// The number of queue items that the state refers to but that were not found on disk. It is 0 unless the data is damaged.
     #[must_use]
     pub fn missing_items(&self) -> u64 {
         self.missing_items
     }
 
-    /// The size of what is needed, for the budget.
+    /// The measured size of all referenced data, which is charged to the cluster's disk budget.
     #[must_use]
     pub fn measure(&self) -> BacklogMeasure {
         self.measure
@@ -163,10 +166,12 @@ impl Sweep {
     fn backlog(&mut self, backlog: Option<&Backlog>) {
         let Some(backlog) = backlog else { return };
         self.missing_items += backlog.messages();
-        for places in backlog.runs().iter().map(|run| run.places()) {
-            match self.places.last_mut() {
-                Some((id, last)) if *id == backlog.id && last.end == places.start => last.end = places.end,
-                _ => self.places.push((backlog.id, places)),
+        for positions in backlog.runs().iter().map(|run| run.places()) {
+            match self.positions.last_mut() {
+                Some((id, last)) if *id == backlog.id && last.end == positions.start => {
+                    last.end = positions.end
+                }
+                _ => self.positions.push((backlog.id, positions)),
             }
         }
     }
@@ -185,7 +190,7 @@ impl Sweep {
         let at = self.files.partition_point(|file| file.end <= number);
         match self.files.get(at).filter(|file| file.contains(&number)).and(self.live.get_mut(at)) {
             Some(live) => *live = LiveMessages { count: live.count + 1, bytes: live.bytes + u64::from(size) },
-            None => _ = self.homeless.insert(number),
+            None => _ = self.without_file.insert(number),
         }
     }
 }

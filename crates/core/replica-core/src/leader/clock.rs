@@ -7,9 +7,9 @@
 //!   time stamp             base + monotonic time since then; never less than the last one
 //! ```
 //!
-//! A running cluster does not use wall clocks for this: time stamps come twice a minute at least, and a new leader continues from the
-//! last one. Only after all nodes were down, the date says how long that was (`date.rs`). It counts for [`MAX_JUMP`] at most, so that wrong
-//! clocks make sessions and messages expire at most that much too early. After a longer downtime they expire later.
+//! A running cluster does not use wall clocks for time stamps: an entry is stamped at least twice a minute, and a new leader continues from
+//! the last stamp. Wall clocks only measure the downtime after all nodes were down (`date.rs`). At most [`MAX_JUMP`] of downtime is
+//! counted, so wrong clocks make sessions and messages expire at most that much too early. After a longer downtime they expire late.
 
 use core::time::Duration;
 
@@ -24,31 +24,34 @@ pub(crate) struct HeardStamp {
     pub(crate) at: Moment,
 }
 
-/// The maximum jump to the wall clock of a new leader: enough for a night of downtime.
+/// The maximum downtime that a new leader adds to replicated time. It covers an overnight shutdown, and limits the harm of a wrong clock.
 const MAX_JUMP: Duration = Duration::from_secs(24 * 3600);
 
-/// A machine without a clock of its own boots with the time of its shutdown, and NTP sets it within this time.
-const SETTLING: Duration = Duration::from_secs(180);
+/// How long after startup NTP may take to set the wall clock. Until then, a machine without a hardware clock continues from the time of its
+/// shutdown.
+const NTP_SYNC_TIME: Duration = Duration::from_secs(180);
 
-/// After all nodes were down, their clocks have shown hardly any downtime. They may not be set yet.
+/// A restart of the whole cluster at which the wall clocks showed almost no downtime. NTP may not have set them yet, so a forward jump soon
+/// afterwards still counts as downtime.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct DoubtfulStart {
+pub(crate) struct UnsyncedStart {
     /// The date of the last entry before the downtime.
     stopped: Timestamp,
     until: Moment,
 }
 
-impl DoubtfulStart {
+impl UnsyncedStart {
     pub(crate) fn of(stopped: Timestamp, started: Timestamp, now: Moment) -> Option<Self> {
-        (started < later(stopped, SETTLING)).then_some(Self { stopped, until: now + SETTLING })
+        (started < later(stopped, NTP_SYNC_TIME)).then_some(Self { stopped, until: now + NTP_SYNC_TIME })
     }
 
-    /// The milliseconds of downtime that show when the clocks jump from `date` to `agreed`.
+    /// Returns the milliseconds of downtime that a jump of the wall clocks from `date` to `agreed` reveals. Returns `None` if the jump is
+    /// small, or comes too long after the start.
     pub(crate) fn missed(self, date: Timestamp, agreed: Timestamp, now: Moment) -> Option<u64> {
         agreed
             .0
             .checked_sub(date.max(self.stopped).0)
-            .filter(|jump| now < self.until && *jump > millis(SETTLING))
+            .filter(|jump| now < self.until && *jump > millis(NTP_SYNC_TIME))
     }
 }
 
@@ -61,9 +64,9 @@ pub(crate) struct ReplicatedClock {
 }
 
 impl ReplicatedClock {
-    /// Starts the clock of a new leader at `now`. `state` is the time of the replicated state and `wall` the wall clock. `heard` is the
-    /// time stamp of the last entry that was appended since this process started, if there is one. Also returns the part of a jump that
-    /// was cut off, if any.
+    /// Starts the clock of a new leader. `state` is the time of the replicated state. The clock continues from `heard`, the last time stamp
+    /// that this process has received. Without one it jumps forward to `wall`, by at most [`MAX_JUMP`] unless the cluster is new. Also
+    /// returns the part of the jump that exceeded the limit, if any.
     pub(crate) fn begin(
         state: Timestamp,
         heard: Option<HeardStamp>,
@@ -104,11 +107,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clocks_that_are_set_soon_after_a_start_show_the_downtime() {
+    fn wall_clock_jump_soon_after_a_restart_counts_as_downtime() {
         let (date, at) =
             (|minutes: u64| Timestamp(minutes * 60_000), |minutes| Moment(Duration::from_mins(minutes)));
-        assert!(DoubtfulStart::of(date(100), date(700), at(0)).is_none(), "these clocks have run on");
-        let start = DoubtfulStart::of(date(100), date(70), at(0)).expect("an hourly saved clock");
+        assert!(UnsyncedStart::of(date(100), date(700), at(0)).is_none(), "these clocks have run on");
+        let start = UnsyncedStart::of(date(100), date(70), at(0)).expect("an hourly saved clock");
         assert_eq!(start.missed(date(71), date(700), at(1)), Some(date(600).0));
         assert_eq!(
             [start.missed(date(71), date(101), at(1)), start.missed(date(74), date(700), at(4))],
@@ -119,7 +122,7 @@ mod tests {
     const YEAR: u64 = 365 * 24 * 3_600_000;
 
     #[test]
-    fn time_follows_the_monotonic_clock_and_never_goes_back() {
+    fn replicated_time_follows_the_monotonic_clock_and_never_goes_back() {
         let now = Moment::START;
         let (mut clock, cut) = ReplicatedClock::begin(Timestamp(5_000), None, now, Timestamp(1_000));
         assert_eq!(cut, None);
@@ -129,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_running_cluster_does_not_use_the_wall_clock() {
+    fn new_leader_of_a_running_cluster_ignores_its_wall_clock() {
         let at = Moment::START;
         let now = at + Duration::from_millis(70);
         let heard = Some(HeardStamp { stamp: Timestamp(YEAR), at });
@@ -143,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn a_jump_is_capped_unless_the_state_is_new() {
+    fn clock_jump_is_capped_at_one_day_unless_the_cluster_is_new() {
         let now = Moment::START;
         let (mut clock, cut) = ReplicatedClock::begin(Timestamp(YEAR), None, now, Timestamp(2 * YEAR));
         assert_eq!(clock.stamp(now), Timestamp(YEAR + 24 * 3_600_000));

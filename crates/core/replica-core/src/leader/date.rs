@@ -1,16 +1,18 @@
-//! The date on which the clocks of the voters agree. One wrong clock changes nothing (invariant 32).
+//! Derives the cluster's date from a majority of the voters' wall clocks, so that one wrong clock has no effect (invariant 32).
 
 use alloc::vec::Vec;
 
 use quartet_broker::Timestamp;
 
-/// Clocks agree if they are within this many milliseconds. Machines without NTP drift by seconds, and a wrong setting by hours.
+/// Wall clocks agree if they are within this many milliseconds. That tolerates the drift of machines without NTP (seconds), but not a clock
+/// that is set wrongly (hours).
 pub const CLOCKS_AGREE: u64 = 30_000;
 
-/// The date is corrected beyond so many milliseconds. A heartbeat that is late makes its clock seem behind.
+/// The cluster's date is corrected only if it is off by more than this many milliseconds, because a delayed heartbeat makes its sender's
+/// clock seem slow.
 const TOLERANCE: u64 = 2000;
 
-/// The clocks that the leader has heard, ascending.
+/// The wall-clock times that the voters have reported to the leader, in ascending order.
 #[derive(Debug)]
 pub(crate) struct Clocks {
     heard: Vec<Timestamp>,
@@ -18,14 +20,14 @@ pub(crate) struct Clocks {
 }
 
 impl Clocks {
-    /// With one value for each voter.
+    /// `voters` has one wall-clock time per voter, or `None` for a voter that has not reported one.
     pub(crate) fn of(voters: Vec<Option<Timestamp>>) -> Self {
         let (majority, mut heard) = (voters.len() / 2 + 1, Vec::from_iter(voters.into_iter().flatten()));
         heard.sort_unstable();
         Self { heard, majority }
     }
 
-    /// The date of the majority that agrees best, if one does.
+    /// Returns the median time of the majority whose clocks are closest together. `None` if no majority is within [`CLOCKS_AGREE`].
     pub(crate) fn agreed(&self) -> Option<Timestamp> {
         let spread = |clocks: &&[Timestamp]| clocks[self.majority - 1].0 - clocks[0].0;
         Some(
@@ -36,7 +38,7 @@ impl Clocks {
         )
     }
 
-    /// The agreed date, if a majority finds `date` too early, or too late.
+    /// Returns the date that should replace `date`, if a majority of the clocks agree and differ from `date` in the same direction.
     pub(crate) fn correction(&self, date: Timestamp) -> Option<Timestamp> {
         let differing = |is_ahead| {
             self.heard
@@ -49,7 +51,8 @@ impl Clocks {
         })
     }
 
-    /// The earliest clock that can be right after a downtime which began at `date`. It ends the fewest sessions.
+    /// The fallback when the clocks disagree after a downtime that began at `date`. Returns the earliest plausible clock, because that
+    /// expires the fewest sessions.
     pub(crate) fn earliest_from(&self, date: Timestamp) -> Timestamp {
         let possible = self.heard.iter().copied().find(|clock| clock.0 + CLOCKS_AGREE >= date.0);
         possible.filter(|_| self.heard.len() >= self.majority).unwrap_or(date)
@@ -60,7 +63,7 @@ impl Clocks {
 mod tests {
     use super::*;
 
-    /// In seconds; 0 for a voter that is down.
+    /// Builds the voters' clocks from times in seconds. 0 stands for a voter that is down.
     fn clocks(seconds: &[u64]) -> Clocks {
         Clocks::of(
             seconds.iter().map(|seconds| (*seconds > 0).then_some(Timestamp(seconds * 1000))).collect(),
@@ -68,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_majority_corrects_the_date() {
+    fn date_is_corrected_only_when_a_majority_of_clocks_agree() {
         let correction =
             |seconds: &[u64]| clocks(seconds).correction(Timestamp(1_000_000)).map(|date| date.0 / 1000);
         for same in [
@@ -88,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_majority_a_downtime_is_as_short_as_it_can_be() {
+    fn earliest_plausible_clock_sets_the_downtime_when_clocks_disagree() {
         assert_eq!(clocks(&[1, 2000, 9000]).earliest_from(Timestamp(1_000_000)), Timestamp(2_000_000));
     }
 }

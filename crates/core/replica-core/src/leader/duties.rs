@@ -1,7 +1,7 @@
-//! Regular tasks of the leader: it advances replicated time, ends the boots of silent nodes, and updates `$SYS`.
+//! The leader's periodic tasks: it advances replicated time, declares unresponsive nodes down, and updates `$SYS`.
 //!
-//! Each entry costs every node a sync, which wears flash disks. So a leader *rests* while no client or operator has a command, and nobody
-//! subscribes to `$SYS`. Routine commands then wait for the next entry that something else needs.
+//! Each entry costs every node an fsync, which wears flash disks. So a leader *rests* (writes few entries) while no client or operator
+//! sends commands and nobody subscribes to `$SYS`. Periodic commands then wait for the next entry that is needed anyway.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -14,37 +14,40 @@ use crate::state_facts::StateFacts;
 use crate::vitals::PeerVitals;
 use crate::{Config, IDLE_TICK, Moment, Notice, Output, Report};
 
-/// The interval of entries while the state has work left over. Each does a bounded step of it. An idle leader does not wait.
-const WORK: Duration = Duration::from_millis(5);
+/// The interval between entries while the state has background work, of which each entry does a bounded part. The leader does not wait for
+/// this interval once all its entries are applied.
+const WORK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Replicated time advances this often while deadlines pass. Sessions expire at most this late.
-const ADVANCE: Duration = Duration::from_secs(1);
+/// While a deadline in the state is overdue, the leader advances replicated time at this interval. Sessions expire at most this late.
+const DEADLINE_ADVANCE: Duration = Duration::from_secs(1);
 
-/// Replicated time advances at least this often unless the leader rests. Votes on digests need entries, and so does the log to give
-/// back its memory.
+/// The leader proposes an entry at least this often, unless the cluster has been idle for a while. Digest votes need new entries, and the
+/// log frees its cache only when entries arrive.
 pub const IDLE_ADVANCE: Duration = Duration::from_secs(4);
 
-/// A leader rests after this time without activity. By then the nodes have voted on the state, and the log has given back its memory.
+/// After this time without activity the leader rests: it proposes entries only rarely. By then the nodes have compared their state digests,
+/// and the log has freed its cache.
 const RESTS_AFTER: Duration = Duration::from_secs(12);
 
-/// A leader that rests still makes an entry this often. It finds a disk that has failed, and `$SYS` takes a minute's gap for a restart.
+/// Even a resting (long idle) leader proposes an entry this often. The write detects a failed disk, and `$SYS` would mistake a gap of a
+/// minute for a restart.
 const RESTING_ADVANCE: Duration = Duration::from_secs(30);
 
-/// A NodeDown, or the end of `$SYS`, is proposed again after this time if it is not applied.
+/// A NodeDown, or the command that clears `$SYS`, is proposed again after this time if it has not been applied.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The state of the tasks during one term.
+/// The timers of the leader's periodic tasks, for one term.
 #[derive(Debug)]
 pub(crate) struct Duties {
     term: u64,
     since: Moment,
-    /// When a node last sent more than routine.
-    active: Moment,
+    /// When a node last sent a command other than a periodic report or vote.
+    active_at: Moment,
     /// When replicated time was last advanced.
-    moved: Moment,
-    /// When left-over work gets its next entry.
+    advanced_at: Moment,
+    /// When to propose the next entry for the state's background work.
     work_due: Moment,
-    /// Boots whose end was proposed, with the time of the proposal.
+    /// The boots for which this leader has proposed NodeDown, each with the time of the proposal.
     ended: BTreeMap<Origin, Moment>,
     /// When the last update of `$SYS` was proposed.
     published: Option<Moment>,
@@ -55,8 +58,8 @@ impl Duties {
         Self {
             term,
             since: now,
-            active: now,
-            moved: now,
+            active_at: now,
+            advanced_at: now,
             work_due: now,
             ended: BTreeMap::new(),
             published: None,
@@ -67,7 +70,8 @@ impl Duties {
         facts.has_work.then_some(self.work_due).into_iter().chain(self.system_due(facts, config)).min()
     }
 
-    /// An update of `$SYS` is due at the start of a term too. If `$SYS` is turned off, an update removes the rest of it.
+    /// When the next `$SYS` update is due. The first update of a term is due at once. If `$SYS` is turned off, updates are due only until
+    /// they have cleared its remaining values.
     fn system_due(&self, facts: &StateFacts, config: &Config) -> Option<Moment> {
         let interval =
             if config.system.is_zero() { facts.has_system.then_some(RETRY_INTERVAL)? } else { config.system };
@@ -85,28 +89,28 @@ impl Duties {
             self.published = Some(now);
         }
         if facts.has_work && self.work_due <= now {
-            self.work_due = now + WORK;
+            self.work_due = now + WORK_INTERVAL;
             self.advance(now, queues);
         }
     }
 
-    /// No entry is under way any more.
+    /// Called when all proposed entries are applied. Background work may then continue at once.
     pub(super) fn all_applied(&mut self, now: Moment) {
         self.work_due = now;
     }
 
-    pub(super) fn rests(&self, now: Moment, facts: &StateFacts) -> bool {
-        facts.may_rest && now - self.active > RESTS_AFTER
+    pub(super) fn is_resting(&self, now: Moment, facts: &StateFacts) -> bool {
+        facts.may_rest && now - self.active_at > RESTS_AFTER
     }
 
     pub(super) fn entry_made(&mut self, now: Moment, has_activity: bool) {
-        self.moved = now;
+        self.advanced_at = now;
         if has_activity {
-            self.active = now;
+            self.active_at = now;
         }
     }
 
-    /// `time` is the stamp that an entry would get now.
+    /// Proposes `AdvanceTime` if there has been no entry for too long. `time` is the current replicated time.
     pub(super) fn advance_time(
         &mut self,
         now: Moment,
@@ -115,38 +119,42 @@ impl Duties {
         queues: &mut Queues,
     ) {
         let interval = match facts.deadline {
-            Some(deadline) if deadline <= time => ADVANCE,
-            _ if self.rests(now, facts) => RESTING_ADVANCE,
+            Some(deadline) if deadline <= time => DEADLINE_ADVANCE,
+            _ if self.is_resting(now, facts) => RESTING_ADVANCE,
             _ => IDLE_ADVANCE,
         };
-        // A tick less, so that the interval is not over before the next check.
-        if now - self.moved + IDLE_TICK > interval {
+        // Propose one tick early, because the interval would already be exceeded at the next check.
+        if now - self.advanced_at + IDLE_TICK > interval {
             self.advance(now, queues);
         }
     }
 
-    /// Other entries advance time and do left-over work as well.
+    /// Proposes `AdvanceTime` to force an entry, unless waiting commands will cause one anyway. Every entry advances time and does
+    /// background work.
     fn advance(&mut self, now: Moment, queues: &mut Queues) {
-        if queues.is_all_routine() {
-            self.moved = now;
+        if queues.is_all_periodic() {
+            self.advanced_at = now;
             queues.propose(&ClusterCommand::AdvanceTime(AdvanceTime));
         }
     }
 
+    /// Proposes NodeDown for each node that has been silent or out of service for too long. Returns the notices to log.
     pub(super) fn end_silent_boots(
         &mut self,
         now: Moment,
-        (report, peers, facts): (&Report, &PeerVitals, &StateFacts),
+        report: &Report,
+        peers: &PeerVitals,
+        facts: &StateFacts,
         config: &Config,
         queues: &mut Queues,
-        outputs: &mut Vec<Output>,
-    ) {
+    ) -> Vec<Output> {
+        let mut notices = Vec::new();
         self.ended.retain(|origin, _| facts.live_boots().any(|live| live == *origin));
         for origin in facts.live_boots().filter(|origin| origin.node != config.node) {
             let member = report.members.iter().find(|member| member.node == origin.node);
             let silent =
                 member.and_then(|member| member.silent).unwrap_or(Duration::MAX).min(now - self.since);
-            // A sick node answers, but the ends of its connections may never reach the log.
+            // A node that has left service is declared down too. It still answers, but its clients' disconnects may never reach the log.
             let out_for = peers.of(origin.node).unwrap_or_default().out_for;
             if silent.max(out_for) < config.silence
                 || self.ended.get(&origin).is_some_and(|at| now - *at < RETRY_INTERVAL)
@@ -154,14 +162,15 @@ impl Duties {
                 continue;
             }
             queues.propose(&ClusterCommand::NodeDown(NodeDown { origin }));
-            // Without a majority it is proposed repeatedly, but logged once.
+            // Without a majority, NodeDown is proposed repeatedly. Log it only the first time.
             if self.ended.insert(origin, now).is_none() {
-                outputs.push(Output::Notice(if silent < out_for {
+                notices.push(Output::Notice(if silent < out_for {
                     Notice::DeclaredOut(origin, out_for)
                 } else {
                     Notice::DeclaredDown(origin, silent)
                 }));
             }
         }
+        notices
     }
 }

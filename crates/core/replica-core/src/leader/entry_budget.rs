@@ -1,46 +1,50 @@
-//! The limits of one entry while it is filled (invariant 12).
+//! Limits the size of one log entry, and the work of applying it (invariant 12). Work is estimated in *steps*: about one per command, and
+//! one per receiver of a message.
 
 use quartet_codec::command::is_publish;
 
-/// An entry is closed at so many steps. Each takes about a microsecond, so that is far below the interval of heartbeats, and far above
-/// the fixed cost of an entry.
-const STEPS: u64 = 16_384;
+/// An entry is full at this many steps (units of work, about a microsecond each). Applying it then takes far less than a heartbeat
+/// interval, but far more than the fixed cost of an entry.
+const MAX_STEPS: u64 = 16_384;
 
-/// The most steps of one entry for messages whose receivers nobody has counted. Each counts as the widest that there can be, which few are.
-const POSSIBLE_STEPS: u64 = 8 * STEPS;
+/// The work limit of one entry for messages whose receivers were not counted. It is higher than [`MAX_STEPS`] because each such message is
+/// charged the maximum possible number of receivers, which few messages have.
+const MAX_WORST_CASE_STEPS: u64 = 8 * MAX_STEPS;
 
-/// The contents of an entry so far, and its limits. The first command always fits, however large or wide it is.
+/// Tracks how full a log entry is while the leader builds it. The first command always fits, however large or expensive it is.
 pub(super) struct EntryBudget {
-    most_commands: u32,
-    most_bytes: usize,
-    /// No message has more receivers than this.
-    reach: u64,
+    max_commands: u32,
+    max_bytes: usize,
+    /// An upper bound on the number of receivers of any message.
+    max_receivers: u64,
     commands: u32,
     bytes: usize,
     steps: u64,
-    possible_steps: u64,
+    worst_case_steps: u64,
 }
 
 impl EntryBudget {
-    pub(super) fn new(most_commands: u32, most_bytes: usize, reach: u64) -> Self {
-        Self { most_commands, most_bytes, reach, commands: 0, bytes: 0, steps: 0, possible_steps: 0 }
+    pub(super) fn new(max_commands: u32, max_bytes: usize, max_receivers: u64) -> Self {
+        Self { max_commands, max_bytes, max_receivers, commands: 0, bytes: 0, steps: 0, worst_case_steps: 0 }
     }
 
-    /// Adds a command if it fits, and returns whether it does. If it `is_priced`, its segment has its steps.
-    pub(super) fn take(&mut self, command: &[u8], is_priced: bool) -> bool {
+    /// Charges a command to the entry if it fits, and returns whether it fits. `has_estimate` means that the command's work is known, and
+    /// is charged by [`add_segment`](Self::add_segment).
+    pub(super) fn try_add(&mut self, command: &[u8], has_estimate: bool) -> bool {
         let (bytes, may_be_wide) =
-            (self.bytes.saturating_add(command.len()), !is_priced && is_publish(command));
-        let has_steps = self.steps < STEPS && (!may_be_wide || self.possible_steps < POSSIBLE_STEPS);
-        let fits = self.commands < self.most_commands && bytes <= self.most_bytes && has_steps;
+            (self.bytes.saturating_add(command.len()), !has_estimate && is_publish(command));
+        let has_steps =
+            self.steps < MAX_STEPS && (!may_be_wide || self.worst_case_steps < MAX_WORST_CASE_STEPS);
+        let fits = self.commands < self.max_commands && bytes <= self.max_bytes && has_steps;
         if !fits && self.commands > 0 {
             return false;
         }
-        self.possible_steps += if may_be_wide { self.reach } else { 0 };
+        self.worst_case_steps += if may_be_wide { self.max_receivers } else { 0 };
         (self.commands, self.bytes) = (self.commands + 1, bytes);
         true
     }
 
-    /// Adds the header and the steps of a segment whose commands were taken.
+    /// Charges the header bytes and the estimated work of a segment (a run of one node's commands) to the entry.
     pub(super) fn add_segment(&mut self, header: usize, steps: u64) {
         self.bytes = self.bytes.saturating_add(header);
         self.steps = self.steps.saturating_add(steps);

@@ -1,4 +1,4 @@
-//! The commands that wait to be proposed: one queue for each node, taken in turns.
+//! The commands that wait at the leader for a log entry: one queue per node, served round-robin.
 
 use alloc::collections::{BTreeMap, VecDeque};
 use alloc::vec::Vec;
@@ -13,15 +13,15 @@ use super::schedule::WaitingCommands;
 use crate::cluster_queue::{ClusterQueue, QueuedCommand};
 use crate::{PricedCommands, Proposals};
 
-/// A stream is not read while this many of its bytes wait. A few batches are enough to keep the leader busy.
-const QUEUE_BYTES: usize = 8 << 20;
+/// The leader stops reading a node's stream while this many bytes from it are queued. A few batches are enough to keep the leader busy.
+const MAX_QUEUE_BYTES: usize = 8 << 20;
 
-/// The name of one stream to a leader.
+/// Identifies one proposal stream from a node to the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StreamId {
-    /// The node that sends.
+    /// The node that sends the proposals.
     pub node: NodeId,
-    /// A number that no earlier stream of that node has.
+    /// Distinguishes this stream from all earlier streams of the same node.
     pub number: u64,
 }
 
@@ -32,38 +32,38 @@ struct NodeQueue {
     bytes: usize,
 }
 
-/// The queues of all nodes that ever streamed to this one.
+/// The leader's queues of commands: one for each node that has opened a stream in this term, and one for cluster commands.
 #[derive(Debug, Default)]
 pub(crate) struct Queues {
     by_node: BTreeMap<NodeId, NodeQueue>,
     cluster: ClusterQueue,
-    /// The node that had the last turn.
-    turn: Option<NodeId>,
-    /// See [`WaitingCommands`].
+    /// The node that was served last in the round-robin.
+    last_served: Option<NodeId>,
+    /// Whether a client command other than an acknowledgement has arrived since the last call of [`waiting`](Self::waiting).
     has_new_request: bool,
-    /// A node has sent more than routine since [`take_activity`](Self::take_activity).
+    /// Whether a command other than a periodic report or vote has arrived since the last call of [`take_activity`](Self::take_activity).
     has_activity: bool,
     bytes: usize,
 }
 
 impl Queues {
-    /// Drops the commands that an earlier stream of its node has left.
+    /// Registers a node's new stream, and drops the commands still queued from its previous stream. The node sends them again.
     pub(crate) fn open(&mut self, stream: StreamId) {
         let before =
             self.by_node.insert(stream.node, NodeQueue { stream: stream.number, ..NodeQueue::default() });
         self.bytes -= before.map_or(0, |before| before.bytes);
     }
 
-    /// `None` if the node has a newer stream.
-    pub(crate) fn has_room(&self, stream: StreamId) -> Option<bool> {
+    /// Whether the stream's queue can accept more commands. `None` if the stream is unknown or has been replaced.
+    pub(crate) fn has_capacity(&self, stream: StreamId) -> Option<bool> {
         let queue = self.by_node.get(&stream.node).filter(|queue| queue.stream == stream.number)?;
-        Some(queue.bytes < QUEUE_BYTES)
+        Some(queue.bytes < MAX_QUEUE_BYTES)
     }
 
     pub(crate) fn push(&mut self, stream: StreamId, Proposals { cluster, segments }: Proposals) {
         self.has_activity |= !segments.is_empty();
         for command in cluster.into_iter().map(QueuedCommand::new) {
-            self.has_activity |= !command.is_routine();
+            self.has_activity |= !command.is_periodic();
             self.cluster.push(command);
         }
         let Some(queue) = self.by_node.get_mut(&stream.node).filter(|queue| queue.stream == stream.number)
@@ -79,25 +79,26 @@ impl Queues {
         }
     }
 
-    /// Adds a command of the leader itself.
+    /// Queues a cluster command that the leader itself proposes.
     pub(super) fn propose(&mut self, command: &ClusterCommand) {
         self.cluster.push(QueuedCommand::of(command));
     }
 
-    /// Takes the next command of the cluster if it fits.
+    /// Removes and returns the next cluster command, if it fits into the entry.
     pub(super) fn pop_cluster(&mut self, entry: &mut EntryBudget) -> Option<Bytes> {
-        self.cluster.pop(|command| entry.take(command, false))
+        self.cluster.pop(|command| entry.try_add(command, false))
     }
 
-    /// Takes as many commands as fit from the first segment of the next node. A node whose next command does not fit is skipped and has
-    /// its turn in the next entry.
+    /// Takes as many commands as fit into the entry from the next node's oldest segment (run of commands). A node whose next command does
+    /// not fit is skipped until a later entry.
     pub(super) fn pop(&mut self, entry: &mut EntryBudget) -> Option<NumberedCommands> {
-        let after: Vec<NodeId> = match self.turn {
+        let after: Vec<NodeId> = match self.last_served {
             None => self.by_node.keys().copied().collect(),
-            Some(turn) => {
-                let behind =
-                    self.by_node.range((core::ops::Bound::Excluded(turn), core::ops::Bound::Unbounded));
-                behind.chain(self.by_node.range(..=turn)).map(|(node, _)| *node).collect()
+            Some(last_served) => {
+                let later = self
+                    .by_node
+                    .range((core::ops::Bound::Excluded(last_served), core::ops::Bound::Unbounded));
+                later.chain(self.by_node.range(..=last_served)).map(|(node, _)| *node).collect()
             }
         };
         for node in after {
@@ -105,7 +106,7 @@ impl Queues {
             let Some(PricedCommands { numbered: segment, steps }) = queue.segments.front_mut() else {
                 continue;
             };
-            let Some(taken) = segment.take_first(|command| entry.take(command, steps.is_some())) else {
+            let Some(taken) = segment.take_first(|command| entry.try_add(command, steps.is_some())) else {
                 continue;
             };
             entry.add_segment(taken.encoded_len() - taken.commands.len(), steps.unwrap_or(0));
@@ -115,7 +116,7 @@ impl Queues {
             queue.bytes -= taken.commands.len();
             self.bytes -= taken.commands.len();
 
-            self.turn = Some(node);
+            self.last_served = Some(node);
             return Some(taken);
         }
         None
@@ -142,9 +143,9 @@ impl Queues {
         core::mem::take(&mut self.has_activity)
     }
 
-    /// Whether nothing waits but routine: reports for `$SYS`, its update, and votes on digests.
-    pub(super) fn is_all_routine(&self) -> bool {
-        self.bytes == 0 && self.cluster.is_all_routine()
+    /// Whether the queues hold nothing but periodic commands: reports for `$SYS`, `$SYS` updates and digest votes.
+    pub(super) fn is_all_periodic(&self) -> bool {
+        self.bytes == 0 && self.cluster.is_all_periodic()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -159,7 +160,7 @@ mod tests {
 
     use super::*;
 
-    /// A segment with commands of the given lengths. Each length is written in two bytes.
+    /// Builds a proposal with dummy commands of the given lengths. Each command has a two-byte length prefix.
     fn segment(node: u64, first: u64, commands: &[usize]) -> Proposals {
         let origin = Origin { node: NodeId(node), boot: Boot(1) };
         let mut bytes = BytesMut::new();
@@ -187,7 +188,7 @@ mod tests {
         stream
     }
 
-    /// Node, first number and count of the segments in the next entry.
+    /// Fills one entry from the queues. Returns (node, first command number, number of commands) for each of its segments.
     fn entry(queues: &mut Queues, batch_bytes: usize) -> Vec<(u64, u64, u32)> {
         let mut entry = EntryBudget::new(4096, batch_bytes, 1);
         let all = std::iter::from_fn(|| queues.pop(&mut entry));
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_take_turns_and_their_commands_keep_their_order() {
+    fn node_queues_are_served_round_robin_and_keep_their_order() {
         let mut queues = Queues::default();
         let one = open(&mut queues, 1, 1);
         let two = open(&mut queues, 2, 1);
@@ -222,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_ends_at_its_steps() {
+    fn log_entry_takes_no_more_commands_once_its_work_limit_is_reached() {
         let mut queues = Queues::default();
         for node in 1..=3 {
             let (stream, mut wide) = (open(&mut queues, node, 1), segment(node, 1, &[10]));
@@ -234,13 +235,13 @@ mod tests {
     }
 
     #[test]
-    fn a_later_stream_ends_the_one_before() {
+    fn new_stream_replaces_the_nodes_old_stream_and_drops_its_commands() {
         let mut queues = Queues::default();
         let old = open(&mut queues, 1, 1);
         queues.push(old, segment(1, 1, &[10]));
         let new = open(&mut queues, 1, 2);
-        assert_eq!(queues.has_room(old), None);
-        assert_eq!(queues.has_room(new), Some(true));
+        assert_eq!(queues.has_capacity(old), None);
+        assert_eq!(queues.has_capacity(new), Some(true));
         assert!(queues.is_empty());
     }
 }

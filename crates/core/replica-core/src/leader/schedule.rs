@@ -1,77 +1,82 @@
-//! Decides when the next entry is proposed. An entry costs a sync on every node, however few commands it has.
+//! Adaptive batching: decides when the leader proposes its next entry. An entry costs an fsync on every node, however few commands it has.
 //!
 //! ```text
-//!   ──┬─ entry under way ─┬─ pause, as long again ─┬─ HOLD ─┬─►
-//!  proposed            applied                     └─ the first new request starts the next entry, with all that waits
+//!   ──┬─ entry in flight ─┬─ equally long pause ───┬─ HOLD ─┬─►
+//!  proposed            applied                     └─ the first new request starts the next entry, with all queued commands
 //! ```
 //!
-//! A request is a command of a connection other than acknowledgements. So at ordinary load acknowledgements need no entry of their own,
-//! and the nodes work on entries for half of the time at most. An idle leader proposes at once, and so does one with many commands.
-//! A request that comes during the pause waits only if another one is expected in time.
+//! A *request* is a client command other than an acknowledgement. To *hold* commands is to delay them until a request joins them. At
+//! ordinary load, acknowledgements then need no entry of their own, and the nodes work on entries for at most half of the time. A leader
+//! that is idle or has many commands proposes at once. A request that arrives during the pause waits only if another is expected in time.
 //!
-//! Clients that wait for each answer before they publish again would only be slowed by this. They show as holds that no new request ends.
-//! Then the leader stops holding commands, and tries it again from time to time.
+//! Holding only slows down clients that wait for each acknowledgement before they publish again. With such clients the holds time out. The
+//! leader then stops holding commands, and tries again from time to time.
 //!
-//! A QoS 2 message brings two answers at about the same time: the publisher's PUBREL and the subscriber's PUBREC. So the first answer
-//! after a request is held for a second one, likewise only while that succeeds.
+//! A QoS 2 message causes two acknowledgements at about the same time: the publisher's PUBREL and the subscriber's PUBREC. So the first
+//! acknowledgement after a request is held until the second arrives. This also stops when the holds time out.
 
 use core::time::Duration;
 
 use crate::Moment;
 
-/// From this many bytes on, commands cost more than the syncs and messages of their entry. They do not wait for the entry under way.
-const LARGE: usize = 64 << 10;
+/// When this many bytes of commands are queued, they are proposed without waiting for the entry in flight. At this size the commands cost
+/// more than the fsyncs and network messages of an extra entry.
+const LARGE_BYTES: usize = 64 << 10;
 
-/// From this many bytes on, commands are not held.
-const FEW: usize = 4 << 10;
+/// Commands are held back for batching only while fewer than this many bytes are queued.
+const MAX_HELD_BYTES: usize = 4 << 10;
 
-/// An answer has fewer bytes than this, together with the last acknowledgement of the message before it.
-const ONE_ANSWER: usize = 64;
+/// Queued commands below this many bytes are taken to be a single PUBREL or PUBREC. The size also allows for the final acknowledgement of
+/// the previous message.
+const SINGLE_ACK_BYTES: usize = 64;
 
-/// An entry that takes longer waits for a network or a disk, not for a processor. The next one does not wait for it.
-const OVERLAP: Duration = Duration::from_millis(5);
+/// The next entry waits at most this long for the entry in flight. A slower entry is bound by the network or the disk rather than the CPU,
+/// so overlapping the two pays off.
+const OVERLAP_AFTER: Duration = Duration::from_millis(5);
 
-/// The longest pause before an entry. With [`HOLD`], it bounds the latency that holding adds.
-const LONGEST_PAUSE: Duration = Duration::from_millis(2);
+/// The maximum pause between applying one entry and proposing the next. Together with [`HOLD`], it bounds the latency that batching adds.
+const MAX_PAUSE: Duration = Duration::from_millis(2);
 
-/// How long commands wait for a new request after the pause. The timer adds up to a millisecond.
+/// How long queued commands wait, after the pause between entries, for a new request to share their entry. The timer may add a millisecond.
 const HOLD: Duration = Duration::from_millis(1);
 
-/// A hold that other commands end earns one credit, and one in vain costs this many: three in four must succeed.
-const COST_IN_VAIN: u32 = 3;
+/// The credit that is lost when commands were held back and no other command joined them. A successful hold earns one credit, so three in
+/// four holds must succeed for holding to continue.
+const TIMEOUT_PENALTY: u32 = 3;
 
-/// The most credit: holding stops after eight holds in vain.
-const MAXIMUM_CREDIT: u32 = 8 * COST_IN_VAIN;
+/// The cap on the credit that successful holds earn, so that the leader stops holding commands back after eight timeouts in a row.
+const MAXIMUM_CREDIT: u32 = 8 * TIMEOUT_PENALTY;
 
-/// Without credit, one hold is tried after this many entries. That costs a waiting client a few per cent of its time.
+/// After the leader has stopped holding commands back, it tries one hold per this many entries. That slows a client that waits for each
+/// acknowledgement by a few per cent.
 const RETRY_ENTRIES: u32 = 256;
 
-/// The commands that wait for an entry.
+/// A summary of the commands that are queued for the next log entry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct WaitingCommands {
     pub(super) bytes: usize,
-    /// The parts in which they came from their nodes.
+    /// The number of segments (runs of commands from one node) in the queues.
     pub(super) segments: usize,
-    /// A command other than acknowledgements has come since the last call.
+    /// Whether a client command other than an acknowledgement has arrived since the previous summary.
     pub(super) has_new_request: bool,
 }
 
-/// The schedule of one term.
+/// Decides how long the leader delays commands to batch them. Each term has a new schedule.
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
     last_entry: Option<Moment>,
-    /// The end of the pause after the last entry, once that is applied.
+    /// When the pause after the last entry ends. `None` while that entry is not yet applied.
     pause_ends: Option<Moment>,
     last_request: Option<Moment>,
-    /// A request waits.
+    /// Whether the queued commands include a request (a client command other than an acknowledgement).
     has_request: bool,
-    /// The last entry had a request.
+    /// Whether the previous entry included a request (a client command other than an acknowledgement).
     had_request: bool,
     for_request: Hold,
-    for_answer: Hold,
+    for_ack: Hold,
 }
 
-/// One reason to hold commands, and how well it has paid.
+/// Tracks whether one kind of batching delay pays off. Commands are held back only while `credit` is above zero.
 #[derive(Clone, Copy, Debug, Default)]
 struct Hold {
     is_active: bool,
@@ -80,11 +85,11 @@ struct Hold {
 }
 
 impl Hold {
-    /// An entry is proposed. `has_timed_out`: no command has ended the wait for it.
+    /// Updates the credit when an entry is proposed. `has_timed_out` means that the wait ended by its timer, not by a new command.
     fn end(&mut self, has_timed_out: bool) {
         if core::mem::take(&mut self.is_active) {
             self.credit = match has_timed_out {
-                true => self.credit.saturating_sub(COST_IN_VAIN),
+                true => self.credit.saturating_sub(TIMEOUT_PENALTY),
                 false => MAXIMUM_CREDIT.min(self.credit + 1),
             };
         } else if self.credit == 0 {
@@ -95,37 +100,43 @@ impl Hold {
 }
 
 impl Schedule {
-    /// No entry is under way any more.
+    /// Called when all proposed entries are applied. Starts a pause as long as the last entry took, up to [`MAX_PAUSE`].
     pub(super) fn all_applied(&mut self, now: Moment) {
-        self.pause_ends = self.last_entry.map(|last| now + (now - last).min(LONGEST_PAUSE));
+        self.pause_ends = self.last_entry.map(|last| now + (now - last).min(MAX_PAUSE));
     }
 
-    /// Until when the commands wait because the operator has set an `interval` between small entries.
+    /// Returns the time until which the commands must wait to keep the configured `interval` between small entries. `None` if they need not
+    /// wait.
     pub(super) fn spaced_until(
         &self,
         now: Moment,
         waiting: WaitingCommands,
         interval: Duration,
     ) -> Option<Moment> {
-        self.last_entry.map(|last| last + interval).filter(|until| now < *until && waiting.bytes < LARGE)
+        self.last_entry
+            .map(|last| last + interval)
+            .filter(|until| now < *until && waiting.bytes < LARGE_BYTES)
     }
 
-    /// Until when the commands wait, unless more come or an entry is applied. With `None` the caller proposes them now.
+    /// Returns the time until which to delay the queued commands, or `None` if the caller must propose them now. Call it again when more
+    /// commands arrive or an entry is applied.
     pub(super) fn wait_until(&mut self, now: Moment, waiting: WaitingCommands) -> Option<Moment> {
-        // The next request is expected after the same time as this one.
+        // Predict the next request's arrival by assuming the same gap as between the last two requests.
         let next_request =
             waiting.has_new_request.then(|| now + (now - self.last_request.replace(now).unwrap_or(now)));
         self.has_request |= waiting.has_new_request;
-        let is_first_answer =
-            self.had_request && !self.has_request && waiting.segments == 1 && waiting.bytes < ONE_ANSWER;
+        let is_first_ack = self.had_request
+            && !self.has_request
+            && waiting.segments == 1
+            && waiting.bytes < SINGLE_ACK_BYTES;
         let (until, hold) = match self.pause_ends {
-            None if waiting.bytes < LARGE => (self.last_entry.map(|last| last + OVERLAP), None),
+            None if waiting.bytes < LARGE_BYTES => (self.last_entry.map(|last| last + OVERLAP_AFTER), None),
             Some(ends) if next_request.is_some_and(|next| now >= ends || next > ends + HOLD) => (None, None),
-            Some(ends) if self.for_request.credit > 0 && waiting.bytes < FEW => {
+            Some(ends) if self.for_request.credit > 0 && waiting.bytes < MAX_HELD_BYTES => {
                 (Some(ends + HOLD), Some(&mut self.for_request))
             }
-            Some(ends) if self.for_answer.credit > 0 && is_first_answer => {
-                (Some(ends + HOLD), Some(&mut self.for_answer))
+            Some(ends) if self.for_ack.credit > 0 && is_first_ack => {
+                (Some(ends + HOLD), Some(&mut self.for_ack))
             }
             _ => (None, None),
         };
@@ -136,7 +147,7 @@ impl Schedule {
         (self.last_entry, self.pause_ends, self.had_request) =
             (Some(now), None, core::mem::take(&mut self.has_request));
         self.for_request.end(until.is_some());
-        self.for_answer.end(until.is_some());
+        self.for_ack.end(until.is_some());
         None
     }
 }
@@ -172,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn commands_are_held_only_while_new_requests_take_them_along() {
+    fn acks_are_delayed_only_while_that_batches_them_with_new_publishes() {
         let (mut schedule, mut now) = (Schedule::default(), Moment::START);
         let mut holds = |handshakes, waits| holds(&mut schedule, &mut now, handshakes, waits);
         assert_eq!(holds(100, true), 0);
@@ -183,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn a_hold_is_short_after_a_slow_entry_and_ends_with_many_commands() {
+    fn batching_delay_is_capped_and_ends_when_enough_bytes_are_queued() {
         let (mut schedule, start) = (
             Schedule { for_request: Hold { credit: 1, ..Hold::default() }, ..Schedule::default() },
             Moment::START,
@@ -194,19 +205,22 @@ mod tests {
         assert_eq!(Schedule { ..schedule }.wait_until(applied, PUBLISH), None, "requests are rare");
         schedule.last_request = Some(applied);
         for now in [applied, applied + ENTRY] {
-            assert_eq!(schedule.wait_until(now, PUBLISH), Some(applied + LONGEST_PAUSE + HOLD));
+            assert_eq!(schedule.wait_until(now, PUBLISH), Some(applied + MAX_PAUSE + HOLD));
         }
-        assert_eq!(schedule.wait_until(applied + ENTRY, WaitingCommands { bytes: FEW, ..PUBREL }), None);
+        assert_eq!(
+            schedule.wait_until(applied + ENTRY, WaitingCommands { bytes: MAX_HELD_BYTES, ..PUBREL }),
+            None
+        );
     }
 
     #[test]
-    fn an_interval_holds_neither_the_first_command_nor_many() {
+    fn commit_interval_delays_neither_the_first_entry_nor_a_large_one() {
         let (mut schedule, now, interval) = (Schedule::default(), Moment::START, Duration::from_millis(8));
         assert_eq!(schedule.spaced_until(now, PUBLISH, interval), None);
         schedule.wait_until(now, PUBLISH);
         assert_eq!(schedule.spaced_until(now + ENTRY, PUBLISH, interval), Some(now + interval));
         assert_eq!(
-            schedule.spaced_until(now + ENTRY, WaitingCommands { bytes: LARGE, ..PUBLISH }, interval),
+            schedule.spaced_until(now + ENTRY, WaitingCommands { bytes: LARGE_BYTES, ..PUBLISH }, interval),
             None
         );
         assert_eq!(schedule.spaced_until(now + interval, PUBLISH, interval), None);
@@ -214,16 +228,17 @@ mod tests {
     }
 
     #[test]
-    fn a_small_entry_waits_for_the_one_under_way_but_not_for_a_slow_one() {
+    fn small_entry_waits_a_limited_time_for_the_entry_in_flight() {
         let (mut schedule, now) = (Schedule::default(), Moment::START);
         assert_eq!(schedule.wait_until(now, PUBLISH), None);
-        assert_eq!(schedule.wait_until(now, WaitingCommands { bytes: LARGE, ..PUBLISH }), None);
-        assert_eq!(schedule.wait_until(now, PUBLISH), Some(now + OVERLAP));
-        assert_eq!(schedule.wait_until(now + OVERLAP, PUBLISH), None);
+        assert_eq!(schedule.wait_until(now, WaitingCommands { bytes: LARGE_BYTES, ..PUBLISH }), None);
+        assert_eq!(schedule.wait_until(now, PUBLISH), Some(now + OVERLAP_AFTER));
+        assert_eq!(schedule.wait_until(now + OVERLAP_AFTER, PUBLISH), None);
     }
 
-    /// Runs handshakes of a waiting publisher, and returns how many first answers were held.
-    fn held_answers(schedule: &mut Schedule, now: &mut Moment, has_second: bool) -> usize {
+    /// Runs 1000 QoS 2 handshakes, one at a time. Returns how often the first acknowledgement was held back and, if `has_second`, shared
+    /// its entry with the second.
+    fn held_acks(schedule: &mut Schedule, now: &mut Moment, has_second: bool) -> usize {
         let handshake = |_: &u32| {
             *now = *now + ENTRY;
             assert_eq!(schedule.wait_until(*now, PUBLISH), None);
@@ -241,10 +256,10 @@ mod tests {
     }
 
     #[test]
-    fn the_first_answer_waits_for_a_second_only_while_one_comes() {
+    fn first_qos2_ack_is_delayed_only_while_a_second_usually_follows() {
         let (mut schedule, mut now) = (Schedule::default(), Moment::START);
-        held_answers(&mut schedule, &mut now, true);
-        assert!(held_answers(&mut schedule, &mut now, true) > 980);
-        assert!(held_answers(&mut schedule, &mut now, false) < 30);
+        held_acks(&mut schedule, &mut now, true);
+        assert!(held_acks(&mut schedule, &mut now, true) > 980);
+        assert!(held_acks(&mut schedule, &mut now, false) < 30);
     }
 }

@@ -1,13 +1,13 @@
-//! The leader puts a newer cluster version of the replicated state in force, after every member has known it for some time.
+//! The leader activates a newer cluster version after every member has supported it for some time.
 //!
 //! ```text
-//!   every member is live and knows a newer one ── for `upgrade_after` ──► all are asked once more ──► Upgrade proposed
+//!   every member is up and supports it ────────── for `upgrade_after` ──► all are asked once more ──► Upgrade proposed
 //!        │ a member restarts, is silent, or has an old release                  │ a member does not answer
-//!        └──► the time starts again                                             └──► again some seconds later
+//!        └──► the wait starts again                                             └──► retry some seconds later
 //! ```
 //!
-//! Until then any node can go back to the previous release. Most faults of a new release appear soon after the last node runs it, hence
-//! the wait. It is not left to the operator, so that no cluster stays behind for ever.
+//! Until then any node can be downgraded to the previous release. The leader waits because most faults of a new release appear soon after
+//! the last node runs it. Activation is automatic, so that no cluster stays on an old version for ever.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -17,18 +17,18 @@ use quartet_broker::Origin;
 use crate::state_facts::StateFacts;
 use crate::{MemberReport, Moment, Output};
 
-/// Members that did not all answer are asked again after this time: one may have been busy.
-const RETRY: Duration = Duration::from_secs(10);
+/// A failed attempt to activate a cluster version is repeated after this time, because a member may only have been busy.
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The next cluster version after the one in force, among the newest that each member knows.
-pub fn next_cluster_version(in_force: u16, known: impl Iterator<Item = u16>) -> Option<u16> {
-    known.filter(|known| *known > in_force).min()
+/// Returns the lowest version in `supported` that is above the `active` cluster version. `supported` has each member's newest version.
+pub fn next_cluster_version(active: u16, supported: impl Iterator<Item = u16>) -> Option<u16> {
+    supported.filter(|supported| *supported > active).min()
 }
 
-/// The wait of one leader.
+/// The leader's waiting period before it activates a newer cluster version.
 #[derive(Debug, Default)]
 pub(crate) struct UpgradeWait {
-    /// The boots of all members since they all know a newer cluster version, and when they are asked.
+    /// Set while all members support a newer cluster version: their boots, to detect a restart, and the time to attempt the upgrade.
     ready: Option<(Vec<Origin>, Moment)>,
     is_trying: bool,
 }
@@ -49,8 +49,9 @@ impl UpgradeWait {
             return None;
         }
         let boot_if_ready = |member: &MemberReport| {
-            let knows_more = member.cluster_version.is_some_and(|known| known > facts.cluster_version);
-            facts.live_boots().find(|origin| origin.node == member.node && knows_more)
+            let supports_newer =
+                member.cluster_version.is_some_and(|supported| supported > facts.cluster_version);
+            facts.live_boots().find(|origin| origin.node == member.node && supports_newer)
         };
         let boots: Option<Vec<Origin>> = members.iter().map(boot_if_ready).collect();
         self.ready = match (boots.filter(|boots| !boots.is_empty()), self.ready.take()) {
@@ -63,7 +64,8 @@ impl UpgradeWait {
 
     pub(crate) fn tried(&mut self, now: Moment, is_done: bool) {
         if core::mem::take(&mut self.is_trying) {
-            self.ready = self.ready.take().filter(|_| !is_done).map(|(boots, _)| (boots, now + RETRY));
+            self.ready =
+                self.ready.take().filter(|_| !is_done).map(|(boots, _)| (boots, now + RETRY_INTERVAL));
         }
     }
 }

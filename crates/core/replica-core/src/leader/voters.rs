@@ -1,51 +1,53 @@
-//! What a leader concludes from the vitals of the voters: whom the cluster can spare, and whether another node should lead.
+//! The leader uses the voters' health data to decide which nodes may leave service, and whether to transfer the leadership. Times are in
+//! *beats* of one second by default (see `Config::beat`).
 
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use quartet_broker::NodeId;
 
-use crate::serving::sickness::{FAR_SLOWER, LATE, Since};
+use crate::serving::sickness::{MAX_DELAY_BEATS, SLOW_FACTOR, Since};
 use crate::{Moment, Output, Vitals};
 
-/// A follower cannot reach its leader after a stall of this many beats. That is before it would leave service.
-const UNREACHED: u32 = LATE - 2;
+/// A follower whose proposals have stalled for this many beats (seconds, by default) is taken to be unable to reach the leader. The value
+/// is below [`MAX_DELAY_BEATS`], so that the leader can step down before its followers leave service.
+const UNREACHABLE_BEATS: u32 = MAX_DELAY_BEATS - 2;
 
-/// A new leader has heard all voters that run after so many beats.
-const ALL_HEARD: u32 = 2;
+/// After this many beats (seconds, by default), a new leader assumes that it has heard from every running voter.
+const ALL_HEARD_BEATS: u32 = 2;
 
-/// The beats between two attempts to hand over. Nothing is committed during an attempt.
-const AGAIN: u32 = 30;
+/// The beats (seconds, by default) between two attempts to transfer the leadership. Attempts are rare because each blocks commits.
+const RETRY_BEATS: u32 = 30;
 
-/// A node of the preferred site gets the leadership when it has been well for so many beats.
-const SETTLED: u32 = 5;
+/// A node in the preferred site gets the leadership after it has been healthy for this many beats (seconds, by default).
+const STABLE_BEATS: u32 = 5;
 
-/// Whether a voter should lead; the best comes first.
+/// A voter's priority for becoming the leader. The highest priority sorts first.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum LeadRank {
     /// The node is in the preferred site.
     Preferred,
-    /// The node is as good as any.
+    /// The node is neither in the preferred site nor a witness.
     #[default]
     Usual,
-    /// The node leads only until another has its log.
+    /// The node is a witness, which serves no clients. It leads only until another voter has caught up with its log.
     Witness,
 }
 
-/// Why a leader hands over.
+/// Why a leader transfers the leadership to another node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HandOverReason {
-    /// The proposals of a majority do not reach it.
+    /// The proposals of a majority of the voters do not reach the leader.
     Unreached,
     /// The leader applies the log far later than a follower.
     Slow,
-    /// The leader has left service.
+    /// The leader has stopped serving clients because it is unhealthy.
     Sick,
     /// Another node has a better [`LeadRank`].
     Outranked,
 }
 
-/// The voters during one term.
+/// The leader's view of the voters' health, for one term.
 #[derive(Debug, Default)]
 pub(crate) struct Voters {
     all: Vec<(NodeId, Option<Vitals>)>,
@@ -53,13 +55,13 @@ pub(crate) struct Voters {
     outranked: Since,
     has_heard_all: bool,
     term: Since,
-    wish: Since,
+    transfer: Since,
     next_attempt: Moment,
 }
 
 impl Voters {
-    pub(crate) fn follow(&mut self, now: Moment, beat: Duration, all: Vec<(NodeId, Option<Vitals>)>) {
-        self.has_heard_all = self.term.follow(true, now) >= Some(beat * ALL_HEARD) || all.len() == 1;
+    pub(crate) fn update(&mut self, now: Moment, beat: Duration, all: Vec<(NodeId, Option<Vitals>)>) {
+        self.has_heard_all = self.term.update(true, now) >= Some(beat * ALL_HEARD_BEATS) || all.len() == 1;
         self.all = all;
     }
 
@@ -71,27 +73,33 @@ impl Voters {
         self.ranks.iter().find(|(other, _)| *other == node).map(|(_, rank)| *rank).unwrap_or_default()
     }
 
-    /// Hands over to a voter that is well and has a better rank. A witness does so at once.
-    pub(crate) fn give_way(&mut self, now: Moment, beat: Duration, leader: NodeId) -> Option<Output> {
-        let well = self.without(leader).filter(|(_, vitals)| {
+    /// Returns a leadership transfer if a healthy voter has had a better [`LeadRank`] than the leader for some time. A leader that is a
+    /// witness skips that wait.
+    pub(crate) fn hand_over_by_rank(
+        &mut self,
+        now: Moment,
+        beat: Duration,
+        leader: NodeId,
+    ) -> Option<Output> {
+        let healthy = self.without(leader).filter(|(_, vitals)| {
             vitals.is_fit && !vitals.declines_lead && vitals.lag.max(vitals.stall) < beat
         });
-        let better = well
+        let better = healthy
             .map(|(node, vitals)| (self.rank(node), vitals.lag, node))
             .min()
             .filter(|(rank, ..)| *rank < self.rank(leader));
-        let wait = if self.rank(leader) == LeadRank::Witness { Duration::ZERO } else { beat * SETTLED };
-        // Until all are heard, the vitals may be those of a leader that has died.
-        let is_due = self.outranked.follow(better.is_some(), now) >= Some(wait)
+        let wait = if self.rank(leader) == LeadRank::Witness { Duration::ZERO } else { beat * STABLE_BEATS };
+        // Wait for fresh reports from all voters, because older health data may come from a previous leader that has since died.
+        let is_due = self.outranked.update(better.is_some(), now) >= Some(wait)
             && self.has_heard_all
             && self.next_attempt <= now;
         let (.., to) = better.filter(|_| is_due)?;
-        self.next_attempt = now + beat * AGAIN;
+        self.next_attempt = now + beat * RETRY_BEATS;
         Some(Output::HandOver(to, HandOverReason::Outranked))
     }
 
-    /// Whether a majority is fit without this node; `None` while that is not known.
-    pub(crate) fn spare(&self, node: NodeId) -> Option<bool> {
+    /// Whether the healthy voters form a majority without `node`. `None` while this leader is too new to know.
+    pub(crate) fn can_spare(&self, node: NodeId) -> Option<bool> {
         let is_spared = self.is_majority(self.without(node).filter(|(_, vitals)| vitals.is_fit).count());
         (is_spared || self.has_heard_all).then_some(is_spared)
     }
@@ -100,22 +108,25 @@ impl Voters {
         self.has_heard_all
     }
 
-    /// `unapplied` is how long a committed entry has waited at this leader, which has the vitals `own`.
+    /// Returns a leadership transfer if this leader is unreachable, sick or far slower than a follower. `local` is the leader's health
+    /// data, and `unapplied` is how long a committed entry has been waiting to be applied on it.
     pub(crate) fn hand_over(
         &mut self,
         now: Moment,
         beat: Duration,
-        (leader, own): (NodeId, Vitals),
+        leader: NodeId,
+        local: Vitals,
         unapplied: Duration,
         is_sick: bool,
     ) -> Option<Output> {
         let is_unreached = |vitals: &Vitals| {
-            vitals.stall >= (beat * UNREACHED).max(own.lag.max(own.stall).max(vitals.lag) * FAR_SLOWER)
+            vitals.stall
+                >= (beat * UNREACHABLE_BEATS).max(local.lag.max(local.stall).max(vitals.lag) * SLOW_FACTOR)
         };
         let best = self
             .without(leader)
             .min_by_key(|(node, vitals)| (!vitals.is_fit, vitals.lag >= beat, self.rank(*node), vitals.lag));
-        let wish = best.and_then(|(to, best)| {
+        let transfer = best.and_then(|(to, best)| {
             Some(Output::HandOver(
                 to,
                 match () {
@@ -126,15 +137,17 @@ impl Voters {
                         HandOverReason::Unreached
                     }
                     () if best.is_fit && is_sick => HandOverReason::Sick,
-                    () if best.is_fit && unapplied >= (beat * LATE).max(best.lag * FAR_SLOWER) => {
+                    () if best.is_fit
+                        && unapplied >= (beat * MAX_DELAY_BEATS).max(best.lag * SLOW_FACTOR) =>
+                    {
                         HandOverReason::Slow
                     }
                     () => return None,
                 },
             ))
         });
-        let is_due = self.wish.follow(wish.is_some(), now) >= Some(beat) && self.next_attempt <= now;
-        wish.filter(|_| is_due).inspect(|_| self.next_attempt = now + beat * AGAIN)
+        let is_due = self.transfer.update(transfer.is_some(), now) >= Some(beat) && self.next_attempt <= now;
+        transfer.filter(|_| is_due).inspect(|_| self.next_attempt = now + beat * RETRY_BEATS)
     }
 
     fn without(&self, node: NodeId) -> impl Iterator<Item = (NodeId, Vitals)> {
@@ -159,18 +172,19 @@ mod tests {
         Some(Vitals { lag: BEAT * lag, stall: BEAT * stall, is_fit: true, ..Vitals::default() })
     }
 
-    /// Node 0 leads for ten seconds.
+    /// Lets node 0 lead voters with the given health data for ten seconds. Returns its state and the leadership transfers that it
+    /// requested.
     fn lead(all: &[Option<Vitals>]) -> (Voters, Vec<Output>) {
-        let (mut voters, own) = (Voters::default(), all[0].expect("its own"));
+        let (mut voters, local) = (Voters::default(), all[0].expect("the leader has vitals"));
         let outputs = Vec::from_iter((0..10).map(|second| Moment(BEAT * second)).filter_map(|now| {
-            voters.follow(now, BEAT, (0..).map(NodeId).zip(all.iter().copied()).collect());
-            voters.hand_over(now, BEAT, (NodeId(0), own), own.lag, !own.is_fit)
+            voters.update(now, BEAT, (0..).map(NodeId).zip(all.iter().copied()).collect());
+            voters.hand_over(now, BEAT, NodeId(0), local, local.lag, !local.is_fit)
         }));
         (voters, outputs)
     }
 
     #[test]
-    fn a_leader_hands_over_once_if_it_is_the_cause() {
+    fn leader_transfers_leadership_once_and_only_if_it_is_at_fault() {
         let to = |node, why| [Output::HandOver(NodeId(node), why)];
         assert_eq!(lead(&[fit(0, 0), fit(0, 3), fit(0, 3)]).1, to(1, HandOverReason::Unreached));
         assert_eq!(lead(&[fit(5, 5), fit(2, 5), fit(0, 5)]).1, to(2, HandOverReason::Slow));
@@ -181,36 +195,36 @@ mod tests {
     }
 
     #[test]
-    fn only_a_minority_is_spared() {
+    fn node_may_leave_service_only_if_a_healthy_majority_remains() {
         let (voters, _) = lead(&[fit(0, 0), fit(0, 0), Some(Vitals::default())]);
-        assert_eq!([0, 1, 2].map(|node| voters.spare(NodeId(node))), [false, false, true].map(Some));
-        assert_eq!(lead(&[fit(0, 0), None, fit(0, 0)]).0.spare(NodeId(2)), Some(false));
+        assert_eq!([0, 1, 2].map(|node| voters.can_spare(NodeId(node))), [false, false, true].map(Some));
+        assert_eq!(lead(&[fit(0, 0), None, fit(0, 0)]).0.can_spare(NodeId(2)), Some(false));
     }
 
-    /// The second at which node 1 hands over to node 2.
-    fn gives_way_at(own: LeadRank, other: LeadRank, vitals: Vitals) -> Option<u32> {
+    /// Returns the second at which node 1 transfers the leadership to node 2, or `None` if it does not within a minute.
+    fn hands_over_at(local: LeadRank, other: LeadRank, vitals: Vitals) -> Option<u32> {
         let (mut voters, beat) = (Voters::default(), Duration::from_secs(1));
-        voters.set_ranks([(NodeId(1), own), (NodeId(2), other)].into());
+        voters.set_ranks([(NodeId(1), local), (NodeId(2), other)].into());
         (0..60).find(|second| {
             let now = Moment::START + beat * *second;
-            voters.follow(now, beat, [(NodeId(1), None), (NodeId(2), Some(vitals))].into());
-            voters.give_way(now, beat, NodeId(1)).is_some()
+            voters.update(now, beat, [(NodeId(1), None), (NodeId(2), Some(vitals))].into());
+            voters.hand_over_by_rank(now, beat, NodeId(1)).is_some()
         })
     }
 
     #[test]
-    fn the_leadership_goes_to_a_better_rank_that_is_well() {
+    fn leadership_moves_to_a_higher_priority_voter_only_if_that_voter_is_healthy() {
         use LeadRank::{Preferred, Usual, Witness};
-        let well = Vitals { is_fit: true, ..Vitals::default() };
-        assert_eq!(gives_way_at(Witness, Usual, well), Some(ALL_HEARD));
-        assert_eq!(gives_way_at(Usual, Preferred, well), Some(SETTLED));
-        assert_eq!(gives_way_at(Usual, Usual, well), None);
-        for unwell in [
+        let healthy = Vitals { is_fit: true, ..Vitals::default() };
+        assert_eq!(hands_over_at(Witness, Usual, healthy), Some(ALL_HEARD_BEATS));
+        assert_eq!(hands_over_at(Usual, Preferred, healthy), Some(STABLE_BEATS));
+        assert_eq!(hands_over_at(Usual, Usual, healthy), None);
+        for unhealthy in [
             Vitals::default(),
-            Vitals { declines_lead: true, ..well },
-            Vitals { lag: Duration::from_secs(2), ..well },
+            Vitals { declines_lead: true, ..healthy },
+            Vitals { lag: Duration::from_secs(2), ..healthy },
         ] {
-            assert_eq!(gives_way_at(Witness, Preferred, unwell), None);
+            assert_eq!(hands_over_at(Witness, Preferred, unhealthy), None);
         }
     }
 }

@@ -1,8 +1,8 @@
-//! Connections take turns by the receivers of their commands, so the one that broadcasts waits, and nobody else.
+//! Fair queueing of commands by their number of receivers, so that a connection that broadcasts delays only itself.
 //!
-//! Numbered commands are applied in their order, so a *wide* command has to wait before it gets its number. The later commands of its
-//! connection wait behind it. This is self-clocked fair queueing: the next command is the one that would end first if all connections
-//! shared the work evenly.
+//! Commands are applied in the order of their numbers, so a *wide* command (one with many receivers) has to wait before it gets its number.
+//! Later commands of the same connection queue up after it. The algorithm is self-clocked fair queueing: the next command is the one that
+//! would finish first if all connections shared the work evenly.
 
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -10,14 +10,15 @@ use bytes::BytesMut;
 
 use super::WindowCost;
 
-/// A command with so many receivers is wide. One with fewer costs about as much as reading and answering it.
+/// A command with at least this many receivers is *wide*, and subject to fair queueing. With fewer receivers, applying a command costs
+/// about as much as reading and answering it.
 pub const WIDE: u64 = 16;
 
-/// The most receivers of one node's wide commands that are numbered and not applied: some tens of milliseconds of `apply`, which is what
-/// any other command may find ahead of it. A wider command goes alone.
-pub(super) const UNDER_WAY: u64 = 32_768;
+/// The maximum total receivers of one node's high-fan-out commands in flight. Applying them takes some tens of milliseconds, which bounds
+/// the delay for other commands. A command that exceeds the limit is sent when no other such command is in flight.
+pub(super) const MAX_IN_FLIGHT: u64 = 32_768;
 
-/// An encoded command that waits for its turn.
+/// An encoded command that waits in the fair queue.
 #[derive(Debug)]
 pub(super) struct HeldCommand {
     pub(super) bytes: BytesMut,
@@ -32,45 +33,46 @@ struct Lane {
     bytes: usize,
 }
 
-/// The commands that wait. Their permits bound them.
+/// Delays commands with many receivers, and shares the work fairly among connections. Its size is bounded because each command needs a
+/// permit.
 #[derive(Debug, Default)]
-pub(super) struct Turns {
-    /// By the serial of the connection.
+pub(super) struct FairQueue {
+    /// The waiting commands of each connection, keyed by the connection's serial number.
     lanes: BTreeMap<u64, Lane>,
-    /// The lanes, by the value of `clock` at which their first command would end.
+    /// The order of service: (virtual finish time of the connection's first command, connection serial).
     order: BTreeSet<(u64, u64)>,
-    /// The receivers that a connection which always waits has had.
-    clock: u64,
-    under_way: u64,
+    /// The virtual time of fair queueing, measured in receivers: the finish time of the last command that left the queue.
+    virtual_time: u64,
+    in_flight: u64,
 }
 
-impl Turns {
-    /// Counts a command as under way, unless it has to wait.
-    pub(super) fn lets_pass(&mut self, serial: u64, receivers: u64) -> bool {
+impl FairQueue {
+    /// Returns whether a command may bypass the queue. If so, its receivers are counted as in flight.
+    pub(super) fn try_bypass(&mut self, serial: u64, receivers: u64) -> bool {
         let passes = match receivers {
             0 => !self.lanes.contains_key(&serial),
-            _ => self.lanes.is_empty() && self.has_room(receivers),
+            _ => self.lanes.is_empty() && self.fits(receivers),
         };
-        self.under_way += if passes { receivers } else { 0 };
+        self.in_flight += if passes { receivers } else { 0 };
         passes
     }
 
     pub(super) fn hold(&mut self, serial: u64, command: HeldCommand) {
         let lane = self.lanes.entry(serial).or_default();
         if lane.commands.is_empty() {
-            self.order.insert((self.clock + command.cost.receivers, serial));
+            self.order.insert((self.virtual_time + command.cost.receivers, serial));
         }
         lane.bytes += command.bytes.len();
         lane.commands.push_back(command);
     }
 
-    /// Whether the next command may go.
+    /// Whether there is a waiting command, and it fits within the limit on receivers in flight.
     pub(super) fn is_due(&self) -> bool {
         let next = self.order.first().and_then(|(_, serial)| self.lanes.get(serial)?.commands.front());
-        next.is_some_and(|command| self.has_room(command.cost.receivers))
+        next.is_some_and(|command| self.fits(command.cost.receivers))
     }
 
-    /// Takes the next command, which is under way from now on.
+    /// Removes the next command from the queue, and counts its receivers as in flight.
     pub(super) fn pop(&mut self) -> Option<HeldCommand> {
         let (end, serial) = self.order.pop_first()?;
         let lane = self.lanes.get_mut(&serial)?;
@@ -80,26 +82,26 @@ impl Turns {
             Some(next) => _ = self.order.insert((end + next.cost.receivers, serial)),
             None => _ = self.lanes.remove(&serial),
         }
-        self.clock = end;
-        self.under_way += command.cost.receivers;
+        self.virtual_time = end;
+        self.in_flight += command.cost.receivers;
         Some(command)
     }
 
-    /// Commands with so many receivers are no longer under way.
+    /// Subtracts the receivers of applied or dropped commands from the count in flight.
     pub(super) fn free(&mut self, receivers: u64) {
-        self.under_way -= receivers;
+        self.in_flight -= receivers;
     }
 
     pub(super) fn bytes_of(&self, serial: u64) -> usize {
         self.lanes.get(&serial).map_or(0, |lane| lane.bytes)
     }
 
-    /// The commands and bytes of each lane.
+    /// The number and the total bytes of the waiting commands, for each connection.
     pub(super) fn sizes(&self) -> impl Iterator<Item = (u64, u64)> {
         self.lanes.values().map(|lane| (lane.commands.len() as u64, lane.bytes as u64))
     }
 
-    fn has_room(&self, receivers: u64) -> bool {
-        receivers == 0 || self.under_way == 0 || self.under_way + receivers <= UNDER_WAY
+    fn fits(&self, receivers: u64) -> bool {
+        receivers == 0 || self.in_flight == 0 || self.in_flight + receivers <= MAX_IN_FLIGHT
     }
 }

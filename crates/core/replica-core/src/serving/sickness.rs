@@ -1,35 +1,41 @@
-//! A node judges itself by the result, and leaves service if it fails its clients while the others do not (invariant 31).
+//! A node checks its own health. It is *sick*, and leaves service, if it serves its clients badly while other nodes do not (invariant 31).
 //!
 //! ```text
-//!            far slower than its leader, for whatever reason ──► Slow or CutOff ── well for some time ─────────┐
-//!   well ─┬─►                                                                                                  ├─► well
-//!         └─ short of disk or memory, and a majority is fit ──► Short ── it has room, or a majority needs it ──┘
+//!   sickness                      the node leaves service when                  it returns when
+//!   Slow, CutOff                  its delays are far above the leader's         it has been healthy for a quarantine time
+//!   ShortOfDisk, ShortOfMemory    a healthy majority remains without it         the shortage ends, or the majority needs it
 //! ```
-//! When all nodes are slow, so is the leader, and all stay. Times are in *beats*: fifths of [`leaderless`](crate::Config::leaderless),
-//! one second by default. So a sick node closes its clients as soon as one without a leader.
+//!
+//! When all nodes are slow, the leader is slow too, and all nodes stay in service. Times are in *beats*: fifths of
+//! [`leaderless`](crate::Config::leaderless), one second by default. So a sick node closes its connections after the same time as a node
+//! without a leader.
 
 use core::time::Duration;
 
 use crate::{Moment, Vitals};
 
-/// A delay of so many beats is too long, if it lasts for one more. A process that was only paused catches up in that one.
-pub(crate) const LATE: u32 = 4;
+/// A node is too slow if its delay reaches this many beats (seconds, by default) and stays there for one more beat. The extra beat lets a
+/// process that was only paused catch up.
+pub(crate) const MAX_DELAY_BEATS: u32 = 4;
 
-/// To count as slow, a node's delay must also be this many times the leader's. A proposal may wait for the entries under way, and then for
-/// its own.
-pub(crate) const FAR_SLOWER: u32 = 4;
+/// To count as slow, a node's delay must also be this many times the leader's. The margin is wide because even a healthy node's proposal
+/// may wait for the entries in flight, and then for its own entry.
+pub(crate) const SLOW_FACTOR: u32 = 4;
 
-/// The beats for which a node has to be well before it returns. They double with each relapse, up to the second number.
-const QUARANTINE: [u32; 2] = [5, 80];
+/// The minimum and maximum beats (seconds, by default) for which a sick node must be healthy before it serves again. The time doubles with
+/// each relapse.
+const QUARANTINE_BEATS: [u32; 2] = [5, 80];
 
-/// After so many beats in service, a sickness is no relapse.
-const FORGIVEN: u32 = 300;
+/// After a node has served for this many beats (seconds, by default), its quarantine time is reset to the minimum.
+const QUARANTINE_RESET_BEATS: u32 = 300;
 
-/// The beats for which a node is short and spared before it leaves. Equal disks fill at about the same time, and then all nodes stay.
-const SHORT: u32 = 2;
+/// A node that is short of disk or memory waits this many beats (seconds, by default) before it leaves service. Equal disks fill up at
+/// about the same time, and in that case all nodes should stay.
+const SHORTAGE_BEATS: u32 = 2;
 
-/// The beats for which a leader's word holds that this node is spared. The next leader knows by then.
-const SPARED: u32 = 4;
+/// The leader's report that the cluster can do without this node stays valid for this many beats (seconds, by default). That is long enough
+/// for a new leader to send its own report.
+const REPORT_EXPIRY_BEATS: u32 = 4;
 
 /// Why a node has left service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,11 +44,11 @@ pub enum Sickness {
     Slow,
     /// The node's proposals do not reach the log.
     CutOff,
-    /// The node hears no leader, and other nodes do.
-    Uncalled,
-    /// The node is below its reserve of disk.
+    /// This node hears from no leader, although other nodes do.
+    Unreachable,
+    /// The node's free disk space is below its reserve.
     ShortOfDisk,
-    /// The node is far above its memory mark.
+    /// The node uses far more memory than `limits.memory_mark`.
     ShortOfMemory,
 }
 
@@ -53,7 +59,7 @@ impl Sickness {
             Self::CutOff => {
                 "its calls do not reach the leader: check the firewall and the network from this node to the others"
             }
-            Self::Uncalled => {
+            Self::Unreachable => {
                 "no leader is heard, but other nodes hear one: check the firewall and the network from them to this node"
             }
             Self::ShortOfDisk => "short of disk, and the others go on without it: free or enlarge its disk",
@@ -64,69 +70,74 @@ impl Sickness {
     }
 }
 
-/// Since when a condition has held at each check.
+/// Measures how long a condition has been true without interruption.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Since(Option<Moment>);
 
 impl Since {
-    /// How long the condition has held; `None` if it does not.
-    pub(crate) fn follow(&mut self, holds: bool, now: Moment) -> Option<Duration> {
+    /// Records whether the condition `holds` now. Returns how long it has been true, or `None` if it is false.
+    pub(crate) fn update(&mut self, holds: bool, now: Moment) -> Option<Duration> {
         self.0 = holds.then(|| self.0.unwrap_or(now));
         self.0.map(|since| now - since)
     }
 }
 
-/// Whether this node's delays make it sick.
+/// Decides whether this node must leave service because it is far slower than the leader, and when it may return.
 #[derive(Debug, Default)]
 pub(super) struct DelayRule {
     sickness: Option<Sickness>,
-    /// Since when the delays speak against the present verdict.
-    doubt: Since,
-    /// In beats.
+    /// How long the measured delays have contradicted `sickness`. The verdict changes only when that lasts.
+    contradicted: Since,
+    /// How long the node must be healthy before it serves again, in beats (seconds, by default).
     quarantine: u32,
     returned: Moment,
 }
 
 impl DelayRule {
-    /// Without the vitals of a `leader` to compare with, no node becomes sick.
+    /// Compares this node's delays with the leader's, and returns the reason to be out of service, if any. A node never becomes sick while
+    /// the health data of the `leader` is unknown.
     pub(super) fn check(
         &mut self,
         now: Moment,
         beat: Duration,
-        (lag, stall): (Duration, Duration),
+        lag: Duration,
+        stall: Duration,
         leader: Option<Vitals>,
     ) -> Option<Sickness> {
-        let (own, usual) = (lag.max(stall), leader.map(|leader| leader.lag.max(leader.stall)));
+        let (local, baseline) = (lag.max(stall), leader.map(|leader| leader.lag.max(leader.stall)));
         if self.sickness.is_some() {
-            let is_well = own < (beat * LATE).max(usual.unwrap_or_default() * FAR_SLOWER) / 2;
-            if self.doubt.follow(is_well, now) >= Some(beat * self.quarantine) {
+            let is_healthy =
+                local < (beat * MAX_DELAY_BEATS).max(baseline.unwrap_or_default() * SLOW_FACTOR) / 2;
+            if self.contradicted.update(is_healthy, now) >= Some(beat * self.quarantine) {
                 *self = Self { quarantine: self.quarantine, returned: now, ..Self::default() };
             }
-        } else if self
-            .doubt
-            .follow(usual.is_some_and(|usual| own >= (beat * LATE).max(usual * FAR_SLOWER)), now)
-            >= Some(beat)
+        } else if self.contradicted.update(
+            baseline.is_some_and(|baseline| local >= (beat * MAX_DELAY_BEATS).max(baseline * SLOW_FACTOR)),
+            now,
+        ) >= Some(beat)
         {
-            let before = if now - self.returned < beat * FORGIVEN { self.quarantine } else { 0 };
-            self.quarantine = (2 * before).clamp(QUARANTINE[0], QUARANTINE[1]);
-            (self.sickness, self.doubt) =
+            let before =
+                if now - self.returned < beat * QUARANTINE_RESET_BEATS { self.quarantine } else { 0 };
+            self.quarantine = (2 * before).clamp(QUARANTINE_BEATS[0], QUARANTINE_BEATS[1]);
+            (self.sickness, self.contradicted) =
                 (Some(if lag > stall / 2 { Sickness::Slow } else { Sickness::CutOff }), Since::default());
         }
         self.sickness
     }
 }
 
-/// Whether a lack of disk or memory makes this node leave.
+/// Decides whether this node must leave service because it is short of disk or memory.
 #[derive(Debug, Default)]
 pub(super) struct ShortageRule {
     is_needed: bool,
     has_left: bool,
-    untold: Since,
+    unreported: Since,
     short: Since,
 }
 
 impl ShortageRule {
-    /// `is_spared` is the word of the leader.
+    /// Returns the `shortage` if the node must be out of service for it. `is_spared` is the leader's report on whether a healthy majority
+    /// remains without this node, or `None` if there is no report.
     pub(super) fn check(
         &mut self,
         now: Moment,
@@ -134,11 +145,12 @@ impl ShortageRule {
         shortage: Option<Sickness>,
         is_spared: Option<bool>,
     ) -> Option<Sickness> {
-        let is_forgotten = self.untold.follow(is_spared.is_none(), now) >= Some(beat * SPARED);
-        self.is_needed = is_spared.map_or(self.is_needed || is_forgotten, |is_spared| !is_spared);
-        let short_for = self.short.follow(shortage.is_some() && !self.is_needed, now);
-        // A new leader does not know yet whether the other disks are full too, so its silence sends no node away.
-        self.has_left = short_for >= Some(beat * SHORT) && (self.has_left || is_spared == Some(true));
+        let is_expired = self.unreported.update(is_spared.is_none(), now) >= Some(beat * REPORT_EXPIRY_BEATS);
+        self.is_needed = is_spared.map_or(self.is_needed || is_expired, |is_spared| !is_spared);
+        let short_for = self.short.update(shortage.is_some() && !self.is_needed, now);
+        // Leave service only when the leader confirms it. A new leader does not know yet whether the other disks are full too.
+        self.has_left =
+            short_for >= Some(beat * SHORTAGE_BEATS) && (self.has_left || is_spared == Some(true));
         shortage.filter(|_| self.has_left)
     }
 
@@ -153,7 +165,7 @@ mod tests {
 
     const BEAT: Duration = Duration::from_secs(1);
 
-    /// The seconds at which the verdict changes.
+    /// Calls `check` once per second for 100 seconds, and returns the seconds at which its result changes.
     fn changes(mut check: impl FnMut(u32, Moment) -> Option<Sickness>) -> Vec<u32> {
         let mut last = None;
         (0..100)
@@ -167,11 +179,11 @@ mod tests {
     fn with_stall(stall: impl Fn(u32) -> u32, leader: Option<u32>) -> Vec<u32> {
         let mut rule = DelayRule::default();
         let leader = leader.map(|lag| Vitals { lag: BEAT * lag, ..Vitals::default() });
-        changes(|second, now| rule.check(now, BEAT, (Duration::ZERO, BEAT * stall(second)), leader))
+        changes(|second, now| rule.check(now, BEAT, Duration::ZERO, BEAT * stall(second), leader))
     }
 
     #[test]
-    fn a_node_leaves_after_five_seconds_and_returns_later_each_time() {
+    fn stalled_node_leaves_service_after_five_seconds_and_stays_out_longer_each_time() {
         assert_eq!(
             with_stall(|second| if second % 30 < 10 { second % 30 } else { 0 }, Some(0)),
             [5, 15, 35, 50, 65, 90, 95]
@@ -179,32 +191,32 @@ mod tests {
     }
 
     #[test]
-    fn it_stays_beside_a_slow_leader_an_older_one_and_after_a_pause() {
+    fn stalled_node_keeps_serving_if_the_stall_is_brief_or_the_leader_is_slow_or_unknown() {
         assert!(with_stall(|_| 10, Some(3)).is_empty());
         assert!(with_stall(|_| 10, None).is_empty());
         assert!(with_stall(|second| if second == 9 { 9 } else { 0 }, Some(0)).is_empty());
     }
 
     #[test]
-    fn a_short_node_is_out_only_while_it_is_spared() {
+    fn node_short_of_disk_leaves_service_only_while_the_majority_does_not_need_it() {
         let mut rule = ShortageRule::default();
-        let word = |second| match second {
+        let is_spared = |second| match second {
             10..13 | 50.. => None,
             20..30 => Some(false),
             _ => Some(true),
         };
         assert_eq!(
-            changes(|second, now| rule.check(now, BEAT, Some(Sickness::ShortOfDisk), word(second))),
+            changes(|second, now| rule.check(now, BEAT, Some(Sickness::ShortOfDisk), is_spared(second))),
             [2, 20, 32, 54]
         );
     }
 
     #[test]
-    fn a_short_node_waits_for_the_word_of_a_new_leader() {
+    fn node_short_of_disk_keeps_serving_without_the_leaders_permission_to_leave() {
         let mut rule = ShortageRule::default();
-        let word = |second| (second >= 3).then_some(false);
+        let is_spared = |second| (second >= 3).then_some(false);
         assert!(
-            changes(|second, now| rule.check(now, BEAT, Some(Sickness::ShortOfDisk), word(second)))
+            changes(|second, now| rule.check(now, BEAT, Some(Sickness::ShortOfDisk), is_spared(second)))
                 .is_empty()
         );
     }

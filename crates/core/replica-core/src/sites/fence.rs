@@ -1,7 +1,9 @@
-//! What a node does when it meets a node of a related cluster.
+//! Resolves a split brain: decides what a node does when it meets a node of a related cluster (one with a common ancestor).
 //!
-//! Of two clusters that stay, the higher rank wins. An undecided one decides in its own log, and only then does anybody stop for good. It
-//! yields to a higher rank, or to a lower one that stays. So no circle of clusters can stop each other, however late their answers are.
+//! A promoted cluster is *undecided* until it is used. It then *stays*, unless it has *yielded* to another cluster before. Of two clusters
+//! that stay, the one with the higher rank (the later fork) wins. An undecided cluster yields to a higher rank, or to a lower rank that
+//! stays and has kept serving. It commits its decision to its own log before any node stops permanently. So clusters cannot stop each other
+//! in a cycle, however late their answers arrive.
 
 use core::time::Duration;
 
@@ -9,63 +11,68 @@ use quartet_broker::{Mutants, Timestamp, mutant};
 
 use super::{Lineage, Resolve};
 
-/// How long two clusters get to elect their leaders before a node acts without one.
+/// When nodes of two related clusters meet, they wait this long for both clusters to elect a leader before they act without one.
 pub const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What a node says of itself.
+/// The status that nodes exchange to find out whether one's cluster has replaced the other's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Greeting {
-    /// Its cluster, as far as it has applied the log.
+    /// The identity and ancestry of the node's cluster, as of the node's last applied entry.
     pub lineage: Lineage,
-    /// It has just heard from a leader, or as the leader from a majority.
+    /// Whether the node has recently heard from a leader or, as the leader, from a majority.
     pub is_led: bool,
-    /// It is the leader.
+    /// Whether the node is its cluster's leader.
     pub leads: bool,
-    /// This process has found no reason to keep clients out.
+    /// Whether the node has passed its startup check for a cluster that replaces its own, and so may have served clients.
     pub is_open: bool,
-    /// The date of the state with which this process has started.
+    /// The date of the replicated state that the node loaded at startup.
     pub date_at_start: Timestamp,
 }
 
-/// What else counts at a meeting.
+/// The local inputs to [`meet`], in addition to the status of the two nodes.
 #[derive(Clone, Copy, Debug)]
 pub struct Meeting<'a> {
     /// This node's site.
     pub site: &'a str,
-    /// Whether it has met relatives for [`PATIENCE`].
+    /// Whether this node has been in contact with a related cluster for at least [`PATIENCE`].
     pub has_waited: bool,
-    /// Guards that a test has removed.
+    /// The bugs that a test has planted, to check that the simulation detects them. Empty in production.
     pub mutants: Mutants,
 }
 
-/// What the node has to do.
+/// What a node must do after it has compared its cluster with another node's cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Nothing.
+    /// Continue as before.
     GoOn,
-    /// It does not begin to serve, since the other cluster is about to decide.
+    /// Do not start serving clients yet, because it is not yet decided which cluster continues.
     Wait,
-    /// It proposes this decision.
+    /// Propose this decision on whether the local cluster stays or yields to the other.
     Decide(Resolve),
-    /// It joins the other cluster by itself ([`rejoin::way`](super::rejoin::way)).
+    /// Join the other cluster automatically (see [`rejoin::way`](super::rejoin::way)).
     Follow,
-    /// It stops, and may start again: its cluster has no leader, and the other one may still yield.
+    /// Stop, but allow a restart: the local cluster has no leader, and the other cluster may still yield to it.
     Stop,
-    /// It stops for good, and waits for an operator.
+    /// Stop permanently and wait for an operator, because the other cluster has replaced the local one.
     Fence,
 }
 
 impl Greeting {
-    /// Whether the node has served after that fork. One that was down at the time asks before it serves, and so has not.
-    fn has_gone_on_after(&self, fork: &Lineage) -> bool {
+    /// Whether the node may have served clients after the cluster `fork` split off. A node that was down at that time has not, because it
+    /// checks for such forks before it serves.
+    fn has_served_after(&self, fork: &Lineage) -> bool {
         self.is_open || self.date_at_start.0 > fork.standing.rank
     }
 }
 
-/// Judges the answer of one other node.
+/// Compares this node's cluster with another node's cluster, and returns what this node must do so that only one of them serves clients.
 #[must_use]
-pub fn meet(own: &Greeting, other: &Greeting, Meeting { site, has_waited, mutants }: Meeting<'_>) -> Verdict {
-    let (ours, theirs) = (&own.lineage, &other.lineage);
+pub fn meet(
+    local: &Greeting,
+    other: &Greeting,
+    Meeting { site, has_waited, mutants }: Meeting<'_>,
+) -> Verdict {
+    let (ours, theirs) = (&local.lineage, &other.lineage);
     let is_sibling = ours.cut_of(theirs.cluster_id).or(theirs.cut_of(ours.cluster_id)).is_none();
     if !ours.is_relative_of(theirs)
         || ours.replaces(theirs)
@@ -86,11 +93,11 @@ pub fn meet(own: &Greeting, other: &Greeting, Meeting { site, has_waited, mutant
         _ if theirs.replaces(ours) => Verdict::Follow,
         (Resolve::Yielded, _) if other.is_led => Verdict::Follow,
         (_, Resolve::Undecided)
-            if theirs.outranks(ours) && is_promoted && !own.is_led && (other.is_led || has_waited) =>
+            if theirs.outranks(ours) && is_promoted && !local.is_led && (other.is_led || has_waited) =>
         {
             Verdict::Follow
         }
-        (Resolve::Undecided, _) if !own.is_led || !other.is_led => {
+        (Resolve::Undecided, _) if !local.is_led || !other.is_led => {
             if has_waited || !other.is_led {
                 Verdict::GoOn
             } else {
@@ -98,11 +105,11 @@ pub fn meet(own: &Greeting, other: &Greeting, Meeting { site, has_waited, mutant
             }
         }
         (Resolve::Undecided, Resolve::Undecided) if theirs.outranks(ours) => yields,
-        (Resolve::Undecided, Resolve::Stays) if other.has_gone_on_after(ours) => yields,
-        // A follower may have been down while the rest of its cluster went on.
+        (Resolve::Undecided, Resolve::Stays) if other.has_served_after(ours) => yields,
+        // Only the other cluster's leader can confirm that it has not served: a follower may have been down while the rest continued.
         (Resolve::Undecided, Resolve::Stays) if other.leads => Verdict::Decide(Resolve::Stays),
-        (Resolve::Stays, Resolve::Undecided) if !own.has_gone_on_after(theirs) => {
-            match (has_waited, other.is_led, own.is_led) {
+        (Resolve::Stays, Resolve::Undecided) if !local.has_served_after(theirs) => {
+            match (has_waited, other.is_led, local.is_led) {
                 (true, false, _) => Verdict::GoOn,
                 (true, true, false) => Verdict::Stop,
                 (false, ..) | (true, true, true) => Verdict::Wait,

@@ -1,4 +1,4 @@
-//! Which members vote, and the steps of a switch-over, as functions of a membership.
+//! Computes from the membership which members vote, and the next step of a switch-over (a planned move of the votes to a standby site).
 
 use alloc::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use quartet_broker::{Capability, Mutants, mutant};
 use super::{MemberRecord, Members, Placement};
 use crate::LeadRank;
 
-/// How much a member is wanted as the leader.
+/// Returns a member's priority for becoming the leader.
 #[must_use]
 pub fn rank(placement: &Placement) -> LeadRank {
     match placement {
@@ -17,40 +17,47 @@ pub fn rank(placement: &Placement) -> LeadRank {
     }
 }
 
-/// Gives a member the place that its configuration names. The members of that site say whether it is a standby by now, so that no
-/// file has to be edited after a promotion. A member that has a vote keeps it.
+/// Returns `member` with the site and role from its configuration. If the site already has members, they determine whether the member is a
+/// standby, so that no file has to be edited after a promotion. A voter keeps its vote.
 #[must_use]
 pub fn place(
     mut member: MemberRecord,
-    mut wish: Placement,
+    mut configured: Placement,
     is_voter: bool,
     members: &Members,
 ) -> MemberRecord {
-    let neighbour = members.values().map(|other| &other.placement).find(|other| other.site == wish.site);
-    wish.is_preferred = neighbour.is_some_and(|other| other.is_preferred);
-    // A restore on a standby marks the others before it knows their sites.
+    let neighbour =
+        members.values().map(|other| &other.placement).find(|other| other.site == configured.site);
+    configured.is_preferred = neighbour.is_some_and(|other| other.is_preferred);
+    // A restore on a standby node marks all other members as standbys before their sites are known. Correct that mark now.
     if member.placement.is_standby && member.placement.site.is_empty() {
         let is_near = neighbour.is_some_and(|other| !other.is_standby);
-        member.placement.is_grouped &= !is_near && !wish.is_standby;
+        member.placement.is_grouped &= !is_near && !configured.is_standby;
         (member.placement.is_standby, member.stays_learner) = (!is_near, !is_near);
     }
-    wish.is_standby = member.placement.is_standby
-        || !is_voter && neighbour.map_or(wish.is_standby, |other| other.is_standby);
-    wish.is_grouped =
-        wish.is_standby && neighbour.map_or(member.placement.is_grouped, |other| other.is_grouped);
-    wish.was_learner = member.placement.was_learner;
-    member.stays_learner |= wish.is_standby;
+    configured.is_standby = member.placement.is_standby
+        || !is_voter && neighbour.map_or(configured.is_standby, |other| other.is_standby);
+    configured.is_grouped =
+        configured.is_standby && neighbour.map_or(member.placement.is_grouped, |other| other.is_grouped);
+    configured.was_learner = member.placement.was_learner;
+    member.stays_learner |= configured.is_standby;
     member.predecessors = members.values().next().map(|other| other.predecessors.clone()).unwrap_or_default();
-    MemberRecord { placement: wish, ..member }
+    MemberRecord { placement: configured, ..member }
 }
 
-/// Marks a site as the preferred one. If it is a standby, it also changes places with the main site, and so does the rest of its group.
+/// Makes `site` the preferred site for the leader. If it is a standby site, it also swaps roles with the main site, together with the sites
+/// that used to vote with it.
 pub fn promote(members: &mut Members, site: &str, cluster_version: u16, mutants: Mutants) {
     let remembers = Capability::RankedForks.is_in(cluster_version) && !mutant!(mutants, LayoutForgotten);
-    let places = || members.values().map(|member| &member.placement);
-    let is_grouped = places().find(|one| one.site == site && one.is_standby).map(|one| one.is_grouped);
-    let is_main_spread =
-        BTreeSet::from_iter(places().filter(|one| !one.is_standby).map(|one| &one.site)).len() > 1;
+    let placements = || members.values().map(|member| &member.placement);
+    let is_grouped = placements()
+        .find(|placement| placement.site == site && placement.is_standby)
+        .map(|placement| placement.is_grouped);
+    let is_main_spread = BTreeSet::from_iter(
+        placements().filter(|placement| !placement.is_standby).map(|placement| &placement.site),
+    )
+    .len()
+        > 1;
     for MemberRecord { placement, stays_learner, .. } in members.values_mut() {
         placement.is_preferred = placement.site == site;
         let Some(with_group) = is_grouped else { continue };
@@ -65,12 +72,12 @@ pub fn promote(members: &mut Members, site: &str, cluster_version: u16, mutants:
     }
 }
 
-/// The next step of a switch-over.
+/// The next step of a switch-over, which moves the votes and the leadership to a standby site.
 #[derive(Debug, PartialEq, Eq)]
 pub enum SwitchStep {
     /// These nodes of the new main site get votes.
     Vote(BTreeSet<u64>),
-    /// This one leads.
+    /// Transfer the leadership to this node.
     Lead(u64),
     /// These nodes of the old main site lose their votes.
     Retire(BTreeSet<u64>),
@@ -78,21 +85,23 @@ pub enum SwitchStep {
     Wait,
 }
 
-/// `None` if no switch-over is under way. A member `is_ready` if it answers and has caught up. The others get their votes later.
+/// Returns the next step of the switch-over to another site, or `None` if none is in progress. A member `is_ready` if it answers and has
+/// caught up. Members that are not ready get their votes later.
 pub fn next_step(
     members: &Members,
     voters: &BTreeSet<u64>,
     leader: u64,
     is_ready: impl Fn(u64) -> bool,
 ) -> Option<SwitchStep> {
-    let those = |test: fn(&MemberRecord) -> bool| {
+    let nodes_where = |test: fn(&MemberRecord) -> bool| {
         members.iter().filter(move |(_, member)| test(member)).map(|(node, _)| *node)
     };
-    let leaving =
-        BTreeSet::from_iter(those(|member| member.placement.is_standby).filter(|node| voters.contains(node)));
+    let leaving = BTreeSet::from_iter(
+        nodes_where(|member| member.placement.is_standby).filter(|node| voters.contains(node)),
+    );
     leaving.first()?;
     let ready = BTreeSet::from_iter(
-        those(|member| !member.stays_learner).filter(|node| *node == leader || is_ready(*node)),
+        nodes_where(|member| !member.stays_learner).filter(|node| *node == leader || is_ready(*node)),
     );
     let best = ready.iter().filter_map(|node| Some((rank(&members.get(node)?.placement), *node))).min();
     Some(match best {
@@ -112,7 +121,7 @@ mod tests {
         super::promote(members, site, quartet_broker::NEWEST_CLUSTER_VERSION, Mutants::default());
     }
 
-    fn wish(site: &str, is_standby: bool) -> Placement {
+    fn configured(site: &str, is_standby: bool) -> Placement {
         Placement { site: site.to_owned(), is_standby, ..Placement::default() }
     }
 
@@ -121,7 +130,7 @@ mod tests {
         let member = |node| {
             place(
                 MemberRecord::default(),
-                wish(if node < 4 { "a" } else { "b" }, node >= 4),
+                configured(if node < 4 { "a" } else { "b" }, node >= 4),
                 false,
                 &Members::new(),
             )
@@ -142,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn any_leader_finishes_a_switch_over_or_takes_it_back_from_any_step() {
+    fn any_leader_can_finish_or_reverse_a_site_switch_over_from_any_step() {
         for (done, (site, expected)) in
             (0..4).flat_map(|done| [(done, ("a", [1, 2, 3])), (done, ("b", [4, 5, 6]))])
         {
@@ -159,11 +168,11 @@ mod tests {
     }
 
     #[test]
-    fn rooms_and_learners_are_as_before_after_a_tour_of_two_standby_sites() {
+    fn member_roles_are_restored_after_switching_to_standby_sites_and_back() {
         let mut members = Members::new();
         for (node, site) in (1..).zip(["a", "a", "b", "office", "west", "north"]) {
             let member = MemberRecord { stays_learner: node == 2, ..MemberRecord::default() };
-            members.insert(node, place(member, wish(site, node > 4), false, &members));
+            members.insert(node, place(member, configured(site, node > 4), false, &members));
         }
         promote(&mut members, "a");
         let before = members.clone();
@@ -172,11 +181,11 @@ mod tests {
     }
 
     #[test]
-    fn a_new_node_follows_its_site_and_not_its_old_file() {
+    fn new_node_takes_its_standby_role_from_its_site_rather_than_its_configuration() {
         let mut members = two_sites();
         promote(&mut members, "b");
         let stands_by = |site, is_standby, is_voter| {
-            place(MemberRecord::default(), wish(site, is_standby), is_voter, &members).stays_learner
+            place(MemberRecord::default(), configured(site, is_standby), is_voter, &members).stays_learner
         };
         assert!(stands_by("a", false, false) && stands_by("c", true, false));
         assert!(!stands_by("b", true, false) && !stands_by("c", true, true));

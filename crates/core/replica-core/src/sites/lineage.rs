@@ -1,39 +1,40 @@
-//! [`Lineage`]: where a cluster comes from, and which of its relatives it replaces.
+//! [`Lineage`]: which clusters a cluster was forked from by promotion or recovery, and which related clusters it replaces.
 
 use alloc::vec::Vec;
 
 use super::{Predecessor, Resolve, Standing};
 
-/// A cluster among those with the same origin. A restored backup has no predecessors, and so no relatives.
+/// A cluster's identity and ancestry. A cluster that was restored from a backup has no predecessors, and so is unrelated to its source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lineage {
     /// The cluster's id.
     pub cluster_id: u128,
-    /// Its rank, and whether it may yield.
+    /// The cluster's precedence among related clusters, and whether it may still yield to one of them.
     pub standing: Standing,
-    /// The clusters that it was forked from, the newest last.
+    /// The clusters that this cluster descends from, the newest last.
     pub predecessors: Vec<Predecessor>,
 }
 
 impl Lineage {
-    /// Where this cluster or an ancestor of it has left that one.
+    /// Returns the point at which this cluster's history split off from the cluster `cluster_id`. `None` if that cluster is not an
+    /// ancestor.
     #[must_use]
     pub fn cut_of(&self, cluster_id: u128) -> Option<&Predecessor> {
         self.predecessors.iter().find(|old| old.cluster_id == cluster_id)
     }
 
-    /// Whether that is another cluster with the same origin.
+    /// Whether `other` is a different cluster that shares history with this one: an ancestor, a descendant, or a fork of a common ancestor.
     #[must_use]
     pub fn is_relative_of(&self, other: &Self) -> bool {
-        self.cluster_id != other.cluster_id && self.ids().any(|own| other.ids().any(|theirs| own == theirs))
+        self.cluster_id != other.cluster_id && self.ids().any(|ours| other.ids().any(|theirs| ours == theirs))
     }
 
-    /// Whether that cluster has to stop for this one. It stays true whatever happens later, so an old answer is as good as a new one.
+    /// Whether this cluster supersedes `other`, which must then stop. Once true, the result stays true, so it is safe to act on stale data.
     #[must_use]
     pub fn replaces(&self, other: &Self) -> bool {
         self.is_relative_of(other)
             && match self.standing.resolve {
-                // A fork from before cluster version 6 has no rank.
+                // A cluster that was forked before cluster version 6 has no rank, and replaces only its ancestors.
                 Resolve::Stays if self.standing.rank == 0 => self.cut_of(other.cluster_id).is_some(),
                 Resolve::Stays => self.outranks(other),
                 Resolve::Undecided | Resolve::Yielded => self.standing.inherited > other.standing.rank,
@@ -44,7 +45,7 @@ impl Lineage {
         (self.standing.rank, self.cluster_id) > (other.standing.rank, other.cluster_id)
     }
 
-    /// The site whose promotion has made this cluster.
+    /// The site whose promotion created this cluster. `None` if the cluster was not created by a promotion.
     #[must_use]
     pub fn promoted_site(&self) -> Option<&str> {
         self.predecessors.last().map(|last| last.promoted_site.as_str()).filter(|site| !site.is_empty())

@@ -1,4 +1,4 @@
-//! [`MemberRecord`]: the name and the addresses of a node in the membership. Only its Raft id identifies it.
+//! [`MemberRecord`]: a node's name, addresses and site in the Raft membership. Only the Raft id identifies a node.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -17,28 +17,29 @@ pub struct MemberRecord {
     pub peer_address: String,
     /// The address for MQTT clients, `host:port`, for server references and inspection.
     pub client_address: String,
-    /// A learner that does not become a voter. Other learners become voters once they have caught up.
+    /// Whether the member remains a learner. Other learners become voters once they have caught up.
     pub stays_learner: bool,
-    /// The member's site and role. Releases before 0.5.0 read only the default.
+    /// The member's site and role.
     pub placement: Placement,
-    /// The clusters that this one has replaced, the newest last. Each member has the list, so that it outlives any of them.
+    /// The clusters that this cluster has replaced, the newest last. Every member's record has the list, so that removing a member cannot
+    /// lose it.
     pub predecessors: Vec<Predecessor>,
 }
 
-/// The site of a member, and its part there.
+/// A member's site and role.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Placement {
     /// The member's site; empty if it has none.
     pub site: String,
-    /// The member serves no client, runs no link, and hands the leadership on.
+    /// Whether the member is a witness: it votes, but serves no clients, runs no links, and passes the leadership on.
     pub is_witness: bool,
-    /// The member only follows the log. A voter with this mark is about to lose its vote in a switch-over.
+    /// Whether the member is a standby, which only replicates the log. A voter with this flag is about to lose its vote in a switch-over.
     pub is_standby: bool,
-    /// The leader should be in its site.
+    /// Whether the member is in the site where the leader should be.
     pub is_preferred: bool,
-    /// A standby whose site has voted together with other sites. They all get their votes back when one of them is promoted.
+    /// Whether this standby's site used to vote together with other sites. Promoting one of those sites gives all of them their votes back.
     pub is_grouped: bool,
-    /// A standby that had no vote in the main site either.
+    /// Whether this standby was already a learner before its site became a standby site. If so, it gets no vote when the site is promoted.
     pub was_learner: bool,
 }
 
@@ -47,7 +48,7 @@ pub struct Placement {
 pub struct Predecessor {
     /// The id of the old cluster.
     pub cluster_id: u128,
-    /// The term of that entry.
+    /// The term of the last entry that the new cluster has from the old one.
     pub term: u64,
     /// The index of the last entry that the new cluster has from the old one.
     pub index: u64,
@@ -58,7 +59,8 @@ pub struct Predecessor {
 }
 
 impl Predecessor {
-    /// Whether the new cluster lacks this entry of the old one. A later leader may have replaced entries below the index.
+    /// Whether the new cluster lacks the old cluster's entry with this term and index. The term matters because a later leader of the old
+    /// cluster may have overwritten entries below `self.index`.
     #[must_use]
     pub fn lacks(&self, term: u64, index: u64) -> bool {
         index > self.index || term > self.term

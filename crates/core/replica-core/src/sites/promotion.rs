@@ -1,6 +1,7 @@
-//! Which node takes over when the main site is lost, and the cluster that it makes of its state.
+//! Chooses the node that takes over when the main site is lost, and creates a new cluster from that node's state.
 //!
-//! The newest log may be in another site. That node then begins as the only voter, and a switch-over to the promoted site follows.
+//! The node with the newest log may be outside the promoted site. It then starts as the only voter, and a switch-over to the promoted site
+//! follows.
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -9,45 +10,46 @@ use quartet_broker::{Broker, Capability, Effects, ForkKind, LogIndex, Mutants, N
 
 use super::{MemberRecord, Members, Predecessor, layout};
 
-/// Most predecessors that a cluster remembers. Each membership has the list once for each member.
-const PREDECESSORS: usize = 16;
+/// The maximum number of predecessors that a cluster remembers. It is small because the membership repeats the list for each member.
+const MAX_PREDECESSORS: usize = 16;
 
-/// A node that answers and has a state.
+/// A reachable node with a copy of the state, from which a promotion could start the new cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct Candidate {
-    /// The term and the index of its last entry.
+    /// The term and the index of the node's last log entry.
     pub last: (u64, u64),
-    /// It is in the promoted site, and no witness.
+    /// Whether the node is in the promoted site and is not a witness.
     pub is_wanted: bool,
 }
 
-/// The node with the newest log. With equal logs, nothing has to cross the network between the sites.
+/// Chooses the candidate with the newest log. On a tie, a node in the promoted site wins, so that no state has to be copied between sites.
 pub fn choose<T>(candidates: impl IntoIterator<Item = (T, Candidate)>, mutants: Mutants) -> Option<T> {
-    let allowed =
-        candidates.into_iter().filter(|(_, one)| one.is_wanted || !mutant!(mutants, NewerLogPassedOver));
-    allowed.max_by_key(|(_, one)| (one.last, one.is_wanted)).map(|(node, _)| node)
+    let allowed = candidates
+        .into_iter()
+        .filter(|(_, candidate)| candidate.is_wanted || !mutant!(mutants, NewerLogPassedOver));
+    allowed.max_by_key(|(_, candidate)| (candidate.last, candidate.is_wanted)).map(|(node, _)| node)
 }
 
-/// A node that makes a new cluster of all its log.
+/// The node that starts a new cluster from its whole log, in a promotion or a recovery.
 #[derive(Clone, Copy, Debug)]
 pub struct Founder<'a> {
-    /// Its old cluster.
+    /// The id of the node's old cluster.
     pub cluster_id: u128,
-    /// Its old Raft id.
+    /// The node's Raft id in the old cluster.
     pub node: u64,
-    /// Its name.
+    /// The node's name.
     pub name: &'a str,
-    /// The term and the index of its last entry.
+    /// The term and the index of the node's last log entry.
     pub last: (u64, u64),
-    /// `None` for a recovery, which keeps no other member.
+    /// The site that is promoted. `None` for a recovery, which keeps no other member.
     pub promoted_site: Option<&'a str>,
-    /// The rank of the cluster that has fenced its disk, or 0.
+    /// If another cluster has replaced this node's cluster and fenced the node, that cluster's rank (precedence). Otherwise 0.
     pub fenced_by: u64,
 }
 
 impl Founder<'_> {
-    /// Turns the state into that of the new cluster, at the date `now`. Returns the members under new ids. The first is this node, and the
-    /// only voter.
+    /// Turns `broker` into the initial state of the new cluster, at the date `now`. Returns the members under new Raft ids. The first
+    /// member is this node, which is the only voter.
     pub fn found(self, broker: &mut Broker, mut members: Members, now: Timestamp) -> Members {
         let predecessors = self.predecessors(broker, &members);
         let old_ids = Vec::from_iter(members.keys().copied().chain([self.node]));
@@ -68,10 +70,10 @@ impl Founder<'_> {
         // Removing the old nodes ends their connections. The sessions are released in steps when the node runs.
         broker.begin_entry(LogIndex(self.last.1), broker.time());
         old_ids.into_iter().for_each(|node| broker.remove_node(NodeId(node), &mut Effects::of(None)));
-        let own = members.remove(&self.node).unwrap_or_default();
-        let own =
-            MemberRecord { name: self.name.to_string(), stays_learner: own.placement.is_standby, ..own };
-        let all = [own].into_iter().chain(members.into_values().filter(|other| other.name != self.name));
+        let local = members.remove(&self.node).unwrap_or_default();
+        let local =
+            MemberRecord { name: self.name.to_string(), stays_learner: local.placement.is_standby, ..local };
+        let all = [local].into_iter().chain(members.into_values().filter(|other| other.name != self.name));
         (highest + 1..)
             .zip(all.map(|member| MemberRecord { predecessors: predecessors.clone(), ..member }))
             .collect()
@@ -80,7 +82,7 @@ impl Founder<'_> {
     fn predecessors(self, broker: &Broker, members: &Members) -> Vec<Predecessor> {
         let mut all = members.values().next().map(|member| member.predecessors.clone()).unwrap_or_default();
         if Capability::Sites.is_in(broker.cluster_version()) {
-            all.drain(..all.len().saturating_sub(PREDECESSORS - 1));
+            all.drain(..all.len().saturating_sub(MAX_PREDECESSORS - 1));
             let ((term, index), promoted_site) =
                 (self.last, self.promoted_site.unwrap_or_default().to_string());
             all.push(Predecessor {

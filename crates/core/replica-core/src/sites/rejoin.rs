@@ -1,4 +1,4 @@
-//! When a node may leave its cluster for another, and which entries that one lacks.
+//! Decides when a node may leave its cluster for the cluster that replaces it, and finds the log entries that this successor lacks.
 
 use alloc::vec::Vec;
 
@@ -7,16 +7,17 @@ use quartet_broker::{Mutants, mutant};
 use super::fence::Greeting;
 use super::{Lineage, Predecessor, Resolve};
 
-/// How a node joins another cluster by itself.
+/// How a node joins the cluster that has replaced its own, without an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Way {
-    /// It copies the new state beside its own, and then swaps the two. So it can take over at any time.
+    /// The node downloads the new state next to its old state, and then swaps the two. So it always has a complete state to take over with.
     Copy,
-    /// It sets its data aside. The other cluster has its own majority, and gives the node a new id.
+    /// The node moves its old data aside and joins empty, under a new id. The other cluster must have a majority without the node.
     SetAside,
 }
 
-/// `has_free_id`: the other cluster has a Raft id for this node that no disk has used. `None` if the node has to wait.
+/// Chooses how this node joins the cluster of `other`, or returns `None` if it has to wait. `has_free_id` means that the other cluster has
+/// reserved a Raft id for this node, which no data directory has used yet.
 #[must_use]
 pub fn way(other: &Greeting, has_free_id: bool, mutants: Mutants) -> Option<Way> {
     if has_free_id && !mutant!(mutants, RetiredBeforeCopied) {
@@ -26,34 +27,39 @@ pub fn way(other: &Greeting, has_free_id: bool, mutants: Mutants) -> Option<Way>
     }
 }
 
-/// The cluster that an operator may let a stopped node join, of those that have answered.
-pub fn successor<'a>(own: &Lineage, answers: impl IntoIterator<Item = &'a Greeting>) -> Option<&'a Lineage> {
+/// Chooses, from the `answers` of other nodes, the cluster that an operator may tell this stopped node to join. `None` if no cluster
+/// qualifies.
+pub fn successor<'a>(
+    local: &Lineage,
+    answers: impl IntoIterator<Item = &'a Greeting>,
+) -> Option<&'a Lineage> {
     let may_follow = |Greeting { lineage, is_led, .. }: &&Greeting| {
-        let is_later = lineage.standing.resolve == Resolve::Undecided && lineage.outranks(own);
-        let is_unused = own.standing.resolve != Resolve::Stays && *is_led && !own.replaces(lineage);
-        lineage.is_relative_of(own)
+        let is_later = lineage.standing.resolve == Resolve::Undecided && lineage.outranks(local);
+        let is_unused = local.standing.resolve != Resolve::Stays && *is_led && !local.replaces(lineage);
+        lineage.is_relative_of(local)
             && lineage.standing.resolve != Resolve::Yielded
-            && (lineage.replaces(own) || is_later || is_unused)
+            && (lineage.replaces(local) || is_later || is_unused)
     };
     let weight =
         |other: &&Greeting| (other.lineage.standing.claim(), other.is_led, other.lineage.standing.rank);
     answers.into_iter().filter(may_follow).max_by_key(weight).map(|other| &other.lineage)
 }
 
-/// Entries of one cluster that a successor lacks.
+/// A range of a replaced cluster's log entries that the succeeding cluster lacks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LostPart {
-    /// That cluster, and the last entry before the part.
+    /// The cluster that wrote the entries, and the last entry before the range.
     pub after: Predecessor,
-    /// For an ancestor: its last entry that the leaving node has inherited.
+    /// The last index of the range, if an ancestor cluster wrote the entries. `None` if the range extends to the end of the node's own log.
     pub until: Option<u64>,
 }
 
-/// What the state and the log of `own` have beyond those of `successor`, the oldest first. The last part is of the node's own log.
+/// Returns the ranges of log entries that are in the history of `local` but not of `successor`, oldest first. The last range is in the
+/// node's own log.
 #[must_use]
-pub fn lost_parts(own: &Lineage, successor: &Lineage, mutants: Mutants) -> Vec<LostPart> {
-    let (mut parts, mut ancestors) = (Vec::new(), own.predecessors.iter().rev());
-    let (mut cluster_id, mut end) = (own.cluster_id, None::<&Predecessor>);
+pub fn lost_parts(local: &Lineage, successor: &Lineage, mutants: Mutants) -> Vec<LostPart> {
+    let (mut parts, mut ancestors) = (Vec::new(), local.predecessors.iter().rev());
+    let (mut cluster_id, mut end) = (local.cluster_id, None::<&Predecessor>);
     while cluster_id != successor.cluster_id {
         let until = end.map(|end| end.index);
         if let Some(cut) = successor.cut_of(cluster_id) {

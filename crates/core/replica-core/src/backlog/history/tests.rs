@@ -1,4 +1,4 @@
-//! The search against a plain look at the stream.
+//! Compares the stepwise search of a stream with a simple linear scan.
 
 use alloc::vec;
 
@@ -17,7 +17,7 @@ use crate::backlog::Piece;
 struct Stream {
     topics: Vec<Topic>,
     piece: usize,
-    /// Positions that a restore has left out. They begin at the border of a piece.
+    /// The positions that a restore has skipped. The gap starts at a boundary between two pieces (rows of items).
     gap: Range<u64>,
     pieces_read: usize,
     messages_read: usize,
@@ -30,11 +30,11 @@ impl BacklogSource for Stream {
         None
     }
 
-    fn piece_on_disk(&mut self, _: BacklogId, place: u64) -> Result<Option<Piece>, Malformed> {
-        assert!(!self.gap.contains(&place), "{place} is in the gap");
-        let left_out = self.left_out_before(place);
-        let place = place - left_out;
-        let (first, mut writer) = ((place as usize - 1) / self.piece * self.piece, PieceWriter::default());
+    fn piece_on_disk(&mut self, _: BacklogId, position: u64) -> Result<Option<Piece>, Malformed> {
+        assert!(!self.gap.contains(&position), "{position} is in the gap");
+        let left_out = self.left_out_before(position);
+        let position = position - left_out;
+        let (first, mut writer) = ((position as usize - 1) / self.piece * self.piece, PieceWriter::default());
         for (number, topic) in (0..).zip(&self.topics).skip(first).take(self.piece) {
             let item = Delivery::new(MessageHandle(number), QoS::AtLeastOnce, 1);
             writer.push(&Delivery {
@@ -79,12 +79,15 @@ impl Stream {
         if position < self.gap.start { 0 } else { self.gap.end - self.gap.start }
     }
 
-    /// The positions of a whole reading, as if there were no gap. A new leader takes over after the step `failover`.
+    /// Runs a search to its end, and returns the positions found, numbered as if there were no gap. After step `failover` the search loses
+    /// its findings, as it does when the leader changes.
     fn read(
         &mut self,
         filter: &str,
-        (since, last): (u64, u32),
-        (count, work): (u64, u64),
+        since: u64,
+        last: u32,
+        count: u64,
+        budget: u64,
         failover: usize,
     ) -> Vec<u64> {
         let (filter, unread) = (
@@ -102,7 +105,13 @@ impl Stream {
             count,
         };
         let (mut search, mut found) = (
-            Search { request, signatures, gaps: vec![self.gap.clone()], findings: Findings::default(), work },
+            Search {
+                request,
+                signatures,
+                gaps: vec![self.gap.clone()],
+                findings: Findings::default(),
+                budget,
+            },
             Vec::new(),
         );
         for step in 0..10_000 {
@@ -118,22 +127,22 @@ impl Stream {
             if history.request.unread.end == history.until {
                 return found;
             }
-            (search.request.unread.start, search.work) = (history.request.unread.end, work);
+            (search.request.unread.start, search.budget) = (history.request.unread.end, budget);
             if step == failover {
                 search.findings = Findings::default();
             }
         }
-        panic!("it stands at {:?}", search.request);
+        panic!("the search is stuck at {:?}", search.request);
     }
 }
 
 proptest! {
     #[test]
-    fn steps_of_any_size_find_what_a_plain_look_finds(
+    fn stream_search_matches_a_linear_scan_for_any_step_size(
         topics in proptest::collection::vec("[ab](/[ab]){0,2}|(a/){9}[ab]", 1..60),
         filter in "#|[ab+](/[ab+]){0,1}(/#)?|(a/){9}a",
-        start in prop_oneof![(0_u64..35, Just(0)), (Just(0), 1_u32..3)],
-        sizes in (1_u64..9, 1_u64..300),
+        (since, last) in prop_oneof![(0_u64..35, Just(0)), (Just(0), 1_u32..3)],
+        (count, budget) in (1_u64..9, 1_u64..300),
         (piece, failover) in (1_usize..9, 0_usize..9),
         (pieces_before_gap, gap) in (0_usize..12, prop_oneof![Just(0), 1_u64..1000]),
     ) {
@@ -141,16 +150,16 @@ proptest! {
         let gap_start = (pieces_before_gap * piece).min(stream.topics.len()) as u64 + 1;
         stream.gap = gap_start..gap_start + gap;
         let (all, pattern) = (stream.topics.clone(), TopicFilter::try_from(filter.as_str()).expect("valid"));
-        let is_last = |at: usize| start.1 == 0 || all[at..].iter().filter(|other| **other == all[at]).count() <= start.1 as usize;
-        let wanted = (0..all.len()).filter(|at| matches(&pattern, &all[*at]) && *at as u64 / 2 + 1 >= start.0 && is_last(*at));
-        prop_assert_eq!(stream.read(&filter, start, sizes, failover), Vec::from_iter(wanted.map(|at| at as u64 + 1)));
+        let is_last = |at: usize| last == 0 || all[at..].iter().filter(|other| **other == all[at]).count() <= last as usize;
+        let wanted = (0..all.len()).filter(|at| matches(&pattern, &all[*at]) && *at as u64 / 2 + 1 >= since && is_last(*at));
+        prop_assert_eq!(stream.read(&filter, since, last, count, budget, failover), Vec::from_iter(wanted.map(|at| at as u64 + 1)));
     }
 }
 
 #[test]
-fn one_device_costs_one_message_and_a_time_a_few_pieces() {
+fn search_by_topic_and_time_reads_one_message_and_little_of_the_stream() {
     let mut stream = Stream::new((0..20_000).map(|number| format!("plant/press-{}/heat", number % 100)), 100);
-    assert_eq!(stream.read("plant/press-7/#", (9_901, 0), (4096, STEP), 0), [19_808, 19_908]);
+    assert_eq!(stream.read("plant/press-7/#", 9_901, 0, 4096, STEP_BUDGET, 0), [19_808, 19_908]);
     assert!(
         stream.messages_read == 1 && stream.pieces_read <= 12,
         "{} and {}",

@@ -4,40 +4,41 @@ use core::time::Duration;
 
 use crate::Moment;
 
-/// Committed entries that may be unapplied here while clients are served. The routing of QoS 0 messages lags by this much at most. It is
-/// a few batches: a replica that keeps up is never this far behind for long.
-const BEHIND: u64 = 256;
+/// A node stops accepting clients when it has more than this many committed entries to apply. This also bounds how stale its QoS 0 routes
+/// are. A replica that keeps up is never this far behind for long.
+const MAX_UNAPPLIED: u64 = 256;
 
 /// After it was too far behind, a node serves again once it has at most this many entries to apply.
 const CAUGHT_UP: u64 = 16;
 
-/// Indexes of the log at one moment.
+/// This node's applied, committed and last log indexes at one moment.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LogPosition {
     /// The last entry that is applied here.
     pub(super) applied: u64,
-    /// The last committed entry, as far as any leader has told. This node may not have it yet.
+    /// The highest commit index that any leader has reported. This node may not have that entry yet.
     pub(super) committed: u64,
     /// The last entry of this node's log.
     pub(super) last: u64,
 }
 
-/// Follows the position of a node.
+/// Tracks how far this node lags in applying the log, in entries and in time.
 #[derive(Debug)]
-pub(super) struct KeepingUp {
-    /// The longest that an entry may stay unapplied. Few entries may take long: large ones, or those that wait for a disk that hangs.
-    patience: Duration,
+pub(super) struct ApplyLag {
+    /// The node counts as behind when an entry stays unapplied for this long. Counting entries alone would miss a few large entries, or a
+    /// disk that hangs.
+    max_lag: Duration,
     is_behind: bool,
     known: Awaited,
     committed: Awaited,
 }
 
-/// An entry that is not applied yet, and since when it is waited for.
+/// A sample for measuring lag: the index of an unapplied entry, and when the wait for it began. `None` if all entries are applied.
 #[derive(Debug, Default)]
 struct Awaited(Option<(u64, Moment)>);
 
 impl Awaited {
-    fn follow(&mut self, applied: u64, newest: u64, now: Moment) {
+    fn update(&mut self, applied: u64, newest: u64, now: Moment) {
         // A new leader may have removed the awaited entry.
         let awaited = self.0.filter(|(index, _)| applied < *index && *index <= newest);
         self.0 = awaited.or((applied < newest).then_some((newest, now)));
@@ -48,29 +49,29 @@ impl Awaited {
     }
 }
 
-impl KeepingUp {
-    pub(super) fn new(patience: Duration) -> Self {
-        Self { patience, is_behind: true, known: Awaited::default(), committed: Awaited::default() }
+impl ApplyLag {
+    pub(super) fn new(max_lag: Duration) -> Self {
+        Self { max_lag, is_behind: true, known: Awaited::default(), committed: Awaited::default() }
     }
 
-    /// How long an entry has waited since this node heard of it.
+    /// How long the sampled unapplied entry has waited since this node learnt of it. Zero if all entries are applied.
     pub(super) fn lag(&self, now: Moment) -> Duration {
         self.known.age(now)
     }
 
-    /// How long an entry has waited since its commit.
+    /// How long the sampled committed entry has waited to be applied. Zero if all committed entries are applied.
     pub(super) fn unapplied(&self, now: Moment) -> Duration {
         self.committed.age(now)
     }
 
-    /// Whether the node is too far behind at this position.
+    /// Records the current log indexes, and returns whether the node is too far behind to accept clients.
     pub(super) fn is_behind(&mut self, position: LogPosition, now: Moment) -> bool {
         let LogPosition { applied, committed, last } = position;
-        self.known.follow(applied, committed.max(last), now);
-        self.committed.follow(applied, committed, now);
-        let is_late = self.lag(now) >= self.patience;
-        let most = if self.is_behind { CAUGHT_UP } else { BEHIND };
-        self.is_behind = is_late || committed.saturating_sub(applied) > most;
+        self.known.update(applied, committed.max(last), now);
+        self.committed.update(applied, committed, now);
+        let is_late = self.lag(now) >= self.max_lag;
+        let max = if self.is_behind { CAUGHT_UP } else { MAX_UNAPPLIED };
+        self.is_behind = is_late || committed.saturating_sub(applied) > max;
         self.is_behind
     }
 }
@@ -79,23 +80,23 @@ impl KeepingUp {
 mod tests {
     use super::*;
 
-    /// The answers for positions that are six seconds apart.
+    /// Returns the result of `is_behind` for each (applied, committed, last), checked six seconds apart.
     fn behind<const N: usize>(positions: [(u64, u64, u64); N]) -> [bool; N] {
-        let (mut keeping_up, mut now) = (KeepingUp::new(Duration::from_secs(10)), Moment::START);
+        let (mut apply_lag, mut now) = (ApplyLag::new(Duration::from_secs(10)), Moment::START);
         positions.map(|(applied, committed, last)| {
             now = now + Duration::from_secs(6);
-            keeping_up.is_behind(LogPosition { applied, committed, last }, now)
+            apply_lag.is_behind(LogPosition { applied, committed, last }, now)
         })
     }
 
     #[test]
-    fn a_follower_that_has_applied_all_that_it_has_may_be_behind() {
+    fn follower_far_below_the_commit_index_is_behind_even_if_its_log_is_applied() {
         let positions = [(10, 10, 10), (10, 900, 10), (900, 1000, 900), (1000, 1010, 1000)];
         assert_eq!(behind(positions), [false, true, true, false]);
     }
 
     #[test]
-    fn one_entry_that_takes_too_long_is_enough() {
+    fn node_is_behind_if_a_single_entry_stays_unapplied_too_long() {
         assert_eq!(behind([(5, 5, 6), (5, 5, 6), (5, 5, 7), (7, 7, 7)]), [false, false, true, false]);
         assert_eq!(
             behind([(5, 5, 6), (6, 6, 7), (7, 7, 8), (8, 8, 9)]),
