@@ -16,7 +16,8 @@ use quartet_broker::{BacklogId, Delivery, Mark, MessageHandle, SignatureFilter, 
 use quartet_packet::QoS;
 
 use crate::mark::{mark, put_mark};
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 /// The first byte of the key of a piece. Pieces come behind all rows of the state.
 pub const PIECE: u8 = 96;

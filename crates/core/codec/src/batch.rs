@@ -13,12 +13,14 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use quartet_broker::{Boot, ClusterCommand, CommandNumber, ConnectionCommand, NodeId, Origin, Timestamp};
 
-use super::command::{decode_cluster_command, encode_cluster_command, encode_connection_command};
-use super::{Malformed, Reader, Writer};
-use crate::command::is_of_handshake;
+use crate::command::{
+    decode_cluster_command, encode_cluster_command, encode_connection_command, is_of_handshake,
+};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 /// The format of batches and of all commands in them. An older release stops at a newer one, since it must not skip commands.
-pub const VERSION: u8 = 1;
+const VERSION: u8 = 1;
 
 const NUMBERED: u8 = 1;
 const CLUSTER: u8 = 2;
@@ -119,7 +121,7 @@ const USUAL_FIELDS: usize = 24;
 pub const SEGMENT_HEAD: usize = 1 + 5 * 10;
 
 /// Longest head of a batch: version and time.
-pub const BATCH_HEAD: usize = 1 + 10;
+const BATCH_HEAD: usize = 1 + 10;
 
 /// Iterates over the encoded commands of a [`NumberedCommands`] segment.
 #[derive(Debug)]

@@ -18,7 +18,7 @@
 //!
 //! A new kind or field belongs to a new cluster version (`quartet_broker::NEWEST_CLUSTER_VERSION`) and is written only while
 //! [`Broker::cluster_version`](quartet_broker::Broker::cluster_version) says that it is in force: until then nodes of the previous release
-//! read the same log. The version of batches ([`super::batch::VERSION`]) stays, since older nodes could not read any batch otherwise. A
+//! read the same log. The version of batches (`batch::VERSION`) stays, since older nodes could not read any batch otherwise. A
 //! node would skip an unknown command of a connection, but stops before that, at the `Upgrade` to a cluster version that it does not know.
 
 mod backlog;
@@ -27,10 +27,12 @@ mod collector;
 mod connection;
 #[cfg(test)]
 mod golden;
-pub(crate) mod link;
+mod link;
+mod origin;
 mod registry;
-pub(crate) mod relay;
+mod relay;
 mod removal;
+mod saved;
 #[cfg(test)]
 pub(crate) mod strategy;
 mod system;
@@ -38,11 +40,8 @@ mod system;
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{ClusterCommand, ConnectionCommand, Origin, SessionSlot};
 
-use super::{Malformed, Reader, Writer};
-pub(crate) use cluster::text;
-pub(crate) use connection::{filter, pack_options, unpack_options};
-pub(crate) use relay::{partition, put_partition};
-pub(crate) use system::{counts, gauges, put_counts, put_gauges};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 /// The kinds of commands on the network and on disk. Never reuse a number.
 mod kind {
@@ -139,7 +138,7 @@ pub(crate) fn is_of_handshake(command: &[u8]) -> bool {
 }
 
 /// Appends the command of a connection to `out`. Only the serial of the connection's id is written.
-pub fn encode_connection_command(command: &ConnectionCommand, out: &mut BytesMut) {
+pub(crate) fn encode_connection_command(command: &ConnectionCommand, out: &mut BytesMut) {
     let out = &mut Writer::new(out);
     match command {
         ConnectionCommand::Connect(c) => connection::put_connect(out, c),
@@ -157,8 +156,8 @@ pub fn encode_connection_command(command: &ConnectionCommand, out: &mut BytesMut
 pub fn encode_cluster_command(command: &ClusterCommand, out: &mut BytesMut) {
     let out = &mut Writer::new(out);
     match command {
-        ClusterCommand::NodeUp(c) => cluster::put_origin(out, kind::NODE_UP, c.origin),
-        ClusterCommand::NodeDown(c) => cluster::put_origin(out, kind::NODE_DOWN, c.origin),
+        ClusterCommand::NodeUp(c) => origin::put_origin(out, kind::NODE_UP, c.origin),
+        ClusterCommand::NodeDown(c) => origin::put_origin(out, kind::NODE_DOWN, c.origin),
         ClusterCommand::AdvanceTime(_) => out.u8(kind::ADVANCE_TIME),
         ClusterCommand::Configure(c) => cluster::put_configure(out, c),
         ClusterCommand::Upgrade(c) => cluster::put_upgrade(out, *c),
@@ -189,12 +188,12 @@ pub fn encode_cluster_command(command: &ClusterCommand, out: &mut BytesMut) {
         ClusterCommand::PublishBatch(c) => link::put_publish_batch(out, c),
         ClusterCommand::PublishSaved(c) => {
             out.u8(kind::PUBLISH_SAVED);
-            crate::sites::put_saved(out, c);
+            saved::put_saved(out, c);
         }
     }
 }
 
-/// The inverse of [`encode_connection_command`], for a command from a numbered segment of `origin`. Its values are slices of `bytes`.
+/// Decodes the command of a connection, from a numbered segment of `origin`. Its values are slices of `bytes`.
 ///
 /// # Errors
 /// [`Malformed`], also for a command of the cluster, which has no number.

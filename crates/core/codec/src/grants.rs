@@ -1,16 +1,18 @@
 //! The grants of a connection, as the text of their list.
 
+use alloc::boxed::Box;
+
 use quartet_acl::AccessList;
 
-use crate::command::text;
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 pub(crate) fn put_grants(out: &mut Writer<'_>, grants: &AccessList) {
     out.bytes(grants.text().as_bytes());
 }
 
 pub(crate) fn grants(reader: &mut Reader) -> Result<AccessList, Malformed> {
-    let text = text(reader)?;
+    let text: Box<str> = reader.text()?;
     AccessList::restore(&text)
         .map_err(|_| reader.malformed("its grants are no access list; run a newer release"))
 }

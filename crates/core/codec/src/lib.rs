@@ -22,18 +22,24 @@ extern crate alloc;
 
 pub mod backlog;
 pub mod batch;
+mod collector;
 pub mod command;
 mod grants;
+mod limits;
+mod link;
 mod mark;
 pub mod message;
+mod node_report;
+mod queue_name;
 mod reader;
 mod registry;
 pub mod rows;
 mod settings;
 mod sites;
+mod subscription;
 mod tenant;
 mod writer;
 
 pub use reader::Malformed;
-pub(crate) use reader::Reader;
-pub(crate) use writer::Writer;
+use reader::Reader;
+use writer::Writer;

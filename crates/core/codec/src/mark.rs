@@ -2,7 +2,8 @@
 
 use quartet_broker::{JobFailure, Mark, SessionSlot, TopicSignature};
 
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 const TOPIC: u8 = 1;
 const POSITION: u8 = 2;

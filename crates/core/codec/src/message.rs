@@ -19,7 +19,8 @@ use bytes::{Bytes, BytesMut};
 use quartet_broker::{Era, Message, MessageId, PublishedBy, Timestamp};
 use quartet_packet::{PublishProperties, QoS};
 
-use super::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 const RETAIN: u8 = 1 << 2;
 const EXPIRY: u8 = 1 << 3;

@@ -152,6 +152,12 @@ impl Reader {
         Utf8String::from_bytes(bytes).map_err(|_| self.malformed("a string is not an mqtt string"))
     }
 
+    /// A copy of a UTF-8 text of any length.
+    pub(crate) fn text<T: for<'a> From<&'a str>>(&mut self) -> Result<T, Malformed> {
+        let bytes = self.bytes()?;
+        str::from_utf8(&bytes).map(T::from).map_err(|_| self.malformed("a text is not UTF-8"))
+    }
+
     pub(crate) fn topic(&mut self) -> Result<Topic, Malformed> {
         let bytes = self.bytes()?;
         Topic::from_bytes(bytes).map_err(|_| self.malformed("a topic name is not valid"))

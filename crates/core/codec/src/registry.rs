@@ -20,7 +20,8 @@ use quartet_broker::{
     SecretId, Timestamp, TokenDigest, TokenRole,
 };
 
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 /// Stands before a tenant in the middle of a value, where older releases have a flag or a small number.
 pub(crate) const TENANT_FOLLOWS: u8 = 0xff;
@@ -31,19 +32,13 @@ pub(crate) fn put_text(out: &mut Writer<'_>, text: &str) {
     out.bytes(text.as_bytes());
 }
 
-/// Reads a text and copies it, since it is kept for a long time.
-pub(crate) fn text(reader: &mut Reader) -> Result<Box<str>, Malformed> {
-    let bytes = reader.bytes()?;
-    str::from_utf8(&bytes).map(Box::from).map_err(|_| reader.malformed("a text is not UTF-8"))
-}
-
 pub(crate) fn put_texts(out: &mut Writer<'_>, texts: &[Box<str>]) {
     out.length(texts.len());
     texts.iter().for_each(|text| put_text(out, text));
 }
 
 pub(crate) fn texts(reader: &mut Reader) -> Result<Vec<Box<str>>, Malformed> {
-    reader.list(1, text)
+    reader.list(1, Reader::text)
 }
 
 pub(crate) fn put_end(out: &mut Writer<'_>, end: Option<Timestamp>) {
@@ -76,7 +71,7 @@ pub(crate) fn put_secret(out: &mut Writer<'_>, secret: &SecretHash) {
 }
 
 pub(crate) fn secret(reader: &mut Reader) -> Result<SecretHash, Malformed> {
-    if reader.bool()? { text(reader).map(SecretHash::Text) } else { array(reader).map(SecretHash::Digest) }
+    if reader.bool()? { reader.text().map(SecretHash::Text) } else { array(reader).map(SecretHash::Digest) }
 }
 
 pub(crate) fn put_address(out: &mut Writer<'_>, address: IpAddr) {
@@ -127,8 +122,8 @@ pub(crate) fn put_target(out: &mut Writer<'_>, target: &BanTarget) {
 
 pub(crate) fn target(reader: &mut Reader) -> Result<BanTarget, Malformed> {
     match reader.u8()? {
-        0 => text(reader).map(BanTarget::ClientId),
-        1 => text(reader).map(BanTarget::User),
+        0 => reader.text().map(BanTarget::ClientId),
+        1 => reader.text().map(BanTarget::User),
         2 => Network::of(address(reader)?, reader.u8()?)
             .map(BanTarget::Address)
             .ok_or_else(|| reader.malformed("a prefix is longer than its address")),
@@ -145,7 +140,7 @@ pub(crate) fn put_ban(out: &mut Writer<'_>, Ban { target, reason, by, since, unt
 }
 
 pub(crate) fn ban(reader: &mut Reader) -> Result<Box<Ban>, Malformed> {
-    let (target, reason, by) = (target(reader)?, text(reader)?, text(reader)?);
+    let (target, reason, by) = (target(reader)?, reader.text()?, reader.text()?);
     Ok(Box::new(Ban { target, reason, by, since: Timestamp(reader.u64()?), until: end(reader)? }))
 }
 
@@ -170,14 +165,14 @@ pub(crate) fn put_token(
 
 pub(crate) fn token(reader: &mut Reader) -> Result<Box<ApiToken>, Malformed> {
     Ok(Box::new(ApiToken {
-        name: text(reader)?,
+        name: reader.text()?,
         role: choice(reader, &TokenRole::ALL)?,
         digest: TokenDigest(array(reader)?),
         cookie_digest: TokenDigest(array(reader)?),
         since: Timestamp(reader.u64()?),
         until: end(reader)?,
         groups: reader.trailing(texts)?.unwrap_or_default(),
-        prefix: reader.trailing(text)?.unwrap_or_default(),
+        prefix: reader.trailing(Reader::text)?.unwrap_or_default(),
         tenant: reader.trailing(Reader::tenant_id)?,
     }))
 }
@@ -188,7 +183,7 @@ pub(crate) fn put_subject(out: &mut Writer<'_>, AnnotationKey(kind, name): &Anno
 }
 
 pub(crate) fn subject(reader: &mut Reader) -> Result<AnnotationKey, Malformed> {
-    Ok(AnnotationKey(choice(reader, &AnnotationKind::ALL)?, text(reader)?))
+    Ok(AnnotationKey(choice(reader, &AnnotationKind::ALL)?, reader.text()?))
 }
 
 pub(crate) fn put_deed(out: &mut Writer<'_>, deed: &Deed) {
@@ -196,8 +191,8 @@ pub(crate) fn put_deed(out: &mut Writer<'_>, deed: &Deed) {
 }
 
 pub(crate) fn deed(reader: &mut Reader) -> Result<Deed, Malformed> {
-    let (who, proof, from) = (text(reader)?, text(reader)?, text(reader)?);
-    Ok(Deed { who, proof, from, node: text(reader)?, action: text(reader)?, subject: text(reader)? })
+    let (who, proof, from) = (reader.text()?, reader.text()?, reader.text()?);
+    Ok(Deed { who, proof, from, node: reader.text()?, action: reader.text()?, subject: reader.text()? })
 }
 
 /// Values with their expected bytes, for the tests of the command and of the rows.

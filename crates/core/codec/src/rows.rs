@@ -29,15 +29,18 @@
 //! To add a kind of row, give it a number, and add its key to `put_key`, its value to `put_row`, and both to `decode_row`.
 
 mod access;
-pub(crate) mod backlog;
-pub(crate) mod collector;
-pub(crate) mod full_queue;
+mod backlog;
+mod collector;
+mod delivery;
+mod full_queue;
 mod group;
 mod keys;
 mod registry;
 mod retained;
 mod session;
 mod session_additions;
+#[cfg(test)]
+mod settings_tests;
 mod system;
 mod tenants;
 mod undelivered;
@@ -54,8 +57,10 @@ use quartet_broker::{
 };
 use quartet_packet::{Topic, Utf8String};
 
-use super::{Malformed, Reader, Writer, settings};
-use crate::command::relay::{note, put_note};
+use crate::link::{note, put_note};
+use crate::reader::{Malformed, Reader};
+use crate::settings;
+use crate::writer::Writer;
 use access::{access, put_access};
 use full_queue::{full_queue, put_full_queue};
 use group::{group, put_group};

@@ -1,19 +1,16 @@
-//! The commands and the state of sites.
+//! The state of sites, and the command that changes it.
 //!
 //! ```text
 //!   NoteSite       0 resolve(1) | 1 node [reached since]
-//!   PublishSaved   node boot serial valid-until count (place(16) [key(16) scope] is-judged message)*
 //!   state          rank inherited resolve(1) [cut first-retained first-message count (hash(8) date)*] count (node reached since)*
 //! ```
 
 use quartet_broker::{
-    LogIndex, NodeId, NoteSite, PublishSaved, Resolve, SavedMessage, SiteState, StandbyGap, Standing,
-    Timestamp, ValueDates,
+    LogIndex, NodeId, NoteSite, Resolve, SiteState, StandbyGap, Standing, Timestamp, ValueDates,
 };
 
-use crate::command::link::{connection, key_scope, publish_key, put_connection, put_key_scope};
-use crate::message::{message, put_message};
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 pub(crate) fn put_note(out: &mut Writer<'_>, note: NoteSite) {
     match note {
@@ -32,40 +29,6 @@ pub(crate) fn note(reader: &mut Reader) -> Result<NoteSite, Malformed> {
         1 => Ok(NoteSite::Gap(NodeId(reader.u64()?), reader.option(gap)?)),
         _ => Err(reader.malformed("no such note of a site")),
     }
-}
-
-pub(crate) fn put_saved(
-    out: &mut Writer<'_>,
-    PublishSaved { requester, valid_until, messages }: &PublishSaved,
-) {
-    put_connection(out, *requester);
-    out.u64(valid_until.0);
-    out.length(messages.len());
-    for SavedMessage { place, key, is_judged, message } in messages {
-        out.raw(&place.0);
-        out.option(key.as_ref(), |out, (key, scope)| {
-            out.raw(&key.0);
-            put_key_scope(out, scope);
-        });
-        out.bool(*is_judged);
-        put_message(out, message);
-    }
-}
-
-pub(crate) fn saved(reader: &mut Reader) -> Result<PublishSaved, Malformed> {
-    let one = |reader: &mut Reader| {
-        Ok(SavedMessage {
-            place: publish_key(reader)?,
-            key: reader.option(|reader| Ok((publish_key(reader)?, key_scope(reader)?)))?,
-            is_judged: reader.bool()?,
-            message: message(reader)?,
-        })
-    };
-    Ok(PublishSaved {
-        requester: connection(reader)?,
-        valid_until: Timestamp(reader.u64()?),
-        messages: reader.list(20, one)?,
-    })
 }
 
 pub(crate) fn put_state(out: &mut Writer<'_>, SiteState { standing, values, gaps }: &SiteState) {

@@ -9,8 +9,9 @@ use core::num::NonZeroU32;
 
 use quartet_broker::{Quota, Tenant, TenantEdit, TenantId, TenantState, Timestamp};
 
-use crate::registry::{EXPECTS, choice, put_choice, put_text, text};
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::registry::{EXPECTS, choice, put_choice, put_text};
+use crate::writer::Writer;
 
 pub(crate) fn put_tenant(out: &mut Writer<'_>, Tenant { id, name, state, quotas, note, added }: &Tenant) {
     out.tenant_id(*id);
@@ -28,13 +29,13 @@ pub(crate) fn put_tenant(out: &mut Writer<'_>, Tenant { id, name, state, quotas,
 pub(crate) fn tenant(reader: &mut Reader) -> Result<Tenant, Malformed> {
     Ok(Tenant {
         id: reader.tenant_id()?,
-        name: text(reader)?,
+        name: reader.text()?,
         state: choice(reader, &TenantState::ALL)?,
         quotas: reader
             .list(2, |reader| Ok((choice(reader, &Quota::ALL)?, reader.u64()?)))?
             .into_iter()
             .collect(),
-        note: text(reader)?,
+        note: reader.text()?,
         added: Timestamp(reader.u64()?),
     })
 }
@@ -56,11 +57,11 @@ pub(crate) fn put_tenant_edit(
 
 pub(crate) fn tenant_edit(reader: &mut Reader) -> Result<TenantEdit, Malformed> {
     Ok(TenantEdit {
-        name: text(reader)?,
+        name: reader.text()?,
         expects: choice(reader, &EXPECTS)?,
         is_disabled: reader.option(Reader::bool)?,
         quotas: reader.list(2, |reader| Ok((choice(reader, &Quota::ALL)?, reader.option(Reader::u64)?)))?,
-        note: reader.option(text)?,
+        note: reader.option(Reader::text)?,
     })
 }
 

@@ -9,12 +9,13 @@
 
 use quartet_broker::{BacklogId, LogIndex, RaiseBudget, Refill, RefillPart, ReportRoom, SetQueueRule};
 
-use super::cluster::{origin, put_origin};
 use super::kind;
+use super::origin::{origin, put_origin};
 use crate::backlog::{items, put_items};
-use crate::rows::backlog::{basis, measure, put_basis, put_measure, put_rule, rule};
-use crate::rows::full_queue::{put_queue_name, queue_name};
-use crate::{Malformed, Reader, Writer};
+use crate::limits::{basis, measure, put_basis, put_measure, put_rule, rule};
+use crate::queue_name::{put_queue_name, queue_name};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 pub(super) fn put_refill(out: &mut Writer<'_>, command: &Refill) {
     out.u8(kind::REFILL);

@@ -1,24 +1,15 @@
 //! Commands of the cluster. They are harmless when late or repeated, so they have no number.
 
-use alloc::sync::Arc;
-
 use quartet_broker::{
-    AdvanceTime, Boot, Capability, ClusterCommand, Configure, LoadAccess, LogIndex, NEWEST_CLUSTER_VERSION,
-    NodeDown, NodeId, NodeUp, Origin, ReportDisk, SetDate, Timestamp, Upgrade, VoteDigest,
+    AdvanceTime, Capability, ClusterCommand, Configure, LoadAccess, LogIndex, NEWEST_CLUSTER_VERSION,
+    NodeDown, NodeId, NodeUp, ReportDisk, SetDate, Timestamp, Upgrade, VoteDigest,
 };
 
-use super::{backlog, collector, kind, link, registry, removal, system};
-use crate::{Malformed, Reader, Writer, settings};
-
-pub(super) fn put_origin(out: &mut Writer<'_>, kind: u8, origin: Origin) {
-    out.u8(kind);
-    put_origin_fields(out, origin);
-}
-
-pub(super) fn put_origin_fields(out: &mut Writer<'_>, origin: Origin) {
-    out.u64(origin.node.0);
-    out.u64(origin.boot.0);
-}
+use super::origin::{origin, put_origin};
+use super::{backlog, collector, kind, link, registry, removal, saved, system};
+use crate::reader::{Malformed, Reader};
+use crate::settings;
+use crate::writer::Writer;
 
 pub(super) fn put_configure(out: &mut Writer<'_>, command: &Configure) {
     if command.is_numbered() {
@@ -59,13 +50,7 @@ pub(super) fn put_load_access(out: &mut Writer<'_>, command: &LoadAccess) {
 
 fn load_access(reader: &mut Reader) -> Result<LoadAccess, Malformed> {
     let (replaces, from_file) = (LogIndex(reader.u64()?), reader.bool()?);
-    Ok(LoadAccess { text: text(reader)?, replaces, from_file })
-}
-
-/// A text of any length.
-pub(crate) fn text(reader: &mut Reader) -> Result<Arc<str>, Malformed> {
-    let bytes = reader.bytes()?;
-    core::str::from_utf8(&bytes).map(Arc::from).map_err(|_| reader.malformed("a text is not utf-8"))
+    Ok(LoadAccess { text: reader.text()?, replaces, from_file })
 }
 
 pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
@@ -115,15 +100,11 @@ pub(super) fn decode(reader: &mut Reader) -> Result<ClusterCommand, Malformed> {
         }
         kind::NOTE_SITE => ClusterCommand::NoteSite(crate::sites::note(reader)?),
         kind::PUBLISH_BATCH => ClusterCommand::PublishBatch(link::publish_batch(reader)?),
-        kind::PUBLISH_SAVED => ClusterCommand::PublishSaved(crate::sites::saved(reader)?),
+        kind::PUBLISH_SAVED => ClusterCommand::PublishSaved(saved::saved(reader)?),
         kind::RAISE_BUDGET => ClusterCommand::RaiseBudget(backlog::raise_budget(reader)?),
         kind::SET_QUEUE_RULE => ClusterCommand::SetQueueRule(backlog::set_queue_rule(reader)?),
         _ => return Err(reader.malformed("not a kind that goes without a number")),
     })
-}
-
-pub(super) fn origin(reader: &mut Reader) -> Result<Origin, Malformed> {
-    Ok(Origin { node: NodeId(reader.u64()?), boot: Boot(reader.u64()?) })
 }
 
 pub(super) fn put_set_date(out: &mut Writer<'_>, SetDate { at, date }: &SetDate) {

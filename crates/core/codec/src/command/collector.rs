@@ -14,10 +14,12 @@ use quartet_broker::{
     SessionSlot, Timestamp,
 };
 
-use super::{filter, kind};
+use super::kind;
 use crate::backlog::{items, put_items};
 use crate::message::{message, put_message};
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::subscription::filter;
+use crate::writer::Writer;
 
 const FAILED: u8 = 1;
 const CURRENT: u8 = 2;

@@ -16,14 +16,16 @@ use quartet_broker::{
     ReportRefusal, TakeLink, Timestamp,
 };
 
-use super::cluster::{origin, put_origin_fields};
 use super::collector::{job_change, put_job_change};
-use super::relay::{note, put_note};
-use super::{filter, kind, pack_options, text, unpack_options};
+use super::kind;
+use super::origin::{origin, put_origin_fields};
+use crate::collector::{put_rules, rules};
+use crate::link::{note, put_note};
 use crate::message::{message, put_message};
+use crate::reader::{Malformed, Reader};
 use crate::registry::{login, put_login};
-use crate::rows::collector::{put_rules, rules};
-use crate::{Malformed, Reader, Writer};
+use crate::subscription::{filter, pack_options, unpack_options};
+use crate::writer::Writer;
 
 const DEFINE: u8 = 1;
 const PAUSE: u8 = 2;
@@ -74,7 +76,7 @@ pub(super) fn change_link(reader: &mut Reader) -> Result<ChangeLink, Malformed> 
     let (name, read_at) = (reader.string()?, LogIndex(reader.u64()?));
     let change = match reader.u8()? {
         DEFINE => LinkChange::Define {
-            definition: text(reader)?,
+            definition: reader.text()?,
             options: unpack_options(reader.u8()?)
                 .ok_or_else(|| reader.malformed("unknown subscription options"))?,
             filters: reader.list(2, filter)?,
@@ -145,12 +147,12 @@ fn put_without_login(out: &mut Writer<'_>, command: &PublishOnce) {
     put_message(out, message);
 }
 
-pub(crate) fn publish_key(reader: &mut Reader) -> Result<PublishKey, Malformed> {
+pub(super) fn publish_key(reader: &mut Reader) -> Result<PublishKey, Malformed> {
     reader.take(16)?[..].try_into().map(PublishKey).map_err(|_| reader.malformed("ends early"))
 }
 
 /// Before cluster version 6, all keys were those of HTTP.
-pub(crate) fn put_key_scope(out: &mut Writer<'_>, scope: &KeyScope) {
+pub(super) fn put_key_scope(out: &mut Writer<'_>, scope: &KeyScope) {
     match scope {
         KeyScope::Earlier | KeyScope::Http => out.u8(HTTP),
         KeyScope::Unkeyed => out.u8(UNKEYED),
@@ -161,7 +163,7 @@ pub(crate) fn put_key_scope(out: &mut Writer<'_>, scope: &KeyScope) {
     }
 }
 
-pub(crate) fn key_scope(reader: &mut Reader) -> Result<KeyScope, Malformed> {
+pub(super) fn key_scope(reader: &mut Reader) -> Result<KeyScope, Malformed> {
     Ok(match reader.u8()? {
         HTTP => KeyScope::Http,
         UNKEYED => KeyScope::Unkeyed,
@@ -214,12 +216,12 @@ pub(super) fn report_refusal(reader: &mut Reader) -> Result<ReportRefusal, Malfo
     })
 }
 
-pub(crate) fn put_connection(out: &mut Writer<'_>, connection: ConnectionId) {
+pub(super) fn put_connection(out: &mut Writer<'_>, connection: ConnectionId) {
     put_origin_fields(out, connection.origin());
     out.u64(connection.serial);
 }
 
-pub(crate) fn connection(reader: &mut Reader) -> Result<ConnectionId, Malformed> {
+pub(super) fn connection(reader: &mut Reader) -> Result<ConnectionId, Malformed> {
     let Origin { node, boot } = origin(reader)?;
     Ok(ConnectionId { node, boot, serial: reader.u64()? })
 }

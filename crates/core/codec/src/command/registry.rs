@@ -10,13 +10,14 @@ use alloc::boxed::Box;
 use quartet_broker::{ChangeRegistry, CookieId, RegistryChange, SecretEdit, Timestamp, UserEdit};
 
 use super::kind;
+use crate::reader::{Malformed, Reader};
 use crate::registry::{
     EXPECTS, TENANT_FOLLOWS, array, ban, choice, deed, end, put_ban, put_choice, put_deed, put_end,
-    put_secret, put_subject, put_target, put_text, put_texts, put_token, secret, subject, target, text,
-    texts, token,
+    put_secret, put_subject, put_target, put_text, put_texts, put_token, secret, subject, target, texts,
+    token,
 };
 use crate::tenant::{put_tenant_edit, tenant_edit};
-use crate::{Malformed, Reader, Writer};
+use crate::writer::Writer;
 
 const EDIT_USERS: u8 = 1;
 const REMOVE_USER: u8 = 2;
@@ -117,21 +118,21 @@ pub(super) fn change_registry(reader: &mut Reader) -> Result<ChangeRegistry, Mal
     let deed = reader.option(deed)?.map(Box::new);
     let change = match reader.u8()? {
         EDIT_USERS => RegistryChange::EditUsers(reader.list(9, edit)?),
-        REMOVE_USER => RegistryChange::RemoveUser(text(reader)?),
+        REMOVE_USER => RegistryChange::RemoveUser(reader.text()?),
         BAN => RegistryChange::Ban(ban(reader)?),
         REMOVE_USERS => RegistryChange::RemoveUsers(texts(reader)?),
         UNBAN => RegistryChange::Unban(target(reader)?),
         ADD_TOKEN => RegistryChange::AddToken(token(reader)?),
-        REMOVE_TOKEN => RegistryChange::RemoveToken(text(reader)?),
+        REMOVE_TOKEN => RegistryChange::RemoveToken(reader.text()?),
         SIGN_OUT => RegistryChange::SignOut(CookieId(array(reader)?), Timestamp(reader.u64()?)),
-        ANNOTATE => RegistryChange::Annotate(reader.list(2, subject)?, reader.option(text)?),
+        ANNOTATE => RegistryChange::Annotate(reader.list(2, subject)?, reader.option(Reader::text)?),
         EDIT_TENANTS => RegistryChange::EditTenants(reader.list(5, tenant_edit)?),
         REMOVE_TENANT => RegistryChange::RemoveTenant { id: reader.tenant_id()?, deletes: reader.bool()? },
         EDIT_USERS_IN_SCOPE => {
             RegistryChange::EditUsersInScope(reader.option(Reader::tenant_id)?, reader.list(9, edit)?)
         }
         REMOVE_USER_IN_SCOPE => {
-            RegistryChange::RemoveUserInScope(reader.option(Reader::tenant_id)?, text(reader)?)
+            RegistryChange::RemoveUserInScope(reader.option(Reader::tenant_id)?, reader.text()?)
         }
         RECORD => RegistryChange::Record,
         FAILED => RegistryChange::Failed(reader.u64()?),
@@ -182,7 +183,7 @@ fn put_edit(out: &mut Writer<'_>, edit: &UserEdit) {
 
 fn edit(reader: &mut Reader) -> Result<UserEdit, Malformed> {
     Ok(UserEdit {
-        name: text(reader)?,
+        name: reader.text()?,
         tenant: reader.marked(TENANT_FOLLOWS, |reader| reader.option(Reader::tenant_id))?,
         expects: choice(reader, &EXPECTS)?,
         secret: match reader.u8()? {
@@ -199,6 +200,6 @@ fn edit(reader: &mut Reader) -> Result<UserEdit, Malformed> {
         until: reader.option(end)?,
         client_ids: reader.option(texts)?,
         only_own_client_ids: reader.option(Reader::bool)?,
-        note: reader.option(text)?,
+        note: reader.option(Reader::text)?,
     })
 }

@@ -6,12 +6,14 @@
 //!           sink(1: 1 subscribers, 2 refused, 3 link) [time]  count message*
 //! ```
 
-use quartet_broker::{LinkNote, Origin, Partition, Relay, RelaySink, RelaySource, RelayStep, Timestamp};
+use quartet_broker::{Origin, Relay, RelaySink, RelaySource, RelayStep, Timestamp};
 
 use super::connection::{connection, put_head, slot};
 use super::kind;
+use crate::link::{note, partition, put_note, put_partition};
 use crate::message::{message, put_message};
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 const MESSAGE: u8 = 1;
 const POSITION: u8 = 2;
@@ -86,23 +88,4 @@ fn step(reader: &mut Reader) -> Result<RelayStep, Malformed> {
         _ => return Err(reader.malformed("no such sink of a relay")),
     };
     Ok(RelayStep { source, sink, messages: reader.list(4, message)? })
-}
-
-pub(crate) fn put_partition(out: &mut Writer<'_>, Partition { topic, number }: &Partition) {
-    out.bytes(topic.as_bytes());
-    out.u32(*number);
-}
-
-pub(crate) fn partition(reader: &mut Reader) -> Result<Partition, Malformed> {
-    Ok(Partition { topic: reader.string()?, number: reader.u32()? })
-}
-
-pub(crate) fn put_note(out: &mut Writer<'_>, LinkNote { key, value }: &LinkNote) {
-    out.bytes(key.as_bytes());
-    out.bytes(value);
-}
-
-/// The value is copied: it stays in memory, and must not keep its whole entry there.
-pub(crate) fn note(reader: &mut Reader) -> Result<LinkNote, Malformed> {
-    Ok(LinkNote { key: reader.string()?.as_str().into(), value: reader.bytes()?.to_vec().into() })
 }

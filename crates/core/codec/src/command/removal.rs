@@ -8,7 +8,8 @@
 use quartet_broker::{EndSession, LogIndex, RemoveRetained};
 
 use super::kind;
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 pub(super) fn put_end_session(out: &mut Writer<'_>, command: &EndSession) {
     let EndSession { client_id, last_connect } = command;

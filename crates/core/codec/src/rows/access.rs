@@ -1,11 +1,13 @@
 //! The row of the ACL.
 
+use alloc::boxed::Box;
+
 use bytes::{Bytes, BytesMut};
 use quartet_acl::AccessList;
 use quartet_broker::{AccessHistory, AccessState, EarlierAccess, LogIndex, MessageHandle, Timestamp};
 
-use crate::command::text;
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 pub(super) fn put_access(access: &AccessState, out: &mut BytesMut) {
     let AccessState { list, loaded_at, checked_from, file, history } = access;
@@ -29,9 +31,9 @@ pub(super) fn access(bytes: Bytes) -> Result<AccessState, Malformed> {
     let (loaded_at, checked_from) = (LogIndex(reader.u64()?), MessageHandle(reader.u64()?));
     let file = reader.option(Reader::fixed_u64)?;
     let earlier = |reader: &mut Reader| {
-        Ok(EarlierAccess::new(text(reader)?, LogIndex(reader.u64()?), Timestamp(reader.u64()?)))
+        Ok(EarlierAccess::new(reader.text()?, LogIndex(reader.u64()?), Timestamp(reader.u64()?)))
     };
-    let text = text(&mut reader)?;
+    let text: Box<str> = reader.text()?;
     let history =
         AccessHistory(reader.trailing(|reader| reader.list(3, earlier))?.unwrap_or_default().into());
     reader.end()?;

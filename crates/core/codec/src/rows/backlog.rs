@@ -5,15 +5,14 @@ use core::num::NonZeroU64;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    Backlog, BacklogId, BacklogMeasure, BacklogRun, Broadcast, Broadcasts, BudgetBasis, Capability, LogIndex,
-    NodeId, NodeRoom, QueueRule, QueueRules, Room, RuleHolder, Sample, SearchPause, Timestamp, WhenQueueFull,
+    Backlog, BacklogId, BacklogRun, Broadcast, Broadcasts, Capability, LogIndex, NodeId, NodeRoom,
+    QueueRules, Room, Sample, SearchPause, Timestamp,
 };
 
-use crate::{Malformed, Reader, Writer};
-
-/// Kinds of holders of a rule, as stored.
-const USER: u8 = 1;
-const SESSION: u8 = 2;
+use super::delivery::{delivery, put_delivery};
+use crate::limits::{basis, measure, put_basis, put_measure, put_rule, rule};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 /// From cluster version 6 on, this bit beside a boolean says that shared bytes or a sample follow.
 const SHARES: u8 = 2;
@@ -101,23 +100,6 @@ pub(super) fn backlog(reader: &mut Reader) -> Result<Box<Backlog>, Malformed> {
     Ok(backlog)
 }
 
-pub(crate) fn put_measure(out: &mut Writer<'_>, BacklogMeasure { index, live, balance }: BacklogMeasure) {
-    [index.0, live, balance].into_iter().for_each(|number| out.u64(number));
-}
-
-pub(crate) fn measure(reader: &mut Reader) -> Result<BacklogMeasure, Malformed> {
-    Ok(BacklogMeasure { index: LogIndex(reader.u64()?), live: reader.u64()?, balance: reader.u64()? })
-}
-
-pub(crate) fn put_basis(out: &mut Writer<'_>, BudgetBasis { disk, node }: BudgetBasis) {
-    out.u64(disk);
-    out.u64(node.0);
-}
-
-pub(crate) fn basis(reader: &mut Reader) -> Result<BudgetBasis, Malformed> {
-    Ok(BudgetBasis { disk: reader.u64()?, node: NodeId(reader.u64()?) })
-}
-
 pub(super) fn put_room(out: &mut Writer<'_>, room: &Room, cluster_version: u16) {
     // The pauses of tenants are at the end of the header.
     let Room { backlogs, balance, measure, nodes, basis, search_pause, tenant_pauses: _ } = room;
@@ -179,34 +161,6 @@ pub(super) fn pause(reader: &mut Reader) -> Result<SearchPause, Malformed> {
     })
 }
 
-pub(crate) fn put_rule(out: &mut Writer<'_>, holder: &RuleHolder, rule: &QueueRule) {
-    let (kind, name) = match holder {
-        RuleHolder::User(name) => (USER, name),
-        RuleHolder::Session(client_id) => (SESSION, client_id),
-    };
-    out.u8(kind);
-    out.bytes(name.as_bytes());
-    let QueueRule { messages, bytes, age, when_full } = *rule;
-    for value in [messages, bytes, age.map(u64::from), when_full.map(u64::from)] {
-        out.option(value, Writer::u64);
-    }
-}
-
-pub(crate) fn rule(reader: &mut Reader) -> Result<(RuleHolder, QueueRule), Malformed> {
-    let holder = match (reader.u8()?, reader.string()?.detach()) {
-        (USER, name) => RuleHolder::User(name),
-        (SESSION, client_id) => RuleHolder::Session(client_id),
-        _ => return Err(reader.malformed("no such holder of a rule")),
-    };
-    let (messages, bytes, age) =
-        (reader.option(Reader::u64)?, reader.option(Reader::u64)?, reader.option(Reader::u32)?);
-    let when_full = reader.option(|reader| {
-        WhenQueueFull::of_number(reader.u64()?)
-            .ok_or_else(|| reader.malformed("no such rule for a full queue"))
-    })?;
-    Ok((holder, QueueRule { messages, bytes, age, when_full }))
-}
-
 pub(super) fn put_rules(rules: &QueueRules, out: &mut BytesMut) {
     let out = &mut Writer::new(out);
     out.u64(rules.changed_at.0);
@@ -223,7 +177,7 @@ pub(super) fn rules(bytes: Bytes) -> Result<QueueRules, Malformed> {
 pub(super) fn put_broadcasts(out: &mut Writer<'_>, broadcasts: &Broadcasts) {
     out.length(broadcasts.0.len());
     for Broadcast { delivery, is_admitted, sample, slots } in &broadcasts.0 {
-        super::session::put_delivery(out, delivery);
+        put_delivery(out, delivery);
         out.u8(u8::from(*is_admitted) | if sample.is_some() { SHARES } else { 0 });
         sample.iter().for_each(|sample| put_sample(out, *sample));
         out.length(slots.len());
@@ -232,7 +186,7 @@ pub(super) fn put_broadcasts(out: &mut Writer<'_>, broadcasts: &Broadcasts) {
 }
 
 pub(super) fn broadcast(reader: &mut Reader) -> Result<Broadcast, Malformed> {
-    let (delivery, (is_admitted, is_sample)) = (super::session::delivery(reader)?, flag_and_shares(reader)?);
+    let (delivery, (is_admitted, is_sample)) = (delivery(reader)?, flag_and_shares(reader)?);
     Ok(Broadcast {
         delivery,
         is_admitted,

@@ -10,75 +10,22 @@ use alloc::boxed::Box;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    BacklogId, Collector, CollectorRules, Cursor, DelayedBy, DelayedMessage, JobKey, Loss, MessageStream,
-    Past, Reading, StreamRules, Timestamp, UsedPositions, WorkRules,
+    BacklogId, Collector, CollectorRules, Cursor, DelayedBy, DelayedMessage, Loss, MessageStream, Past,
+    Reading, Timestamp, UsedPositions,
 };
 
 use super::backlog::{backlog, put_backlog};
-use super::session::{delivery, put_delivery};
+use super::delivery::{delivery, put_delivery};
 use super::work_queue::{put_work_queue, work_queue};
-use crate::command::{filter, text};
+use crate::collector::{put_rules, rules};
+use crate::reader::{Malformed, Reader};
 use crate::registry::{TENANT_FOLLOWS, address, put_address};
-use crate::{Malformed, Reader, Writer};
-
-const STREAM: u8 = 1;
-const QUEUE: u8 = 2;
-/// A queue with [`WorkRules::one_in_doubt`].
-const QUEUE_WITH_ONE_IN_DOUBT: u8 = 3;
+use crate::subscription::filter;
+use crate::writer::Writer;
 
 const MESSAGE: u8 = 1;
 const MISSED: u8 = 2;
 const CAUGHT_UP: u8 = 3;
-
-pub(crate) fn put_rules(out: &mut Writer<'_>, rules: &CollectorRules) {
-    match rules {
-        CollectorRules::Stream(StreamRules { filters, keep, maximum }) => {
-            out.u8(STREAM);
-            out.length(filters.len());
-            filters.iter().for_each(|filter| out.bytes(filter.as_bytes()));
-            out.u32(*keep);
-            out.u64(*maximum);
-        }
-        CollectorRules::Queue(WorkRules {
-            filter,
-            key,
-            window,
-            one_in_doubt,
-            attempts,
-            pause,
-            timeout,
-            dead_letters,
-        }) => {
-            out.u8(if *one_in_doubt { QUEUE_WITH_ONE_IN_DOUBT } else { QUEUE });
-            out.bytes(filter.as_bytes());
-            out.u16(key.number());
-            out.u16(*window);
-            [attempts, pause, timeout].into_iter().for_each(|number| out.u32(*number));
-            out.option(dead_letters.as_ref(), |out, topic| out.bytes(topic.as_bytes()));
-        }
-    }
-}
-
-pub(crate) fn rules(reader: &mut Reader) -> Result<CollectorRules, Malformed> {
-    Ok(match reader.u8()? {
-        STREAM => CollectorRules::Stream(StreamRules {
-            filters: reader.list(2, |reader| Ok(filter(reader)?.detach()))?,
-            keep: reader.u32()?,
-            maximum: reader.u64()?,
-        }),
-        kind @ (QUEUE | QUEUE_WITH_ONE_IN_DOUBT) => CollectorRules::Queue(WorkRules {
-            one_in_doubt: kind == QUEUE_WITH_ONE_IN_DOUBT,
-            filter: filter(reader)?.detach(),
-            key: JobKey::of_number(reader.u16()?).ok_or_else(|| reader.malformed("no such key of jobs"))?,
-            window: reader.u16()?,
-            attempts: reader.u32()?,
-            pause: reader.u32()?,
-            timeout: reader.u32()?,
-            dead_letters: reader.option(|reader| Ok(reader.topic()?.detach()))?,
-        }),
-        _ => return Err(reader.malformed("neither a stream nor a work queue; run a newer release")),
-    })
-}
 
 pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
     let out = &mut Writer::new(out);
@@ -97,7 +44,7 @@ pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
 
 pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
     let reader = &mut Reader::new("row of a stream or a work queue", bytes);
-    let name = Box::from(&*text(reader)?);
+    let name = reader.text()?;
     let collector = match rules(reader)? {
         CollectorRules::Stream(rules) => {
             let (items, last_time, given_way) = (*backlog(reader)?, Timestamp(reader.u64()?), reader.u64()?);
@@ -211,7 +158,7 @@ pub(super) fn delayed(number: u64, bytes: Bytes) -> Result<DelayedMessage, Malfo
     let key = reader.option(|reader| Ok([reader.fixed_u64()?, reader.fixed_u64()?]))?;
     let by = reader.trailing(|reader| {
         Ok(DelayedBy {
-            user: text(reader)?,
+            user: reader.text()?,
             added: reader.option(Reader::u32)?,
             address: reader.option(address)?,
             tenant: reader.marked(TENANT_FOLLOWS, Reader::tenant_id)?,
@@ -226,8 +173,8 @@ pub(super) fn delayed(number: u64, bytes: Bytes) -> Result<DelayedMessage, Malfo
 mod tests {
     use quartet_broker::{Backlog, Delivery, Mark, MessageHandle, Row};
     use quartet_broker::{
-        Boot, ConnectionId, FailedJob, Handling, KeyQueue, NodeId, OpenJob, SessionSlot, Stage, WorkProgress,
-        WorkQueue,
+        Boot, ConnectionId, FailedJob, Handling, JobKey, KeyQueue, NodeId, OpenJob, SessionSlot, Stage,
+        StreamRules, WorkProgress, WorkQueue, WorkRules,
     };
     use quartet_packet::{PacketId, QoS};
 

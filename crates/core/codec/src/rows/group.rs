@@ -7,10 +7,11 @@ use bytes::{Bytes, BytesMut};
 use quartet_broker::{GroupId, GroupPart, SessionSlot};
 
 use super::backlog::{backlog, put_backlog};
-use super::session::{delivery, put_delivery};
+use super::delivery::{delivery, put_delivery};
 use super::undelivered::{put_undelivered, undelivered};
-use crate::command::filter;
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::subscription::filter;
+use crate::writer::Writer;
 
 pub(crate) fn put_group(group: &GroupPart, out: &mut BytesMut) {
     let GroupPart {

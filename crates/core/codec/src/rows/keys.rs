@@ -5,7 +5,8 @@ use core::num::NonZeroU64;
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{KeyBatch, KeyBatchId, PublishKey, Timestamp, UsedKey};
 
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 pub(super) fn put_earlier(used: &UsedKey, out: &mut BytesMut) {
     let out = &mut Writer::new(out);

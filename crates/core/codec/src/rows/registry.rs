@@ -26,12 +26,13 @@ use quartet_broker::{
     RegistryKey, RegistryRow, Sweep, Timestamp, Unchanged, User, UserDetails,
 };
 
+use crate::reader::{Malformed, Reader};
 use crate::registry::{
     array, ban, choice, deed, end, put_ban, put_choice, put_deed, put_end, put_secret, put_subject,
-    put_target, put_text, put_texts, put_token, secret, subject, text, texts, token,
+    put_target, put_text, put_texts, put_token, secret, subject, texts, token,
 };
 use crate::tenant::{put_tenant, tenant};
-use crate::{Malformed, Reader, Writer};
+use crate::writer::Writer;
 
 const HEAD: u8 = 81;
 const USER: u8 = 82;
@@ -117,7 +118,7 @@ pub(super) fn row(kind: u8, value: Bytes) -> Result<RegistryRow, Malformed> {
         TOKEN => RegistryRow::Token(token(reader)?),
         SIGN_OUT => RegistryRow::SignOut(CookieId(array(reader)?), Timestamp(reader.u64()?)),
         ANSWER => RegistryRow::Answer(reader.fixed_u64()?, Timestamp(reader.u64()?), answer(reader)?),
-        ANNOTATION => RegistryRow::Annotation(subject(reader)?, text(reader)?),
+        ANNOTATION => RegistryRow::Annotation(subject(reader)?, reader.text()?),
         USED_NAME => RegistryRow::UsedName(reader.fixed_u64()?, Timestamp(reader.u64()?)),
         TENANT => RegistryRow::Tenant(Arc::new(tenant(reader)?)),
         FORMER_MEMBER => RegistryRow::FormerMember(reader.fixed_u64()?, Timestamp(reader.u64()?)),
@@ -198,7 +199,7 @@ fn put_user(out: &mut Writer<'_>, user: &User) {
 
 fn user(reader: &mut Reader) -> Result<User, Malformed> {
     Ok(User {
-        name: text(reader)?,
+        name: reader.text()?,
         secret: reader.option(secret)?,
         groups: texts(reader)?.into_iter().collect(),
         is_disabled: reader.bool()?,
@@ -211,7 +212,7 @@ fn user(reader: &mut Reader) -> Result<User, Malformed> {
                 has_ended: reader.bool()?,
                 old_secret: reader.option(|reader| Ok(Box::new((secret(reader)?, end(reader)?))))?,
                 client_ids: texts(reader)?.into(),
-                note: text(reader)?,
+                note: reader.text()?,
             }))
         })?,
         added_milliseconds: reader.trailing(Reader::u16)?.unwrap_or(0),

@@ -1,36 +1,29 @@
 //! The rows of a session and of the items of its queue.
 
 use alloc::boxed::Box;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::num::NonZeroU32;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    Boot, ConnectionId, Delivery, GroupId, GroupSource, Inflight, InflightMessage, KnownMessage, Link,
-    LogIndex, Login, Mark, MessageHandle, NodeId, PacketIdRun, Principal, QueueItem, RememberedMessage,
-    Repetitions, Replay, SessionPart, SessionSlot, SessionWill, StoredMessage, Subscription, Timestamp,
+    Boot, ConnectionId, GroupId, GroupSource, Inflight, InflightMessage, KnownMessage, Link, LogIndex, Login,
+    MessageHandle, NodeId, PacketIdRun, Principal, QueueItem, RememberedMessage, Repetitions, Replay,
+    SessionPart, SessionSlot, SessionWill, StoredMessage, Subscription, Timestamp,
 };
-use quartet_packet::{PacketId, QoS, Version};
+use quartet_packet::{PacketId, Version};
 
+use super::delivery::{delivery, put_delivery, qos};
 use super::session_additions::{additions, put_additions};
-use crate::command::{filter, pack_options, text, unpack_options};
-use crate::mark::{mark, put_mark};
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::subscription::{filter, pack_options, unpack_options};
+use crate::writer::Writer;
 
 /// Steps of a message in flight, as stored.
 const AWAITING_PUBACK: u8 = 1;
 const AWAITING_PUBREC: u8 = 2;
 const AWAITING_PUBCOMP: u8 = 3;
 const RESUMED: u8 = 4;
-
-/// Set in the QoS of a delivery that ends with the time of a link.
-const LINK_TIME: u8 = 0x80;
-/// Set there if another member of a group has passed it on.
-const PASSED_ON: u8 = 0x40;
-/// Set there if a limit of age has set its expiry.
-const OUTLIVES: u8 = 0x20;
-/// Set there if a mark ends it.
-const MARKED: u8 = 0x10;
 
 pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
     let SessionPart {
@@ -203,7 +196,7 @@ pub(crate) fn session(bytes: Bytes) -> Result<SessionPart, Malformed> {
 }
 
 fn link(reader: &mut Reader) -> Result<Option<Box<Link>>, Malformed> {
-    let definition = text(reader)?;
+    let definition: Arc<str> = reader.text()?;
     if definition.is_empty() {
         return Ok(None);
     }
@@ -353,64 +346,6 @@ fn stored_message(reader: &mut Reader) -> Result<StoredMessage, Malformed> {
         size: reader.u32()?,
         has_payload: reader.bool()?,
     })
-}
-
-pub(super) fn put_delivery(out: &mut Writer<'_>, delivery: &Delivery) {
-    let Delivery {
-        handle,
-        qos,
-        retain,
-        expires_at,
-        size,
-        subscription_identifiers,
-        link_time,
-        passed_on,
-        outlives,
-        mark,
-    } = delivery;
-    let has_time = *link_time != Timestamp(0);
-    out.u64(handle.0);
-    out.u8(qos.value()
-        | if has_time { LINK_TIME } else { 0 }
-        | if *passed_on { PASSED_ON } else { 0 }
-        | if *outlives > 0 { OUTLIVES } else { 0 }
-        | if *mark == Mark::None { 0 } else { MARKED });
-    out.bool(*retain);
-    out.option(*expires_at, |out, at| out.u64(at.0));
-    out.u32(*size);
-    out.length(subscription_identifiers.len());
-    for identifier in subscription_identifiers {
-        out.u32(*identifier);
-    }
-    if has_time {
-        out.u64(link_time.0);
-    }
-    if *outlives > 0 {
-        out.u32(*outlives);
-    }
-    put_mark(out, *mark);
-}
-
-pub(super) fn delivery(reader: &mut Reader) -> Result<Delivery, Malformed> {
-    let (handle, flags) = (MessageHandle(reader.u64()?), reader.u8()?);
-    Ok(Delivery {
-        handle,
-        qos: QoS::from_u8(flags & !(LINK_TIME | PASSED_ON | OUTLIVES | MARKED))
-            .ok_or_else(|| reader.malformed("qos above 2"))?,
-        retain: reader.bool()?,
-        expires_at: reader.option(|reader| reader.u64().map(Timestamp))?,
-        size: reader.u32()?,
-        subscription_identifiers: reader.list(1, Reader::u32)?,
-        link_time: Timestamp(if flags & LINK_TIME == 0 { 0 } else { reader.u64()? }),
-        passed_on: flags & PASSED_ON != 0,
-        outlives: if flags & OUTLIVES == 0 { 0 } else { reader.u32()? },
-        mark: if flags & MARKED == 0 { Mark::None } else { mark(reader)? },
-    })
-}
-
-pub(super) fn qos(reader: &mut Reader) -> Result<QoS, Malformed> {
-    let qos = reader.u8()?;
-    QoS::from_u8(qos).ok_or_else(|| reader.malformed("qos above 2"))
 }
 
 #[cfg(test)]

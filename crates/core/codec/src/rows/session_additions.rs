@@ -14,10 +14,11 @@ use quartet_broker::{
 use super::backlog::{backlog, put_backlog};
 use super::collector::{cursor, put_cursor, put_reading, reading};
 use super::undelivered::{put_undelivered, undelivered};
-use crate::command::{partition, put_partition};
 use crate::grants::{grants, put_grants};
+use crate::link::{partition, put_partition};
+use crate::reader::{Malformed, Reader};
 use crate::registry::{login, put_login};
-use crate::{Malformed, Reader, Writer};
+use crate::writer::Writer;
 
 /// A message for each held identifier, in their order.
 const HELD_MESSAGES: u8 = 1;

@@ -6,8 +6,9 @@ use bytes::Bytes;
 use quartet_broker::{Boot, LoadAverages, NodeId, NodeReport, SysState, Timestamp};
 use quartet_packet::Topic;
 
-use crate::command::{counts, gauges, put_counts, put_gauges};
-use crate::{Malformed, Reader, Writer};
+use crate::node_report::{counts, gauges, put_counts, put_gauges};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 pub(super) fn put_system(system: &SysState, out: &mut Writer<'_>) {
     let SysState {

@@ -10,7 +10,8 @@ mod golden;
 use quartet_broker::StateHeader;
 
 use super::backlog::{pause, put_pause};
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 pub(super) fn is_needed(StateHeader { counters, room, .. }: &StateHeader) -> bool {
     counters.reached.of_tenants().iter().any(|count| *count > 0) || !room.tenant_pauses.is_empty()

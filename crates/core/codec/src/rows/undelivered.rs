@@ -2,7 +2,8 @@
 
 use quartet_broker::UndeliveredCounts;
 
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 pub(super) fn put_undelivered(out: &mut Writer<'_>, counts: &UndeliveredCounts) {
     out.length(counts.counted().count());

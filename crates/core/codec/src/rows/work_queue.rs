@@ -14,10 +14,11 @@ use quartet_broker::{
 use quartet_packet::PacketId;
 
 use super::backlog::{backlog, put_backlog};
-use super::session::{delivery, put_delivery, qos};
-use crate::command::filter;
+use super::delivery::{delivery, put_delivery, qos};
 use crate::mark::{failure, put_failure};
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::subscription::filter;
+use crate::writer::Writer;
 
 const READY: u8 = 1;
 const OPEN: u8 = 2;

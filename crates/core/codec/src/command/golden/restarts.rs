@@ -101,7 +101,10 @@ fn a_batch_has_requests_with_a_flag_for_their_login() {
 fn an_id_follows_its_message_and_has_the_highest_flag() {
     let bytes = |id| {
         let mut bytes = BytesMut::new();
-        crate::message::put_message(&mut crate::Writer::new(&mut bytes), &Message { id, ..message() });
+        crate::message::put_message(
+            &mut crate::writer::Writer::new(&mut bytes),
+            &Message { id, ..message() },
+        );
         bytes.to_vec()
     };
     let mut expected = [&bytes(None)[..], b"\x01\x02\x03\x04\x05\x06\xAC\x02"].concat();

@@ -1,0 +1,55 @@
+//! The limits of queues, in commands and in rows: the rules of operators, and the figures behind the disk budget.
+
+use quartet_broker::{BacklogMeasure, BudgetBasis, LogIndex, NodeId, QueueRule, RuleHolder, WhenQueueFull};
+
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
+
+/// Kinds of holders of a rule, as stored.
+const USER: u8 = 1;
+const SESSION: u8 = 2;
+
+pub(crate) fn put_rule(out: &mut Writer<'_>, holder: &RuleHolder, rule: &QueueRule) {
+    let (kind, name) = match holder {
+        RuleHolder::User(name) => (USER, name),
+        RuleHolder::Session(client_id) => (SESSION, client_id),
+    };
+    out.u8(kind);
+    out.bytes(name.as_bytes());
+    let QueueRule { messages, bytes, age, when_full } = *rule;
+    for value in [messages, bytes, age.map(u64::from), when_full.map(u64::from)] {
+        out.option(value, Writer::u64);
+    }
+}
+
+pub(crate) fn rule(reader: &mut Reader) -> Result<(RuleHolder, QueueRule), Malformed> {
+    let holder = match (reader.u8()?, reader.string()?.detach()) {
+        (USER, name) => RuleHolder::User(name),
+        (SESSION, client_id) => RuleHolder::Session(client_id),
+        _ => return Err(reader.malformed("no such holder of a rule")),
+    };
+    let (messages, bytes, age) =
+        (reader.option(Reader::u64)?, reader.option(Reader::u64)?, reader.option(Reader::u32)?);
+    let when_full = reader.option(|reader| {
+        WhenQueueFull::of_number(reader.u64()?)
+            .ok_or_else(|| reader.malformed("no such rule for a full queue"))
+    })?;
+    Ok((holder, QueueRule { messages, bytes, age, when_full }))
+}
+
+pub(crate) fn put_measure(out: &mut Writer<'_>, BacklogMeasure { index, live, balance }: BacklogMeasure) {
+    [index.0, live, balance].into_iter().for_each(|number| out.u64(number));
+}
+
+pub(crate) fn measure(reader: &mut Reader) -> Result<BacklogMeasure, Malformed> {
+    Ok(BacklogMeasure { index: LogIndex(reader.u64()?), live: reader.u64()?, balance: reader.u64()? })
+}
+
+pub(crate) fn put_basis(out: &mut Writer<'_>, BudgetBasis { disk, node }: BudgetBasis) {
+    out.u64(disk);
+    out.u64(node.0);
+}
+
+pub(crate) fn basis(reader: &mut Reader) -> Result<BudgetBasis, Malformed> {
+    Ok(BudgetBasis { disk: reader.u64()?, node: NodeId(reader.u64()?) })
+}

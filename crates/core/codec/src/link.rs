@@ -1,0 +1,25 @@
+//! The partitions and notes of a link, in commands and in rows.
+
+use quartet_broker::{LinkNote, Partition};
+
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
+
+pub(crate) fn put_partition(out: &mut Writer<'_>, Partition { topic, number }: &Partition) {
+    out.bytes(topic.as_bytes());
+    out.u32(*number);
+}
+
+pub(crate) fn partition(reader: &mut Reader) -> Result<Partition, Malformed> {
+    Ok(Partition { topic: reader.string()?, number: reader.u32()? })
+}
+
+pub(crate) fn put_note(out: &mut Writer<'_>, LinkNote { key, value }: &LinkNote) {
+    out.bytes(key.as_bytes());
+    out.bytes(value);
+}
+
+/// The value is copied: it stays in memory, and must not keep its whole entry there.
+pub(crate) fn note(reader: &mut Reader) -> Result<LinkNote, Malformed> {
+    Ok(LinkNote { key: reader.string()?.as_str().into(), value: reader.bytes()?.to_vec().into() })
+}
