@@ -201,7 +201,7 @@ pub struct Blank {}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AppendResponse {
     /// In a conflict: some entries of the follower's log, including the last one, so that the leader finds the last common entry without a
-    /// round trip for each step. Release 0.2.0 neither sends nor reads it.
+    /// round trip for each step.
     #[prost(message, optional, tag = "4")]
     pub hint: ::core::option::Option<Hint>,
     #[prost(oneof = "append_response::Outcome", tags = "1, 2, 3")]
@@ -233,13 +233,10 @@ pub struct VoteRequest {
     pub vote: ::prost::bytes::Bytes,
     #[prost(bytes = "bytes", tag = "2")]
     pub last: ::prost::bytes::Bytes,
-    /// The leader has asked for this election, so its lease does not prevent it.
-    #[prost(bool, tag = "3")]
-    pub leadership_transfer: bool,
     /// A pre-vote: nothing is stored.
     #[prost(bool, tag = "4")]
     pub pre_vote: bool,
-    /// The vote of the leader that has asked for the election: only its followers ignore the lease. Release 0.2.0 does not send it.
+    /// The vote of the leader that has asked for the election: only its followers ignore the lease.
     #[prost(bytes = "bytes", tag = "5")]
     pub transfer_from: ::prost::bytes::Bytes,
 }
@@ -322,7 +319,7 @@ pub struct SnapshotHead {
     /// The approximate number of bytes that follow.
     #[prost(uint64, tag = "4")]
     pub length: u64,
-    /// As in OfferSnapshot: the rows go on where its answer said. 0: there was no offer, and all rows follow.
+    /// As in OfferSnapshot: the rows go on where its answer said. 0 in the answer to FetchState, which has all rows.
     #[prost(uint64, tag = "5")]
     pub transfer: u64,
 }
@@ -444,9 +441,6 @@ pub struct FinishResponse {
 pub struct QoS0Batch {
     #[prost(message, repeated, tag = "1")]
     pub messages: ::prost::alloc::vec::Vec<QoS0Message>,
-    /// Counts like `after` of each message. Only nodes before 0.4.0 set it.
-    #[prost(uint64, tag = "2")]
-    pub after: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct QoS0Message {
@@ -791,7 +785,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("quartet.peer.v1.Peer", "Snapshot"));
             self.inner.client_streaming(req, path, codec).await
         }
-        /// Before each Snapshot: asks what the node has already. Unknown to release 0.3.0, which gets everything.
+        /// Before each Snapshot: asks what the node has already.
         pub async fn offer_snapshot(
             &mut self,
             request: impl tonic::IntoRequest<super::OfferSnapshotRequest>,
@@ -891,7 +885,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("quartet.peer.v1.Peer", "Pulse"));
             self.inner.server_streaming(req, path, codec).await
         }
-        /// A node with a damaged file asks for a range of the messages of backlogs. Unknown to release 0.3.0, which has no backlogs.
+        /// A node with a damaged file asks for a range of the messages of backlogs.
         pub async fn fetch_backlog(
             &mut self,
             request: impl tonic::IntoRequest<super::FetchBacklogRequest>,
@@ -941,7 +935,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("quartet.peer.v1.Peer", "Propose"));
             self.inner.streaming(req, path, codec).await
         }
-        /// A client of this node has connected to another one: read everything that it has sent here. Unknown to release 0.2.0.
+        /// A client of this node has connected to another one: read everything that it has sent here.
         pub async fn finish(
             &mut self,
             request: impl tonic::IntoRequest<super::FinishRequest>,
@@ -1068,7 +1062,7 @@ pub mod peer_server {
             tonic::Response<super::SnapshotResponse>,
             tonic::Status,
         >;
-        /// Before each Snapshot: asks what the node has already. Unknown to release 0.3.0, which gets everything.
+        /// Before each Snapshot: asks what the node has already.
         async fn offer_snapshot(
             &self,
             request: tonic::Request<super::OfferSnapshotRequest>,
@@ -1115,7 +1109,7 @@ pub mod peer_server {
             >
             + std::marker::Send
             + 'static;
-        /// A node with a damaged file asks for a range of the messages of backlogs. Unknown to release 0.3.0, which has no backlogs.
+        /// A node with a damaged file asks for a range of the messages of backlogs.
         async fn fetch_backlog(
             &self,
             request: tonic::Request<super::FetchBacklogRequest>,
@@ -1134,7 +1128,7 @@ pub mod peer_server {
             &self,
             request: tonic::Request<tonic::Streaming<super::ProposeRequest>>,
         ) -> std::result::Result<tonic::Response<Self::ProposeStream>, tonic::Status>;
-        /// A client of this node has connected to another one: read everything that it has sent here. Unknown to release 0.2.0.
+        /// A client of this node has connected to another one: read everything that it has sent here.
         async fn finish(
             &self,
             request: tonic::Request<super::FinishRequest>,

@@ -3,15 +3,13 @@
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
 
-use super::{release, start, stop, upgrade};
+use super::{replace_all, start_all, upgrade};
 
 #[test]
 fn they_come_with_the_upgrade() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
-        let old = release("0.3.0")?;
-        (0..3).try_for_each(|node| start(&mut cluster, node, Some(old.clone())))?;
-        cluster.serves().await?;
+        start_all(&mut cluster, "0.3.0").await?;
         let connect = async |cluster: &Cluster, node, id: &str| {
             Client::connect(cluster.address(node), &Connect::kept(Version::V5, id)).await
         };
@@ -24,14 +22,17 @@ fn they_come_with_the_upgrade() -> Result<()> {
             .await?
             .expect_code(1)?
             .says(&[concat!("needs ", env!("CARGO_PKG_VERSION"))])?;
+        replace_all(&mut cluster).await?;
+        cluster.healthy().await?;
         for node in 0..3 {
-            stop(&mut cluster, node).await?;
-            start(&mut cluster, node, None)?;
-            cluster.healthy().await?;
             for words in adding {
-                run(&cluster, words).await?.expect_code(1)?.says(&["upgrade"])?;
+                cluster
+                    .run(node, &Vec::from_iter(words.split(' ')))
+                    .await?
+                    .expect_code(1)?
+                    .says(&["upgrade"])?;
             }
-            // A node of 0.3.0 would apply these in another way.
+            // At behaviour 3 these names mean what they meant in 0.3.0.
             let mut client = connect(&cluster, node, "early").await?;
             ensure!(client.subscribe(1, &[("$stream/none", 1), ("$queue/none", 0)]).await? == [1, 0]);
             ensure!(client.publish("$delayed/1/plant/a", "refused", 1, 1).await.is_err());

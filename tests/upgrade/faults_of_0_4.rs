@@ -1,9 +1,9 @@
-//! Two faults of 0.4.0 end at each node that is upgraded, while the cluster still has behaviour 4. Others end with behaviour 5.
+//! Two faults of 0.4.0 end when the program is replaced, while the cluster still has behaviour 4. Others end with behaviour 5.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
 
-use super::{release, start, stop, upgrade};
+use super::{cluster_version, replace_all, start_all, upgrade};
 use crate::storage::backlog_budget::{
     fill_the_small_disk, finds_its_budget, nothing_is_lost, with_a_small_disk,
 };
@@ -12,17 +12,9 @@ use crate::storage::backlog_operator::{publish_many, run};
 const RULES: &str =
     "allow everyone publish #\nallow everyone receive jobs/%c/#\nallow client crew receive jobs/#\n";
 
-async fn start_old(cluster: &mut Cluster) -> Result<()> {
-    let old = release("0.4.0")?;
-    (0..3).try_for_each(|node| start(cluster, node, Some(old.clone())))?;
-    cluster.serves().await
-}
-
-async fn replace(cluster: &mut Cluster, node: usize) -> Result<()> {
-    stop(cluster, node).await?;
-    start(cluster, node, None)?;
-    cluster.serves().await?;
-    ensure!(cluster.status_number(node, "behaviour").await? == 4);
+async fn replace(cluster: &mut Cluster) -> Result<()> {
+    replace_all(cluster).await?;
+    ensure!(cluster_version(cluster).await? == [4; 3]);
     Ok(())
 }
 
@@ -30,20 +22,21 @@ async fn replace(cluster: &mut Cluster, node: usize) -> Result<()> {
 fn a_device_gets_no_jobs_of_others() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
-        start_old(&mut cluster).await?;
-        replace(&mut cluster, 2).await?;
+        start_all(&mut cluster, "0.4.0").await?;
         let rules = cluster.node_directory(0).join("acl");
         std::fs::write(&rules, RULES)?;
         run(&cluster, &format!("acl load {}", rules.display()), 0).await?;
         run(&cluster, "queue add jobs --filter jobs/#", 0).await?;
-        let connect = async |node, id: &str| {
-            Client::connect(cluster.address(node), &Connect::kept(Version::V5, id)).await
+        let addresses = [0, 1, 2].map(|node| cluster.address(node));
+        let connect = async |node: usize, id: &str| {
+            Client::connect(addresses[node], &Connect::kept(Version::V5, id)).await
         };
         let filters = [("$queue/jobs", 1), ("$share/jobs/jobs/#", 1)];
+        ensure!(connect(0, "press-2").await?.subscribe(1, &filters[..1]).await? == [1]);
+        replace(&mut cluster).await?;
         ensure!(connect(2, "press-1").await?.subscribe(1, &filters).await? == [0x87, 0x87]);
 
         // The subscription that 0.4.0 has granted stays in its session.
-        ensure!(connect(0, "press-2").await?.subscribe(1, &filters[..1]).await? == [1]);
         let mut device = connect(2, "press-2").await?;
         let mut shop = connect(2, "shop").await?;
         shop.publish("jobs/press-1/order", "of another", 1, 1).await?;
@@ -61,13 +54,10 @@ fn a_device_gets_no_jobs_of_others() -> Result<()> {
 fn a_disk_that_fills_up_costs_no_message_before_the_upgrade_or_at_it() -> Result<()> {
     story(LIMIT, async {
         let (mut cluster, disk) = with_a_small_disk()?;
-        start_old(&mut cluster).await?;
+        start_all(&mut cluster, "0.4.0").await?;
         finds_its_budget(&cluster).await?;
-        replace(&mut cluster, 2).await?;
+        replace(&mut cluster).await?;
         fill_the_small_disk(&cluster, &disk).await?;
-        for node in 0..2 {
-            replace(&mut cluster, node).await?;
-        }
         upgrade(&cluster).await?;
         ensure!(publish_many(&cluster, "other", 500, 100).await? == 0);
         nothing_is_lost(&cluster, 1000).await
@@ -78,7 +68,7 @@ fn a_disk_that_fills_up_costs_no_message_before_the_upgrade_or_at_it() -> Result
 fn full_streams_and_queues_pass_the_upgrade() -> Result<()> {
     story(2 * LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
-        start_old(&mut cluster).await?;
+        start_all(&mut cluster, "0.4.0").await?;
         for words in [
             "settings set backlog_budget=2MiB queued_in_memory=64",
             "stream add plant --filter plant/#",
@@ -91,14 +81,14 @@ fn full_streams_and_queues_pass_the_upgrade() -> Result<()> {
         let mut worker = Client::connect(cluster.address(0), &connect).await?;
         worker.subscribe(1, &[("$share/jobs/jobs/#", 1)]).await?;
         // The worker answers nothing, so one key takes the queue past its limit.
-        for node in [2, 1, 0] {
+        for _ in 0..3 {
             ensure!(
                 publish_many(&cluster, "jobs/stuck", 200, 1000).await?
                     + publish_many(&cluster, "plant/1", 2000, 1000).await?
                     == 0
             );
-            replace(&mut cluster, node).await?;
         }
+        replace(&mut cluster).await?;
         upgrade(&cluster).await?;
         ensure!(publish_many(&cluster, "jobs/stuck", 10, 1000).await? == 10, "the limit counts all keys now");
         ensure!(publish_many(&cluster, "plant/1", 2000, 1000).await? == 0);

@@ -14,6 +14,7 @@ mod handshakes;
 mod keys;
 mod packets;
 mod queues;
+mod skipped_release;
 mod sparkplug;
 mod stored;
 mod stored_since_0_4;
@@ -55,6 +56,10 @@ pub(crate) fn release(version: &str) -> Result<PathBuf> {
 /// Stops a node in order.
 async fn stop(cluster: &mut Cluster, node: usize) -> Result<()> {
     cluster.node(node).signal(Signal::SIGTERM)?;
+    stopped(cluster, node).await
+}
+
+async fn stopped(cluster: &mut Cluster, node: usize) -> Result<()> {
     let status = cluster.node(node).ended(SOON).await?;
     ensure!(status.success(), "node {} ended with {status}", node + 1);
     Ok(())
@@ -64,6 +69,27 @@ async fn stop(cluster: &mut Cluster, node: usize) -> Result<()> {
 fn start(cluster: &mut Cluster, node: usize, binary: Option<PathBuf>) -> Result<()> {
     cluster.node(node).set_binary(binary);
     cluster.restart(node)
+}
+
+/// Starts all nodes from a release, and waits until they serve.
+async fn start_all(cluster: &mut Cluster, version: &str) -> Result<()> {
+    let old = release(version)?;
+    (0..cluster.size()).try_for_each(|node| start(cluster, node, Some(old.clone())))?;
+    cluster.serves().await
+}
+
+/// The upgrade that skips a release: stops all nodes, and starts them with the program under test. The behaviour stays.
+async fn replace_all(cluster: &mut Cluster) -> Result<()> {
+    let (nodes, before) = (0..cluster.size(), cluster_version(cluster).await?.into_iter().max());
+    nodes.clone().try_for_each(|node| cluster.node(node).signal(Signal::SIGTERM))?;
+    for node in nodes.clone() {
+        stopped(cluster, node).await?;
+    }
+    nodes.into_iter().try_for_each(|node| start(cluster, node, None))?;
+    cluster.serves().await?;
+    let after = cluster_version(cluster).await?;
+    ensure!(after.iter().all(|one| Some(*one) == before), "the behaviour was {before:?}, and is {after:?}");
+    Ok(())
 }
 
 /// Checkpoints so often, and a log that keeps nothing behind them: a node that was away for a moment is sent the whole state, by

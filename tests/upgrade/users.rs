@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, SOON, Version, http, story};
 
-use super::{release, start, stop, upgrade};
+use super::{replace_all, start_all, upgrade};
 use crate::security::credentials::{answer, passwd};
 
 const TOKEN: &str = "0f1e2d3c4b5a69788796a5b4";
@@ -24,9 +24,7 @@ fn files_go_on_and_clients_from_before_can_be_withdrawn() -> Result<()> {
         );
         let login = Some(("harness".to_owned(), "secret".to_owned()));
         let mut cluster = Cluster::prepare(&ClusterOptions { toml, login, ..ClusterOptions::default() })?;
-        let old = release("0.3.0")?;
-        (0..3).try_for_each(|node| start(&mut cluster, node, Some(old.clone())))?;
-        cluster.serves().await?;
+        start_all(&mut cluster, "0.3.0").await?;
         let user = |name: &str| Connect::kept(Version::V5, name).with_login(name, "secret");
         let run =
             async |cluster: &Cluster, words: &str| cluster.run(0, &Vec::from_iter(words.split(' '))).await;
@@ -35,12 +33,15 @@ fn files_go_on_and_clients_from_before_can_be_withdrawn() -> Result<()> {
             .expect_code(1)?
             .says(&[concat!("needs ", env!("CARGO_PKG_VERSION"))])?;
         Client::connect(cluster.address(1), &user("ann")).await?;
+        replace_all(&mut cluster).await?;
+        cluster.healthy().await?;
         for node in 0..3 {
-            stop(&mut cluster, node).await?;
-            start(&mut cluster, node, None)?;
-            cluster.healthy().await?;
             for words in ["user add press-7", "ban add --user ann", "token add enrolment --role users"] {
-                run(&cluster, words).await?.expect_code(1)?.says(&["upgrade"])?;
+                cluster
+                    .run(node, &Vec::from_iter(words.split(' ')))
+                    .await?
+                    .expect_code(1)?
+                    .says(&["upgrade"])?;
             }
             // Other changes are made, although there is no audit trail yet.
             run(&cluster, &format!("settings set maximum_sessions=500{node}")).await?.expect_code(0)?;

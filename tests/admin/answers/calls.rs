@@ -4,6 +4,7 @@ use anyhow::{Result, ensure};
 use quartet_admin::links::PauseLink;
 use quartet_admin::nodes::{GetMetrics, GetNode, ListNodes, Role};
 use quartet_admin::sessions::ListClients;
+use quartet_admin::tenants::GetTenant;
 use quartet_admin::{Address, Error};
 use quartet_tests::{Cluster, ClusterOptions, LIMIT, SOON, quartet, story};
 
@@ -13,7 +14,7 @@ use crate::upgrade::release;
 fn a_route_is_a_call_too_and_an_older_node_says_that_it_lacks_it() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 2, ..ClusterOptions::default() })?;
-        cluster.node(1).set_binary(Some(release("0.3.0")?));
+        cluster.node(1).set_binary(Some(release("0.5.0")?));
         (0..2).try_for_each(|node| cluster.restart(node))?;
         cluster.healthy().await?;
         let [new, old] = [0, 1].map(|node| Address::plain(cluster.peer_address(node).to_string()));
@@ -29,14 +30,12 @@ fn a_route_is_a_call_too_and_an_older_node_says_that_it_lacks_it() -> Result<()>
         ensure!(all.nodes.iter().any(|node| node.role == Role::Leader && node.figures.is_some()), "{all:?}");
         ensure!(new.ask_within(ListClients { list: Default::default() }, SOON).await?.next.is_none());
 
-        let pause = || PauseLink { name: "none".to_owned() };
-        let refused = new.ask(pause()).await;
+        let refused = new.ask(PauseLink { name: "none".to_owned() }).await;
         ensure!(matches!(&refused, Err(Error::Absent(why)) if why.contains("no link")), "{refused:?}");
         ensure!(cluster.log(0)?.contains("pauseLink {\"name\":\"none\"}"), "the change is not logged");
-        let older = old.ask(pause()).await;
+        let older = old.ask(GetTenant { name: "none".to_owned() }).await.map(drop);
         ensure!(older == Err(Error::Older), "{older:?}");
 
-        // The older node does not check its own stop.
         cluster.run(1, &["drain"]).await?.expect_code(1)?.says(&["1 of 2 voters would serve"])?;
         cluster.run(1, &["drain", "--force", "--no-wait"]).await?.expect_code(0)?;
         Ok(())

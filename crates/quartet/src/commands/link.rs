@@ -9,14 +9,13 @@ mod test;
 use std::io::Write;
 use std::process::ExitCode;
 
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow};
 use clap::{Args, Subcommand};
 use quartet_admin::links::{
     AskRebirth, ChangeLink, ChangedLink, DismissLosses, Link, LinkAction, Links, LinksHere, SkipMessages,
 };
 use quartet_admin::members::{self, Member};
 use quartet_admin::{Error, Operation, everywhere};
-use quartet_broker::Capability;
 use serde_json::json;
 
 use crate::commands::target::Target;
@@ -207,21 +206,10 @@ async fn ask<O: Operation>(member: &Member, request: O) -> anyhow::Result<O::Ans
 /// All links, each as its node knows it.
 async fn all(members: &[Member]) -> anyhow::Result<Vec<Link>> {
     let member = members::newest_of(members)?;
-    if lacks_links(member) {
-        return Ok(Vec::new());
-    }
     let reply = member.ask(LinksHere {}).await?;
     let answering = members.iter().filter(|member| member.status.is_ok());
     let nodes: Vec<_> = answering.map(|member| (member.name.clone(), member.address.clone())).collect();
     Ok(everywhere::links(&nodes, reply.links).await)
-}
-
-/// Whether a node runs a release from before links.
-fn lacks_links(member: &Member) -> bool {
-    member
-        .status
-        .as_ref()
-        .is_ok_and(|status| status.newest_cluster_version < Capability::Links.since().into())
 }
 
 impl NamedLink {
@@ -237,12 +225,6 @@ impl NamedLink {
         force: bool,
     ) -> anyhow::Result<ChangedLink> {
         let member = self.flags.target.newest().await?;
-        let cluster_version = Capability::Links.since();
-        ensure!(
-            !lacks_links(&member),
-            "links wait for behaviour {cluster_version}: {} runs an older release; upgrade every member",
-            member.name
-        );
         let request = ChangeLink { name: self.name.clone(), action: action.into(), definition, force };
         ask(&member, request).await
     }

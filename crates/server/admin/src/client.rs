@@ -220,7 +220,8 @@ impl Address {
             Code::NotFound => Error::Absent(why),
             Code::InvalidArgument | Code::FailedPrecondition | Code::PermissionDenied => Error::Declined(why),
             Code::OutOfRange | Code::ResourceExhausted if is_json => Error::Declined(why),
-            Code::Unimplemented if is_json => Error::Older,
+            // With a message, a protobuf call was refused for its version.
+            Code::Unimplemented if is_json || status.message().is_empty() => Error::Older,
             _ => Error::Foreign(at, why),
         }
     }

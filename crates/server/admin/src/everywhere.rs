@@ -1,5 +1,4 @@
-//! Requests that need several nodes, each with its name and address. A node makes them for HTTP. Commands make them by themselves, so that
-//! they also work with nodes of 0.3.0.
+//! Requests that need several nodes, each with its name and address. A node makes them for HTTP. Commands make them by themselves.
 
 use futures::future::join_all;
 

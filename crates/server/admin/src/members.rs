@@ -6,6 +6,7 @@ mod advice;
 mod alarms;
 mod health;
 mod majority;
+mod old_releases;
 mod overview;
 mod sites;
 

@@ -8,7 +8,7 @@
 //! Without this wait the will would be published although the client had deleted it, and acknowledged messages would be sent again.
 //!
 //! `connection_task/reading.rs` reads the socket to its end; the replica asks other nodes (`Finish`). Only the order depends on this, not
-//! safety: the index in CONNECT refuses connections that were overtaken. Nodes of 0.2.0 are not requested.
+//! safety: the index in CONNECT refuses connections that were overtaken.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};

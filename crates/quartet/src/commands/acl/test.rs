@@ -80,7 +80,7 @@ pub(crate) async fn run(mut arguments: Arguments) -> anyhow::Result<ExitCode> {
                     groups.extend(user.groups.into_iter().map(Box::from));
                     arguments.tenant = arguments.tenant.take().or(user.tenant);
                 }
-                Ok(_) | Err(Error::Absent(_) | Error::Older) => {}
+                Ok(_) | Err(Error::Absent(_)) => {}
                 Err(error) => bail!("{} {error}", member.name),
             }
             let namespace = arguments.tenant.as_deref().map(Namespace);
@@ -101,7 +101,7 @@ pub(crate) async fn run(mut arguments: Arguments) -> anyhow::Result<ExitCode> {
                         let stored = TopicFilter::try_from(queue.filter.as_str()).ok();
                         jobs = namespace.map_or(stored.clone(), |tenant| tenant.seen_filter(&stored?));
                     }
-                    Ok(_) | Err(Error::Absent(_) | Error::Older) => {}
+                    Ok(_) | Err(Error::Absent(_)) => {}
                     Err(error) => bail!("{} {error}", member.name),
                 }
             }

@@ -31,7 +31,7 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let target = arguments.target;
-    // A leader of release 0.1.0 does not know this request.
+    // The leader would settle for a lower cluster version that all nodes know.
     let members = target.members().await?;
     if let Some(ClusterVersion { in_force, newest, old, .. }) = ClusterVersion::of(&members)
         && newest > in_force

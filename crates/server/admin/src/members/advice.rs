@@ -1,7 +1,7 @@
 //! What an operator should know and do about a cluster that is not well.
 
 use super::alarms::{alarms, line, notices};
-use super::{Health, Member, name_of, verdict};
+use super::{Health, Member, name_of, old_releases, verdict};
 use crate::Error;
 use crate::nodes::{Role, Verdict};
 
@@ -9,6 +9,7 @@ use crate::nodes::{Role, Verdict};
 pub fn advice(members: &[Member], health: &Health) -> Vec<String> {
     let mut lines = Vec::from_iter(notices(members).iter().map(|notice| format!("notice: {}", line(notice))));
     lines.extend(warnings(members));
+    lines.extend(old_releases::refused(members));
     lines.extend(alarms(members).iter().map(line));
     if !matches!(health, Health::Unreachable | Health::Forming) {
         lines.extend(members.iter().filter_map(|member| remedy(member, health)));

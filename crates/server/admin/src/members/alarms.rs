@@ -59,7 +59,7 @@ pub(super) fn line(alarm: &Alarm) -> String {
     format!("{node}{cause}{}; {remedy}", ends_in_milliseconds.map(ends).unwrap_or_default())
 }
 
-/// Nodes of every release tell this, though those of 0.3.0 report no alarms.
+/// One alarm for all nodes that are short of disk, from the newest replicated state.
 fn short_of_disk(nodes: &[&Node]) -> Option<Alarm> {
     let newest =
         nodes.iter().max_by_key(|node| node.applied).filter(|node| !node.short_of_disk.is_empty())?;

@@ -3,22 +3,19 @@
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 
+use super::old_releases;
 use crate::client::{Address, Error};
 use crate::nodes::{Drain, Draining, GetNode, KnownMember, Node, Role};
 
-/// Nodes that know this cluster version check their own stop.
-const CHECKS_ITSELF: u32 = 4;
-
-/// Has a node stop in order. For one of 0.3.0 the check is made here.
+/// Asks a node to stop gracefully. A release before 0.5.0 needs `force`: it has no rolling upgrade, and may not check the majority.
 ///
 /// # Errors
 /// Why there is no answer, or why it does not stop.
 pub async fn drain(address: &Address, force: bool) -> Result<Draining, Error> {
-    if !force {
-        let node = address.ask(GetNode {}).await?;
-        if node.newest_cluster_version < CHECKS_ITSELF {
-            check_stop(&node, address).await.map_err(Error::Declined)?;
-        }
+    if !force && let Some(why) = old_releases::objection(&address.ask(GetNode {}).await?) {
+        return Err(Error::Declined(format!(
+            "{why}; --force stops it all the same (over HTTP: ?force=true)"
+        )));
     }
     address.ask(Drain { force }).await
 }

@@ -22,7 +22,7 @@ pub fn overview(members: &[Member], health: &Health) -> Nodes {
         error: member.status.as_ref().err().map(ToString::to_string),
         figures: member.status.clone().ok().map(|status| figures(status, committed)),
     };
-    // Nodes of 0.2.0 report no rates.
+    // A node has no rates until its state has the figures of `$SYS`.
     let rated = known().filter(|status| !status.sent_per_second.is_empty());
     let newest = rated.max_by_key(|status| status.applied).cloned().unwrap_or_default();
     Nodes {

@@ -8,7 +8,7 @@ use quartet_replica_core::{DRAIN_TIMEOUT, PeerAnswer};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Code, Status};
+use tonic::Status;
 
 use crate::formed::Formed;
 use crate::peers::proto;
@@ -50,7 +50,6 @@ pub(super) async fn finish(formed: &Formed, owner: ConnectionId) -> PeerAnswer {
     match timeout(DRAIN_TIMEOUT, answer).await {
         Ok(Ok(proto::FinishResponse { is_busy: true, .. })) => PeerAnswer::Busy,
         Ok(Ok(proto::FinishResponse { applied, .. })) => PeerAnswer::Applied(LogIndex(applied)),
-        Ok(Err(status)) if status.code() == Code::Unimplemented => PeerAnswer::Unknown,
         Ok(Err(_)) => PeerAnswer::Failed,
         Err(_) => PeerAnswer::Late,
     }

@@ -332,10 +332,14 @@ async fn greet(formed: &Formed, name: &str, address: &str) -> Result<HelloRespon
         return Err(refused(what, "name it as its node.name does, or correct the address"));
     }
     let (release, needed) = (release_of(&hello), formed.view.roster.read().cluster_version());
+    let remedy = "install on it the release that the other nodes run";
     if release.cluster_version < needed {
         let knows = release.cluster_version;
         let what = format!("{name} runs {release} and knows behaviour {knows}, this cluster has {needed}");
-        return Err(refused(what, "install on it the release that the other nodes run"));
+        return Err(refused(what, remedy));
+    }
+    if release.is_too_old() {
+        return Err(refused(release.too_old_on(name), remedy));
     }
     Ok(hello)
 }

@@ -16,6 +16,8 @@
 //!
 //! A node that does not know the cluster version in force would apply the same log differently. It is refused too, whether it calls or answers,
 //! with the release to install.
+//!
+//! A release before 0.5.0 is refused at every cluster version. That refusal stops neither node: the side with a majority goes on serving.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -77,6 +79,8 @@ pub(crate) enum PeerRefusal {
     StaleBoot { node: NodeId, shown: Boot, known: Boot },
     /// The peer does not know the cluster version in force.
     Outdated { node: NodeId, release: Release, needed: u16 },
+    /// The peer knows the cluster version in force, but its release cannot run beside this one.
+    TooOld { node: NodeId, release: Release },
 }
 
 impl fmt::Display for PeerRefusal {
@@ -106,6 +110,11 @@ impl fmt::Display for PeerRefusal {
                 node.0,
                 release.cluster_version,
                 release_with(*needed).unwrap_or("the release that its peers run")
+            ),
+            Self::TooOld { node, release } => write!(
+                f,
+                "{}: stop all nodes and replace the program on each, or install each release in turn",
+                release.too_old_on(&format!("node {}", node.0))
             ),
         }
     }
@@ -149,13 +158,16 @@ pub(crate) fn outdated(status: &Status) -> Option<Error> {
 }
 
 impl PeerIdentity {
-    /// Returns the identity if the node knows the cluster version `in_force`.
+    /// Returns the identity if the node knows the cluster version `in_force`, and can run beside this one.
     pub(crate) fn check_cluster_version(self, in_force: u16) -> Result<Self, PeerRefusal> {
         let Self { node, ref release, .. } = self;
-        if release.cluster_version >= in_force {
-            return Ok(self);
+        if release.cluster_version < in_force {
+            return Err(PeerRefusal::Outdated { node, release: release.clone(), needed: in_force });
         }
-        Err(PeerRefusal::Outdated { node, release: release.clone(), needed: in_force })
+        if release.is_too_old() {
+            return Err(PeerRefusal::TooOld { node, release: release.clone() });
+        }
+        Ok(self)
     }
 }
 
@@ -223,7 +235,8 @@ impl PeerCheck {
             | PeerRefusal::Self_
             | PeerRefusal::Certificate { .. }
             | PeerRefusal::StaleBoot { .. }
-            | PeerRefusal::Outdated { .. } => None,
+            | PeerRefusal::Outdated { .. }
+            | PeerRefusal::TooOld { .. } => None,
         }
     }
 
@@ -443,13 +456,26 @@ mod tests {
         first_release.remove(CLUSTER_VERSION_KEY);
         let peer_check = control.check(&first_release, |_| None, itself).expect("a member");
         assert_eq!(control.release_of(NodeId(2)), Some(Release::reported(None, None)));
-        assert!(peer_check.clone().check_cluster_version(1).is_ok(), "nothing new is in force");
         assert_eq!(
             peer_check.check_cluster_version(2).unwrap_err().to_string(),
             "this cluster has behaviour 2, node 2 runs 0.1.0 and knows 1: install 0.2.0 or newer on it"
         );
         let new = control.check(&shown(7, 3, 1, 50), |_| None, itself).expect("a member");
         assert!(new.check_cluster_version(NEWEST_CLUSTER_VERSION).is_ok());
+    }
+
+    #[test]
+    fn a_release_before_0_5_is_refused_but_not_told_to_stop() {
+        let peer = |version, knows| PeerIdentity {
+            release: Release::reported(Some(version), Some(knows)),
+            ..read(&shown(7, 2, 1, 50)).unwrap()
+        };
+        for in_force in 1..=4 {
+            assert!(peer("0.5.0", 5).check_cluster_version(in_force).is_ok(), "nothing new is in force");
+            let status = Status::from(peer("0.4.0", 4).check_cluster_version(in_force).unwrap_err());
+            assert!(status.message().starts_with("node 2 runs 0.4.0, which cannot run beside"), "{status}");
+            assert!(!status.metadata().contains_key(NEEDED_CLUSTER_VERSION_KEY));
+        }
     }
 
     /// The refusal that the next release will send.

@@ -199,7 +199,7 @@ async fn call(peers: &Peers, channels: &PeerChannels, queue: &PeerQueue) {
                 continue;
             }
             peers.counters.qos0_sent.add(messages.len() as u64);
-            permit.send(proto::QoS0Batch { messages, after: 0 });
+            permit.send(proto::QoS0Batch { messages });
         }
     };
     let call = async {

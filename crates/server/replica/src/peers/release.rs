@@ -7,6 +7,9 @@ use quartet_broker::NEWEST_CLUSTER_VERSION;
 /// The release of nodes that do not report one.
 const SILENT: &str = "0.1.0";
 
+/// A peer must know this cluster version, that of 0.5.0. Earlier releases lack calls and fields that this one relies on.
+const MIN_PEER_VERSION: u16 = 5;
+
 /// Maximum length of a reported release: it is printed in logs and answers.
 const LONGEST: usize = 32;
 
@@ -30,6 +33,16 @@ impl Release {
             version: version.chars().take(LONGEST).collect(),
             cluster_version: cluster_version.filter(|cluster_version| *cluster_version > 0).unwrap_or(1),
         }
+    }
+
+    /// Whether this release cannot be in one cluster with this node, at any cluster version.
+    pub(crate) fn is_too_old(&self) -> bool {
+        self.cluster_version < MIN_PEER_VERSION
+    }
+
+    /// Says that `node` runs this release, which is too old.
+    pub(crate) fn too_old_on(&self, node: &str) -> String {
+        format!("{node} runs {self}, which cannot run beside {}", Self::own())
     }
 }
 

@@ -92,8 +92,7 @@ pub(crate) fn append(request: proto::AppendRequest) -> Result<AppendEntriesReque
         entries: request.entries.into_iter().map(entry).collect::<Result<_, _>>()?,
         leader_commit: log_id(&request.commit)?,
     };
-    // A leader of release 0.2.0 that was just replaced may send the commit position of its successor with its own vote. Entries of this
-    // node up to there may never have been committed.
+    // A replaced leader must not pass on the commit index of its successor: this node's entries up to there may never have been committed.
     let named = request.entries.iter().map(|entry| &entry.log_id);
     let newest =
         named.chain(&request.prev_log_id).chain(&request.leader_commit).map(|id| id.leader_id.term).max();
@@ -145,20 +144,18 @@ pub(crate) fn put_vote_request(request: &VoteRequest<TypeConfig>, pre_vote: bool
     proto::VoteRequest {
         vote: put_vote(&request.vote),
         last: put_log_id(request.last_log_id.as_ref()),
-        leadership_transfer: from.is_some(),
         pre_vote,
         transfer_from: from.map(put_vote).unwrap_or_default(),
     }
 }
 
-/// `own` is this node's vote. A candidate of release 0.2.0 does not report which leader asked it to start an election.
 pub(crate) fn vote_request(
     request: &proto::VoteRequest,
-    own: impl FnOnce() -> Vote,
+    _own: impl FnOnce() -> Vote,
 ) -> Result<VoteRequest<TypeConfig>, Status> {
     let mut decoded = VoteRequest::new(vote(&request.vote)?, log_id(&request.last)?);
     decoded.leadership_transfer_from = match &request.transfer_from[..] {
-        [] => request.leadership_transfer.then(own),
+        [] => None,
         from => Some(vote(from)?),
     };
     Ok(decoded)
@@ -320,15 +317,11 @@ mod tests {
 
     #[test]
     fn a_transfer_request_names_the_leader() {
-        let (leader, own) = (Vote::new_committed(3, 1), Vote::new_committed(5, 2));
+        let leader = Vote::new_committed(3, 1);
         let mut request = VoteRequest::new(Vote::new(4, 2), Some(log_id_at(3, 7)));
-        let back = |sent: &proto::VoteRequest| vote_request(sent, || own).unwrap();
+        let back = |sent: &proto::VoteRequest| vote_request(sent, || leader).unwrap();
         assert_eq!(back(&put_vote_request(&request, true)), request);
         request.leadership_transfer_from = Some(leader);
-        let mut sent = put_vote_request(&request, false);
-        assert!(sent.leadership_transfer, "0.2.0 reads only this");
-        assert_eq!(back(&sent), request);
-        sent.transfer_from = Vec::new().into();
-        assert_eq!(back(&sent).leadership_transfer_from, Some(own), "0.2.0 does not name it");
+        assert_eq!(back(&put_vote_request(&request, false)), request);
     }
 }

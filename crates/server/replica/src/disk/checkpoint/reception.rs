@@ -106,14 +106,9 @@ impl Checkpoints {
         Ok(OfferAnswer::From(position))
     }
 
-    /// Begins a stream. `transfer` is 0 if its sender has made no offer, and sends everything. Blocks.
+    /// Begins a stream of a transfer that was offered before. Blocks.
     pub(crate) fn begin_stream(&self, transfer: u64) -> Result<Attempt, Error> {
         let mut reception = self.reception()?;
-        if transfer == 0 {
-            reception.partial = None;
-            reception.partial =
-                Some(PartialSnapshot { transfer, incoming: self.receive()?, touched: Instant::now() });
-        }
         if reception.partial.as_ref().is_none_or(|partial| partial.transfer != transfer) {
             return Err(self.not_received("this node does not know the transfer"));
         }

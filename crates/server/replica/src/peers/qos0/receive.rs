@@ -94,8 +94,7 @@ impl IncomingMessages<'_> {
         let mut messages = inbox.release(performed);
         let (mut received, mut dropped) = (0, 0);
         for sent in batch.messages {
-            let (after, cost, publisher) =
-                (LogIndex(sent.after.max(batch.after)), cost(&sent), sent.publisher);
+            let (after, cost, publisher) = (LogIndex(sent.after), cost(&sent), sent.publisher);
             let Some(message) = message(sent) else { continue };
             received += 1;
             let topic = message.message.topic.as_bytes();

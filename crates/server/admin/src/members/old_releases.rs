@@ -1,0 +1,26 @@
+//! Nodes of releases before 0.5.0, from which there is no rolling upgrade to this one.
+
+use super::Member;
+use crate::nodes::Node;
+
+/// The cluster version of 0.5.0. Nodes of later releases refuse a peer that does not know it.
+const MIN_PEER_VERSION: u32 = 5;
+
+/// Why `node` cannot be upgraded while the others run, and what to do. `None` if it can.
+pub(super) fn objection(node: &Node) -> Option<String> {
+    (node.newest_cluster_version < MIN_PEER_VERSION).then(|| {
+        format!(
+            "{} runs {}, which cannot run beside {}: stop all nodes and replace the program on each, or install each release in turn",
+            node.name,
+            node.version,
+            env!("CARGO_PKG_VERSION")
+        )
+    })
+}
+
+/// One line for each member that a newer one refuses.
+pub(super) fn refused(members: &[Member]) -> impl Iterator<Item = String> {
+    let nodes = members.iter().flat_map(|member| &member.status);
+    let has_newer = nodes.clone().any(|node| node.newest_cluster_version > MIN_PEER_VERSION);
+    nodes.filter(move |_| has_newer).filter_map(objection)
+}
