@@ -28,6 +28,7 @@ impl ReplicaSink {
 }
 
 impl Sink for ReplicaSink {
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn perform(&self, entry: LogIndex, deliveries: Vec<ConnectionEffect>) {
         let items = deliveries.into_iter().map(|delivery| match delivery {
             ConnectionEffect::Send { to, packet, content } => {

@@ -306,6 +306,7 @@ impl JudgedConnection {
         self.now = end;
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn take(&mut self, outputs: Vec<Output>, room: usize) {
         let faults = self.driven.connection.faults();
         assert!(faults.is_empty(), "errors of the server: {faults}");
@@ -326,7 +327,13 @@ impl JudgedConnection {
                     self.authenticates = true;
                     self.identifies |= matches!(output, Output::Identify(_));
                 }
-                _ => {}
+                Output::Write(_)
+                | Output::WakeAt(_)
+                | Output::Dropped(_)
+                | Output::SystemDenied
+                | Output::FiltersUnread
+                | Output::Slowed
+                | Output::Close(_) => {}
             }
         }
         assert!(proposed <= room, "{proposed} bytes proposed with room for {room}");

@@ -271,12 +271,19 @@ impl NodeProcess {
         outputs: Vec<Output>,
     ) -> Result<(), Finding> {
         for output in outputs {
-            // No client has a password, and none publishes at QoS 0.
-            let (Output::Propose(mut command), Some(connection)) =
-                (output, self.connections.get_mut(&serial))
-            else {
-                continue;
+            #[deny(clippy::wildcard_enum_match_arm)]
+            let mut command = match output {
+                Output::Propose(command) => command,
+                // No client has a password, and none publishes at QoS 0.
+                Output::Authenticate(_) | Output::Identify(_) | Output::Route { .. } => continue,
+                // The connection in memory has performed these.
+                Output::Write(_) | Output::WakeAt(_) | Output::Close(_) => continue,
+                // These only feed metrics and the log.
+                Output::Dropped(_) | Output::SystemDenied | Output::FiltersUnread | Output::Slowed => {
+                    continue;
+                }
             };
+            let Some(connection) = self.connections.get_mut(&serial) else { continue };
             match &mut command {
                 ConnectionCommand::Publish(publish) if self.is_refusing && connection.version.is_v5() => {
                     publish.verdict = PublishVerdict::Refuse(ReasonCode::NotAuthorized);

@@ -91,6 +91,7 @@ impl Cluster {
         Ok(())
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(crate) fn carry_out(&mut self, at: usize, outputs: Vec<Output>) -> Result<(), Finding> {
         for output in outputs {
             let node = &mut self.nodes[at];

@@ -227,6 +227,7 @@ impl NodeProcess {
         self.outbox.push(command, receivers, || Moment::START, |_| WindowCost::default());
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn perform(
         &mut self,
         effect: ConnectionEffect,

@@ -295,6 +295,7 @@ impl Subscriber<'_> {
         self.removals.len() + self.session.in_flight()
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     async fn receive(&mut self, packet: Packet) -> Result<(), ConnectionLoss> {
         // Without an acknowledgement the message stays in the session.
         if self.stopped && matches!(packet, Packet::Publish(_)) {
@@ -335,7 +336,12 @@ impl Subscriber<'_> {
                 }
                 self.refused(&format!("remove {topic}"), reason);
             }
-            _ => {}
+            Some(
+                SessionEvent::Acknowledged(..)
+                | SessionEvent::IdentifierReused(_)
+                | SessionEvent::Unexpected(_),
+            )
+            | None => {}
         }
         packets.extend(reply);
         if let Some(request) = self.request.take_if(|_| self.subscribed) {

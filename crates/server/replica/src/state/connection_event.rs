@@ -31,6 +31,7 @@ pub enum ConnectionAction {
 
 impl ConnectionEvent {
     /// The effects on connections, before any of them is performed. Messages on disk are left out.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(crate) fn all_of(effects: &[Effect], messages: &MessageStore) -> Vec<Self> {
         let mut stored: BTreeMap<MessageHandle, Arc<Message>> = BTreeMap::new();
         let mut events = Vec::new();

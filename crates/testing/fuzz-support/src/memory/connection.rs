@@ -52,6 +52,7 @@ impl DrivenConnection {
         self.carry_out(outputs)
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn carry_out(&mut self, outputs: Vec<Output>) -> Vec<Output> {
         let mut left = Vec::new();
         for output in outputs {
@@ -64,7 +65,14 @@ impl DrivenConnection {
                 Output::Close(disconnect_reason) => {
                     assert!(self.disconnect_reason.replace(disconnect_reason).is_none(), "closed twice")
                 }
-                output => {
+                Output::Propose(_)
+                | Output::Route { .. }
+                | Output::Authenticate(_)
+                | Output::Identify(_)
+                | Output::Dropped(_)
+                | Output::SystemDenied
+                | Output::FiltersUnread
+                | Output::Slowed => {
                     if let Output::Propose(ConnectionCommand::Connect(connect)) = &output {
                         self.version = Some(connect.version);
                     }

@@ -33,6 +33,7 @@ impl MemoryReplica {
     ///
     /// # Errors
     /// The effect contradicts the stored messages.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub fn perform(&mut self, effect: Effect) -> Result<Option<(ConnectionId, Input<'static>)>, String> {
         match effect {
             Effect::Send { to, packet } => {

@@ -154,6 +154,7 @@ impl TwoNodes {
         self.pump(id);
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn carry_out(&mut self, id: ConnectionId, outputs: Vec<Output>) {
         let mut routed = Vec::new();
         for output in outputs {
@@ -170,7 +171,13 @@ impl TwoNodes {
                     }
                 }
                 Output::Authenticate(_) | Output::Identify(_) => unreachable!("all clients are anonymous"),
-                _ => {}
+                Output::Write(_)
+                | Output::WakeAt(_)
+                | Output::Dropped(_)
+                | Output::SystemDenied
+                | Output::FiltersUnread
+                | Output::Slowed
+                | Output::Close(_) => {}
             }
         }
         if let Some(connection) = self.connections.get(&id) {

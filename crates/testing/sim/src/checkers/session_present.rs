@@ -51,6 +51,7 @@ pub(crate) struct SessionModel {
 
 impl SessionModel {
     /// Follows the last entry.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(crate) fn entry(&mut self, log: &Log, effects: &[Effect]) -> Result<(), Finding> {
         let now = log.tip().time();
         log.last_commands().iter().for_each(|command| self.command(command));
@@ -79,7 +80,15 @@ impl SessionModel {
                         return Err(Finding::new("an operator ends the session that was seen", detail));
                     }
                 }
-                _ => {}
+                Effect::Send { .. }
+                | Effect::Close { .. }
+                | Effect::Store { .. }
+                | Effect::Release { .. }
+                | Effect::Copy { .. }
+                | Effect::Spill { .. }
+                | Effect::Route(_)
+                | Effect::DelayedDenied { .. }
+                | Effect::Undelivered { .. } => {}
             }
         }
         // The end of a boot detaches its sessions at once, even if no effect says so.

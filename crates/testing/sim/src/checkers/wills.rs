@@ -56,6 +56,7 @@ pub(crate) struct WillModel {
 
 impl WillModel {
     /// Follows the last entry, which was appended at `step`.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(crate) fn entry(
         &mut self,
         log: &Log,
@@ -67,14 +68,14 @@ impl WillModel {
         let normal = self.commands(log);
         let closed: BTreeSet<ConnectionId> = effects
             .iter()
-            .filter_map(|effect| match effect {
-                Effect::Close { connection, .. } => Some(*connection),
-                _ => None,
+            .filter_map(|effect| {
+                let Effect::Close { connection, .. } = effect else { return None };
+                Some(*connection)
             })
             .collect();
-        let poisoned = effects.iter().find_map(|effect| match effect {
-            Effect::Close { connection, reason: CloseReason::Poisoned } => Some(*connection),
-            _ => None,
+        let poisoned = effects.iter().find_map(|effect| {
+            let Effect::Close { connection, reason: CloseReason::Poisoned } = effect else { return None };
+            Some(*connection)
         });
         let owned = self.sessions.values().find(|known| poisoned.is_some() && known.owner == poisoned);
         if let Some(will) = owned.and_then(|known| known.will.as_ref()) {
@@ -113,7 +114,15 @@ impl WillModel {
                         }
                     }
                 }
-                _ => {}
+                Effect::Send { .. }
+                | Effect::Close { .. }
+                | Effect::Store { .. }
+                | Effect::Release { .. }
+                | Effect::Copy { .. }
+                | Effect::Spill { .. }
+                | Effect::Route(_)
+                | Effect::DelayedDenied { .. }
+                | Effect::Undelivered { .. } => {}
             }
             self.time_passes(now, step, history);
         }

@@ -332,6 +332,7 @@ impl ModelState {
         }
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn apply(&mut self, node: usize, model: &HandshakeModel) -> Option<()> {
         let entry = self.entries.get(self.nodes[node].applied)?.clone();
         self.nodes[node].applied += 1;
@@ -347,7 +348,17 @@ impl ModelState {
                 {
                     self.forget(node, connection.serial);
                 }
-                _ => {}
+                Effect::Send { .. }
+                | Effect::Close { .. }
+                | Effect::BootEnded(_)
+                | Effect::EndedByOperator { .. }
+                | Effect::Store { .. }
+                | Effect::Release { .. }
+                | Effect::Copy { .. }
+                | Effect::Spill { .. }
+                | Effect::Route(_)
+                | Effect::DelayedDenied { .. }
+                | Effect::Undelivered { .. } => {}
             }
         }
         self.follow_own_boot(node);
@@ -475,6 +486,7 @@ impl ModelState {
 
     /// Whether it matters when a node applies an entry: the entry writes to the node's clients, concerns its boot, or is a CONNECT, which
     /// sets the index in the node's next CONNECT.
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn shows(&self, node: usize, entry: &ModelEntry) -> bool {
         let origin = self.nodes[node].origin;
         match &entry.item {
@@ -494,7 +506,14 @@ impl ModelState {
                 connection.origin() == origin
             }
             Effect::BootEnded(of) => of.node == origin.node,
-            _ => false,
+            Effect::EndedByOperator { .. }
+            | Effect::Store { .. }
+            | Effect::Release { .. }
+            | Effect::Copy { .. }
+            | Effect::Spill { .. }
+            | Effect::Route(_)
+            | Effect::DelayedDenied { .. }
+            | Effect::Undelivered { .. } => false,
         })
     }
 }

@@ -347,6 +347,7 @@ impl Participant {
         }
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn record(&mut self, event: SessionEvent) {
         let qos = self.run.load.qos;
         match event {

@@ -261,6 +261,7 @@ impl Program {
     }
 
     /// A program may die when it has done the work, and before it has answered.
+    #[deny(clippy::wildcard_enum_match_arm)]
     async fn receive(&mut self, life: &mut Life, packet: Packet) -> Result<(), ConnectionEnd> {
         let packet_type = packet.packet_type();
         let received = life.session.receive(packet);
@@ -294,7 +295,9 @@ impl Program {
                 }
                 life.connection.was_read(packet_type)?;
             }
-            Some(other) => return Err(ConnectionEnd::Forbidden(format!("{other:?}"))),
+            Some(other @ (SessionEvent::IdentifierReused(_) | SessionEvent::Unexpected(_))) => {
+                return Err(ConnectionEnd::Forbidden(format!("{other:?}")));
+            }
             None => life.connection.was_read(packet_type)?,
         }
         match reply {

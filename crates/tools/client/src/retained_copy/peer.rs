@@ -92,6 +92,7 @@ impl Peer {
 
     /// Subscribes, gives each retained message to `each`, and unsubscribes. It ends when the broker is quiet, or when `expected` messages
     /// have come and it has answered a PINGREQ. Returns the number of messages.
+    #[deny(clippy::wildcard_enum_match_arm)]
     pub(super) async fn replay(
         &mut self,
         filters: &[TopicFilter],
@@ -150,7 +151,13 @@ impl Peer {
                 }
                 // Messages that are published meanwhile do not count.
                 _ if Instant::now() >= until && connection.receiving_since().is_none() => break,
-                _ => {}
+                Some(
+                    SessionEvent::Message(_)
+                    | SessionEvent::Acknowledged(..)
+                    | SessionEvent::IdentifierReused(_)
+                    | SessionEvent::Unexpected(_),
+                )
+                | None => {}
             }
         }
         if !is_subscribed {
