@@ -65,9 +65,8 @@ impl Connection {
         let respelled = respelled(filter.as_str()).filter(|_| self.collects);
         let text: Utf8String =
             respelled.and_then(|text| text.try_into().ok()).unwrap_or_else(|| filter.clone());
-        let stored = self
-            .namespace()
-            .and_then(|namespace| namespace.stored_filter(&TopicFilter::from_utf8(text.clone()).ok()?));
+        let stored =
+            TopicFilter::from_utf8(text.clone()).ok().and_then(|filter| self.stored_filter(filter).ok());
         stored.map_or(text, |stored| stored.as_utf8().clone())
     }
 

@@ -80,7 +80,7 @@ impl Connection {
         match (qos, packet_id) {
             (QoS::AtMostOnce, _) => self.publish_at_most_once(session, checked, dup, outputs),
             (QoS::AtLeastOnce | QoS::ExactlyOnce, Some(packet_id)) => {
-                self.begin_handshake(session, checked, (packet_id, dup), outputs)
+                self.begin_handshake(session, checked, packet_id, dup, outputs)
             }
             (QoS::AtLeastOnce | QoS::ExactlyOnce, None) => Err(self.fault()),
         }
@@ -171,7 +171,8 @@ impl Connection {
         &mut self,
         session: SessionSlot,
         Checked { mut message, objection, fatal, key }: Checked,
-        (packet_id, dup): (PacketId, bool),
+        packet_id: PacketId,
+        dup: bool,
         outputs: &mut Vec<Output>,
     ) -> Result<(), Error> {
         let is_open = message.qos == QoS::ExactlyOnce && self.in_flight.is_open(packet_id);

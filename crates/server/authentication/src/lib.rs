@@ -332,7 +332,7 @@ impl Authentication {
             );
         }
         let begun = Instant::now();
-        let asked = rules.ask(login, (&users, self.replica.get()), &mut attempt).await;
+        let asked = rules.ask(login, &users, self.replica.get(), &mut attempt).await;
         self.counters.lasted.add(begun.elapsed());
         let (by, answer) = match asked {
             // An empty name would make the client anonymous.

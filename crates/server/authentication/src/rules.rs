@@ -129,7 +129,8 @@ impl AuthenticationRules {
     pub(super) async fn ask(
         &self,
         login: &LoginRequest,
-        (users, replica): (&Lookup, Option<&Replica>),
+        users: &Lookup,
+        replica: Option<&Replica>,
         attempt: &mut LoginAttempt<'_>,
     ) -> Result<(DecidedBy, ClientIdentity), (DecidedBy, ReasonCode)> {
         // The user name beside a token means nothing.

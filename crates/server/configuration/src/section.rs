@@ -101,7 +101,7 @@ impl KeyReader<'_> {
             (true, false) => "a list, each ",
             (false, _) => "",
         };
-        self.read((each, T::EXPECTED), T::read, T::toml, rule)
+        self.read(each, T::EXPECTED, T::read, T::toml, rule)
     }
 
     /// The number of the name that is written, or `default`: for a choice whose names come from a table.
@@ -112,12 +112,13 @@ impl KeyReader<'_> {
         let last = all.pop().unwrap_or_default();
         let expected = format!("write {} or {last}", all.join(", "));
         self.key.default = Some(toml(&default));
-        self.read(("", &expected), |value| named(names, value), toml, |_| Ok(())).unwrap_or(default)
+        self.read("", &expected, |value| named(names, value), toml, |_| Ok(())).unwrap_or(default)
     }
 
     fn read<T>(
         mut self,
-        (each, expected): (&str, &str),
+        each: &str,
+        expected: &str,
         parse: impl FnOnce(&Value) -> Result<T, String>,
         toml: impl FnOnce(&T) -> String,
         rule: impl FnOnce(&T) -> Result<(), String>,

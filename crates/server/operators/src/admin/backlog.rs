@@ -161,25 +161,29 @@ pub(super) fn changed(rule: QueueRule, values: &RuleValues) -> Result<QueueRule,
     };
     Ok(QueueRule {
         messages: value(
-            ("messages", "a whole number from 1 on, unlimited"),
+            "messages",
+            "a whole number from 1 on, unlimited",
             &values.messages,
             rule.messages,
             messages,
         )?,
         bytes: value(
-            ("bytes", "a whole number from 1 on with its unit, as 10GiB, unlimited"),
+            "bytes",
+            "a whole number from 1 on with its unit, as 10GiB, unlimited",
             &values.bytes,
             rule.bytes,
             bytes,
         )?,
         age: value(
-            ("age", "a whole number with s, min, h or d, from 1s to 136 years, never"),
+            "age",
+            "a whole number with s, min, h or d, from 1s to 136 years, never",
             &values.age,
             rule.age,
             age,
         )?,
         when_full: value(
-            ("when full", "keep, drop-newest, drop-oldest"),
+            "when full",
+            "keep, drop-newest, drop-oldest",
             &values.when_full,
             rule.when_full,
             when_full,
@@ -188,7 +192,8 @@ pub(super) fn changed(rule: QueueRule, values: &RuleValues) -> Result<QueueRule,
 }
 
 fn value<T>(
-    (what, expected): (&str, &str),
+    what: &str,
+    expected: &str,
     written: &Option<String>,
     before: Option<T>,
     read: impl Fn(&str) -> Option<T>,

@@ -51,12 +51,8 @@ impl Perform<AddBan> for Service {
         let subject: String = [in_words(&ban.target)].into_iter().chain(until).chain(reason).collect();
         let full =
             |_| refused(format!("there are {MAXIMUM_BANS} bans; lift some, or ban a range of addresses"));
-        self.change_registry(
-            ("ban add", &subject),
-            (RegistryChange::Ban(Box::new(ban)), Reach::Withdraws),
-            full,
-        )
-        .await?;
+        self.change_registry("ban add", &subject, RegistryChange::Ban(Box::new(ban)), Reach::Withdraws, full)
+            .await?;
         Ok(answer)
     }
 }
@@ -70,11 +66,9 @@ impl Perform<RemoveBan> for Service {
             .replica()
             .read(|broker| broker.registry().bans().get(&target).cloned())
             .ok_or_else(missing)?;
-        self.change_registry(
-            ("ban remove", &subject),
-            (RegistryChange::Unban(target), Reach::Grants),
-            |_| missing(),
-        )
+        self.change_registry("ban remove", &subject, RegistryChange::Unban(target), Reach::Grants, |_| {
+            missing()
+        })
         .await?;
         Ok(shown(&ban, self.clock()))
     }

@@ -77,7 +77,7 @@ impl Perform<ListJobs> for Service {
                 }
                 // A job that has ended meanwhile is left out.
                 jobs.extend(
-                    replica.message(view.job.handle).map(|message| shown((id, &view), &message, key, now)),
+                    replica.message(view.job.handle).map(|message| shown(id, &view, &message, key, now)),
                 );
             }
             Jobs { jobs, next: None }
@@ -279,7 +279,7 @@ fn job_id(text: &str) -> Result<JobId, Status> {
     })
 }
 
-fn shown((id, view): (JobId, &JobView), message: &Message, key: JobKey, now: Timestamp) -> Job {
+fn shown(id: JobId, view: &JobView, message: &Message, key: JobKey, now: Timestamp) -> Job {
     let (state, reason) = match view.stage {
         _ if matches!(id, JobId::Listed(JobList::InDoubt, _)) => ("in-doubt", None),
         Stage::Ready => ("ready", None),

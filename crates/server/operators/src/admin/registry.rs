@@ -58,8 +58,10 @@ impl Service {
     /// `explain` of its refusal, or why its result is unknown.
     pub(super) async fn change_registry(
         &self,
-        (action, subject): (&str, &str),
-        (change, reach): (RegistryChange, Reach),
+        action: &str,
+        subject: &str,
+        change: RegistryChange,
+        reach: Reach,
         explain: impl FnOnce(Unchanged) -> Status,
     ) -> Result<Changed, Status> {
         let deadline = Instant::now() + LONGEST;

@@ -96,7 +96,7 @@ impl Perform<RemoveTenant> for Service {
             )),
             false => missing(&name),
         };
-        self.change_registry(("tenant remove", &name), (change, Reach::Withdraws), explain).await?;
+        self.change_registry("tenant remove", &name, change, Reach::Withdraws, explain).await?;
         let gone = async {
             while replica.read(|broker| broker.registry().tenants().get(tenant.id).is_some()) {
                 sleep(POLL).await;
@@ -150,7 +150,7 @@ impl Service {
             })
         };
         let changed = self
-            .change_registry((action, &subject), (RegistryChange::EditTenants(edits), reach), explain)
+            .change_registry(action, &subject, RegistryChange::EditTenants(edits), reach, explain)
             .await?;
         Ok(if changed.added > 0 { new_names::warnings(self.replica(), &new) } else { Vec::new() })
     }

@@ -88,8 +88,10 @@ impl Perform<AddToken> for Service {
             _ => refused(format!("there are {MAXIMUM_TOKENS} tokens; remove some")),
         };
         self.change_registry(
-            ("token add", &subject),
-            (RegistryChange::AddToken(Box::new(token)), Reach::Grants),
+            "token add",
+            &subject,
+            RegistryChange::AddToken(Box::new(token)),
+            Reach::Grants,
             explain,
         )
         .await?;
@@ -104,8 +106,8 @@ impl Perform<RemoveToken> for Service {
             .replica()
             .read(|broker| broker.registry().tokens().find(|token| *token.name == name).cloned());
         let token = token.ok_or_else(missing)?;
-        let change = (RegistryChange::RemoveToken(token.name.clone()), Reach::Withdraws);
-        self.change_registry(("token remove", &name), change, |_| missing()).await?;
+        let change = RegistryChange::RemoveToken(token.name.clone());
+        self.change_registry("token remove", &name, change, Reach::Withdraws, |_| missing()).await?;
         Ok(self.replica().read(|broker| shown(broker, &token)))
     }
 }

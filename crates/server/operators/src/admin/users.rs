@@ -42,7 +42,7 @@ impl Perform<AddUser> for Service {
         } else {
             Reach::Withdraws
         };
-        self.edit_users(("user add", &subject), vec![edit], reach).await?;
+        self.edit_users("user add", &subject, vec![edit], reach).await?;
         self.end_sessions_after(moves).await?;
         Ok(ChangedUser { user: self.user(&fields.name), secret, warnings: first.into_iter().collect() })
     }
@@ -58,7 +58,7 @@ impl Perform<ChangeUser> for Service {
         let mut edit = self.edit_of(&fields).await?;
         let moves = self.assign_tenants(from_ref(&fields), from_mut(&mut edit)).await?;
         let changed =
-            self.edit_user(("user change", &user_fields::in_words(&fields)), edit, Reach::Withdraws).await?;
+            self.edit_user("user change", &user_fields::in_words(&fields), edit, Reach::Withdraws).await?;
         self.end_sessions_after(moves).await?;
         Ok(ChangedUser { user: self.user(&fields.name), ..changed })
     }
@@ -67,7 +67,8 @@ impl Perform<ChangeUser> for Service {
 impl Perform<DisableUser> for Service {
     async fn perform(&self, DisableUser { name }: DisableUser) -> Result<ChangedUser, Status> {
         self.edit_user(
-            ("user disable", &name),
+            "user disable",
+            &name,
             UserEdit { is_disabled: Some(true), ..of(&name) },
             Reach::Withdraws,
         )
@@ -79,7 +80,8 @@ impl Perform<EnableUser> for Service {
     async fn perform(&self, EnableUser { name }: EnableUser) -> Result<ChangedUser, Status> {
         let mut changed = self
             .edit_user(
-                ("user enable", &name),
+                "user enable",
+                &name,
                 UserEdit { is_disabled: Some(false), ..of(&name) },
                 Reach::Grants,
             )
@@ -117,7 +119,7 @@ impl Perform<SetSecret> for Service {
             expects: Expects::Present,
             ..of(&name)
         });
-        self.edit_users(("user passwd", &subject), edits.collect(), Reach::Withdraws).await?;
+        self.edit_users("user passwd", &subject, edits.collect(), Reach::Withdraws).await?;
         Ok(ChangedUser { user: self.user(&name), secret, warnings: Vec::new() })
     }
 }
@@ -144,7 +146,7 @@ fn rotation(
 impl Perform<EndSecret> for Service {
     async fn perform(&self, EndSecret { name }: EndSecret) -> Result<ChangedUser, Status> {
         let edit = UserEdit { secret: Some(SecretEdit::EndOld), ..of(&name) };
-        self.edit_user(("user passwd --end-old", &name), edit, Reach::Withdraws).await
+        self.edit_user("user passwd --end-old", &name, edit, Reach::Withdraws).await
     }
 }
 
@@ -159,7 +161,7 @@ impl Perform<RemoveUser> for Service {
         let explain = |Unchanged { why, .. }| {
             if why == Obstacle::OutOfScope { out_of_scope(&name) } else { missing(&name) }
         };
-        self.change_registry(("user remove", &name), (change, Reach::Withdraws), explain).await?;
+        self.change_registry("user remove", &name, change, Reach::Withdraws, explain).await?;
         Ok(ChangedUser { user: None, secret: None, warnings: self.removal_warnings(&name, has_other_source) })
     }
 }
@@ -180,8 +182,8 @@ impl Service {
             .collect();
         let subject = format!("{}: {}", words::count(names.len() as u64, "user"), names.join(", "));
         tracing::info!("user remove of {subject}");
-        let change = (RegistryChange::RemoveUsers(names), Reach::Withdraws);
-        self.change_registry(("user remove", &subject), change, |_| {
+        let change = RegistryChange::RemoveUsers(names);
+        self.change_registry("user remove", &subject, change, Reach::Withdraws, |_| {
             refused("the cluster's behaviour is too old for this")
         })
         .await?;
@@ -241,18 +243,20 @@ impl Service {
 
     async fn edit_user(
         &self,
-        deed: (&str, &str),
+        action: &str,
+        subject: &str,
         edit: UserEdit,
         reach: Reach,
     ) -> Result<ChangedUser, Status> {
         let name = edit.name.clone();
-        self.edit_users(deed, vec![UserEdit { expects: Expects::Present, ..edit }], reach).await?;
+        self.edit_users(action, subject, vec![UserEdit { expects: Expects::Present, ..edit }], reach).await?;
         Ok(ChangedUser { user: self.user(&name), secret: None, warnings: Vec::new() })
     }
 
     async fn edit_users(
         &self,
-        deed: (&str, &str),
+        action: &str,
+        subject: &str,
         edits: Vec<UserEdit>,
         reach: Reach,
     ) -> Result<Changed, Status> {
@@ -284,7 +288,7 @@ impl Service {
             Some(scope) => RegistryChange::EditUsersInScope(scope.tenant, edits),
             None => RegistryChange::EditUsers(edits),
         };
-        self.change_registry(deed, (change, reach), explain).await
+        self.change_registry(action, subject, change, reach, explain).await
     }
 
     /// Until the first user, a listener for anonymous clients ignores user names.

@@ -56,7 +56,7 @@ async fn repair(formed: &Formed, files: &Arc<MessageFiles>, damage: &Damage) {
     let last = old.iter().map(|file| file.name.last).fold(*damage.numbers.end(), u64::max);
     let mut refusals = Vec::new();
     for (node, member) in formed.members().into_iter().filter(|(node, _)| *node != formed.node()) {
-        match fetch(formed, (node, &member), files, &old, first..=last).await {
+        match fetch(formed, node, &member, files, &old, first..=last).await {
             Ok(new) => {
                 if files.replace(&old, new) {
                     files.damage.forget(&(first..=last));
@@ -86,7 +86,8 @@ async fn repair(formed: &Formed, files: &Arc<MessageFiles>, damage: &Damage) {
 /// Writes new files from the peer's messages and from what can be read of the `old` files.
 async fn fetch(
     formed: &Formed,
-    (node, member): (NodeId, &MemberRecord),
+    node: NodeId,
+    member: &MemberRecord,
     files: &Arc<MessageFiles>,
     old: &[Arc<MessageFile>],
     numbers: RangeInclusive<u64>,

@@ -11,7 +11,7 @@ use crate::rows::{collector, decode_row, header, put_header, put_row, registry};
 const ONE: &[u8] = b"\0\0\0\0\0\0\0\x01";
 
 #[track_caller]
-fn golden(row: RegistryRow, (kind, name): (u8, &[u8]), bytes: &[&[u8]]) {
+fn golden(row: RegistryRow, kind: u8, name: &[u8], bytes: &[&[u8]]) {
     let (mut key, mut value) = (Vec::new(), BytesMut::new());
     registry::put_key(&row.key(), &mut key);
     let row = Row::Registry(row);
@@ -30,7 +30,7 @@ fn a_tenant() {
         let tenant =
             Tenant { id: TENANT, name: "a".into(), state, quotas, note: "n".into(), added: Timestamp(9) };
         let rest = b"\x06\x00\x10\x01\x11\x02\x12\x03\x13\x04\x14\x05\x15\x01n\x09";
-        golden(RegistryRow::Tenant(tenant.into()), (94, b"a"), &[b"\x07\x01a", &[number], rest]);
+        golden(RegistryRow::Tenant(tenant.into()), 94, b"a", &[b"\x07\x01a", &[number], rest]);
     }
     // The number 0, an unknown state, an unknown quota, and a missing end.
     for bytes in
@@ -45,26 +45,29 @@ fn other_rows_of_the_registry() {
     let tenant = Some(TENANT);
     golden(
         RegistryRow::Head(RegistryHead { tenants_added: 7, ..RegistryHead::default() }),
-        (81, b""),
+        81,
+        b"",
         &[b"\0\0\0\x07"],
     );
     let user = User { name: "u".into(), tenant, ..User::default() };
-    golden(RegistryRow::User(user.into()), (82, b"u"), &[b"\x01u", &[0; 8], b"\x07"]);
+    golden(RegistryRow::User(user.into()), 82, b"u", &[b"\x01u", &[0; 8], b"\x07"]);
     golden(
         RegistryRow::Token(ApiToken { tenant, ..*token() }.into()),
-        (84, b"t"),
+        84,
+        b"t",
         &[&token_bytes(), b"\0\0\x07"],
     );
     for (why, number) in [(Obstacle::InUse, 5), (Obstacle::NoTenant, 6), (Obstacle::OutOfScope, 7)] {
         let answer = Answer { index: LogIndex(3), outcome: Err(Unchanged { why, edit: 4 }) };
-        golden(RegistryRow::Answer(1, Timestamp(2), answer), (86, ONE), &[ONE, &[2, 3, 1, number, 4]]);
+        golden(RegistryRow::Answer(1, Timestamp(2), answer), 86, ONE, &[ONE, &[2, 3, 1, number, 4]]);
     }
     golden(
         RegistryRow::Annotation(AnnotationKind::MadeTenant.of("a"), "o".into()),
-        (92, b"\x08a"),
+        92,
+        b"\x08a",
         &[b"\x08\x01a\x01o"],
     );
-    golden(RegistryRow::FormerMember(1, Timestamp(2)), (95, ONE), &[ONE, b"\x02"]);
+    golden(RegistryRow::FormerMember(1, Timestamp(2)), 95, ONE, &[ONE, b"\x02"]);
 }
 
 #[test]

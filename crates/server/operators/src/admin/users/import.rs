@@ -65,7 +65,7 @@ impl Perform<ImportUsers> for Service {
             self.replica().read(|broker| edits.iter().all(|edit| grants(broker, edit))),
         );
         let reach = if all_new { Reach::Grants } else { Reach::Withdraws };
-        let changed = self.edit_users(("user import", &subject), edits.clone(), reach).await?;
+        let changed = self.edit_users("user import", &subject, edits.clone(), reach).await?;
         self.end_sessions_after(moves).await?;
         let now: Vec<_> = self.replica().read(|broker| {
             edits.iter().map(|edit| broker.registry().users().get(&edit.name).cloned()).collect()
