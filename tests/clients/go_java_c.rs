@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   numbered lines ──► program ──► cluster ──┬─► the same program, which prints them: judges the library as subscriber
-//!                                            └─► a witness of the harness: judges the library as publisher
+//!                                            └─► a watcher of the harness: judges the library as publisher
 //! ```
 //!
 //! The lines flow from before each death until the programs are back, so the death falls into the stream on any machine.
@@ -65,7 +65,7 @@ struct Lines {
 struct Running {
     library: Library,
     program: Arc<Beside>,
-    witness: Subscriber,
+    watcher: Subscriber,
     lines: Arc<Lines>,
     /// The stream ends when this is dropped.
     flowing: oneshot::Sender<()>,
@@ -107,9 +107,9 @@ async fn feed(
 impl Running {
     async fn start(library: Library, dev: &Dev) -> Result<Self> {
         // It reads nothing until the end: its session keeps what comes.
-        let mut witness = Subscriber::new(Connect::kept(Version::V5, unique("witness")));
-        witness.join(dev.address()).await?;
-        witness.subscribe(&format!("lines/{}", library.client_id), 2).await?;
+        let mut watcher = Subscriber::new(Connect::kept(Version::V5, unique("watcher")));
+        watcher.join(dev.address()).await?;
+        watcher.subscribe(&format!("lines/{}", library.client_id), 2).await?;
         let mut command = compiled(library.sort, &installed(library.sort).await?, library.program);
         let (program, input) =
             Beside::with_input(library.name, command.arg(format!("tcp://{}", dev.address())))?;
@@ -117,20 +117,20 @@ impl Running {
         let (flowing, ended) = oneshot::channel();
         let feeder =
             tokio::spawn(feed(library.client_id, Arc::clone(&program), input, Arc::clone(&lines), ended));
-        Ok(Self { library, program, witness, lines, flowing, feeder, deaths: 0 })
+        Ok(Self { library, program, watcher, lines, flowing, feeder, deaths: 0 })
     }
 
     /// Ends the stream, and judges both sides by the table.
     async fn finish(self, dev: &Dev) -> Result<()> {
-        let Self { library: Library { name, client_id, .. }, program, mut witness, deaths, .. } = self;
+        let Self { library: Library { name, client_id, .. }, program, mut watcher, deaths, .. } = self;
         drop(self.flowing);
         self.feeder.await??;
         program.says(LAST, 1).await?;
-        witness.join(dev.address()).await?;
-        witness.drain_to(LAST.as_bytes()).await?;
+        watcher.join(dev.address()).await?;
+        watcher.drain_to(LAST.as_bytes()).await?;
         let given = self.lines.given.load(Ordering::SeqCst);
         let published: Vec<u64> =
-            witness.delivered().iter().filter_map(|came| number(&came.payload)).collect();
+            watcher.delivered().iter().filter_map(|came| number(&came.payload)).collect();
         let received: Vec<u64> = program.said().iter().filter_map(number).collect();
         tell(format_args!(
             "    {name}: {deaths} deaths, {given} lines; published {}; received {}",

@@ -259,8 +259,8 @@ async fn announced(cluster: &Cluster) -> Result<()> {
 async fn wills(cluster: &Cluster) -> Result<()> {
     const COUNT: usize = 40;
     let topic = unique("wills");
-    let mut witness = publisher(cluster, 2).await?;
-    witness.subscribe(1, &[(&format!("{topic}/#"), 0)]).await?;
+    let mut watcher = publisher(cluster, 2).await?;
+    watcher.subscribe(1, &[(&format!("{topic}/#"), 0)]).await?;
     let mut clients = Vec::new();
     for number in 0..COUNT {
         let will = Will::new(format!("{topic}/{number}"), number.to_string(), 1);
@@ -272,9 +272,9 @@ async fn wills(cluster: &Cluster) -> Result<()> {
     }
     let mut came = Vec::new();
     while came.len() < COUNT {
-        came.push(witness.receive_publish().await?.topic);
+        came.push(watcher.receive_publish().await?.topic);
     }
-    witness.silence().await?;
+    watcher.silence().await?;
     came.sort();
     came.dedup();
     ensure!(came.len() == COUNT, "{} different wills", came.len());

@@ -121,9 +121,9 @@ async fn the_longest_expiry(addresses: &[std::net::SocketAddr]) -> Result<()> {
     .await?;
     let topic = unique("expiry");
     // A client of 3.1.1 keeps the keep alive that it asks for: none.
-    let mut witness =
-        Client::connect(addresses[0], &Connect::clean(Version::V311, unique("witness"))).await?;
-    witness.subscribe(1, &[(&topic, 1)]).await?;
+    let mut watcher =
+        Client::connect(addresses[0], &Connect::clean(Version::V311, unique("watcher"))).await?;
+    watcher.subscribe(1, &[(&topic, 1)]).await?;
     let old = Connect::kept(Version::V311, unique("old"));
     Client::connect(addresses[1], &old).await?.reset()?;
     for (asked, granted, seconds) in [(u32::MAX, Some(3), 3), (60, Some(3), 3), (1, None, 1)] {
@@ -138,14 +138,14 @@ async fn the_longest_expiry(addresses: &[std::net::SocketAddr]) -> Result<()> {
         ensure!(told(&client, 0x11) == granted, "asked for {asked} s, told {:?}", told(&client, 0x11));
         let since = Instant::now();
         client.reset()?;
-        let packet = witness.next(LATEST).await?;
+        let packet = watcher.next(LATEST).await?;
         ensure!(matches!(packet, Event::Packet(Packet::Publish(_))), "{packet:?} in place of the will");
-        // The witness answers no PUBLISH; its window is far from full.
+        // The watcher answers no PUBLISH; its window is far from full.
         ensure!(since.elapsed() >= Duration::from_secs(seconds), "ended after {:?}", since.elapsed());
         let client = Client::connect(addresses[0], &Connect { will: None, ..connect }).await?;
         ensure!(!client.session_present(), "the session of {asked} s is there after its end");
     }
-    // The witness was connected before two sessions that lived for three seconds each.
+    // The watcher was connected before two sessions that lived for three seconds each.
     let client = Client::connect(addresses[2], &old).await?;
     ensure!(!client.session_present(), "a session of 3.1.1 outlived what the settings say");
     Ok(())

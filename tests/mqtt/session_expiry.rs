@@ -25,13 +25,13 @@ struct Left {
 }
 
 impl Left {
-    /// Makes a session that subscribes to its own name, and leaves it. Its will at `witness` shows that the cluster
+    /// Makes a session that subscribes to its own name, and leaves it. Its will at `watcher` shows that the cluster
     /// knows.
     async fn leave(
         cluster: &Cluster,
         node: usize,
         expiry: u32,
-        witness: &mut Client,
+        watcher: &mut Client,
         topic: &str,
     ) -> Result<Self> {
         let name = unique("left");
@@ -44,7 +44,7 @@ impl Left {
         client.subscribe(1, &[(&name, 1)]).await?;
         let since = Instant::now();
         client.reset()?;
-        let will = witness.receive_publish().await?;
+        let will = watcher.receive_publish().await?;
         ensure!(will.payload == name.as_bytes(), "{will} in place of the will of {name}");
         Ok(Self { connect, since })
     }
@@ -68,8 +68,8 @@ fn expiry_goes_on_while_all_nodes_are_down() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let topic = unique("wills");
-        let witness = Connect::clean(Version::V5, unique("witness"));
-        let mut watching = Client::connect(cluster.address(0), &witness).await?;
+        let watcher = Connect::clean(Version::V5, unique("watcher"));
+        let mut watching = Client::connect(cluster.address(0), &watcher).await?;
         watching.subscribe(1, &[(&topic, 0)]).await?;
         let short = Left::leave(&cluster, 1, 4, &mut watching, &topic).await?;
         let middle = Left::leave(&cluster, 2, 20, &mut watching, &topic).await?;
@@ -77,7 +77,7 @@ fn expiry_goes_on_while_all_nodes_are_down() -> Result<()> {
         cluster.kill_all()?;
         sleep(DOWN).await;
         cluster.restart_all().await?;
-        let mut watching = Client::connect(cluster.address(0), &witness).await?;
+        let mut watching = Client::connect(cluster.address(0), &watcher).await?;
         watching.subscribe(1, &[(&topic, 0)]).await?;
         let mut asking =
             Client::connect(cluster.address(1), &Connect::clean(Version::V5, unique("asks"))).await?;

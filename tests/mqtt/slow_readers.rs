@@ -62,9 +62,9 @@ async fn read(
 
 /// Takes no bytes while it acknowledges what it has read ahead.
 async fn only_acknowledges(cluster: &Cluster, address: SocketAddr, name: &str) -> Result<()> {
-    let mut witness =
+    let mut watcher =
         Client::connect(cluster.address(0), &Connect::clean(Version::V5, format!("{name}-w"))).await?;
-    witness.subscribe(1, &[(name, 1)]).await?;
+    watcher.subscribe(1, &[(name, 1)]).await?;
     let mut client = resume(address, name).await?;
     let messages = read(&mut client, 1..=STEPS).await?;
     for (step, message) in (1..).zip(&messages) {
@@ -74,7 +74,7 @@ async fn only_acknowledges(cluster: &Cluster, address: SocketAddr, name: &str) -
         // These follow the unanswered one through the log. Together they are more than a client may have there at once.
         client.send(&frame::publish(Version::V5, name, "note", 0, None, false).repeat(100)).await?;
         for _ in 0..=100 {
-            witness.take().await?;
+            watcher.take().await?;
         }
     }
     read(&mut client, STEPS + 1..=COUNT).await.map(drop)

@@ -29,15 +29,15 @@ fn with_will(version: Version, topic: &str, name: &str, qos: u8, delay: u32) -> 
 }
 
 /// A subscriber that has received every will under a topic.
-struct Witness {
+struct Watcher {
     subscriber: Subscriber,
     topic: String,
     markers: u16,
 }
 
-impl Witness {
+impl Watcher {
     async fn new(address: std::net::SocketAddr, topic: &str) -> Result<Self> {
-        let mut subscriber = Subscriber::new(Connect::kept(Version::V5, unique("witness")));
+        let mut subscriber = Subscriber::new(Connect::kept(Version::V5, unique("watcher")));
         subscriber.join(address).await?;
         subscriber.subscribe(&format!("{topic}/#"), 2).await?;
         Ok(Self { subscriber, topic: topic.to_owned(), markers: 0 })
@@ -83,7 +83,7 @@ fn every_end_but_a_normal_disconnect_publishes_the_will() -> Result<()> {
         let brokers = Brokers::find().await?;
         let round = async |(turn, version): (usize, Version), qos| {
             let topic = unique("will");
-            let mut witness = Witness::new(brokers.address(turn), &topic).await?;
+            let mut watcher = Watcher::new(brokers.address(turn), &topic).await?;
             let name = |end: &str| format!("{end}-{version}-{qos}");
             let connect = |end: &str| with_will(version, &topic, &unique(&name(end)), qos, 0);
 
@@ -95,14 +95,14 @@ fn every_end_but_a_normal_disconnect_publishes_the_will() -> Result<()> {
             let mut client = Client::connect(brokers.address(1), &lost).await?;
             client.publish(&format!("{topic}/last"), "last word", 2, 1).await?;
             client.reset()?;
-            witness.waits_for(&lost.client_id, SLACK).await?;
-            let order: Vec<_> = witness.subscriber.delivered().iter().map(|one| &one.payload).collect();
+            watcher.waits_for(&lost.client_id, SLACK).await?;
+            let order: Vec<_> = watcher.subscriber.delivered().iter().map(|one| &one.payload).collect();
             ensure!(order == [b"last word".as_slice(), lost.client_id.as_bytes()], "{order:?}");
 
             let taken = connect("taken");
             let _old = Client::connect(brokers.address(1), &taken).await?;
             let mut new = Client::connect(brokers.address(2), &taken).await?;
-            witness.waits_for(&taken.client_id, SLACK).await?;
+            watcher.waits_for(&taken.client_id, SLACK).await?;
             new.send(&frame::disconnect()).await?;
 
             let silent = Connect { keep_alive: 1, ..connect("silent") };
@@ -111,16 +111,16 @@ fn every_end_but_a_normal_disconnect_publishes_the_will() -> Result<()> {
             let mut client = Client::connect(brokers.address(2), &broken).await?;
             // A second CONNECT [MQTT-3.1.0-2].
             client.send(&broken.bytes()).await?;
-            witness.waits_for(&broken.client_id, SLACK).await?;
+            watcher.waits_for(&broken.client_id, SLACK).await?;
             let asked = connect("asked");
             if version.is_v5() {
                 let mut client = Client::connect(brokers.address(0), &asked).await?;
                 client.send(&WITH_WILL).await?;
-                witness.waits_for(&asked.client_id, SLACK).await?;
+                watcher.waits_for(&asked.client_id, SLACK).await?;
             }
-            witness.waits_for(&silent.client_id, SLACK).await?;
+            watcher.waits_for(&silent.client_id, SLACK).await?;
 
-            let heard = witness.heard(brokers.address(1)).await?;
+            let heard = watcher.heard(brokers.address(1)).await?;
             let mut expected: Vec<_> = [&lost, &taken, &silent, &broken].map(|one| &one.client_id).into();
             expected.extend(version.is_v5().then_some(&asked.client_id));
             for name in expected {
@@ -145,7 +145,7 @@ fn a_node_dies_with_its_clients() -> Result<()> {
         let killed = cluster.leader().await?;
         let (one, other) = (cluster.others(killed)[0], cluster.others(killed)[1]);
         let topic = unique("will");
-        let mut witness = Witness::new(cluster.address(one), &topic).await?;
+        let mut watcher = Watcher::new(cluster.address(one), &topic).await?;
         let client = |name: &str, delay| with_will(Version::V5, &topic, &unique(name), 2, delay);
         let (gone, late) = (client("gone", 0), client("late", 9));
         let (soon_back, back) = (client("soon-back", 3), client("back", 6));
@@ -162,12 +162,12 @@ fn a_node_dies_with_its_clients() -> Result<()> {
         let dead = Instant::now();
         // It returns before the cluster has noticed: a takeover within the delay [MQTT-3.1.3-9].
         let _soon_back = Client::connect(cluster.address(other), &soon_back).await?;
-        witness.waits_for(&before.client_id, Duration::from_secs(6) + SLACK).await?;
+        watcher.waits_for(&before.client_id, Duration::from_secs(6) + SLACK).await?;
         ensure!(lost.elapsed() >= Duration::from_secs(5), "the delay of 6 s was {:?}", lost.elapsed());
-        witness.waits_for(&gone.client_id, SILENCE + SLACK).await?;
+        watcher.waits_for(&gone.client_id, SILENCE + SLACK).await?;
         let given_up = dead.elapsed();
         let _back = Client::connect(cluster.address(one), &back).await?;
-        witness.waits_for(&late.client_id, Duration::from_secs(9) + SLACK).await?;
+        watcher.waits_for(&late.client_id, Duration::from_secs(9) + SLACK).await?;
         tell(format!(
             "    wills of a killed node: due after {given_up:.2?}, delayed by 9 s {:.2?}",
             dead.elapsed()
@@ -176,7 +176,7 @@ fn a_node_dies_with_its_clients() -> Result<()> {
 
         cluster.restart(killed)?;
         cluster.node_serves(killed).await?;
-        let heard = witness.heard(cluster.address(killed)).await?;
+        let heard = watcher.heard(cluster.address(killed)).await?;
         let once: BTreeMap<_, _> = [&gone, &late, &before].map(|one| (one.client_id.clone(), 1)).into();
         ensure!(heard == once, "heard {heard:?}, should be {once:?}");
         cluster.agrees_and_is_drained().await?;
@@ -196,7 +196,7 @@ fn a_thousand_at_once_hold_up_nobody() -> Result<()> {
         let leader = cluster.leader().await?;
         let (killed, other) = (cluster.others(leader)[0], cluster.others(leader)[1]);
         let topic = unique("will");
-        let mut witness = Witness::new(cluster.address(leader), &topic).await?;
+        let mut watcher = Watcher::new(cluster.address(leader), &topic).await?;
         let mut sockets = Vec::with_capacity(wills);
         let mut opening: JoinSet<Result<Client>> = JoinSet::new();
         for number in 0..wills {
@@ -219,13 +219,13 @@ fn a_thousand_at_once_hold_up_nobody() -> Result<()> {
         load.acknowledged(100).await?;
         cluster.kill(killed)?;
         let dead = Instant::now();
-        witness.waits_for(&format!("{topic}-0"), SILENCE + SLACK).await?;
+        watcher.waits_for(&format!("{topic}-0"), SILENCE + SLACK).await?;
         let first = dead.elapsed();
-        while witness.so_far().len() < wills {
-            ensure!(dead.elapsed() < first + SLACK, "{} wills of {wills} came", witness.so_far().len());
+        while watcher.so_far().len() < wills {
+            ensure!(dead.elapsed() < first + SLACK, "{} wills of {wills} came", watcher.so_far().len());
             for _ in 0..100 {
-                if let Some(id) = witness.subscriber.read_within(Duration::from_millis(100)).await? {
-                    witness.subscriber.answer(id).await?;
+                if let Some(id) = watcher.subscriber.read_within(Duration::from_millis(100)).await? {
+                    watcher.subscriber.answer(id).await?;
                 }
             }
         }
@@ -237,7 +237,7 @@ fn a_thousand_at_once_hold_up_nobody() -> Result<()> {
         last.publish(&pair, "last", 2, 1).await?;
         let reader = reader.until("last").await?;
         History::of(reader.delivered()).judge(&report.name, Expected::ExactlyOnce(report.sent))?;
-        let heard = witness.heard(cluster.address(other)).await?;
+        let heard = watcher.heard(cluster.address(other)).await?;
         ensure!(heard.len() == wills, "{} different wills of {wills} came", heard.len());
         ensure!(heard.values().all(|times| *times == 1), "some came twice");
         tell(format!(

@@ -39,9 +39,9 @@ fn a_disconnect_counts_before_the_next_connect() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let topic = unique("goodbye");
-        let mut witness =
-            Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("witness"))).await?;
-        witness.subscribe(1, &[(&format!("{topic}/#"), 1)]).await?;
+        let mut watcher =
+            Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("watcher"))).await?;
+        watcher.subscribe(1, &[(&format!("{topic}/#"), 1)]).await?;
         for back in [Back::ToTheSame, Back::ToAnother] {
             for turn in 0..TIMES {
                 let version = BOTH[turn % 2];
@@ -57,7 +57,7 @@ fn a_disconnect_counts_before_the_next_connect() -> Result<()> {
         let mut last =
             Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("last"))).await?;
         last.publish(&format!("{topic}/last"), "that is all", 1, 1).await?;
-        let heard = witness.receive_publish().await?;
+        let heard = watcher.receive_publish().await?;
         ensure!(heard.payload == b"that is all", "a will of a client that said goodbye: {heard}");
         Ok(())
     })

@@ -63,9 +63,9 @@ pub(crate) async fn each_is_refused(stage: Stage, table: Vec<Broken>) -> Result<
 }
 
 async fn try_all(stage: Arc<Stage>, table: Vec<(Broken, Option<Client>)>) -> Result<()> {
-    let topic = unique("witness");
-    let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
-    witness.subscribe(1, &[("t", 1), ("a", 1), (&topic, 1)]).await?;
+    let topic = unique("watcher");
+    let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
+    watcher.subscribe(1, &[("t", 1), ("a", 1), (&topic, 1)]).await?;
     stage.step([]).await?;
     let mut wrong: Vec<String> = Vec::new();
     let mut tries = JoinSet::new();
@@ -78,9 +78,9 @@ async fn try_all(stage: Arc<Stage>, table: Vec<(Broken, Option<Client>)>) -> Res
     wrong.extend(tries.join_all().await.into_iter().flatten());
     let mut other = stage.connect(&stage.clean("other")).await?;
     other.publish(&topic, "marker", 1, 1).await?;
-    let first = witness.receive_publish().await?;
+    let first = watcher.receive_publish().await?;
     if first.payload != b"marker" {
-        wrong.push(format!("the witness got {first}"));
+        wrong.push(format!("the watcher got {first}"));
     }
     ensure!(wrong.is_empty(), "{} went wrong:\n{}", wrong.len(), wrong.join("\n"));
     Ok(())

@@ -68,14 +68,14 @@ async fn connect_comes_first(stage: Stage) -> Result<()> {
 async fn connect_comes_once(stage: Stage) -> Result<()> {
     for same in [true, false] {
         let topic = unique("second-connect");
-        let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
-        witness.subscribe(1, &[(&topic, 1)]).await?;
+        let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
+        watcher.subscribe(1, &[(&topic, 1)]).await?;
         let first = Connect { will: Some(Will::new(&topic, "will", 1)), ..stage.kept("first") };
         let mut client = stage.connect(&first).await?;
         stage.step([&mut client]).await?;
         if stage.is_moved() {
             // The move also ended the connection without DISCONNECT.
-            ensure!(witness.receive_publish().await?.payload == b"will", "no will of the first connection");
+            ensure!(watcher.receive_publish().await?.payload == b"will", "no will of the first connection");
         }
         let second = if same { Connect { will: None, ..first } } else { stage.kept("other") };
         client.send(&second.bytes()).await?;
@@ -86,7 +86,7 @@ async fn connect_comes_once(stage: Stage) -> Result<()> {
                 other => return Err(client.fault(format!("{other:?} after a second CONNECT"))),
             }
         }
-        let will = witness.receive_publish().await?;
+        let will = watcher.receive_publish().await?;
         ensure!(will.payload == b"will", "{will} in place of the will");
     }
     Ok(())
@@ -254,8 +254,8 @@ async fn a_will_needs_a_topic_name(stage: Stage) -> Result<()> {
 async fn nothing_after_a_refused_connect_is_processed(stage: Stage) -> Result<()> {
     let version = stage.version();
     let topic = unique("behind");
-    let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
-    witness.subscribe(1, &[(&topic, 1)]).await?;
+    let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
+    watcher.subscribe(1, &[(&topic, 1)]).await?;
     stage.step([]).await?;
     let own = frame::field(unique("refused"));
     let level = version.level();
@@ -279,7 +279,7 @@ async fn nothing_after_a_refused_connect_is_processed(stage: Stage) -> Result<()
     }
     let mut other = stage.connect(&stage.clean("other")).await?;
     other.publish(&topic, "marker", 1, 1).await?;
-    let first = witness.receive_publish().await?;
+    let first = watcher.receive_publish().await?;
     ensure!(first.payload == b"marker", "{first} came");
     let mut late = stage.connect(&stage.clean("late")).await?;
     late.subscribe(1, &[(&topic, 1)]).await?;

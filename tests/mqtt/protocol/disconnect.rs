@@ -17,15 +17,15 @@ pub(crate) const CASES: &[Case] = cases![
 /// the socket.
 async fn a_normal_disconnect_discards_the_will(stage: Stage) -> Result<()> {
     let topic = unique("no-will");
-    let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
+    let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
     let mut client = stage.connect(&with_will(&stage, &topic)).await?;
     stage.step([&mut client]).await?;
-    witness.subscribe(1, &[(&topic, 1)]).await?;
+    watcher.subscribe(1, &[(&topic, 1)]).await?;
     client.send(&frame::disconnect()).await?;
     ensure!(client.closed().await?.is_none(), "a packet came after DISCONNECT");
     let mut other = stage.connect(&stage.clean("other")).await?;
     other.publish(&topic, "marker", 1, 1).await?;
-    let first = witness.receive_publish().await?;
+    let first = watcher.receive_publish().await?;
     ensure!(first.payload == b"marker", "{first} came");
     Ok(())
 }
@@ -37,8 +37,8 @@ fn with_will(stage: &Stage, topic: &str) -> Connect {
 /// Packets after DISCONNECT in the same TCP segment are not processed (3.14.4).
 async fn nothing_after_disconnect_is_processed(stage: Stage) -> Result<()> {
     let topic = unique("after-disconnect");
-    let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
-    witness.subscribe(1, &[(&topic, 1)]).await?;
+    let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
+    watcher.subscribe(1, &[(&topic, 1)]).await?;
     let mut client = stage.connect(&stage.kept("client")).await?;
     stage.step([&mut client]).await?;
     let late = frame::publish(stage.version(), &topic, "late", 1, Some(1), false);
@@ -46,7 +46,7 @@ async fn nothing_after_disconnect_is_processed(stage: Stage) -> Result<()> {
     client.closed().await?;
     let mut other = stage.connect(&stage.clean("other")).await?;
     other.publish(&topic, "marker", 1, 1).await?;
-    ensure!(witness.receive_publish().await?.payload == b"marker", "`late` was delivered");
+    ensure!(watcher.receive_publish().await?.payload == b"marker", "`late` was delivered");
     Ok(())
 }
 
@@ -54,16 +54,16 @@ async fn nothing_after_disconnect_is_processed(stage: Stage) -> Result<()> {
 /// `[MQTT3-3.1.2-8]`.
 async fn a_malformed_disconnect_publishes_the_will(stage: Stage) -> Result<()> {
     let topic = unique("malformed");
-    let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
+    let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
     let mut client = stage.connect(&with_will(&stage, &topic)).await?;
     stage.step([&mut client]).await?;
-    witness.subscribe(1, &[(&topic, 1)]).await?;
+    watcher.subscribe(1, &[(&topic, 1)]).await?;
     // 3.1 does not use the flags.
     let malformed: &[u8] = if stage.version() == Version::V31 { &[0xe0, 1, 0] } else { &[0xe1, 0] };
     client.send(malformed).await?;
     let told = client.closed().await?;
     ensure!(told == stage.is_v5().then_some(0x81), "told {told:02x?}");
-    ensure!(witness.receive_publish().await?.payload == b"will", "no will");
+    ensure!(watcher.receive_publish().await?.payload == b"will", "no will");
     Ok(())
 }
 
@@ -72,18 +72,18 @@ async fn a_malformed_disconnect_publishes_the_will(stage: Stage) -> Result<()> {
 async fn a_disconnect_with_will_publishes_it(stage: Stage) -> Result<()> {
     for code in [0x04, 0x80, 0x81, 0x97] {
         let topic = unique("with-will");
-        let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
+        let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
         let connect = with_will(&stage, &topic);
         let mut client = stage.connect(&connect).await?;
         stage.step([&mut client]).await?;
-        witness.subscribe(1, &[(&topic, 1)]).await?;
+        watcher.subscribe(1, &[(&topic, 1)]).await?;
         client.send(&frame::packet(0xe0, &[code])).await?;
         client.closed().await?;
-        let will = witness.receive_publish().await?;
+        let will = watcher.receive_publish().await?;
         ensure!(will.payload == b"will", "{will} after reason {code:02x}");
         let mut again = stage.connect(&Connect { will: None, ..connect }).await?;
         again.publish(&topic, "marker", 1, 1).await?;
-        let next = witness.receive_publish().await?;
+        let next = watcher.receive_publish().await?;
         ensure!(next.payload == b"marker", "{next} after the will of reason {code:02x}");
     }
     Ok(())

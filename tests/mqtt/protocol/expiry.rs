@@ -23,13 +23,13 @@ pub(crate) const CASES: &[Case] = cases![
 /// A delay longer than any test.
 const NEVER: u32 = 3600;
 
-/// A session with this expiry, and a witness that sees its end.
+/// A session with this expiry, and a watcher that sees its end.
 async fn session(stage: &Stage, expiry: Option<u32>) -> Result<(Connect, Client)> {
     let topic = unique("expiry");
-    let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
-    witness.subscribe(1, &[(&topic, 1)]).await?;
+    let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
+    watcher.subscribe(1, &[(&topic, 1)]).await?;
     let will = Will { delay: NEVER, ..Will::new(&topic, "the end", 1) };
-    Ok((Connect { will: Some(will), session_expiry: expiry, ..stage.kept("expiry") }, witness))
+    Ok((Connect { will: Some(will), session_expiry: expiry, ..stage.kept("expiry") }, watcher))
 }
 
 /// Waits for the end of a session that was left at `since`. It must not come before `seconds` have passed, and leave nothing of the
@@ -37,11 +37,11 @@ async fn session(stage: &Stage, expiry: Option<u32>) -> Result<(Connect, Client)
 async fn ends(
     stage: &Stage,
     connect: Connect,
-    witness: &mut Client,
+    watcher: &mut Client,
     since: Instant,
     seconds: u64,
 ) -> Result<()> {
-    let will = witness.receive_publish().await?;
+    let will = watcher.receive_publish().await?;
     ensure!(will.payload == b"the end", "{will} in place of the will");
     let lived = since.elapsed();
     ensure!(lived >= Duration::from_secs(seconds), "ended after {lived:?}, {seconds} s were asked for");
@@ -58,12 +58,12 @@ async fn is_there(stage: &Stage, connect: Connect) -> Result<bool> {
 /// Without an expiry, or with 0, a session ends with its connection, however that ends `[MQTT-4.1.0-2]` `[MQTT-3.2.2-3]`.
 async fn a_session_without_expiry_ends_with_its_connection(stage: Stage) -> Result<()> {
     for expiry in [None, Some(0)] {
-        let (connect, mut witness) = session(&stage, expiry).await?;
+        let (connect, mut watcher) = session(&stage, expiry).await?;
         stage.step([]).await?;
         let client = stage.connect(&connect).await?;
         let since = Instant::now();
         client.reset()?;
-        ends(&stage, connect.clone(), &mut witness, since, 0).await?;
+        ends(&stage, connect.clone(), &mut watcher, since, 0).await?;
         let mut again = stage.connect(&Connect { clean: true, ..connect.clone() }).await?;
         again.send(&frame::disconnect()).await?;
         again.closed().await?;
@@ -75,7 +75,7 @@ async fn a_session_without_expiry_ends_with_its_connection(stage: Stage) -> Resu
 /// With an expiry it is kept for that time after its connection closed, and then deleted with its subscriptions `[MQTT-3.1.2-23]`
 /// `[MQTT-4.1.0-1]` `[MQTT-4.1.0-2]`.
 async fn a_session_ends_when_its_expiry_has_passed(stage: Stage) -> Result<()> {
-    let (connect, mut witness) = session(&stage, Some(3)).await?;
+    let (connect, mut watcher) = session(&stage, Some(3)).await?;
     let topic = connect.client_id.clone();
     let mut client = stage.connect(&Connect { session_expiry: Some(60), ..connect.clone() }).await?;
     client.subscribe(1, &[(&topic, 1)]).await?;
@@ -92,7 +92,7 @@ async fn a_session_ends_when_its_expiry_has_passed(stage: Stage) -> Result<()> {
     ensure!(client.receive_publish().await?.payload == b"still subscribed", "the subscription is gone");
     let since = Instant::now();
     client.reset()?;
-    ends(&stage, connect.clone(), &mut witness, since, 3).await?;
+    ends(&stage, connect.clone(), &mut watcher, since, 3).await?;
     let mut client = stage.connect(&connect).await?;
     client.publish(&topic, "nobody", 1, 1).await?;
     client.silence().await
@@ -100,18 +100,18 @@ async fn a_session_ends_when_its_expiry_has_passed(stage: Stage) -> Result<()> {
 
 /// The time also starts if the node of the connection dies.
 async fn a_session_expires_after_the_death_of_its_node(stage: Stage) -> Result<()> {
-    let (connect, mut witness) = session(&stage, Some(2)).await?;
+    let (connect, mut watcher) = session(&stage, Some(2)).await?;
     let client = stage.connect(&connect).await?;
     stage.step([]).await?;
     let since = Instant::now();
     drop(client);
     // In `moved` the connection ended earlier.
-    ends(&stage, connect, &mut witness, since, if stage.is_moved() { 0 } else { 2 }).await
+    ends(&stage, connect, &mut watcher, since, if stage.is_moved() { 0 } else { 2 }).await
 }
 
 /// A session does not end while it is connected: the time starts when the connection closes `[MQTT-4.1.0-1]` `[MQTT-3.1.2-23]`.
 async fn the_expiry_starts_when_the_connection_closes(stage: Stage) -> Result<()> {
-    let (connect, mut witness) = session(&stage, Some(30)).await?;
+    let (connect, mut watcher) = session(&stage, Some(30)).await?;
     let mut client = stage.connect(&connect).await?;
     stage.step([&mut client]).await?;
     let short = Connect { session_expiry: Some(2), ..connect };
@@ -121,7 +121,7 @@ async fn the_expiry_starts_when_the_connection_closes(stage: Stage) -> Result<()
     client.ping().await?;
     let since = Instant::now();
     client.reset()?;
-    ends(&stage, short, &mut witness, since, 2).await
+    ends(&stage, short, &mut watcher, since, 2).await
 }
 
 /// 0xFFFFFFFF means no end, unless CONNACK has a lower value (3.1.2.11.2).
@@ -149,20 +149,20 @@ async fn disconnect_changes_the_expiry(stage: Stage) -> Result<()> {
         anyhow::Ok(since)
     };
     for seconds in [0, 2] {
-        let (connect, mut witness) = session(&stage, Some(60)).await?;
+        let (connect, mut watcher) = session(&stage, Some(60)).await?;
         let mut client = stage.connect(&connect).await?;
         stage.step([&mut client]).await?;
         let since = leave(client, seconds).await?;
-        ends(&stage, connect, &mut witness, since, u64::from(seconds)).await?;
+        ends(&stage, connect, &mut watcher, since, u64::from(seconds)).await?;
     }
     // Longer than before: this session must outlive one with the old value.
     let (longer, _) = session(&stage, Some(2)).await?;
-    let (shorter, mut witness) = session(&stage, Some(2)).await?;
+    let (shorter, mut watcher) = session(&stage, Some(2)).await?;
     leave(stage.connect(&longer).await?, u32::MAX).await?;
     let client = stage.connect(&shorter).await?;
     let since = Instant::now();
     client.reset()?;
-    ends(&stage, shorter, &mut witness, since, 2).await?;
+    ends(&stage, shorter, &mut watcher, since, 2).await?;
     ensure!(is_there(&stage, longer).await?, "the longer value did not count");
     Ok(())
 }
@@ -193,7 +193,7 @@ async fn the_last_connect_sets_the_expiry(stage: Stage) -> Result<()> {
     ensure!(second.session_present() && third.session_present(), "a takeover lost the session");
     third.reset()?;
     for (expiry, seconds) in [(Some(2), 2), (None, 0)] {
-        let (connect, mut witness) = session(&stage, Some(600)).await?;
+        let (connect, mut watcher) = session(&stage, Some(600)).await?;
         let client = stage.connect(&connect).await?;
         client.reset()?;
         let connect = Connect { session_expiry: expiry, ..connect };
@@ -201,7 +201,7 @@ async fn the_last_connect_sets_the_expiry(stage: Stage) -> Result<()> {
         ensure!(!client.lacks_session(), "gone although 600 s were asked for");
         let since = Instant::now();
         client.reset()?;
-        ends(&stage, connect, &mut witness, since, seconds).await?;
+        ends(&stage, connect, &mut watcher, since, seconds).await?;
     }
     ensure!(is_there(&stage, longer).await?, "the longer value did not count");
     Ok(())

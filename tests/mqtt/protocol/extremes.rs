@@ -63,7 +63,7 @@ async fn broken_unsubscriptions_close(stage: Stage) -> Result<()> {
 async fn large_packets_do_no_harm(stage: Stage) -> Result<()> {
     let version = stage.version();
     let name = unique("large");
-    let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
+    let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
     stage.step([]).await?;
     let deep = format!("{name}/{}", "a/".repeat(10_000));
     let longest = format!("{name}{}", "x".repeat(65_535 - name.len()));
@@ -86,7 +86,7 @@ async fn large_packets_do_no_harm(stage: Stage) -> Result<()> {
         client.send_regardless(&frame::pingreq()).await;
         let answer = client.next(Duration::from_secs(20)).await?;
         ensure!(answer != Event::Quiet, "no answer to {:02x?}…", &packet[..12]);
-        witness.ping().await?;
+        watcher.ping().await?;
     }
     Ok(())
 }

@@ -33,8 +33,8 @@ async fn every_ping_is_answered(stage: Stage) -> Result<()> {
 async fn a_silent_client_is_closed(stage: Stage) -> Result<()> {
     let topic = unique("silent");
     let last = format!("{topic}/will");
-    let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
-    witness.subscribe(1, &[(&last, 1)]).await?;
+    let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
+    watcher.subscribe(1, &[(&last, 1)]).await?;
     let will = Will::new(&last, "will", 1);
     let mut silent =
         stage.connect(&Connect { keep_alive: 2, will: Some(will), ..stage.kept("silent") }).await?;
@@ -44,7 +44,7 @@ async fn a_silent_client_is_closed(stage: Stage) -> Result<()> {
     silent.send(&frame::pingreq()).await?;
     let told = loop {
         // A message to the silent client.
-        witness.publish(&topic, "still here", 0, 0).await?;
+        watcher.publish(&topic, "still here", 0, 0).await?;
         match silent.next(Duration::from_millis(300)).await? {
             Event::Closed => break None,
             Event::Packet(Packet::Disconnect { code, .. }) => break Some(code),
@@ -58,7 +58,7 @@ async fn a_silent_client_is_closed(stage: Stage) -> Result<()> {
     silent.closed().await?;
     // The connection that was moved had no DISCONNECT either.
     for _ in 0..1 + u8::from(stage.is_moved()) {
-        ensure!(witness.receive_publish().await?.payload == b"will", "no will");
+        ensure!(watcher.receive_publish().await?.payload == b"will", "no will");
     }
     Ok(())
 }

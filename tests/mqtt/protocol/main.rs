@@ -58,8 +58,8 @@ mod tenants;
 mod topic_alias;
 mod topic_filters;
 mod unsubscribe;
+mod watchers;
 mod will;
-mod witnesses;
 
 use std::process::ExitCode;
 use std::sync::Arc;

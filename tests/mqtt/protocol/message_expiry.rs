@@ -200,15 +200,15 @@ async fn a_retained_message_expires(stage: Stage) -> Result<()> {
 /// The interval of a will begins when it is published, not at CONNECT.
 async fn a_wills_interval_begins_when_it_is_published(stage: Stage) -> Result<()> {
     let topic = unique("will");
-    let mut witness = stage.connect_safely(&stage.kept("witness")).await?;
-    witness.subscribe(1, &[(&topic, 1)]).await?;
+    let mut watcher = stage.connect_safely(&stage.kept("watcher")).await?;
+    watcher.subscribe(1, &[(&topic, 1)]).await?;
     let will = Will { more_properties: frame::message_expiry(1000), ..Will::new(&topic, "last", 1) };
     let mut client = stage.connect(&Connect { will: Some(will), ..stage.kept("s") }).await?;
     stage.step([]).await?;
     sleep(Duration::from_secs(2)).await;
     // In `moved` its node is already dead, which publishes the will.
     client.send_regardless(&[0xe0, 1, 0x04]).await;
-    let publish = witness.take().await?;
+    let publish = watcher.take().await?;
     let left = remains(&publish);
     ensure!(publish.payload == b"last" && left.is_some_and(|left| left > 900 && left <= 1000), "{left:?}");
     Ok(())

@@ -1,7 +1,7 @@
 //! QoS 2 from publishers that are interrupted and resume, and that remember exactly, too much, or too little.
 //!
 //! `tests/replication/exactly_once/matrix` tests the publisher that does everything right at each step. Here are publishers that do something else that the standard
-//! allows, and those that are interrupted twice. Two [`Witnesses`] count each message.
+//! allows, and those that are interrupted twice. Two [`Watchers`] count each message.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::case::{Case, cases};
 use crate::cut::Cut;
 use crate::stage::Stage;
-use crate::witnesses::Witnesses;
+use crate::watchers::Watchers;
 
 pub(crate) const CASES: &[Case] = cases![
     ALL: half_a_publish_has_no_effect, only_pubrel_after_an_unread_pubrec, a_resend_without_dup_is_recognised,
@@ -23,22 +23,22 @@ pub(crate) const CASES: &[Case] = cases![
         an_alias_ends_with_its_connection;
 ];
 
-/// A publisher in the middle of a handshake, and the witnesses.
+/// A publisher in the middle of a handshake, and the watchers.
 struct Interrupted {
     topic: String,
     connect: Connect,
     publisher: Client,
-    witnesses: Witnesses,
+    watchers: Watchers,
 }
 
 impl Interrupted {
     /// Connects, and publishes nothing yet.
     async fn begin(stage: &Stage) -> Result<Self> {
         let topic = unique("interrupted");
-        let witnesses = Witnesses::of(stage, &topic).await?;
+        let watchers = Watchers::of(stage, &topic).await?;
         let connect = stage.kept("publisher");
         let publisher = stage.connect(&connect).await?;
-        Ok(Self { topic, connect, publisher, witnesses })
+        Ok(Self { topic, connect, publisher, watchers })
     }
 
     /// Publishes `payload` with identifier 1 and reads its PUBREC.
@@ -86,11 +86,11 @@ async fn half_a_publish_has_no_effect(stage: Stage) -> Result<()> {
         let whole = frame::publish(stage.version(), &handshake.topic, "once", 2, Some(1), false);
         handshake.publisher.send(&whole[..whole.len() - 2]).await?;
         let mut handshake = handshake.cut(&stage, *cut).await?;
-        handshake.witnesses.saw_exactly(&stage, &[]).await?;
+        handshake.watchers.saw_exactly(&stage, &[]).await?;
         handshake.publish("once", 1, true).await?;
         handshake.pubrec(1).await?;
         handshake.release_held(1).await?;
-        handshake.witnesses.saw_exactly(&stage, &["once"]).await?;
+        handshake.watchers.saw_exactly(&stage, &["once"]).await?;
     }
     Ok(())
 }
@@ -103,7 +103,7 @@ async fn only_pubrel_after_an_unread_pubrec(stage: Stage) -> Result<()> {
         handshake.publish("perhaps", 1, false).await?;
         let mut handshake = handshake.cut(&stage, *cut).await?;
         let code = handshake.release(1).await?;
-        let saw = handshake.witnesses.saw(&stage).await?;
+        let saw = handshake.watchers.saw(&stage).await?;
         ensure!(saw.is_empty() || saw == ["perhaps"], "after {cut:?}: {saw:?}");
         let fits = !stage.is_v5() || (code == 0) == (saw.len() == 1);
         ensure!(fits || !stage.is_ours(), "after {cut:?} PUBCOMP {code:#04x}, and they saw {saw:?}");
@@ -120,7 +120,7 @@ async fn a_resend_without_dup_is_recognised(stage: Stage) -> Result<()> {
         handshake.publish("once", 1, false).await?;
         handshake.pubrec(1).await?;
         handshake.release_held(1).await?;
-        handshake.witnesses.saw_exactly(&stage, &["once"]).await?;
+        handshake.watchers.saw_exactly(&stage, &["once"]).await?;
     }
     Ok(())
 }
@@ -132,7 +132,7 @@ async fn a_resend_after_pubrec_is_no_second_message(stage: Stage) -> Result<()> 
         handshake.publish("once", 1, true).await?;
         handshake.pubrec(1).await?;
         handshake.release_held(1).await?;
-        handshake.witnesses.saw_exactly(&stage, &["once"]).await?;
+        handshake.watchers.saw_exactly(&stage, &["once"]).await?;
     }
     Ok(())
 }
@@ -142,11 +142,11 @@ async fn a_resend_after_pubrec_is_no_second_message(stage: Stage) -> Result<()> 
 async fn pubrel_may_come_at_any_time(stage: Stage) -> Result<()> {
     for cut in stage.cuts() {
         let mut handshake = Interrupted::received(&stage, "once").await?.cut(&stage, *cut).await?;
-        let before = handshake.witnesses.saw(&stage).await?;
+        let before = handshake.watchers.saw(&stage).await?;
         ensure!(before == ["once"] || !stage.is_ours() && before.is_empty(), "before PUBREL: {before:?}");
         sleep(Duration::from_secs(size(0, 70))).await;
         handshake.release_held(1).await?;
-        let after = handshake.witnesses.saw(&stage).await?;
+        let after = handshake.watchers.saw(&stage).await?;
         ensure!([before, after].concat() == ["once"], "not once");
     }
     Ok(())
@@ -162,7 +162,7 @@ async fn a_new_message_may_meet_the_old_handshake(stage: Stage) -> Result<()> {
         handshake.publish("second", 1, false).await?;
         handshake.pubrec(1).await?;
         handshake.release_held(1).await?;
-        let saw = handshake.witnesses.saw(&stage).await?;
+        let saw = handshake.watchers.saw(&stage).await?;
         ensure!(saw == ["first"] || saw == ["first", "second"], "after {cut:?}: {saw:?}");
     }
     Ok(())
@@ -177,7 +177,7 @@ async fn after_pubcomp_the_identifier_is_free(stage: Stage) -> Result<()> {
         handshake.publish("second", 1, true).await?;
         handshake.pubrec(1).await?;
         handshake.release_held(1).await?;
-        handshake.witnesses.saw_exactly(&stage, &["first", "second"]).await?;
+        handshake.watchers.saw_exactly(&stage, &["first", "second"]).await?;
     }
     Ok(())
 }
@@ -203,7 +203,7 @@ async fn many_handshakes_are_finished_in_order(stage: Stage) -> Result<()> {
             ensure!(code == 0, "PUBCOMP {id} with {code:#04x}");
         }
         let all: Vec<String> = (1..=count).map(|id| id.to_string()).collect();
-        handshake.witnesses.saw_exactly(&stage, &all.iter().map(String::as_str).collect::<Vec<_>>()).await?;
+        handshake.watchers.saw_exactly(&stage, &all.iter().map(String::as_str).collect::<Vec<_>>()).await?;
     }
     Ok(())
 }
@@ -217,7 +217,7 @@ async fn a_clean_start_forgets_the_handshake(stage: Stage) -> Result<()> {
         handshake.publish("new", 1, false).await?;
         handshake.pubrec(1).await?;
         handshake.release_held(1).await?;
-        let saw = handshake.witnesses.saw(&stage).await?;
+        let saw = handshake.watchers.saw(&stage).await?;
         // Brokers that forward a message only after PUBREL have lost the old one too.
         ensure!(saw == ["old", "new"] || !stage.is_ours() && saw == ["new"], "after {cut:?}: {saw:?}");
     }
@@ -250,7 +250,7 @@ async fn a_session_that_expired_forgets_the_handshake(stage: Stage) -> Result<()
     handshake.publish("new", 1, false).await?;
     handshake.pubrec(1).await?;
     handshake.release_held(1).await?;
-    let saw = handshake.witnesses.saw(&stage).await?;
+    let saw = handshake.watchers.saw(&stage).await?;
     ensure!(saw == ["old", "new"] || !stage.is_ours() && saw == ["new"], "{saw:?}");
     Ok(())
 }
@@ -275,7 +275,7 @@ async fn two_cuts_in_a_row_at_each_step(stage: Stage) -> Result<()> {
             let code = handshake.release(1).await?;
             let may_be_done = step == AckKind::PubComp && code == 0x92;
             ensure!(code == 0 || may_be_done, "waiting for {step}, {cut:?} twice: {code:#04x}");
-            let saw = handshake.witnesses.saw_exactly(&stage, &["once"]).await;
+            let saw = handshake.watchers.saw_exactly(&stage, &["once"]).await;
             saw.with_context(|| format!("waiting for {step}, {cut:?} twice"))?;
         }
     }
@@ -354,7 +354,7 @@ async fn an_alias_ends_with_its_connection(stage: Stage) -> Result<()> {
         handshake.publisher = stage.connect(&handshake.connect).await?;
         ensure!(handshake.publisher.session_present(), "the session is gone");
         handshake.release_held(1).await?;
-        handshake.witnesses.saw_exactly(&stage, &["once"]).await?;
+        handshake.watchers.saw_exactly(&stage, &["once"]).await?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use quartet_tests::{AckKind, Client, Event, frame, size, unique};
 
 use crate::case::{Case, cases};
 use crate::stage::Stage;
-use crate::witnesses::Witnesses;
+use crate::watchers::Watchers;
 
 pub(crate) const CASES: &[Case] = cases![
     ALL: an_identifier_is_free_after_puback, a_publish_without_its_puback_is_taken_again,
@@ -48,13 +48,13 @@ async fn an_identifier_is_free_after_puback(stage: Stage) -> Result<()> {
 async fn a_publish_without_its_puback_is_taken_again(stage: Stage) -> Result<()> {
     for cut in stage.cuts() {
         let topic = unique("unanswered");
-        let mut witnesses = Witnesses::of(&stage, &topic).await?;
+        let mut watchers = Watchers::of(&stage, &topic).await?;
         let connect = stage.kept("publisher");
         let mut publisher = stage.connect(&connect).await?;
         publisher.send(&frame::publish(stage.version(), &topic, "once", 1, Some(5), false)).await?;
         let mut publisher = stage.cut(*cut, publisher, &connect).await?;
         publish(&mut publisher, &topic, "once", 5, true).await?;
-        let saw = witnesses.saw(&stage).await?;
+        let saw = watchers.saw(&stage).await?;
         let right = matches!(saw.len(), 1 | 2) && saw.iter().all(|payload| payload == "once");
         ensure!(right, "after {cut:?}: {saw:?}");
     }

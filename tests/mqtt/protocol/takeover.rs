@@ -110,13 +110,13 @@ async fn open_handshakes_are_taken_over(stage: Stage) -> Result<()> {
 async fn a_takeover_publishes_the_will(stage: Stage) -> Result<()> {
     for clean in [false, true] {
         let topic = unique("will");
-        let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
+        let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
         let connect = Connect { will: Some(Will::new(&topic, "will", 1)), ..stage.kept("old") };
         let mut first = stage.connect(&connect).await?;
         stage.step([&mut first]).await?;
-        witness.subscribe(1, &[(&topic, 1)]).await?;
+        watcher.subscribe(1, &[(&topic, 1)]).await?;
         let mut second = stage.connect(&Connect { will: None, clean, ..connect }).await?;
-        ensure!(witness.receive_publish().await?.payload == b"will", "no will at a takeover, clean {clean}");
+        ensure!(watcher.receive_publish().await?.payload == b"will", "no will at a takeover, clean {clean}");
         is_told_and_closed(first).await?;
         second.send(&frame::disconnect()).await?;
         second.closed().await?;
@@ -128,8 +128,8 @@ async fn a_takeover_publishes_the_will(stage: Stage) -> Result<()> {
 async fn a_delayed_will_waits_for_the_end_of_its_session(stage: Stage) -> Result<()> {
     for clean in [false, true] {
         let topic = unique("delayed");
-        let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
-        witness.subscribe(1, &[(&topic, 1)]).await?;
+        let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
+        watcher.subscribe(1, &[(&topic, 1)]).await?;
         let will = Will { delay: 3600, ..Will::new(&topic, "will", 1) };
         let connect = Connect { will: Some(will), ..stage.kept("delayed") };
         let mut first = stage.connect(&connect).await?;
@@ -139,7 +139,7 @@ async fn a_delayed_will_waits_for_the_end_of_its_session(stage: Stage) -> Result
         let expected: &[&[u8]] = if clean { &[b"will", b"marker"] } else { &[b"marker"] };
         let mut came = Vec::new();
         for _ in expected {
-            came.push(witness.receive_publish().await?.payload);
+            came.push(watcher.receive_publish().await?.payload);
         }
         // A will is published by a node, so it may arrive after messages that are published at the same time.
         came.sort_by_key(|payload| payload == b"marker");
@@ -152,15 +152,15 @@ async fn a_delayed_will_waits_for_the_end_of_its_session(stage: Stage) -> Result
 /// A session that ends with its connection publishes its will at once, whatever the delay `[MQTT-3.1.2-8]`.
 async fn a_will_does_not_outlive_its_session(stage: Stage) -> Result<()> {
     let topic = unique("no-session");
-    let mut witness = stage.connect_safely(&stage.clean("witness")).await?;
-    witness.subscribe(1, &[(&topic, 1)]).await?;
+    let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
+    watcher.subscribe(1, &[(&topic, 1)]).await?;
     let will = Will { delay: 3600, ..Will::new(&topic, "will", 1) };
     let connect = Connect { will: Some(will), session_expiry: Some(0), ..stage.kept("no-session") };
     stage.step([]).await?;
     let first = stage.connect(&connect).await?;
     let second = stage.connect(&Connect { will: None, ..connect }).await?;
     ensure!(!second.session_present(), "a session without expiry was taken over");
-    ensure!(witness.receive_publish().await?.payload == b"will", "no will at the end of the session");
+    ensure!(watcher.receive_publish().await?.payload == b"will", "no will at the end of the session");
     is_told_and_closed(first).await
 }
 

@@ -45,17 +45,17 @@ async fn publish(client: &mut Client, topic: &str, number: u16, payload: &str, q
 
 /// A client that connects after the step, so that it has no aliases, and a subscriber.
 async fn pair(stage: &Stage, root: &str) -> Result<(Client, Client)> {
-    let mut witness = stage.connect_safely(&stage.kept("witness")).await?;
-    witness.subscribe(1, &[(&format!("{root}/#"), 2)]).await?;
+    let mut watcher = stage.connect_safely(&stage.kept("watcher")).await?;
+    watcher.subscribe(1, &[(&format!("{root}/#"), 2)]).await?;
     let mut client = stage.connect(&stage.kept("p")).await?;
     stage.step([&mut client]).await?;
-    Ok((client, witness))
+    Ok((client, watcher))
 }
 
 /// Every alias from 1 to the maximum works, at every QoS `[MQTT-3.3.2-12]`.
 async fn every_alias_up_to_the_maximum_works(stage: Stage) -> Result<()> {
     let root = unique("aliases");
-    let (mut client, mut witness) = pair(&stage, &root).await?;
+    let (mut client, mut watcher) = pair(&stage, &root).await?;
     let maximum = maximum(&client);
     ensure!(maximum > 0 || !stage.is_ours(), "no aliases are offered");
     for number in 1..=maximum {
@@ -69,7 +69,7 @@ async fn every_alias_up_to_the_maximum_works(stage: Stage) -> Result<()> {
     // Order is only guaranteed within one QoS.
     let mut came = [const { Vec::new() }; 3];
     for _ in 0..4 * maximum {
-        let publish = witness.take().await?;
+        let publish = watcher.take().await?;
         came[usize::from(publish.qos)].push(publish.topic);
     }
     let once: Vec<String> = (1..=maximum).map(|number| format!("{root}/{number}")).collect();
@@ -80,7 +80,7 @@ async fn every_alias_up_to_the_maximum_works(stage: Stage) -> Result<()> {
 /// An alias stands for the last topic that it was sent with, even if that PUBLISH was a duplicate.
 async fn an_alias_can_be_given_another_topic(stage: Stage) -> Result<()> {
     let root = unique("redefined");
-    let (mut client, mut witness) = pair(&stage, &root).await?;
+    let (mut client, mut watcher) = pair(&stage, &root).await?;
     if maximum(&client) == 0 {
         return Ok(());
     }
@@ -99,7 +99,7 @@ async fn an_alias_can_be_given_another_topic(stage: Stage) -> Result<()> {
     client.receive_ack(AckKind::PubComp, 9).await?;
     publish(&mut client, "", 1, "used", 1).await?;
     for expected in ["a", "a", "b", "b", "c", "d"] {
-        let publish = witness.take().await?;
+        let publish = watcher.take().await?;
         ensure!(publish.topic == format!("{root}/{expected}"), "{publish} in place of {expected}");
     }
     Ok(())
@@ -108,7 +108,7 @@ async fn an_alias_can_be_given_another_topic(stage: Stage) -> Result<()> {
 /// Alias 0, and one above the maximum, close the connection with 0x94 `[MQTT-3.3.2-8]` `[MQTT-3.3.2-9]` `[MQTT-3.2.2-17]`.
 async fn aliases_beyond_the_limits_are_refused(stage: Stage) -> Result<()> {
     let root = unique("beyond");
-    let (client, mut witness) = pair(&stage, &root).await?;
+    let (client, mut watcher) = pair(&stage, &root).await?;
     for number in [0, maximum(&client) + 1, u16::MAX] {
         let mut client = stage.connect(&stage.clean("p")).await?;
         let packet = frame::publish_with(Version::V5, &root, "x", 1, Some(1), false, false, &alias(number));
@@ -116,12 +116,12 @@ async fn aliases_beyond_the_limits_are_refused(stage: Stage) -> Result<()> {
         let told = client.closed().await?;
         ensure!(told == Some(0x94) || !stage.is_ours(), "alias {number} was answered with {told:02x?}");
     }
-    witness.silence().await
+    watcher.silence().await
 }
 
 /// An empty topic with an alias that was never set closes the connection.
 async fn an_alias_that_was_never_set(stage: Stage) -> Result<()> {
-    let (mut client, _witness) = pair(&stage, &unique("never")).await?;
+    let (mut client, _watcher) = pair(&stage, &unique("never")).await?;
     client.send(&frame::publish_with(Version::V5, "", "x", 1, Some(1), false, false, &alias(1))).await?;
     let told = client.closed().await?;
     ensure!(matches!(told, Some(0x82 | 0x94)) || !stage.is_ours(), "{told:02x?}");
@@ -172,7 +172,7 @@ async fn messages_are_kept_under_their_topic(stage: Stage) -> Result<()> {
     away.subscribe(1, &[(&format!("{root}/#"), 1), (&share, 1)]).await?;
     away.send(&frame::disconnect()).await?;
     away.closed().await?;
-    let (mut client, mut witness) = pair(&stage, &root).await?;
+    let (mut client, mut watcher) = pair(&stage, &root).await?;
     if maximum(&client) == 0 {
         return Ok(());
     }
@@ -181,7 +181,7 @@ async fn messages_are_kept_under_their_topic(stage: Stage) -> Result<()> {
     client.send(&packet).await?;
     client.receive_ack(AckKind::PubAck, 4).await?;
     for _ in 0..2 {
-        ensure!(witness.take().await?.topic == format!("{root}/t"), "live");
+        ensure!(watcher.take().await?.topic == format!("{root}/t"), "live");
     }
     let mut away = stage.connect(&connect).await?;
     for _ in 0..4 {

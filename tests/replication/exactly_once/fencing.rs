@@ -22,8 +22,8 @@ fn late_packets_of_an_old_owner_do_not_count() -> Result<()> {
         for stopped in [cluster.others(leader)[0], leader] {
             for version in BOTH {
                 let other = cluster.others(stopped)[0];
-                let witness_node = cluster.others(stopped)[1];
-                stop_take_over_go_on(&cluster, version, stopped, other, witness_node).await.with_context(
+                let watcher_node = cluster.others(stopped)[1];
+                stop_take_over_go_on(&cluster, version, stopped, other, watcher_node).await.with_context(
                     || format!("{version}, node {} stopped, the leader was {}", stopped + 1, leader + 1),
                 )?;
             }
@@ -37,12 +37,12 @@ async fn stop_take_over_go_on(
     version: Version,
     stopped: usize,
     other: usize,
-    witness_node: usize,
+    watcher_node: usize,
 ) -> Result<()> {
     let topic = unique("fence");
-    let mut witness = Subscriber::new(Connect::kept(Version::V5, unique("witness")));
-    witness.join(cluster.address(witness_node)).await?;
-    witness.subscribe(&topic, 2).await?;
+    let mut watcher = Subscriber::new(Connect::kept(Version::V5, unique("watcher")));
+    watcher.join(cluster.address(watcher_node)).await?;
+    watcher.subscribe(&topic, 2).await?;
 
     // As publisher, message 1 is at PUBREC. As subscriber, message `in` is at PUBLISH received.
     let name = unique("owner");
@@ -95,8 +95,8 @@ async fn stop_take_over_go_on(
     new.publish(&topic, numbered("p", 3, 0), 2, 1).await?;
     new.silence().await.context("the late SUBSCRIBE counted")?;
 
-    witness.drain(3).await?;
-    History::of(witness.delivered()).judge("p", Expected::ExactlyOnce(3))?;
+    watcher.drain(3).await?;
+    History::of(watcher.delivered()).judge("p", Expected::ExactlyOnce(3))?;
     cluster.node_serves(stopped).await?;
     cluster.healthy().await
 }
@@ -188,16 +188,16 @@ fn takeover_races_lose_and_repeat_nothing() -> Result<()> {
     })
 }
 
-/// Two devices use one client identifier for a while: the session has one owner at a time, a witness gets each
+/// Two devices use one client identifier for a while: the session has one owner at a time, a watcher gets each
 /// acknowledged message, and another client's traffic continues.
 #[test]
 fn two_devices_with_one_name_share_no_message() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let topic = unique("twins");
-        let mut witness = Subscriber::new(Connect::kept(Version::V5, unique("witness")));
-        witness.join(cluster.address(2)).await?;
-        witness.subscribe(&topic, 1).await?;
+        let mut watcher = Subscriber::new(Connect::kept(Version::V5, unique("watcher")));
+        watcher.join(cluster.address(2)).await?;
+        watcher.subscribe(&topic, 1).await?;
         let name = unique("twin");
         let mut devices = tokio::task::JoinSet::new();
         for (device, version) in BOTH.into_iter().enumerate() {
@@ -227,9 +227,9 @@ fn two_devices_with_one_name_share_no_message() -> Result<()> {
         let acknowledged: Vec<String> = devices.join_all().await.into_iter().flatten().collect();
         ensure!(!acknowledged.is_empty(), "neither device ever got a message through");
         other.publish(&topic, "last", 1, 2).await?;
-        witness.drain_to(b"last").await?;
+        watcher.drain_to(b"last").await?;
         for payload in &acknowledged {
-            let came = witness.delivered().iter().any(|delivery| delivery.payload == payload.as_bytes());
+            let came = watcher.delivered().iter().any(|delivery| delivery.payload == payload.as_bytes());
             ensure!(came, "`{payload}` was acknowledged and lost");
         }
         tell(format!("    two devices with one name: {} of 80 messages acknowledged", acknowledged.len()));

@@ -377,8 +377,8 @@ async fn short_of_memory_a_node_takes_no_clients_then_drops_qos_0_and_never_qos_
 async fn messages_count_though_the_client_closed_before_connack() {
     const ROUNDS: usize = 20;
     let node = Node::start(|_| {}).await;
-    let (mut witness, _) = Client::connect(&node, "witness").await;
-    witness.subscribe("t", QoS::AtLeastOnce).await;
+    let (mut watcher, _) = Client::connect(&node, "watcher").await;
+    watcher.subscribe("t", QoS::AtLeastOnce).await;
     for round in 0..ROUNDS {
         let mut gone = Client::open(&node).await;
         let message = publish("t", QoS::ExactlyOnce, 1, Bytes::from_static(b"of the gone"));
@@ -387,7 +387,7 @@ async fn messages_count_though_the_client_closed_before_connack() {
         gone.socket.shutdown().await.expect("open");
     }
     for _ in 0..ROUNDS {
-        let Some(Packet::Publish(heard)) = witness.receive().await else { panic!("a message is missing") };
+        let Some(Packet::Publish(heard)) = watcher.receive().await else { panic!("a message is missing") };
         assert_eq!(heard.payload, "of the gone");
     }
     until("every session of a closed connection is let go of", || {

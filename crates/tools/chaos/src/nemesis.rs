@@ -17,7 +17,7 @@ mod pause;
 mod rolling_restart;
 mod sick;
 mod site;
-mod witness;
+mod watcher;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -161,7 +161,7 @@ pub(crate) async fn run(
         if inflicted.is_ok() {
             tokio::select! {
                 _ = pass(nemesis.lasts(), until, &mut stop) => {}
-                never = witness::watch(context), if matches!(plan.scenario, Scenario::Sick | Scenario::Broadcast) => match never {},
+                never = watcher::watch(context), if matches!(plan.scenario, Scenario::Sick | Scenario::Broadcast) => match never {},
             }
         }
         nemesis.undo(context).await?;

@@ -12,13 +12,13 @@
 //! One such combination is a *cell*: a client of its own, brought to its step. All cells of one death are
 //! prepared first; then the node is killed once, with `kill -9`, in the middle of all of them; then each client
 //! goes to its target and finishes. What is asked of each: Session Present is 1, packet identifier, DUP and
-//! order are right, owed PUBRELs come, and its messages arrive exactly once and in order, at four witnesses:
+//! order are right, owed PUBRELs come, and its messages arrive exactly once and in order, at four watchers:
 //! a subscriber on each node and one that was away.
 
 mod death;
 mod publisher_cell;
 mod subscriber_cell;
-mod witnesses;
+mod watchers;
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Cluster, LIMIT, Publisher, numbered, story, tell};
@@ -28,7 +28,7 @@ use tokio::time::Instant;
 use death::{Cut, Death};
 use publisher_cell::{PublisherCell, PublisherStep};
 use subscriber_cell::{SubscriberCell, SubscriberStep};
-use witnesses::Witnesses;
+use watchers::Watchers;
 
 #[test]
 fn each_step_survives_the_leader() -> Result<()> {
@@ -78,7 +78,7 @@ fn each_step_survives_its_connection() -> Result<()> {
 async fn play(mut cluster: Cluster, death: Death) -> Result<()> {
     let began = Instant::now();
     let places = death.places(&cluster);
-    let mut witnesses = Witnesses::join(&cluster).await?;
+    let mut watchers = Watchers::join(&cluster).await?;
 
     let mut publishers = all(places.iter().flat_map(|place| {
         let address = cluster.address(place.home);
@@ -123,7 +123,7 @@ async fn play(mut cluster: Cluster, death: Death) -> Result<()> {
     }))
     .await?;
     let names: Vec<String> = publishers.iter().map(|cell| cell.name().to_owned()).collect();
-    witnesses.judge(&cluster, &death, &names).await?;
+    watchers.judge(&cluster, &death, &names).await?;
     cluster.agrees_and_is_drained().await?;
     tell(format!(
         "    {death:?}: {count} cells, prepared in {prepared:.1?}, finished in {:.1?}",

@@ -1,4 +1,4 @@
-//! One client sends many messages at once to thousands of absent ones. All others have to be served meanwhile (`witness.rs`).
+//! One client sends many messages at once to thousands of absent ones. All others have to be served meanwhile (`watcher.rs`).
 
 use std::time::Duration;
 

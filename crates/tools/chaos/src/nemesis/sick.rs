@@ -1,4 +1,4 @@
-//! One node is half alive. A healthy majority is left, so the cluster has to go on (`witness.rs`).
+//! One node is half alive. A healthy majority is left, so the cluster has to go on (`watcher.rs`).
 
 use std::time::Duration;
 

@@ -20,11 +20,11 @@ const BOUND: Duration = Duration::from_secs(12);
 
 /// Lets one client begin at each node, and records violations until it is dropped.
 pub(super) async fn watch(context: &FaultContext) -> Infallible {
-    join_all((0..context.run.addresses.len()).map(|node| witness(context, node))).await;
+    join_all((0..context.run.addresses.len()).map(|node| watcher(context, node))).await;
     std::future::pending().await
 }
 
-async fn witness(context: &FaultContext, first: usize) {
+async fn watcher(context: &FaultContext, first: usize) {
     let served = Notify::new();
     let wander = async {
         for node in (0..context.run.addresses.len()).cycle().skip(first) {

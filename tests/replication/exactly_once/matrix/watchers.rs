@@ -6,7 +6,7 @@ use quartet_tests::{Cluster, Connect, Expected, History, Publisher, Subscriber, 
 use crate::matrix::death::{Death, living};
 
 /// Four subscribers with kept sessions.
-pub(crate) struct Witnesses {
+pub(crate) struct Watchers {
     present: Vec<Subscriber>,
     away: Subscriber,
 }
@@ -15,20 +15,20 @@ pub(crate) struct Witnesses {
 const FILTER: &str = "matrix/publisher/#";
 const LAST: &[u8] = b"the last message";
 
-impl Witnesses {
+impl Watchers {
     /// Connects and subscribes them all.
     pub(crate) async fn join(cluster: &Cluster) -> Result<Self> {
-        let mut witnesses = Vec::new();
+        let mut watchers = Vec::new();
         for node in 0..=cluster.size() {
             let version = if node % 2 == 0 { Version::V5 } else { Version::V311 };
-            let mut witness = Subscriber::new(Connect::kept(version, unique("witness")));
-            witness.join(cluster.address(node % cluster.size())).await?;
-            witness.subscribe(FILTER, 2).await?;
-            witnesses.push(witness);
+            let mut watcher = Subscriber::new(Connect::kept(version, unique("watcher")));
+            watcher.join(cluster.address(node % cluster.size())).await?;
+            watcher.subscribe(FILTER, 2).await?;
+            watchers.push(watcher);
         }
-        let mut away = witnesses.pop().context("there are four")?;
+        let mut away = watchers.pop().context("there are four")?;
         drop(away.detach());
-        Ok(Self { present: witnesses, away })
+        Ok(Self { present: watchers, away })
     }
 
     /// Waits for the last message and judges what came from each cell: three messages, once, in order.
@@ -38,19 +38,19 @@ impl Witnesses {
         publisher.join(survivor).await?;
         publisher.publish("matrix/publisher/last", LAST, 2).await?;
         publisher.finish_down_to(0).await?;
-        for (node, witness) in self.present.iter_mut().enumerate() {
+        for (node, watcher) in self.present.iter_mut().enumerate() {
             if death.takes(node) {
-                witness.join(survivor).await?;
+                watcher.join(survivor).await?;
             }
         }
         self.away.join(survivor).await?;
-        for (place, witness) in self.present.iter_mut().chain([&mut self.away]).enumerate() {
-            witness.drain_to(LAST).await.with_context(|| format!("witness {place}"))?;
-            let history = History::of(witness.delivered());
+        for (place, watcher) in self.present.iter_mut().chain([&mut self.away]).enumerate() {
+            watcher.drain_to(LAST).await.with_context(|| format!("watcher {place}"))?;
+            let history = History::of(watcher.delivered());
             for name in names {
                 history
                     .judge(name, Expected::ExactlyOnce(3))
-                    .with_context(|| format!("at witness {place}"))?;
+                    .with_context(|| format!("at watcher {place}"))?;
             }
         }
         Ok(())

@@ -7,16 +7,16 @@ use quartet_tests::{Client, Connect, DEADLINE, frame};
 use crate::stage::Stage;
 
 /// The last message of each count. No case uses it as a payload.
-const MARKER: &[u8] = b"the marker of the witnesses";
+const MARKER: &[u8] = b"the marker of the watchers";
 
 /// The two subscribers.
-pub(crate) struct Witnesses {
+pub(crate) struct Watchers {
     topic: String,
     there: Client,
     away: Connect,
 }
 
-impl Witnesses {
+impl Watchers {
     /// Subscribes both; then one disconnects.
     pub(crate) async fn of(stage: &Stage, topic: &str) -> Result<Self> {
         let mut there = stage.connect_safely(&stage.kept("there")).await?;
@@ -32,10 +32,10 @@ impl Witnesses {
     /// The messages since the last call, which must be the same for both, in the same order.
     pub(crate) async fn saw(&mut self, stage: &Stage) -> Result<Vec<String>> {
         self.there.publish(&self.topic, MARKER, 2, 1000).await?;
-        let there = until_the_marker(&mut self.there, false).await.context("the witness that is there")?;
+        let there = until_the_marker(&mut self.there, false).await.context("the watcher that is there")?;
         let mut client = stage.connect_safely(&self.away).await?;
-        ensure!(!client.lacks_session(), "the session of the witness that was away is gone");
-        let away = until_the_marker(&mut client, true).await.context("the witness that was away")?;
+        ensure!(!client.lacks_session(), "the session of the watcher that was away is gone");
+        let away = until_the_marker(&mut client, true).await.context("the watcher that was away")?;
         client.send(&frame::disconnect()).await?;
         client.closed_within(DEADLINE).await?;
         ensure!(there == away, "one saw {there:?}, the other {away:?}");
@@ -45,7 +45,7 @@ impl Witnesses {
     /// Expects exactly these messages, in this order.
     pub(crate) async fn saw_exactly(&mut self, stage: &Stage, expected: &[&str]) -> Result<()> {
         let saw = self.saw(stage).await?;
-        ensure!(saw == expected, "the witnesses saw {saw:?}, not {expected:?}");
+        ensure!(saw == expected, "the watchers saw {saw:?}, not {expected:?}");
         Ok(())
     }
 }
