@@ -115,13 +115,24 @@ impl Entry {
     }
 
     fn mistake_in_acl(&self, problem: &str) -> Mistake {
-        let numbered = problem.strip_prefix("line ").and_then(|rest| {
-            Some((rest.split(',').next()?.parse::<usize>().ok()?, rest.split_once(": ")?.1))
-        });
+        let numbered = AclProblem::parse(problem);
         match (self.fields.first().and_then(|place| place.source.as_ref()), numbered) {
-            (None, Some((line, text))) => (self.line + line - 1, format!("acl: {text}")),
+            (None, Some(AclProblem { line, text })) => (self.line + line - 1, format!("acl: {text}")),
             (source, _) => (self.line, format!("{}: {problem}", source.map_or("acl", String::as_str))),
         }
+    }
+}
+
+/// A problem in one line of an ACL. Released nodes send it only as text: `line N, …: TEXT`.
+struct AclProblem<'a> {
+    line: usize,
+    text: &'a str,
+}
+
+impl<'a> AclProblem<'a> {
+    fn parse(problem: &'a str) -> Option<Self> {
+        let rest = problem.strip_prefix("line ")?;
+        Some(Self { line: rest.split(',').next()?.parse().ok()?, text: rest.split_once(": ")?.1 })
     }
 }
 

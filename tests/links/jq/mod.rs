@@ -27,7 +27,7 @@ fn jq(arguments: &[&str]) -> Option<Vec<u8>> {
     output.status.success().then_some(output.stdout)
 }
 
-fn of_link(program: &str, input: &str) -> Result<Value, String> {
+fn of_link(program: &str, input: &str) -> anyhow::Result<Value> {
     let definition = json!({ "to": "http://a", "filters": ["#"], "each": format!("[[{program}]][]") });
     let plan = LinkPlan::new("test", LinkDefinition::from_json(&definition.to_string())?)?;
     plan.check_new()?;
@@ -54,7 +54,8 @@ fn a_link_gives_the_answer_of_jq_or_is_refused() {
             continue;
         }
         let (program, stated) = rest.split_once(" => ").unwrap_or((rest, "null"));
-        let (ours, stated) = (of_link(program, input), comparable(Some(stated.as_bytes())));
+        let (ours, stated) =
+            (of_link(program, input).map_err(|why| why.to_string()), comparable(Some(stated.as_bytes())));
         let theirs = comparable(
             jq(&["-nc", "--argjson", "input", input, &format!("$input | [{program}]")]).as_deref(),
         );

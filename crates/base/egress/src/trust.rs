@@ -9,16 +9,17 @@ use rustls::{CertificateError, Error, RootCertStore};
 use crate::own_authorities::{OwnAuthorities, has_common_name};
 use crate::tls;
 
+/// A certificate that the operator has named as a CA is malformed.
+#[derive(Debug, thiserror::Error)]
+#[error("the CA cannot be read: {0}")]
+pub struct UnreadableAuthority(openssl::error::ErrorStack);
+
 /// Checks a server's certificate against these CAs, and with `checks_host` its name too.
 pub fn verifier(
     named: Option<Vec<CertificateDer<'static>>>,
     checks_host: bool,
-) -> Result<Arc<dyn ServerCertVerifier>, String> {
-    let own = named
-        .as_deref()
-        .map(OwnAuthorities::new)
-        .transpose()
-        .map_err(|error| format!("the CA cannot be read: {error}"))?;
+) -> Result<Arc<dyn ServerCertVerifier>, UnreadableAuthority> {
+    let own = named.as_deref().map(OwnAuthorities::new).transpose().map_err(UnreadableAuthority)?;
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(named.unwrap_or_else(|| rustls_native_certs::load_native_certs().certs));
     Ok(tls::verifier(move |presented| {

@@ -32,7 +32,7 @@ impl WebClient {
     pub fn trusting(authorities: Option<Vec<CertificateDer<'static>>>) -> Result<Self, String> {
         let builder = tls::builder(rustls::DEFAULT_VERSIONS).map_err(text)?.dangerous();
         let config = builder
-            .with_custom_certificate_verifier(trust::verifier(authorities, true)?)
+            .with_custom_certificate_verifier(trust::verifier(authorities, true).map_err(text)?)
             .with_no_client_auth();
         Ok(Self(Some(Arc::new(config).into())))
     }

@@ -5,14 +5,16 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use quartet_broker::SEARCH_WINDOW;
+use quartet_link::error::ContentError;
 use quartet_link::{
     Answer, BatchHistory, BatchStep, Batches, Disposition, Hint, Part, Record, Refusal, Rejection,
     SessionEvent, Shape,
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use crate::failure::{Failure, WRITE_TIMEOUT, within};
+use crate::error::Failure;
 use crate::intake::Intake;
+use crate::timeouts::{WRITE_TIMEOUT, within};
 use crate::{LinkProgress, LinkSession, Runner, losses, relay};
 
 /// The least time between small batches. Each costs the target a commit.
@@ -68,14 +70,14 @@ impl<T> Shaped<T> {
     pub(crate) fn new(
         shape: &Shape,
         records: &[Record],
-        mut make: impl FnMut(&Part<'_>) -> Result<(T, usize), String>,
+        mut make: impl FnMut(&Part<'_>) -> Result<(T, usize), ContentError>,
     ) -> Self {
         Self::of_records(records, |record| shape.apply(record, &mut make))
     }
 
     pub(crate) fn of_records(
         records: &[Record],
-        mut make: impl FnMut(&Record) -> Result<(Vec<T>, usize), String>,
+        mut make: impl FnMut(&Record) -> Result<(Vec<T>, usize), ContentError>,
     ) -> Self {
         let (mut shaped, mut bytes, began) =
             (Self { dispositions: Vec::new(), parts: Vec::new() }, 0, Instant::now());
@@ -106,7 +108,7 @@ pub(crate) async fn carry(
 ) -> Result<Infallible, Failure> {
     losses::compare_positions(runner, session, &mut target).await?;
     loop {
-        let (view, window) = (session.view()?, runner.window(session, history.lacks_witness())?);
+        let (view, window) = (session.view()?, runner.window(session, history.has_suspects())?);
         session.take(window).await?;
         if view.queued == 0 && view.last_position <= target.position().unwrap_or(0).max(view.position()) {
             runner.progress.carried(0);
@@ -187,9 +189,9 @@ impl<T: BatchTarget> Carrier<'_, T> {
                 }
                 BatchStep::Doubt => match timeout(DOUBT, self.session.receive()).await {
                     Ok(events) => self.take_in(events?).await?,
-                    Err(_) => self.batches.no_witness(),
+                    Err(_) => self.batches.no_later_message(),
                 },
-                BatchStep::Fail(why) => return Err(Failure::Busy(why, self.batches.wait())),
+                BatchStep::Fail(stall) => return Err(Failure::Stalled { stall, wait: self.batches.wait() }),
             }
         }
     }
@@ -224,11 +226,9 @@ impl<T: BatchTarget> Carrier<'_, T> {
         let answer =
             watched(&self.runner.progress, self.target.stage(records)).await.unwrap_or_else(|failure| {
                 self.is_broken = true;
-                let rejection = match failure {
-                    Failure::Later(why) => Rejection::later(why),
-                    Failure::Lost | Failure::Target(_) | Failure::Busy(..) => {
-                        Rejection::new(Hint::Busy(Duration::ZERO), failure.into_text())
-                    }
+                let rejection = match failure.says_later() {
+                    true => Rejection::later(failure.to_string()),
+                    false => Rejection::new(Hint::Busy(Duration::ZERO), failure.to_string()),
                 };
                 Answer::Whole(records.len(), rejection)
             });
@@ -267,7 +267,7 @@ impl<T: BatchTarget> Carrier<'_, T> {
         self.runner.progress.stalled(None);
         match self.target.position() == position {
             true => Ok(()),
-            false => Err("its position has changed while the link was away".to_owned().into()),
+            false => Err(Failure::PositionChanged),
         }
     }
 }

@@ -7,12 +7,11 @@ use std::sync::atomic::Ordering::Relaxed;
 use quartet_link::Host;
 
 use crate::Runner;
-use crate::failure::{CONNECT_TIMEOUT, Failure, explained, step};
+use crate::error::{Failure, explained};
+use crate::timeouts::{CONNECT_TIMEOUT, step};
 
 /// Most addresses of one name that are tried. Each may cost a time-out.
 const ADDRESSES: usize = 4;
-/// The errors of all hosts share so many characters, which fit into the link's error.
-const ERROR_LENGTH: usize = 420;
 
 /// The place of the host that a runner tries first: the last one that has let it in.
 #[derive(Debug, Default)]
@@ -38,27 +37,16 @@ pub(crate) async fn first_open<'a, T, F: Future<Output = Result<T, Failure>>>(
         };
         let found = step("looking up its name", CONNECT_TIMEOUT, lookup)
             .await
-            .map_err(|failure| errors.push((host, failure.into_text())));
+            .map_err(|failure| errors.push((host.clone(), failure)));
         for address in Vec::from_iter(found.into_iter().flatten().take(ADDRESSES)) {
             match open(host, address).await {
                 Ok(opened) => {
                     runner.hosts.0.store(place, Relaxed);
                     return Ok(opened);
                 }
-                Err(failure) => errors.push((host, failure.into_text())),
+                Err(failure) => errors.push((host.clone(), failure)),
             }
         }
     }
-    errors.dedup();
-    Err(match &errors[..] {
-        [(_, only)] => only.clone(),
-        _ => joined(errors.iter().map(|(host, why)| format!("{host}: {why}"))),
-    }
-    .into())
-}
-
-/// Errors in one line. A long one does not push out the others.
-pub(crate) fn joined(errors: impl ExactSizeIterator<Item = String>) -> String {
-    let share = ERROR_LENGTH / errors.len().max(1);
-    Vec::from_iter(errors.map(|error| error.chars().take(share).collect::<String>())).join(" | ")
+    Err(Failure::NoHost(errors))
 }

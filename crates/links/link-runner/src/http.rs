@@ -18,7 +18,7 @@ use quartet_link::{Answer, Disposition, Hint, Record, Refusal, Rejection, Target
 
 use crate::Runner;
 use crate::batches::{BatchTarget, Shaped};
-use crate::failure::{Failure, explained};
+use crate::error::{Failure, SecretError, explained};
 use crate::hosts::first_open;
 use crate::socket::Dialer;
 use masking::Masking;
@@ -92,7 +92,7 @@ impl<'a> HttpTarget<'a> {
             Err(error) => {
                 return Ok(Some(Rejection {
                     code: Some(0),
-                    ..Rejection::new(Hint::Target, explained(&error).into_text())
+                    ..Rejection::new(Hint::Target, explained(&error).to_string())
                 }));
             }
         };
@@ -210,20 +210,17 @@ async fn connect(runner: &Runner, dialer: &Dialer) -> Result<HttpConnection, Fai
     HttpConnection::new(socket).await.map_err(|error| explained(&error))
 }
 
-fn secret_path(runner: &Runner) -> Result<Option<String>, String> {
+fn secret_path(runner: &Runner) -> Result<Option<String>, SecretError> {
     let Some(text) = runner.secret(&runner.plan.definition.url_secret)? else { return Ok(None) };
     let shown = &runner.plan.url;
     let url = TargetUrl::parse(&text)
         .ok()
         .filter(|url| (url.scheme, url.tls, &url.hosts) == (shown.scheme, shown.tls, &shown.hosts));
-    Ok(Some(
-        url.ok_or("the secret of --url-secret is no URL with the scheme and the host of --to")?
-            .request_path(),
-    ))
+    Ok(Some(url.ok_or(SecretError::OtherUrl)?.request_path()))
 }
 
 /// The headers of all requests, and the secrets in them.
-fn headers(runner: &Runner, plan: &HttpPlan) -> Result<(HeaderMap, Vec<String>), String> {
+fn headers(runner: &Runner, plan: &HttpPlan) -> Result<(HeaderMap, Vec<String>), SecretError> {
     let (url, mut secrets) = (&runner.plan.url, Vec::new());
     let host = url.host_list();
     let mut texts = vec![
@@ -240,7 +237,8 @@ fn headers(runner: &Runner, plan: &HttpPlan) -> Result<(HeaderMap, Vec<String>),
     }
     for (name, secret) in &plan.secret_headers {
         let (name, value) = (
-            HeaderName::try_from(name).map_err(|error| format!("{name}: {error}"))?,
+            HeaderName::try_from(name)
+                .map_err(|error| SecretError::HeaderName { name: name.clone(), error })?,
             runner.secrets.read(secret)?,
         );
         // The last word of `Token abc` is the secret.
@@ -249,8 +247,8 @@ fn headers(runner: &Runner, plan: &HttpPlan) -> Result<(HeaderMap, Vec<String>),
     }
     let mut headers = HeaderMap::new();
     for (name, text) in texts {
-        let mut value = HeaderValue::try_from(text)
-            .map_err(|_| format!("the secret for the header {name} must be one line"))?;
+        let mut value =
+            HeaderValue::try_from(text).map_err(|_| SecretError::HeaderValue { name: name.clone() })?;
         value.set_sensitive(true);
         headers.insert(name, value);
     }

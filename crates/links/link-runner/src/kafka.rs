@@ -14,7 +14,8 @@ use serde_json::json;
 
 use crate::Runner;
 use crate::batches::{BatchTarget, Shaped};
-use crate::failure::{Failure, WRITE_TIMEOUT, within};
+use crate::error::Failure;
+use crate::timeouts::{WRITE_TIMEOUT, within};
 use client::{Blocking, settings};
 use producer::{POSITION_TOPIC, Producer};
 pub(crate) use topics::try_out;

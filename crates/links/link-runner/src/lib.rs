@@ -9,7 +9,7 @@
 //! handled in the same way.
 
 mod batches;
-mod failure;
+pub mod error;
 mod hosts;
 mod http;
 mod intake;
@@ -23,12 +23,13 @@ mod relay;
 mod runner;
 mod session;
 mod socket;
+mod timeouts;
 mod tls;
 mod trial;
 
 pub use hosts::HostOrder;
 pub use progress::{LinkProgress, ProgressReport, RunnerState, SourceLag};
-pub use relay::retry;
+pub use relay::{RetryError, retry};
 pub use runner::{Runner, Secrets};
 pub use session::{LinkLost, LinkSession};
 pub use trial::Trial;

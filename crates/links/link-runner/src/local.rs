@@ -4,11 +4,12 @@ use std::collections::VecDeque;
 use std::convert::Infallible;
 
 use quartet_broker::{Limit, Message, RelaySource, RelayStep};
+use quartet_link::error::ForbiddenMessage;
 use quartet_link::local::LocalPlan;
 use quartet_link::{Disposition, Record, Refusal};
 
 use crate::batches::Shaped;
-use crate::failure::Failure;
+use crate::error::Failure;
 use crate::intake::Intake;
 use crate::relay::{WAIT_FOR_ROOM, no_room, relay_some};
 use crate::{LinkLost, LinkSession, Runner};
@@ -69,7 +70,8 @@ pub(crate) async fn publish_some(
     let batch = Vec::from_iter(items.iter().take(runner.plan.batch.into()).map(|item| item.record.clone()));
     let Shaped { dispositions, parts } = Shaped::of_records(&batch, |record| {
         let (messages, bytes) = plan.messages(&runner.plan.shape, record)?;
-        messages.iter().try_for_each(|message| check(runner, session, message)).map(|()| (messages, bytes))
+        messages.iter().try_for_each(|message| check(runner, session, message))?;
+        Ok((messages, bytes))
     });
     runner.progress.note_odd_metric(&batch);
     let (mut parts, mut steps, mut limit) = (parts.into_iter(), VecDeque::new(), None);
@@ -95,7 +97,9 @@ pub(crate) async fn publish_some(
         match (item.refusal, disposition) {
             (Some(refusal), _) => runner.progress.refused(&refusal.text(&item.record)),
             (None, Disposition::Written) => carried += 1,
-            (None, _) => filtered += 1,
+            (None, Disposition::Filtered | Disposition::Unreadable(_) | Disposition::Rejected(_)) => {
+                filtered += 1
+            }
         }
     }
     runner.progress.carried(carried);
@@ -104,9 +108,9 @@ pub(crate) async fn publish_some(
 }
 
 /// The rules that a client's message has to keep.
-fn check(runner: &Runner, session: &dyn LinkSession, message: &Message) -> Result<(), String> {
+fn check(runner: &Runner, session: &dyn LinkSession, message: &Message) -> Result<(), ForbiddenMessage> {
     if message.size() > runner.maximum_packet_size {
-        return Err("it is larger than limits.maximum_packet_size".to_owned());
+        return Err(ForbiddenMessage::TooLarge);
     }
     session.check(&message.topic, &message.properties)
 }

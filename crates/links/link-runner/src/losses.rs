@@ -4,7 +4,8 @@ use quartet_broker::{Capability, RelaySource};
 use quartet_link::{Loss, Losses, note, read_note};
 
 use crate::batches::BatchTarget;
-use crate::failure::{Failure, WRITE_TIMEOUT, within};
+use crate::error::Failure;
+use crate::timeouts::{WRITE_TIMEOUT, within};
 use crate::{LinkLost, LinkSession, Runner};
 
 /// The stream and the place at which the link has last had its position.
@@ -25,7 +26,10 @@ pub(crate) async fn commit(
         RelaySource::Note(note) => {
             Capability::LinkNotes.is_in(session.cluster_version()) && session.note(&note.key) != note.value
         }
-        _ => true,
+        RelaySource::Message(_)
+        | RelaySource::Position(_)
+        | RelaySource::Offset(..)
+        | RelaySource::Retained => true,
     });
     if !changes.is_empty() {
         session.relay(changes.into_iter().map(Into::into).collect()).await?;
@@ -42,7 +46,7 @@ pub(crate) async fn compare_positions(
     let (Some(stored), view) = (target.position(), session.view()?) else { return Ok(()) };
     if stored > view.last_position {
         let (stream, reached) = (&runner.stream, view.last_position);
-        return Err(format!("it has position {stored} for {stream}, and the link has reached only {reached}; correct the position there").into());
+        return Err(Failure::PositionAhead { stored, stream: stream.clone(), reached });
     }
     let (url, written) = (&runner.plan.url, view.first_open - 1);
     let here = (

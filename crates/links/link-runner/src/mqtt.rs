@@ -11,12 +11,14 @@ use std::time::Duration;
 
 use quartet_broker::{Capability, RelaySource};
 use quartet_link::Loss;
-use quartet_link::mqtt::{Bridge, BridgeHistory, MqttPlan};
+use quartet_link::error::ForbiddenMessage;
+use quartet_link::mqtt::{Awaited, Bridge, BridgeHistory, MqttPlan};
 use quartet_packet::{Packet, PingReq};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
 
 use crate::batches::DOUBT;
-use crate::failure::{Failure, within};
+use crate::error::{Failure, MqttError};
+use crate::timeouts::within;
 use crate::{LinkSession, Runner, losses, relay};
 pub(crate) use login::try_out;
 use packets::{PacketReader, PacketWriter};
@@ -42,8 +44,8 @@ struct Connected<'a> {
     window: u16,
     heard_at: Instant,
     /// The answer that the link has waited for longest, and since when.
-    awaited: Option<(String, Instant)>,
-    /// When the link stops waiting for a witness (`false`), or sends the suspects again (`true`).
+    awaited: Option<(Awaited, Instant)>,
+    /// When the link stops waiting for a later message (`false`), or sends the suspects again (`true`).
     doubt: Option<(Instant, bool)>,
     /// The answers that a broker gets are bounded too, if it sends and does not read.
     answers_unwritten: usize,
@@ -60,7 +62,7 @@ pub(crate) async fn carry(
 ) -> Result<Infallible, Failure> {
     let (reader, writer, connack) = login::login(runner, login::connect(runner, plan)?).await?;
     let before = session.view()?;
-    let window = runner.window(session, history.lacks_witness())?;
+    let window = runner.window(session, history.has_suspects())?;
     let unreleased = session.take(window).await?;
     // The identifier must be free among the messages that were in flight before.
     let (free, marks) = (before.free_packet_id, session.view()?.link.marks);
@@ -84,7 +86,8 @@ pub(crate) async fn carry(
     let ping_interval =
         asked.map_or(PING_INTERVAL, |seconds| PING_INTERVAL.min(Duration::from_secs(seconds.into())));
     let bridge = Bridge::new(
-        (plan.clone(), runner.plan.shape.clone()),
+        plan.clone(),
+        runner.plan.shape.clone(),
         connack,
         unreleased,
         free,
@@ -111,8 +114,8 @@ pub(crate) async fn carry(
     let at = bridge.awaited().filter(|_| has_closed);
     *history = bridge.into_history(has_closed, is_silent);
     Err(match (failure, at) {
-        (Failure::Target(why), Some(at)) => format!("{why}; it has not answered {at}").into(),
-        (failure, _) => failure,
+        (failure @ Failure::Lost, _) | (failure, None) => failure,
+        (failure, Some(awaited)) => Failure::WhileAwaiting { why: failure.into(), awaited },
     })
 }
 
@@ -162,9 +165,9 @@ impl Connected<'_> {
         while let Some(packet) = self.reader.decode()? {
             self.answers_unwritten += 1;
             match packet {
-                Packet::Publish(publish) if self.reader.skipped > 0 => self
-                    .bridge
-                    .receive(publish, Some("it is larger than limits.maximum_packet_size".to_owned())),
+                Packet::Publish(publish) if self.reader.skipped > 0 => {
+                    self.bridge.receive(publish, Some(ForbiddenMessage::TooLarge))
+                }
                 Packet::Publish(publish) => {
                     let fault = publish
                         .topic
@@ -214,12 +217,13 @@ impl Connected<'_> {
     fn end_doubt(&mut self, session: &dyn LinkSession) -> Result<(), Failure> {
         if self.doubt.take().is_some_and(|(_, is_pause)| is_pause) {
             self.bridge.try_again();
-        } else if let Some(why) = self.bridge.is_in_doubt().then(|| self.bridge.no_witness()).flatten() {
+        } else if let Some(why) = self.bridge.is_in_doubt().then(|| self.bridge.no_later_message()).flatten()
+        {
             // Only a new attempt gets the wider window.
             if self.runner.window(session, true)? > self.window {
-                return Err(why.into());
+                return Err(Failure::Stalled { stall: why, wait: Duration::ZERO });
             }
-            self.runner.progress.stalled(Some(&why));
+            self.runner.progress.stalled(Some(&why.to_string()));
             self.doubt = Some((Instant::now() + TRY_AGAIN, true));
         }
         Ok(())
@@ -228,14 +232,14 @@ impl Connected<'_> {
     fn check_silence(&mut self) -> Result<(), Failure> {
         let seconds = SILENCE.as_secs();
         if self.heard_at.elapsed() > SILENCE {
-            return Err(format!("no answer for {seconds} s; check the broker and the network").into());
+            return Err(MqttError::Silent { seconds }.into());
         }
         match (self.bridge.awaited(), &self.awaited) {
             (Some(what), Some((before, since)))
                 if what == *before && since.elapsed() >= SILENCE - PING_INTERVAL / 2 =>
             {
                 self.is_silent = true;
-                return Err(format!("for {seconds} s it has not answered {what}").into());
+                return Err(MqttError::Unanswered { seconds, what }.into());
             }
             (Some(what), Some((before, _))) if what == *before => {}
             (what, _) => self.awaited = what.map(|what| (what, Instant::now())),

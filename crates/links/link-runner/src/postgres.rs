@@ -19,8 +19,9 @@ use tokio_postgres::{Error, SimpleQueryMessage};
 
 use crate::Runner;
 use crate::batches::BatchTarget;
-use crate::failure::{Failure, WRITE_TIMEOUT, explained, step};
+use crate::error::{Failure, PostgresError, TrialRefusal};
 use crate::hosts::first_open;
+use crate::timeouts::{WRITE_TIMEOUT, step};
 use connection::Connection;
 use deaths::Deaths;
 use rows::Rows;
@@ -32,9 +33,6 @@ const CAREFUL_BATCHES: u32 = 4;
 /// The classes of errors that a row seldom causes: the connection, the transaction, resources, locks, an operator, the system. Writing
 /// row by row could repeat a long wait for each row, so these take the slow search of [`Hint::Busy`].
 const OF_THE_SERVER: [&str; 7] = ["08", "25", "40", "53", "55", "57", "58"];
-
-/// The beginnings of the codes that say "later": a deadlock or a conflict, no disk or memory, an object in use, a lock, a server that starts.
-const LATER: [&str; 5] = ["40", "53", "55006", "55P03", "57P03"];
 
 pub(crate) struct PostgresTarget<'a> {
     runner: &'a Runner,
@@ -74,7 +72,7 @@ impl<'a> PostgresTarget<'a> {
         let parameters: [(&(dyn ToSql + Sync), _); 3] =
             [(&runner.stream, Type::TEXT), (&runner.name, Type::TEXT), (&number, Type::INT8)];
         let claimed = connection.client.query_typed(&statements::claim(&tables), &parameters).await?;
-        let position = claimed.first().ok_or_else(shut_out)?.try_get(0)?;
+        let position = claimed.first().ok_or(PostgresError::Fenced)?.try_get(0)?;
         connection.client.batch_execute("COMMIT").await?;
         connection.is_open = false;
         Ok(Self {
@@ -201,7 +199,11 @@ impl BatchTarget for PostgresTarget<'_> {
         let (moved, committed) =
             futures::join!(client.query_typed(&statement, &parameters), client.batch_execute("COMMIT"));
         moved.map_err(|error| {
-            if error.code() == Some(&SqlState::DIVISION_BY_ZERO) { shut_out() } else { error.into() }
+            if error.code() == Some(&SqlState::DIVISION_BY_ZERO) {
+                PostgresError::Fenced
+            } else {
+                error.into()
+            }
         })?;
         committed?;
         (self.position, self.connection.is_open) = (until, false);
@@ -214,7 +216,7 @@ pub(crate) async fn try_out(
     runner: &Runner,
     plan: &PostgresPlan,
     record: Option<&Record>,
-) -> Result<(String, Result<Vec<serde_json::Value>, String>), Failure> {
+) -> Result<(String, Result<Vec<serde_json::Value>, TrialRefusal>), Failure> {
     let mut connection =
         first_open(runner, |host, address| Connection::open(runner, plan, host, address)).await?;
     connection.begin().await?;
@@ -224,16 +226,16 @@ pub(crate) async fn try_out(
     let (found, layout) = tables.inspect(client).await?;
     let (rows, dispositions) =
         Rows::of(&runner.plan.shape, &layout, record.map_or(&[], std::slice::from_ref));
-    if let Some(Disposition::Unreadable(why) | Disposition::Rejected(Rejection { answer: why, .. })) =
-        dispositions.into_iter().next()
-    {
-        return Ok((found, Err(why)));
+    match dispositions.into_iter().next() {
+        Some(Disposition::Unreadable(why)) => return Ok((found, Err(why.into()))),
+        Some(Disposition::Rejected(rejection)) => return Ok((found, Err(TrialRefusal::Rejected(rejection)))),
+        Some(Disposition::Written | Disposition::Filtered) | None => {}
     }
     let shown = match client.query_typed(&statements::show(&layout), &rows.parameters()).await {
         Ok(rows) => {
             Ok(rows.iter().filter_map(|row| serde_json::from_str(row.try_get(0).ok()?).ok()).collect())
         }
-        Err(error) => Err(Failure::from(error).into_text()),
+        Err(error) => Err(TrialRefusal::Database(error.into())),
     };
     Ok((found, shown))
 }
@@ -243,37 +245,6 @@ fn rejection(code: &str, constraint: &str, message: &str) -> Rejection {
     let is_value = (code.starts_with("22") && code != "2200H")
         || matches!(code, "23505" | "42601")
         || (code == "23514" && !constraint.is_empty());
-    Rejection::new(if is_value { Hint::Message } else { Hint::Open }, format!("{message}{}", remedy(code)))
-}
-
-fn remedy(code: &str) -> &'static str {
-    match (code.get(..2), code) {
-        (Some("28"), _) => "; check the user, the password and pg_hba.conf",
-        (Some("3D" | "3F"), _) => "; create it, or correct the link",
-        (_, "42501") => "; grant it to the link's user",
-        (_, "42P10") => "; --upsert needs a unique index on exactly its columns",
-        (_, "55P03") => "; another transaction locks the link's tables, or one of their rows",
-        _ => "",
-    }
-}
-
-fn shut_out() -> Failure {
-    Failure::Target("the link's row in quartet_links was changed by another node or by hand".to_owned())
-}
-
-impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
-        match error.as_db_error() {
-            Some(found) => {
-                let (code, message) = (found.code().code(), found.message());
-                let text = format!("{message}{}", remedy(code));
-                if LATER.iter().any(|later| code.starts_with(later)) {
-                    Self::Later(text)
-                } else {
-                    Self::Target(text)
-                }
-            }
-            None => explained(&error),
-        }
-    }
+    let answer = PostgresError::Server { code: code.to_owned(), message: message.to_owned() };
+    Rejection::new(if is_value { Hint::Message } else { Hint::Open }, answer.to_string())
 }

@@ -84,20 +84,30 @@ pub(crate) async fn dead_letter(
     Ok(())
 }
 
+/// Why a retry of dead letters has stopped early.
+#[expect(missing_docs, reason = "the texts say it")]
+#[derive(Debug, thiserror::Error)]
+pub enum RetryError {
+    #[error("another operator retries or clears them at the same time")]
+    Concurrent,
+    #[error("the next messages have not come from the disk; try again")]
+    DiskTimeout,
+    #[error("{}", no_room(*.0))]
+    NoRoom(Limit),
+}
+
 /// Gives up to `most` dead letters back to their link, the oldest first. `session` is the session of the dead letters. Returns how many
 /// were retried, and why the retry stopped early, if it did.
-pub async fn retry(session: &mut dyn LinkSession, most: u64) -> (u64, Option<String>) {
+pub async fn retry(session: &mut dyn LinkSession, most: u64) -> (u64, Option<RetryError>) {
     let mut done = 0;
     let work = async {
-        let lost = |LinkLost| "another operator retries or clears them at the same time".to_owned();
+        let lost = |LinkLost| RetryError::Concurrent;
         let view = session.view().map_err(lost)?;
         let wanted = most.min(view.queued + view.inflight);
         session.take(RETRY_WINDOW.min(wanted.try_into().unwrap_or(u16::MAX))).await.map_err(lost)?;
         while done < wanted {
             let events = tokio::time::timeout(RETRY_TIMEOUT, session.receive()).await;
-            let events = events
-                .map_err(|_| "the next messages have not come from the disk; try again")?
-                .map_err(lost)?;
+            let events = events.map_err(|_| RetryError::DiskTimeout)?.map_err(lost)?;
             let step = |event| {
                 if let SessionEvent::Record(stored) = event { DeadLetter::retry(&stored) } else { None }
             };
@@ -106,10 +116,10 @@ pub async fn retry(session: &mut dyn LinkSession, most: u64) -> (u64, Option<Str
             while let before @ 1.. = steps.len() {
                 let limit = relay_some(session, &mut steps).await.map_err(lost)?;
                 done += (before - steps.len()) as u64;
-                limit.map_or(Ok(()), |limit| Err(no_room(limit)))?;
+                limit.map_or(Ok(()), |limit| Err(RetryError::NoRoom(limit)))?;
             }
         }
-        Ok::<_, String>(())
+        Ok::<_, RetryError>(())
     };
     let stopped = work.await.err();
     (done, stopped)

@@ -8,7 +8,7 @@ use quartet_broker::{Capability, LINK_WINDOW_BYTES, SEARCH_WINDOW, VERSION_NOTE}
 use quartet_link::mqtt::BridgeHistory;
 use quartet_link::{BatchHistory, LinkPlan, TargetPlan};
 
-use crate::failure::Failure;
+use crate::error::{Failure, SecretError};
 use crate::http::{HttpTarget, TakenRequests};
 use crate::kafka::KafkaTarget;
 use crate::postgres::PostgresTarget;
@@ -31,7 +31,7 @@ pub trait Secrets: Send + Sync {
     ///
     /// # Errors
     /// Where it was looked for.
-    fn read(&self, name: &str) -> Result<String, String>;
+    fn read(&self, name: &str) -> Result<String, SecretError>;
 }
 
 /// Runs one link on this node.
@@ -75,11 +75,9 @@ impl Runner {
             let (advances, tries) = (history.batches.advances(), history.batches.tries());
             let postponements = history.batches.postponements();
             let Err(failure) = self.attempt(session, &mut history).await;
-            let (why, asked) = match failure {
-                Failure::Lost => return Err(LinkLost),
-                Failure::Target(why) | Failure::Later(why) => (why, Duration::ZERO),
-                Failure::Busy(why, asked) => (why, asked),
-            };
+            if matches!(failure, Failure::Lost) {
+                return Err(LinkLost);
+            }
             let after = self.progress.report();
             if after.carried + after.refused > before.carried + before.refused
                 || history.batches.advances() > advances
@@ -91,8 +89,8 @@ impl Runner {
                 tokio::time::sleep(LAST_ANSWERS).await;
                 session.take(0).await?;
             }
-            self.progress.failed(&format!("{}: {why}", self.plan.url.host_list()));
-            tokio::time::sleep(wait.mul_f64(rand::random_range(0.75..=1.0)).max(asked)).await;
+            self.progress.failed(&format!("{}: {failure}", self.plan.url.host_list()));
+            tokio::time::sleep(wait.mul_f64(rand::random_range(0.75..=1.0)).max(failure.retry_after())).await;
             if history.batches.tries() > tries || history.batches.postponements() > postponements {
                 worked_at = Instant::now();
             }
@@ -131,11 +129,11 @@ impl Runner {
         }
     }
 
-    /// The window of an attempt. It is wide if the last one had no room for a witness.
-    pub(crate) fn window(&self, session: &dyn LinkSession, lacks_witness: bool) -> Result<u16, LinkLost> {
+    /// The window of an attempt. It is wide if the last one had no room for a message behind its suspects.
+    pub(crate) fn window(&self, session: &dyn LinkSession, has_suspects: bool) -> Result<u16, LinkLost> {
         let view = session.view()?;
         let needs_room = view.waiting_bytes >= LINK_WINDOW_BYTES && view.queued > 0;
-        Ok(if lacks_witness && needs_room && Capability::LinkNotes.is_in(session.cluster_version()) {
+        Ok(if has_suspects && needs_room && Capability::LinkNotes.is_in(session.cluster_version()) {
             SEARCH_WINDOW
         } else {
             self.plan.window()
@@ -143,11 +141,11 @@ impl Runner {
     }
 
     /// The text of a secret that the definition may name.
-    pub(crate) fn secret(&self, name: &Option<String>) -> Result<Option<String>, String> {
+    pub(crate) fn secret(&self, name: &Option<String>) -> Result<Option<String>, SecretError> {
         name.as_deref().map(|name| self.secrets.read(name)).transpose()
     }
 
-    pub(crate) fn password(&self) -> Result<Option<String>, String> {
+    pub(crate) fn password(&self) -> Result<Option<String>, SecretError> {
         self.secret(&self.plan.definition.password_secret)
     }
 }

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use quartet_broker::{Ack, LinkNote, LinkView, MessageHandle, RelayStep, Relayed, Timestamp};
 use quartet_link::SessionEvent;
+use quartet_link::error::ForbiddenMessage;
 use quartet_link::mqtt::BridgeCommand;
 use quartet_link::sparkplug::Scope;
 use quartet_packet::{PacketId, PublishProperties, Topic};
@@ -34,7 +35,7 @@ pub trait LinkSession: Send {
     ///
     /// # Errors
     /// The rule that it breaks.
-    fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), String>;
+    fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), ForbiddenMessage>;
 
     /// The cluster version in force. During an upgrade it may lack [`relay`](Self::relay) or notes.
     fn cluster_version(&self) -> u16;

@@ -12,7 +12,8 @@ use tokio_rustls::client::TlsStream;
 use tokio_util::either::Either;
 
 use crate::Runner;
-use crate::failure::{CONNECT_TIMEOUT, Failure, explained, step};
+use crate::error::{Failure, SecretError, explained};
+use crate::timeouts::{CONNECT_TIMEOUT, step};
 use crate::tls::{self, Check};
 
 pub(crate) type Socket = Either<TcpStream, Box<TlsStream<TcpStream>>>;
@@ -21,7 +22,7 @@ pub(crate) type Socket = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 pub(crate) struct Dialer(Option<TlsConnector>);
 
 impl Dialer {
-    pub(crate) fn new(runner: &Runner) -> Result<Self, String> {
+    pub(crate) fn new(runner: &Runner) -> Result<Self, SecretError> {
         let definition = &runner.plan.definition;
         let check = if definition.no_host_check { Check::Authority } else { Check::AuthorityAndHost };
         let mut config = runner.plan.url.tls.then(|| tls::config(runner, check)).transpose()?;

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use quartet_link::error::ContentError;
 use quartet_link::message_json::MessageJson;
 use quartet_link::{Record, TargetPlan};
 use serde_json::{Value, json};
 
-use crate::failure::{Failure, within};
+use crate::error::{Failure, TrialRefusal};
 use crate::http::HttpTarget;
+use crate::timeouts::within;
 use crate::{Runner, kafka, mqtt, postgres};
 
 /// Longest wait for the target: an operator waits for the answer.
@@ -17,15 +19,16 @@ const TIMEOUT: Duration = Duration::from_secs(12);
 #[derive(Debug)]
 pub struct Trial {
     /// What was found at the target, or why it cannot be used.
-    pub target: Result<String, String>,
+    pub target: Result<String, Failure>,
     /// The rows, records, requests or messages, or why the message would become a dead letter.
-    pub outputs: Result<Vec<Value>, String>,
+    pub outputs: Result<Vec<Value>, TrialRefusal>,
 }
 
 impl Runner {
     /// Checks the target, and makes from a record what the link would send.
     pub async fn try_out(&self, record: Option<&Record>) -> Trial {
-        let mut outputs = record.map_or(Ok(Vec::new()), |record| self.outputs(record));
+        let mut outputs =
+            record.map_or(Ok(Vec::new()), |record| self.outputs(record)).map_err(TrialRefusal::from);
         let check = async {
             match &self.plan.target {
                 TargetPlan::Postgres(plan) => {
@@ -57,10 +60,10 @@ impl Runner {
                 TargetPlan::Local(_) => Ok("this cluster".to_owned()),
             }
         };
-        Trial { target: within(TIMEOUT, check).await.map_err(Failure::into_text), outputs }
+        Trial { target: within(TIMEOUT, check).await, outputs }
     }
 
-    fn outputs(&self, record: &Record) -> Result<Vec<Value>, String> {
+    fn outputs(&self, record: &Record) -> Result<Vec<Value>, ContentError> {
         let (shape, message) = (&self.plan.shape, |message: &_| json!(MessageJson::from(message)));
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Ok(match &self.plan.target {
@@ -71,7 +74,7 @@ impl Runner {
                         .columns
                         .iter()
                         .map(|column| Ok((column.name.clone(), column.field.read(part)?.into_text().into())));
-                    Ok((Value::Object(values.collect::<Result<_, String>>()?), 0))
+                    Ok((Value::Object(values.collect::<Result<_, ContentError>>()?), 0))
                 };
                 shape.apply(record, row)?.0
             }

@@ -6,7 +6,7 @@
 //!                │ rejected alone: a suspect (`fault.rs`)             │
 //!                └─ at fault, or unreadable ──► DeadLetter in the log ┘
 //! ```
-//! A target that stores a position gets its records in order: what it writes behind a suspect is only a witness, and is undone. Its
+//! A target that stores a position gets its records in order: what it writes behind a suspect only tests the target, and is undone. Its
 //! position passes a refused record only after the log has that record. The session's window bounds all records.
 
 mod answers;
@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use quartet_broker::{Ack, LinkMarks, Mutants, mutant};
 
+use crate::error::{ContentError, Stall};
 use crate::{Hint, Record, Refusal, Rejection};
 pub use history::BatchHistory;
 
@@ -44,10 +45,10 @@ pub enum BatchStep {
     Postpone(Duration, String),
     /// Wait for more records.
     Wait,
-    /// Wait a moment for a witness. Call [`Batches::no_witness`] if no record comes.
+    /// Wait a moment for a later record. Call [`Batches::no_later_message`] if no record comes.
     Doubt,
     /// End the attempt: the target is at fault.
-    Fail(String),
+    Fail(Stall),
 }
 
 /// The answer of a target to [`BatchStep::Stage`].
@@ -70,7 +71,7 @@ pub enum Disposition {
     /// The link's definition makes nothing of it.
     Filtered,
     /// The definition cannot be applied to it.
-    Unreadable(String),
+    Unreadable(ContentError),
     /// The target does not take it.
     Rejected(Rejection),
 }
@@ -85,8 +86,8 @@ struct Pending {
     last_tries: u32,
     /// How often it has failed alone before that.
     first_tries: u32,
-    /// Whether the record waits for its second witness, or has had it.
-    had_witness: bool,
+    /// Whether the record waits for a second later success, or has had it.
+    had_later_success: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -193,7 +194,7 @@ impl Batches {
             failed_alone: None,
             last_tries: 0,
             first_tries: 0,
-            had_witness: false,
+            had_later_success: false,
         });
     }
 
@@ -257,7 +258,7 @@ impl Batches {
         let untried = self.pending.iter().enumerate().filter(|(_, pending)| {
             pending.state == State::Fresh && !suspects.waits(pending.record.position())
         });
-        // Behind a long run of bad records the newest are the likeliest witnesses. Only a target that can undo them keeps its order.
+        // Behind a long run of bad records the newest are the likeliest to succeed. Only a target that can undo them keeps its order.
         let looks_ahead = self.is_ordered && 2 * self.failed_alone >= suspects.patience();
         let passed = if looks_ahead { untried.clone().count().saturating_sub(self.limit) } else { 0 };
         for (place, Pending { record, failed_alone, .. }) in untried.skip(passed) {
@@ -316,7 +317,7 @@ impl Batches {
     #[must_use]
     pub fn is_calm(&self) -> bool {
         self.history.hint.is_none()
-            && !self.history.lacks_witness()
+            && !self.history.has_suspects()
             && self.pending.iter().all(|pending| pending.failed_alone.is_none())
     }
 
@@ -354,7 +355,7 @@ impl Batches {
     }
 
     /// No record has come during `Doubt`.
-    pub fn no_witness(&mut self) {
+    pub fn no_later_message(&mut self) {
         let Some((position, rejection)) = self.history.suspects.guess() else {
             self.due = self.history.suspects.explain().map(BatchStep::Fail);
             return;

@@ -22,6 +22,7 @@ use std::time::{Duration, SystemTime};
 use bytes::Bytes;
 use jaq_json::Val;
 
+use crate::error::{ContentError, DefinitionError};
 use crate::url::choice;
 use crate::{LinkDefinition, Record};
 pub use field::{Field, FieldValue};
@@ -35,9 +36,6 @@ pub(crate) const MAXIMUM_PARTS: usize = 10_000;
 const MAXIMUM_GROWTH: usize = 16 << 20;
 /// The growth limit in bytes for Sparkplug, where a birth may have 100,000 metrics.
 const METRICS_GROWTH: usize = 64 << 20;
-
-const MIXED_TENANTS: &str =
-    "the table cannot tell tenants apart; add --column tenant=tenant, and make it a part of any --upsert";
 
 /// The options `--decode`, `--where`, `--each` and `--body`.
 #[derive(Clone, Debug, Default)]
@@ -61,7 +59,7 @@ pub struct Part<'a> {
     /// The number of the element, from 1.
     pub number: Option<usize>,
     /// The payload for jq, once it is read.
-    payload: &'a OnceCell<Result<Val, String>>,
+    payload: &'a OnceCell<Result<Val, ContentError>>,
     element: Option<Element<'a>>,
     /// The JSON of the element, once it is needed.
     json: OnceCell<String>,
@@ -74,7 +72,7 @@ pub struct Part<'a> {
 enum Element<'a> {
     Json(Val),
     /// With its value for jq, once that is needed.
-    Metric(SparkplugTopic<'a>, Metric, OnceCell<Result<Val, String>>),
+    Metric(SparkplugTopic<'a>, Metric, OnceCell<Result<Val, ContentError>>),
 }
 
 /// What a part becomes for a target that takes bytes.
@@ -87,9 +85,12 @@ pub(crate) enum Body {
 }
 
 impl Shape {
-    pub(crate) fn new(definition: &LinkDefinition) -> Result<Self, String> {
-        let parse = |option: &str, text: &Option<String>| {
-            text.as_deref().map(Expression::parse).transpose().map_err(|why| format!("--{option}: {why}"))
+    pub(crate) fn new(definition: &LinkDefinition) -> Result<Self, DefinitionError> {
+        let parse = |option: &'static str, text: &Option<String>| {
+            text.as_deref()
+                .map(Expression::parse)
+                .transpose()
+                .map_err(|why| DefinitionError::InOption { option, why })
         };
         Ok(Self {
             condition: parse("where", &definition.condition)?,
@@ -99,11 +100,11 @@ impl Shape {
             refuses_tenants: false,
             decodes: match (&definition.decode, &definition.each) {
                 (Some(_), Some(_)) => {
-                    return Err("--decode divides a message already; leave --each out".to_owned());
+                    return Err(DefinitionError::DecodeWithEach);
                 }
                 (Some(format), None) => choice("--decode ", format, &[("sparkplug", true)])?,
                 (None, _) if definition.rebirth || definition.no_seq_check => {
-                    return Err("--rebirth and --no-seq-check need --decode sparkplug".to_owned());
+                    return Err(DefinitionError::NeedsDecode);
                 }
                 (None, _) => false,
             },
@@ -141,21 +142,21 @@ impl Shape {
     pub fn apply<T>(
         &self,
         record: &Record,
-        make: impl FnMut(&Part<'_>) -> Result<(T, usize), String>,
-    ) -> Result<(Vec<T>, usize), String> {
+        make: impl FnMut(&Part<'_>) -> Result<(T, usize), ContentError>,
+    ) -> Result<(Vec<T>, usize), ContentError> {
         if record.message.is_lost() || record.is_only_context() {
             return Ok((Vec::new(), 0));
         }
         // A fault of ours or of a library costs this message, and not the link.
         catch_unwind(AssertUnwindSafe(|| self.make_parts(record, make)))
-            .unwrap_or_else(|_| Err("the link has failed on its content".to_owned()))
+            .unwrap_or(Err(ContentError::Panicked))
     }
 
     fn make_parts<T>(
         &self,
         record: &Record,
-        mut make: impl FnMut(&Part<'_>) -> Result<(T, usize), String>,
-    ) -> Result<(Vec<T>, usize), String> {
+        mut make: impl FnMut(&Part<'_>) -> Result<(T, usize), ContentError>,
+    ) -> Result<(Vec<T>, usize), ContentError> {
         let payload = OnceCell::new();
         let part = |number, element| Part {
             record,
@@ -176,7 +177,7 @@ impl Shape {
             _ if !self.holds(&whole)? => return Ok((all, 0)),
             Some(each) => (
                 each.elements(&whole, MAXIMUM_PARTS)
-                    .map_err(|why| format!("--each: {why}"))?
+                    .map_err(|why| ContentError::InEach { why: why.into() })?
                     .into_iter()
                     .map(Element::Json)
                     .collect(),
@@ -192,32 +193,34 @@ impl Shape {
             let made = self
                 .finished(part(Some(number), Some(element)))
                 .and_then(|part| part.as_ref().map(&mut make).transpose());
-            let Some((made, bytes)) = made.map_err(|why| format!("element {number}: {why}"))? else {
+            let Some((made, bytes)) =
+                made.map_err(|why| ContentError::InElement { number, why: why.into() })?
+            else {
                 continue;
             };
             all.push(made);
             sum += bytes;
             if sum > growth + record.message.payload.len() {
-                return Err(format!("the link makes more than {growth} bytes of it"));
+                return Err(ContentError::TooMuchOutput { growth });
             }
         }
         Ok((all, sum))
     }
 
-    fn holds(&self, part: &Part<'_>) -> Result<bool, String> {
+    fn holds(&self, part: &Part<'_>) -> Result<bool, ContentError> {
         self.condition
             .as_ref()
             .map_or(Ok(true), |condition| condition.holds(part))
-            .map_err(|why| format!("--where: {why}"))
+            .map_err(|why| ContentError::InWhere { why: why.into() })
     }
 
     /// The part with its body, unless it is filtered. A string loses its quotes, and `null` is empty.
-    fn finished<'a>(&self, part: Part<'a>) -> Result<Option<Part<'a>>, String> {
+    fn finished<'a>(&self, part: Part<'a>) -> Result<Option<Part<'a>>, ContentError> {
         if self.decodes && !self.holds(&part)? {
             return Ok(None);
         }
         if self.refuses_tenants && part.record.tenant().is_some() {
-            return Err(MIXED_TENANTS.to_owned());
+            return Err(ContentError::MixedTenants);
         }
         if let Some((_, Metric { name, problem: Some(problem), .. })) = part.metric()
             && let Some(context) = &part.record.context
@@ -227,10 +230,13 @@ impl Shape {
             });
         }
         let Some(body) = &self.body else { return Ok(Some(part)) };
-        let body = body.value(&part).map_err(|why| format!("--body: {why}"))?.map(|value| match value {
-            FieldValue::Json(json) if !json.starts_with('"') => Body::Json(json),
-            other => Body::Text(other.into_text().unwrap_or_default()),
-        });
+        let body =
+            body.value(&part).map_err(|why| ContentError::InBody { why: why.into() })?.map(
+                |value| match value {
+                    FieldValue::Json(json) if !json.starts_with('"') => Body::Json(json),
+                    other => Body::Text(other.into_text().unwrap_or_default()),
+                },
+            );
         Ok(body.is_some().then_some(Part { body, ..part }))
     }
 }
@@ -282,12 +288,12 @@ impl Part<'_> {
     }
 
     /// The whole payload for jq.
-    fn message(&self) -> Result<Val, String> {
+    fn message(&self) -> Result<Val, ContentError> {
         self.payload.get_or_init(|| json::value(&self.record.message.payload)).clone()
     }
 
     /// The input of jq.
-    fn input(&self) -> Result<Val, String> {
+    fn input(&self) -> Result<Val, ContentError> {
         match &self.element {
             None => self.message(),
             Some(Element::Json(value)) => Ok(value.clone()),

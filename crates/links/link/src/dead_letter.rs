@@ -1,5 +1,7 @@
 //! A dead letter, as the cluster keeps it: the message itself, with a line of JSON before its payload.
 
+use std::fmt::Display;
+
 use bytes::Bytes;
 use quartet_broker::{Message, RelaySink, RelaySource, RelayStep, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -60,8 +62,8 @@ impl Refusal {
 
     /// For a message from which the link can make nothing.
     #[must_use]
-    pub fn unreadable(why: &str) -> Self {
-        Self::new(RefusalReason::Unreadable, why)
+    pub fn unreadable(why: impl Display) -> Self {
+        Self::new(RefusalReason::Unreadable, &why.to_string())
     }
 
     /// For a message that an operator has skipped.

@@ -4,6 +4,8 @@ use quartet_broker::{Capability, Namespace};
 
 use serde::{Deserialize, Serialize};
 
+use crate::error::{DefinitionError, InvalidName};
+
 /// Most bytes of a definition as JSON. It is written with each checkpoint.
 const MAXIMUM_BYTES: usize = 16 << 10;
 
@@ -134,13 +136,11 @@ impl LinkDefinition {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn from_json(text: &str) -> Result<Self, String> {
+    pub fn from_json(text: &str) -> Result<Self, DefinitionError> {
         if text.len() > MAXIMUM_BYTES {
-            return Err(format!(
-                "the link's definition has more than {MAXIMUM_BYTES} bytes; use wildcards, or several links"
-            ));
+            return Err(DefinitionError::TooLarge { max: MAXIMUM_BYTES });
         }
-        serde_json::from_str(text).map_err(|error| format!("the link's definition cannot be read: {error}"))
+        serde_json::from_str(text).map_err(|error| DefinitionError::Json { error })
     }
 
     /// The fields that are set, as a JSON object.
@@ -205,13 +205,11 @@ impl LinkDefinition {
 ///
 /// # Errors
 /// What a name may have. It does not repeat the text, which may be a secret by mistake.
-pub fn check_name(of: &str, name: &str) -> Result<(), String> {
+pub fn check_name(of: &str, name: &str) -> Result<(), InvalidName> {
     let is_plain = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
     if is_plain && name.len() <= LONGEST_NAME && name.starts_with(|first: char| first.is_ascii_alphanumeric())
     {
         return Ok(());
     }
-    Err(format!(
-        "the name of a {of} has 1 to {LONGEST_NAME} letters, digits, `-`, `_` and `.`, and begins with a letter or digit"
-    ))
+    Err(InvalidName { of: of.to_owned(), max: LONGEST_NAME })
 }

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use quartet_broker::{Mutants, mutant};
 
+use crate::error::Stall;
 use crate::{Refusal, RefusalReason};
 
 /// Suspects in a row after which a link pauses, so that a broken target is not flooded.
 const FIRST_PATIENCE: usize = 8;
-/// The patience doubles with each pause, up to 256. If no witness is among so many, an operator has to skip messages.
+/// The patience doubles with each pause, up to 256. If so many fail in a row, an operator has to skip messages.
 const DOUBLINGS: u32 = 5;
 
 /// A target has not taken a message.
@@ -42,7 +43,7 @@ pub enum Hint {
     /// Either the target or the message.
     Open,
     /// The message: a value does not fit its column, or the topic is denied. If no later message comes, one such message becomes a dead
-    /// letter without a witness. The next one does not, until a message has succeeded.
+    /// letter without a later success. The next one does not, until a message has succeeded.
     Message,
 }
 
@@ -99,10 +100,10 @@ impl Rejection {
 pub(crate) struct Suspects {
     waiting: BTreeMap<u64, Rejection>,
     /// A later message has succeeded, so these get their last try.
-    witnessed: BTreeMap<u64, Rejection>,
+    on_last_try: BTreeMap<u64, Rejection>,
     /// Pauses since the last success.
     pauses: u32,
-    /// Whether a message became a dead letter without a witness since the last success.
+    /// Whether a message became a dead letter without a later success since the last success.
     has_guessed: bool,
     pub(crate) mutants: Mutants,
 }
@@ -110,7 +111,7 @@ pub(crate) struct Suspects {
 impl Suspects {
     /// A message has failed alone. Returns the verdict if it is at fault.
     pub(crate) fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
-        if self.witnessed.remove(&position).is_some() || mutant!(self.mutants, BlamedWithoutWitness) {
+        if self.on_last_try.remove(&position).is_some() || mutant!(self.mutants, BlamedWithoutWitness) {
             return Some(rejection.into_refusal());
         }
         self.waiting.insert(position, rejection);
@@ -125,30 +126,30 @@ impl Suspects {
             return false;
         }
         let later = self.waiting.split_off(&position);
-        self.witnessed.extend(std::mem::replace(&mut self.waiting, later));
+        self.on_last_try.extend(std::mem::replace(&mut self.waiting, later));
         true
     }
 
-    /// Gives a message its last tries without a witness.
+    /// Gives a message its last tries without a later success.
     pub(crate) fn accuse(&mut self, position: u64, rejection: Rejection) {
-        self.witnessed.insert(position, rejection);
+        self.on_last_try.insert(position, rejection);
     }
 
     pub(crate) fn forget(&mut self, position: u64) {
         self.waiting.remove(&position);
-        self.witnessed.remove(&position);
+        self.on_last_try.remove(&position);
     }
 
-    /// Whether this message waits for a witness, and must not be sent.
+    /// Whether this message waits for a later success, and must not be sent.
     pub(crate) fn waits(&self, position: u64) -> bool {
         self.waiting.contains_key(&position)
     }
 
     pub(crate) fn has_last_try(&self, position: u64) -> bool {
-        self.witnessed.contains_key(&position)
+        self.on_last_try.contains_key(&position)
     }
 
-    /// The first one that waits for a witness.
+    /// The first one that waits for a later success.
     pub(crate) fn first(&self) -> Option<(u64, &Rejection)> {
         self.waiting.first_key_value().map(|(position, rejection)| (*position, rejection))
     }
@@ -181,19 +182,16 @@ impl Suspects {
     pub(crate) fn pause(&mut self) {
         self.pauses += u32::from(!self.waiting.is_empty());
         self.waiting.clear();
-        self.witnessed.clear();
+        self.on_last_try.clear();
     }
 
     /// Why the link stands still, if it has suspects.
-    pub(crate) fn explain(&self) -> Option<String> {
-        let ((position, Rejection { answer, .. }), count) = (self.first()?, self.len());
-        let others = if count == 1 {
-            "no later message has come".to_owned()
-        } else {
-            format!("all {count} messages that were tried fail")
-        };
-        Some(format!(
-            "{answer} (position {position}), and {others}; fix the target, or pass the message with quartet link skip"
-        ))
+    pub(crate) fn explain(&self) -> Option<Stall> {
+        let (position, rejection) = self.first()?;
+        let answer = rejection.answer.clone();
+        Some(match self.len() {
+            1 => Stall::OneSuspect { answer, position },
+            count => Stall::AllFail { answer, position, count },
+        })
     }
 }

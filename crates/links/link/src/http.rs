@@ -8,6 +8,7 @@ use quartet_packet::PublishProperty;
 use serde_json::json;
 
 use crate::content::Body;
+use crate::error::{ContentError, DefinitionError, UrlError};
 use crate::local::with_body;
 use crate::message_json::MessageJson;
 use crate::url::choice;
@@ -64,9 +65,9 @@ pub struct HttpRequest {
 }
 
 impl HttpPlan {
-    pub(crate) fn new(definition: &LinkDefinition, url: &TargetUrl) -> Result<Self, String> {
+    pub(crate) fn new(definition: &LinkDefinition, url: &TargetUrl) -> Result<Self, DefinitionError> {
         if url.hosts.len() > 1 {
-            return Err("an HTTP target has one host".to_owned());
+            return Err(UrlError::SeveralHttpHosts.into());
         }
         let formats = [("batch", Format::Batch), ("single", Format::Single), ("lines", Format::Lines)];
         let format =
@@ -80,11 +81,11 @@ impl HttpPlan {
         let headers = pairs(&definition.headers, "HEADER=VALUE")?
             .into_iter()
             .map(|(name, value)| Ok((name, Template::parse(&value)?)));
-        let headers: Vec<_> = headers.collect::<Result<_, String>>()?;
+        let headers: Vec<_> = headers.collect::<Result<_, DefinitionError>>()?;
         if let Some((name, _)) =
             headers.iter().find(|(name, _)| OWN_HEADERS.contains(&&*name.to_ascii_lowercase()))
         {
-            return Err(format!("the link sets the header {name} itself"));
+            return Err(DefinitionError::ReservedHeader { name: name.clone() });
         }
         let has_fields =
             path.constant().is_none() || headers.iter().any(|(_, value)| value.constant().is_none());
@@ -94,13 +95,13 @@ impl HttpPlan {
             Format::Batch
         });
         if has_fields && format != Format::Single {
-            return Err("fields in the URL or a header need --format single".to_owned());
+            return Err(DefinitionError::FieldsNeedSingleFormat);
         }
         if definition.url_secret.is_some() && url.request_path() != "/" {
-            return Err("with --url-secret, --to has only the host of that URL".to_owned());
+            return Err(DefinitionError::PathWithUrlSecret);
         }
         if definition.content_type.as_deref().is_some_and(|text| !is_plain(text)) {
-            return Err("--content-type has only ASCII, on one line".to_owned());
+            return Err(DefinitionError::InvalidContentType);
         }
         let secret_headers = pairs(&definition.header_secrets, "HEADER=SECRET, with the name of a secret")?;
         secret_headers.iter().try_for_each(|(_, secret)| check_name("secret", secret))?;
@@ -124,11 +125,9 @@ impl HttpPlan {
     }
 
     /// Refuses a field of tenants that would stay in the URL as text.
-    pub(crate) fn check_new(&self) -> Result<(), String> {
+    pub(crate) fn check_new(&self) -> Result<(), DefinitionError> {
         match self.path.constant().map(Template::parse) {
-            Some(Ok(path)) if path.reads_tenant() => {
-                Err("a field of tenants in the URL needs --format single; add that".to_owned())
-            }
+            Some(Ok(path)) if path.reads_tenant() => Err(DefinitionError::TenantFieldNeedsSingleFormat),
             _ => Ok(()),
         }
     }
@@ -137,7 +136,7 @@ impl HttpPlan {
     ///
     /// # Errors
     /// Why the message is unreadable.
-    pub fn share(&self, part: &Part<'_>, stream: &str) -> Result<(HttpRequest, usize), String> {
+    pub fn share(&self, part: &Part<'_>, stream: &str) -> Result<(HttpRequest, usize), ContentError> {
         let (record, body) = (part.record, part.body());
         let first = format!(
             "{}{}",
@@ -172,7 +171,7 @@ impl HttpPlan {
                 .chain(self.path.constant().is_none().then_some(path.len()))
         };
         if lengths().max() > Some(LONGEST_FILLED) {
-            return Err(format!("the URL or a header would have more than {LONGEST_FILLED} bytes"));
+            return Err(ContentError::UrlOrHeaderTooLong { max: LONGEST_FILLED });
         }
         let size = body.len() + lengths().sum::<usize>();
         Ok((HttpRequest { path, headers, body, first }, size))
@@ -232,27 +231,27 @@ impl HttpPlan {
     }
 }
 
-fn pairs(texts: &[String], form: &str) -> Result<Vec<(String, String)>, String> {
+fn pairs(texts: &[String], form: &'static str) -> Result<Vec<(String, String)>, DefinitionError> {
     let pair = |text: &String| match text.split_once('=') {
         Some((name, value)) if check_name("header", name).is_ok() => Ok((name.to_owned(), value.to_owned())),
-        _ => Err(format!("write a header as {form}")),
+        _ => Err(DefinitionError::HeaderSyntax { form }),
     };
     texts.iter().map(pair).collect()
 }
 
 /// One line with its end. A second one would be a message that nobody has published.
-fn line(body: &[u8]) -> Result<Bytes, String> {
+fn line(body: &[u8]) -> Result<Bytes, ContentError> {
     let text = body.strip_suffix(b"\n").map_or(body, |text| text.strip_suffix(b"\r").unwrap_or(text));
     if text.contains(&b'\n') || text.contains(&b'\r') {
-        return Err("it has several lines; use --format single, or --body tojson".to_owned());
+        return Err(ContentError::SeveralLines);
     }
     Ok([text, b"\n"].concat().into())
 }
 
 /// A value is one segment of a path, or one value of a query. Only the whole topic keeps its slashes.
-fn in_url(field: &Field, value: &str) -> Result<String, String> {
+fn in_url(field: &Field, value: &str) -> Result<String, ContentError> {
     let segment = |text: &str| match text {
-        "." | ".." => Err(format!("{text:?} would change the path of the URL")),
+        "." | ".." => Err(ContentError::DotSegment { text: text.to_owned() }),
         _ => Ok(utf8_percent_encode(text, ESCAPED).to_string()),
     };
     match field {

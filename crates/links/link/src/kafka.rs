@@ -9,6 +9,7 @@ use bytes::Bytes;
 use quartet_broker::{Message, text_digest};
 use quartet_packet::{PublishProperties, PublishProperty, QoS, Topic, Utf8String};
 
+use crate::error::{ContentError, DefinitionError, UrlError};
 use crate::local::{LocalPlan, with_body};
 use crate::url::choice;
 use crate::{LinkDefinition, Part, TargetUrl, Template};
@@ -65,7 +66,11 @@ pub struct KafkaRecord {
 }
 
 impl KafkaPlan {
-    pub(crate) fn new(name: &str, definition: &LinkDefinition, url: &TargetUrl) -> Result<Self, String> {
+    pub(crate) fn new(
+        name: &str,
+        definition: &LinkDefinition,
+        url: &TargetUrl,
+    ) -> Result<Self, DefinitionError> {
         let topic = Template::parse(definition.kafka_topic.as_deref().unwrap_or(name))?;
         // Otherwise publishers could choose any topic, or a name that Kafka does not allow.
         if !topic
@@ -73,7 +78,7 @@ impl KafkaPlan {
             .next()
             .is_some_and(|first| first.starts_with(|letter: char| letter.is_ascii_alphanumeric()))
         {
-            return Err("the Kafka topic must begin with a letter or digit, as in plant.{topic.2}".to_owned());
+            return Err(DefinitionError::KafkaTopicStart);
         }
         topic.texts().try_for_each(check_characters)?;
         let codecs = ["none", "gzip", "snappy", "lz4", "zstd"].map(|codec| (codec, codec));
@@ -99,7 +104,7 @@ impl KafkaPlan {
     ///
     /// # Errors
     /// Why the message is unreadable.
-    pub fn record(&self, part: &Part<'_>) -> Result<(KafkaRecord, usize), String> {
+    pub fn record(&self, part: &Part<'_>) -> Result<(KafkaRecord, usize), ContentError> {
         let plain =
             self.topic.fill(part, |value| value.replace(|letter| !is_topic_character(letter), "_"))?;
         let (topic, escaped_topic) = match self.topic.constant() {
@@ -184,16 +189,13 @@ fn is_topic_character(letter: char) -> bool {
     letter.is_ascii_alphanumeric() || "._-".contains(letter)
 }
 
-fn check_characters(text: &str) -> Result<(), String> {
-    text.chars()
-        .all(is_topic_character)
-        .then_some(())
-        .ok_or_else(|| "a Kafka topic has letters, digits, `.`, `_` and `-`".to_owned())
+fn check_characters(text: &str) -> Result<(), DefinitionError> {
+    text.chars().all(is_topic_character).then_some(()).ok_or(DefinitionError::KafkaTopicCharacters)
 }
 
-fn sasl(url: &TargetUrl) -> Result<&'static str, String> {
+fn sasl(url: &TargetUrl) -> Result<&'static str, UrlError> {
     if !url.path.is_empty() {
-        return Err("Kafka's URL has no path; name the topic with --kafka-topic".to_owned());
+        return Err(UrlError::KafkaPath);
     }
     let mechanisms =
         [("plain", "PLAIN"), ("scram-sha-256", "SCRAM-SHA-256"), ("scram-sha-512", "SCRAM-SHA-512")];
@@ -201,7 +203,11 @@ fn sasl(url: &TargetUrl) -> Result<&'static str, String> {
 }
 
 impl KafkaSourcePlan {
-    pub(crate) fn new(name: &str, definition: &LinkDefinition, url: &TargetUrl) -> Result<Self, String> {
+    pub(crate) fn new(
+        name: &str,
+        definition: &LinkDefinition,
+        url: &TargetUrl,
+    ) -> Result<Self, DefinitionError> {
         let mut topics: Vec<_> =
             definition.kafka_topic.as_deref().unwrap_or(name).split(',').map(str::to_owned).collect();
         topics.sort();

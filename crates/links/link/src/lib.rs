@@ -13,6 +13,7 @@ mod batches;
 mod content;
 mod dead_letter;
 mod definition;
+pub mod error;
 mod fault;
 pub mod http;
 pub mod kafka;

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use quartet_broker::{Message, PublishedBy};
 use quartet_packet::sparkplug::is_of_broker;
-use quartet_packet::{QoS, RESERVED_LEVELS, Topic};
+use quartet_packet::{QoS, Topic};
 
 use crate::content::{Body, MAXIMUM_PARTS};
+use crate::error::{ContentError, DefinitionError, TopicError};
 use crate::kafka::KEY_PROPERTY;
 use crate::{Field, LinkDefinition, Record, Shape, Template};
 
@@ -21,15 +22,15 @@ pub struct LocalPlan {
 }
 
 impl LocalPlan {
-    pub(crate) fn republishing(definition: &LinkDefinition) -> Result<Self, String> {
-        let topic =
-            definition.topic.as_deref().ok_or("a link to local:// needs --topic, as in alarms/{topic.2}")?;
+    pub(crate) fn republishing(definition: &LinkDefinition) -> Result<Self, DefinitionError> {
+        let topic = definition.topic.as_deref().ok_or(DefinitionError::NoTopic)?;
         Ok(Self { republishes: true, ..Self::new(topic, definition)? })
     }
 
-    pub(crate) fn new(topic: &str, definition: &LinkDefinition) -> Result<Self, String> {
+    pub(crate) fn new(topic: &str, definition: &LinkDefinition) -> Result<Self, DefinitionError> {
         let topic = Template::parse(topic)?;
-        check_topic(&topic.texts().collect::<Vec<_>>().join("x")).map_err(|why| format!("--topic: {why}"))?;
+        check_topic(&topic.texts().collect::<Vec<_>>().join("x"))
+            .map_err(|why| DefinitionError::InvalidTopic { why })?;
         Ok(Self {
             topic,
             maximum_qos: maximum_qos(definition)?,
@@ -67,7 +68,7 @@ impl LocalPlan {
     ///
     /// # Errors
     /// Why the record is unreadable.
-    pub fn messages(&self, shape: &Shape, record: &Record) -> Result<(Vec<Message>, usize), String> {
+    pub fn messages(&self, shape: &Shape, record: &Record) -> Result<(Vec<Message>, usize), ContentError> {
         let original = &*record.message;
         let by = original.published_by.as_deref().cloned().unwrap_or_default();
         // A certificate has that mark too. A decoding link writes only those that were there before it.
@@ -81,11 +82,11 @@ impl LocalPlan {
         shape.apply(record, |part| {
             made += 1;
             if made > MAXIMUM_PARTS {
-                return Err(format!("one message becomes at most {MAXIMUM_PARTS} here"));
+                return Err(ContentError::TooManyMessages { max: MAXIMUM_PARTS });
             }
             let topic = self.topic.fill_all(part, |field, value| {
                 match value.contains('/') && !self.has_levels(field) {
-                    true => Err(format!("{value:?} has a `/`, and would become several levels")),
+                    true => Err(ContentError::SlashInLevel { value }),
                     false => Ok(value),
                 }
             })?;
@@ -123,15 +124,13 @@ pub(crate) fn with_body(record: &Record, body: Body) -> Message {
     Message { properties, payload: body.into_bytes(), ..message }
 }
 
-pub(crate) fn maximum_qos(definition: &LinkDefinition) -> Result<QoS, String> {
-    QoS::from_u8(definition.maximum_qos.unwrap_or(2)).ok_or_else(|| "--maximum-qos is 0, 1 or 2".to_owned())
+pub(crate) fn maximum_qos(definition: &LinkDefinition) -> Result<QoS, DefinitionError> {
+    QoS::from_u8(definition.maximum_qos.unwrap_or(2)).ok_or(DefinitionError::InvalidQos)
 }
 
-fn check_topic(text: &str) -> Result<Topic, String> {
+fn check_topic(text: &str) -> Result<Topic, TopicError> {
     match Topic::try_from(text) {
-        Ok(topic) if topic.is_reserved() => {
-            Err(format!("topics that begin with {RESERVED_LEVELS} belong to the cluster"))
-        }
-        topic => topic.map_err(|problem| format!("{text:?} is no topic: {problem}")),
+        Ok(topic) if topic.is_reserved() => Err(TopicError::Reserved),
+        topic => topic.map_err(|problem| TopicError::Invalid { text: text.to_owned(), problem }),
     }
 }

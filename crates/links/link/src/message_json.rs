@@ -9,6 +9,8 @@ use quartet_broker::Message;
 use quartet_packet::{PublishProperties, PublishProperty, QoS, Topic, Utf8String};
 use serde::{Deserialize, Serialize};
 
+use crate::error::MessageError;
+
 /// A message.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -85,11 +87,11 @@ impl MessageJson {
     ///
     /// # Errors
     /// It is missing, given twice, or not Base64.
-    pub fn take_payload(&mut self) -> Result<Bytes, String> {
+    pub fn take_payload(&mut self) -> Result<Bytes, MessageError> {
         match (self.payload.take(), self.payload_base64.take()) {
             (Some(text), None) => Ok(text.into()),
             (None, Some(encoded)) => binary("payload_base64", &encoded),
-            _ => Err("give either payload or payload_base64".to_owned()),
+            _ => Err(MessageError::NeedsOnePayload),
         }
     }
 
@@ -97,14 +99,14 @@ impl MessageJson {
     ///
     /// # Errors
     /// The field that MQTT does not allow, and why.
-    pub fn into_message(mut self) -> Result<Message, String> {
+    pub fn into_message(mut self) -> Result<Message, MessageError> {
         let payload = self.take_payload()?;
         if self.properties.payload_is_utf8 == Some(true) && str::from_utf8(&payload).is_err() {
-            return Err("payload_is_utf8 is true, and the payload is not UTF-8".to_owned());
+            return Err(MessageError::PayloadNotUtf8);
         }
         Ok(Message {
             topic: topic("topic", &self.topic)?,
-            qos: QoS::from_u8(self.qos.unwrap_or(2)).ok_or("qos is 0, 1 or 2")?,
+            qos: QoS::from_u8(self.qos.unwrap_or(2)).ok_or(MessageError::InvalidQos)?,
             retain: self.retain,
             message_expiry: self.properties.message_expiry,
             properties: self.properties.into_properties()?,
@@ -116,9 +118,10 @@ impl MessageJson {
 }
 
 impl PropertiesJson {
-    fn into_properties(self) -> Result<PublishProperties, String> {
-        let string =
-            |text: String| Utf8String::try_from(text).map_err(|problem| format!("properties: {problem}"));
+    fn into_properties(self) -> Result<PublishProperties, MessageError> {
+        let string = |text: String| {
+            Utf8String::try_from(text).map_err(|problem| MessageError::PropertyText { problem })
+        };
         let mut all = Vec::from_iter(self.payload_is_utf8.map(PublishProperty::PayloadFormatIndicator));
         all.extend(self.content_type.map(string).transpose()?.map(PublishProperty::ContentType));
         if let Some(text) = self.response_topic {
@@ -130,14 +133,14 @@ impl PropertiesJson {
         for (name, value) in self.user {
             all.push(PublishProperty::UserProperty(string(name)?, string(value)?));
         }
-        PublishProperties::new(all).map_err(|problem| format!("properties: {problem}"))
+        PublishProperties::new(all).map_err(|problem| MessageError::Properties { problem })
     }
 }
 
-fn topic(field: &str, text: &str) -> Result<Topic, String> {
-    Topic::try_from(text).map_err(|problem| format!("{field}: {problem}"))
+fn topic(field: &'static str, text: &str) -> Result<Topic, MessageError> {
+    Topic::try_from(text).map_err(|problem| MessageError::InvalidTopic { field, problem })
 }
 
-fn binary(field: &str, text: &str) -> Result<Bytes, String> {
-    STANDARD.decode(text).map(Bytes::from).map_err(|error| format!("{field} is not Base64: {error}"))
+fn binary(field: &'static str, text: &str) -> Result<Bytes, MessageError> {
+    STANDARD.decode(text).map(Bytes::from).map_err(|error| MessageError::NotBase64 { field, error })
 }

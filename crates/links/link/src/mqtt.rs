@@ -1,5 +1,6 @@
 //! A link to another broker: its plan, and the handshakes of its connections.
 
+mod awaited;
 mod bridge;
 mod outgoing;
 mod remote_filters;
@@ -7,9 +8,11 @@ mod remote_filters;
 use quartet_broker::Message;
 use quartet_packet::{QoS, Topic, TopicFilter, Utf8String, Version};
 
+use crate::error::{ContentError, DefinitionError, UrlError};
 use crate::local::{maximum_qos, with_body};
 use crate::plan::filters;
 use crate::{LinkDefinition, Record, Shape, TargetUrl};
+pub use awaited::Awaited;
 pub use bridge::{Bridge, BridgeCommand, BridgeOutput};
 pub use outgoing::BridgeHistory;
 use remote_filters::disjoint;
@@ -38,32 +41,32 @@ pub struct MqttPlan {
 }
 
 impl MqttPlan {
-    pub(crate) fn new(definition: &LinkDefinition, url: &TargetUrl) -> Result<Self, String> {
+    pub(crate) fn new(definition: &LinkDefinition, url: &TargetUrl) -> Result<Self, DefinitionError> {
         if !url.path.is_empty() && !url.websocket {
-            return Err("a broker's URL has no path; a prefix for topics is --remote-prefix".to_owned());
+            return Err(UrlError::MqttPath.into());
         }
         if definition
             .client_id
             .as_deref()
             .is_some_and(|id| id.is_empty() || Utf8String::try_from(id).is_err())
         {
-            return Err("the client id is empty or no MQTT string".to_owned());
+            return Err(DefinitionError::InvalidClientId);
         }
         let prefix = |prefix: &Option<String>| match prefix {
             Some(text) if Topic::try_from(text.as_str()).is_err() || !text.ends_with('/') => {
-                Err(format!("the prefix {text:?} must end with `/` and have no wildcards"))
+                Err(DefinitionError::InvalidPrefix { text: text.clone() })
             }
             _ => Ok(prefix.clone().unwrap_or_default()),
         };
         let remote_filters = filters(&definition.remote_filters, definition.remote_prefix.as_deref())?;
         if definition.alpn.as_ref().is_some_and(|protocol| !(1..=255).contains(&protocol.len())) {
-            return Err("--alpn has 1 to 255 bytes".to_owned());
+            return Err(DefinitionError::InvalidAlpn);
         }
         let state_topic = definition.state_topic.as_deref().map(Topic::try_from).transpose();
         Ok(Self {
             maximum_qos: maximum_qos(definition)?,
             retains: !definition.no_retain,
-            state_topic: state_topic.map_err(|problem| format!("--state-topic is no topic: {problem}"))?,
+            state_topic: state_topic.map_err(|problem| DefinitionError::InvalidStateTopic { problem })?,
             subscriptions: disjoint(&remote_filters),
             retired: filters(&definition.retired_filters, None)?,
             version: url
@@ -79,12 +82,12 @@ impl MqttPlan {
     ///
     /// # Errors
     /// Why the record is unreadable.
-    pub fn message(&self, shape: &Shape, record: &Record) -> Result<Option<Message>, String> {
+    pub fn message(&self, shape: &Shape, record: &Record) -> Result<Option<Message>, ContentError> {
         let shape = if self.retains { shape.for_retaining(record) } else { shape };
         let Some(body) = shape.apply(record, |part| Ok((part.body(), 0)))?.0.pop() else { return Ok(None) };
         let message = with_body(record, body);
         let topic = with_prefix(&message.topic, &self.local_prefix, &self.remote_prefix)
-            .ok_or("it has no valid topic with the remote prefix")?;
+            .ok_or(ContentError::InvalidRemoteTopic)?;
         Ok(Some(Message {
             topic,
             qos: message.qos.min(self.maximum_qos),

@@ -6,6 +6,7 @@ use quartet_broker::Capability;
 use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 
 use crate::content::Expression;
+use crate::error::DefinitionError;
 use crate::http::{Format, HttpPlan};
 use crate::kafka::{KafkaPlan, KafkaSourcePlan};
 use crate::local::LocalPlan;
@@ -73,18 +74,14 @@ impl LinkPlan {
     ///
     /// # Errors
     /// The first fault, in one line.
-    pub fn new(name: &str, definition: LinkDefinition) -> Result<Self, String> {
+    pub fn new(name: &str, definition: LinkDefinition) -> Result<Self, DefinitionError> {
         check_name("link", name)?;
         let url = TargetUrl::parse(definition.from.as_ref().unwrap_or(&definition.to))?;
-        let kind =
-            match (&definition.from, url.scheme) {
-                (None, scheme) => scheme,
-                (Some(_), "kafka") if definition.to.is_empty() => "from",
-                (Some(_), _) => return Err(
-                    "--from takes the place of --to, and only for Kafka; for a broker, use --remote-filter"
-                        .to_owned(),
-                ),
-            };
+        let kind = match (&definition.from, url.scheme) {
+            (None, scheme) => scheme,
+            (Some(_), "kafka") if definition.to.is_empty() => "from",
+            (Some(_), _) => return Err(DefinitionError::MisusedFrom),
+        };
         check_options(&definition, kind)?;
         let (target, usual_batch) = match kind {
             "postgresql" => {
@@ -99,11 +96,11 @@ impl LinkPlan {
         check_secrets(&definition, &url)?;
         check_stream(&definition)?;
         if definition.filters.is_empty() && definition.remote_filters.is_empty() && kind != "from" {
-            return Err("the link would carry nothing; name its topics with --filter".to_owned());
+            return Err(DefinitionError::NoFilter);
         }
         let batch = definition.batch.unwrap_or(usual_batch);
         if !(1..=LARGEST_BATCH).contains(&batch) {
-            return Err(format!("a batch has 1 to {LARGEST_BATCH} messages"));
+            return Err(DefinitionError::BatchSize { max: LARGEST_BATCH });
         }
         let filters = filters(&definition.filters, definition.local_prefix.as_deref())?;
         let mut shape = Shape::new(&definition)?;
@@ -127,7 +124,7 @@ impl LinkPlan {
     ///
     /// # Errors
     /// What to write instead.
-    pub fn check_new(&self) -> Result<(), String> {
+    pub fn check_new(&self) -> Result<(), DefinitionError> {
         if let TargetPlan::Http(plan) = &self.target {
             plan.check_new()?;
         }
@@ -135,7 +132,7 @@ impl LinkPlan {
         let of_columns = columns.iter().filter_map(|column| {
             if let Field::Jq(expression) = &column.field { Some(expression) } else { None }
         });
-        self.shape.expressions().chain(of_columns).try_for_each(Expression::check_new)
+        Ok(self.shape.expressions().chain(of_columns).try_for_each(Expression::check_new)?)
     }
 
     /// Whether a field or an expression depends on a message's tenant. A node of 0.5.0 cannot run such a link.
@@ -223,7 +220,7 @@ pub(crate) const BRIDGED: SubscriptionOptions = SubscriptionOptions {
 };
 
 /// Refuses options of other kinds of targets.
-fn check_options(definition: &LinkDefinition, kind: &str) -> Result<(), String> {
+fn check_options(definition: &LinkDefinition, kind: &str) -> Result<(), DefinitionError> {
     let fits = |option: &str| match option {
         "table" | "columns" | "upsert" | "time_zone" => kind == "postgresql",
         "kafka_topic" => matches!(kind, "kafka" | "from"),
@@ -243,42 +240,38 @@ fn check_options(definition: &LinkDefinition, kind: &str) -> Result<(), String> 
     };
     let link = if kind == "from" { "from kafka".to_owned() } else { format!("to {kind}") };
     match definition.fields().keys().find(|option| !fits(option)) {
-        Some(option) => Err(format!("a link {link}:// has no {}; leave that out", option.replace('_', " "))),
+        Some(option) => Err(DefinitionError::ForeignOption { link, option: option.replace('_', " ") }),
         None => Ok(()),
     }
 }
 
-fn linger(definition: &LinkDefinition, target: &TargetPlan) -> Result<Duration, String> {
+fn linger(definition: &LinkDefinition, target: &TargetPlan) -> Result<Duration, DefinitionError> {
     match (definition.linger.as_deref().map(humantime::parse_duration), target) {
         (None, _) => Ok(Duration::ZERO),
         (_, TargetPlan::Http(http)) if http.format == Format::Single => {
-            Err("--linger needs batches; add --format lines or --format batch".to_owned())
+            Err(DefinitionError::LingerWithoutBatches)
         }
         (Some(Ok(linger)), _) if linger <= LONGEST_LINGER => Ok(linger),
-        _ => Err(format!("--linger is a time such as 500ms, and {}s at most", LONGEST_LINGER.as_secs())),
+        _ => Err(DefinitionError::InvalidLinger { max_seconds: LONGEST_LINGER.as_secs() }),
     }
 }
 
-fn patience(text: &str) -> Result<Duration, String> {
+fn patience(text: &str) -> Result<Duration, DefinitionError> {
     let time = humantime::parse_duration(text).ok().filter(|time| *time <= LONGEST_PATIENCE);
-    time.ok_or_else(|| "--patience is a time such as 15min, and 30d at most".to_owned())
+    time.ok_or(DefinitionError::InvalidPatience)
 }
 
-fn check_stream(definition: &LinkDefinition) -> Result<(), String> {
+fn check_stream(definition: &LinkDefinition) -> Result<(), DefinitionError> {
     match &definition.from_stream {
-        None if definition.since.is_some() => {
-            Err("--since is a place in a stream; name that with --stream".to_owned())
-        }
+        None if definition.since.is_some() => Err(DefinitionError::SinceWithoutStream),
         // Each filter would go through the past on its own, so a message could come twice.
-        Some(_) if definition.filters.len() != 1 => {
-            Err("a link that reads a stream has one --filter; '#' takes all of it".to_owned())
-        }
-        Some(name) => check_name("stream", definition.stream_of_tenant().map_or(name, |(_, own)| own)),
+        Some(_) if definition.filters.len() != 1 => Err(DefinitionError::StreamNeedsOneFilter),
+        Some(name) => Ok(check_name("stream", definition.stream_of_tenant().map_or(name, |(_, own)| own))?),
         None => Ok(()),
     }
 }
 
-fn check_secrets(definition: &LinkDefinition, url: &TargetUrl) -> Result<(), String> {
+fn check_secrets(definition: &LinkDefinition, url: &TargetUrl) -> Result<(), DefinitionError> {
     let LinkDefinition { password_secret, authority_secret, certificate_secret, key_secret, .. } = definition;
     for secret in [password_secret, authority_secret, certificate_secret, key_secret, &definition.url_secret]
         .into_iter()
@@ -287,40 +280,33 @@ fn check_secrets(definition: &LinkDefinition, url: &TargetUrl) -> Result<(), Str
         check_name("secret", secret)?;
     }
     if certificate_secret.is_some() != key_secret.is_some() {
-        return Err("--certificate-secret and --key-secret belong together; give both".to_owned());
+        return Err(DefinitionError::UnpairedCertificate);
     }
     if (authority_secret.is_some() || key_secret.is_some() || definition.alpn.is_some())
         && !url.tls
         && url.scheme != "postgresql"
     {
-        return Err(format!(
-            "certificates and ALPN need TLS; write {}s://",
-            if url.websocket { "ws" } else { url.scheme }
-        ));
+        return Err(DefinitionError::NeedsTls { scheme: if url.websocket { "ws" } else { url.scheme } });
     }
     match (url.scheme, &url.user, password_secret) {
-        ("kafka" | "mqtt", None, Some(_)) => {
-            Err("a password needs a user; write USER@ before the host".to_owned())
-        }
-        ("kafka" | "http", Some(_), None) => {
-            Err("the user needs a password; name it with --password-secret".to_owned())
-        }
+        ("kafka" | "mqtt", None, Some(_)) => Err(DefinitionError::PasswordWithoutUser),
+        ("kafka" | "http", Some(_), None) => Err(DefinitionError::UserWithoutPassword),
         _ => Ok(()),
     }
 }
 
-pub(crate) fn filters(texts: &[String], prefix: Option<&str>) -> Result<Vec<TopicFilter>, String> {
+pub(crate) fn filters(texts: &[String], prefix: Option<&str>) -> Result<Vec<TopicFilter>, DefinitionError> {
     if texts.len() > MAXIMUM_FILTERS {
-        return Err(format!("a link has at most {MAXIMUM_FILTERS} filters; use wildcards, or several links"));
+        return Err(DefinitionError::TooManyFilters { max: MAXIMUM_FILTERS });
     }
     let filter = |text: &String| match (TopicFilter::try_from(text.as_str()), prefix) {
-        (Err(problem), _) => Err(format!("{text:?} is no topic filter: {problem}")),
+        (Err(problem), _) => Err(DefinitionError::InvalidFilter { text: text.clone(), problem }),
         (Ok(filter), _) if filter.is_shared() => {
-            Err(format!("{text:?}: a link cannot share a subscription; write {:?}", filter.pattern()))
+            Err(DefinitionError::SharedFilter { text: text.clone(), pattern: filter.pattern().to_owned() })
         }
         // The prefix without its `/` is a single topic that gets another name.
         (_, Some(prefix)) if !text.starts_with(prefix) && prefix.strip_suffix('/') != Some(text) => {
-            Err(format!("the filter {text:?} must begin with its prefix {prefix:?}"))
+            Err(DefinitionError::FilterOutsidePrefix { text: text.clone(), prefix: prefix.to_owned() })
         }
         (Ok(filter), _) => Ok(filter),
     };

@@ -5,6 +5,7 @@ mod connection;
 mod decimal;
 mod value;
 
+use crate::error::{DefinitionError, TableError};
 use crate::{Field, LinkDefinition, TargetUrl, sparkplug};
 pub use column::Column;
 use column::check_identifier;
@@ -32,7 +33,11 @@ pub struct PostgresPlan {
 }
 
 impl PostgresPlan {
-    pub(crate) fn new(name: &str, definition: &LinkDefinition, url: &TargetUrl) -> Result<Self, String> {
+    pub(crate) fn new(
+        name: &str,
+        definition: &LinkDefinition,
+        url: &TargetUrl,
+    ) -> Result<Self, DefinitionError> {
         let connection = ConnectionPlan::new(url, definition.authority_secret.is_some())?;
         let whole = definition.table.clone().unwrap_or_else(|| name.to_lowercase().replace(['-', '.'], "_"));
         let (schema, table) = whole
@@ -60,7 +65,7 @@ impl PostgresPlan {
         if let Some(key) =
             upsert.iter().find(|key| *key != "topic" && columns.iter().all(|column| column.name != **key))
         {
-            return Err(format!("--upsert names {key:?}, which is neither topic nor a --column of the link"));
+            return Err(TableError::UnknownKey { key: key.clone() }.into());
         }
         definition.time_zone.iter().try_for_each(|zone| check_identifier(zone, LONGEST_TABLE))?;
         Ok(Self { connection, schema, table, columns, upsert, has_metrics })

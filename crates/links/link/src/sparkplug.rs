@@ -25,23 +25,24 @@ pub use births::{Births, Drops, WantedCertificate};
 pub(crate) use carried::with_birth;
 pub(crate) use columns::COLUMNS;
 pub use columns::{MetricField, STATE_COLUMNS};
-pub use context::Context;
+pub use context::{Context, UnknownBirth};
 pub use scope::Scope;
 
 use crate::Record;
+use crate::error::ContentError;
 
 /// The metrics of a record. If the target `shows_deaths`, one without metrics gets a nameless one.
 pub(crate) fn metrics(
     record: &Record,
     shows_deaths: bool,
-) -> Result<impl Iterator<Item = (SparkplugTopic<'_>, Metric)>, String> {
+) -> Result<impl Iterator<Item = (SparkplugTopic<'_>, Metric)>, ContentError> {
     let (Message { topic, payload, .. }, unknown) = (&*record.message, Context::default());
     let context = record.context.as_deref().unwrap_or(&unknown);
     let parsed = record.sparkplug().filter(|_| context.is_late || !topic.is_dollar());
     let mut metrics = match (parsed, context.doubt) {
         (None, _) if is_host_state(record.tenant_topic().as_str()) || is_of_broker(topic) => Vec::new(),
-        (None, _) => return Err("its topic is not spBv1.0/GROUP/KIND/NODE[/DEVICE]".to_owned()),
-        (Some(topic), Some(doubt)) => return Err(doubt.explain(topic)),
+        (None, _) => return Err(ContentError::NotSparkplugTopic),
+        (Some(topic), Some(doubt)) => return Err(UnknownBirth::new(doubt, topic).into()),
         (Some(_), None) => quartet_sparkplug::decode(payload, &context.birth)?,
     };
     if metrics.is_empty() && context.is_death && shows_deaths {

@@ -4,6 +4,8 @@ use std::fmt;
 
 use percent_encoding::percent_decode_str;
 
+use crate::error::{UnknownChoice, UrlError};
+
 /// The parts of a URL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TargetUrl {
@@ -37,7 +39,7 @@ impl TargetUrl {
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, UrlError> {
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
         let websocket = scheme.to_ascii_lowercase().starts_with("ws");
         let (scheme, tls, port) = match scheme.to_ascii_lowercase().as_str() {
@@ -52,9 +54,7 @@ impl TargetUrl {
             "http" => ("http", false, 80),
             "https" => ("http", true, 443),
             _ => {
-                return Err("the target's URL must begin with postgresql://, kafka://, kafkas://, \
-                    mqtt://, mqtts://, ws://, wss://, http:// or https://, or be local://"
-                    .to_owned());
+                return Err(UrlError::UnknownScheme);
             }
         };
         let (authority, behind) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
@@ -66,8 +66,7 @@ impl TargetUrl {
             || (scheme != "http" && (path.contains('@') || is_moved))
             || query.contains("password=")
         {
-            return Err("the target's URL has a password, and URLs are stored and shown; put the password into a secret of the nodes, \
-                        and name it with --password-secret. In a user name, write `:`, `/` and `?` as %3A, %2F and %3F".to_owned());
+            return Err(UrlError::HasPassword);
         }
         // A field in braces may have them.
         let outside = rest
@@ -75,10 +74,7 @@ impl TargetUrl {
             .enumerate()
             .map(|(nth, piece)| if nth == 0 { piece } else { piece.rsplit('}').next().unwrap_or(piece) });
         if !outside.flat_map(str::chars).all(|letter| letter.is_ascii_graphic() && letter != '#') {
-            return Err(
-                "the target's URL has a space, a `#` or a character that is not ASCII; write it with %"
-                    .to_owned(),
-            );
+            return Err(UrlError::UnescapedCharacter);
         }
         let hosts = hosts
             .split(',')
@@ -90,9 +86,7 @@ impl TargetUrl {
             tls,
             websocket,
             user: (!user.is_empty()).then(|| decoded(user)),
-            hosts: hosts.ok_or(
-                "the target's URL has no valid host; write HOST or HOST:PORT, and an IPv6 address in [ ]",
-            )?,
+            hosts: hosts.ok_or(UrlError::InvalidHost)?,
             path: path.strip_prefix('/').unwrap_or(path).to_owned(),
             query: query.to_owned(),
         })
@@ -109,12 +103,10 @@ impl TargetUrl {
     }
 
     /// The value of the only parameter that this kind of target has.
-    pub(crate) fn parameter<T: Copy>(&self, name: &str, values: &[(&str, T)]) -> Result<Option<T>, String> {
+    pub(crate) fn parameter<T: Copy>(&self, name: &str, values: &[(&str, T)]) -> Result<Option<T>, UrlError> {
         let value = |(found, value): (String, String)| match found == name {
-            true => choice(&format!("?{name}="), &value, values),
-            false => {
-                Err(format!("the target's URL has the unknown parameter {found:?}; it may have only {name}"))
-            }
+            true => Ok(choice(&format!("?{name}="), &value, values)?),
+            false => Err(UrlError::OtherParameter { found, name: name.to_owned() }),
         };
         self.parameters().map(value).try_fold(None, |_, value| value.map(Some))
     }
@@ -156,10 +148,9 @@ impl fmt::Display for Host {
 }
 
 /// The meaning of one of several words. `option` stands before each in the error.
-pub(crate) fn choice<T: Copy>(option: &str, word: &str, values: &[(&str, T)]) -> Result<T, String> {
+pub(crate) fn choice<T: Copy>(option: &str, word: &str, values: &[(&str, T)]) -> Result<T, UnknownChoice> {
     let found = values.iter().find(|(known, _)| known.eq_ignore_ascii_case(word));
-    found.map(|(_, value)| *value).ok_or_else(|| {
-        let known: Vec<_> = values.iter().map(|(known, _)| format!("{option}{known}")).collect();
-        format!("write {}", known.join(" or "))
+    found.map(|(_, value)| *value).ok_or_else(|| UnknownChoice {
+        choices: values.iter().map(|(known, _)| format!("{option}{known}")).collect(),
     })
 }

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::decode::Decoder;
+use crate::error::DecodeError;
 use crate::value::text_of;
 use crate::{DataType, wire};
 
@@ -26,7 +27,7 @@ impl Birth {
     ///
     /// # Errors
     /// Why the payload is not Sparkplug B.
-    pub fn read(payload: &Bytes) -> Result<Self, String> {
+    pub fn read(payload: &Bytes) -> Result<Self, DecodeError> {
         Self::found_by(Decoder::of_birth(&Self::default()), payload)
     }
 
@@ -34,11 +35,11 @@ impl Birth {
     ///
     /// # Errors
     /// Why the payload is not Sparkplug B.
-    pub fn part_for(&self, payload: &Bytes) -> Result<Self, String> {
+    pub fn part_for(&self, payload: &Bytes) -> Result<Self, DecodeError> {
         Self::found_by(Decoder::new(self), payload)
     }
 
-    fn found_by(decoder: Decoder<'_>, payload: &Bytes) -> Result<Self, String> {
+    fn found_by(decoder: Decoder<'_>, payload: &Bytes) -> Result<Self, DecodeError> {
         let mut part = Self::default();
         decoder.walk(payload, &mut |_, found, metric| {
             found.into_iter().for_each(|(name, data_type)| part.add(name, metric.alias, data_type));
@@ -72,13 +73,11 @@ impl Birth {
         &self,
         prefix: &str,
         metric: &wire::Metric,
-    ) -> Result<(Arc<str>, DataType), String> {
+    ) -> Result<(Arc<str>, DataType), DecodeError> {
         let (name, known) = match (metric.name(), metric.alias) {
-            ([], Some(alias)) => self
-                .aliases
-                .get(&alias)
-                .cloned()
-                .ok_or_else(|| format!("no known birth gives the alias {alias} to one metric"))?,
+            ([], Some(alias)) => {
+                self.aliases.get(&alias).cloned().ok_or(DecodeError::UnknownAlias { alias })?
+            }
             (name, _) => {
                 let name: Arc<str> = [prefix, &text_of(name)].concat().into();
                 (Arc::clone(&name), self.types.get(&name).copied().unwrap_or_default())

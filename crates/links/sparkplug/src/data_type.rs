@@ -42,8 +42,8 @@ pub enum DataType {
 }
 
 impl DataType {
-    pub(crate) fn of(number: u32) -> Result<Self, String> {
-        Self::try_from(number.cast_signed()).map_err(|_| format!("Sparkplug has no type {number}"))
+    pub(crate) fn of(number: u32) -> Option<Self> {
+        Self::try_from(number.cast_signed()).ok()
     }
 
     /// The type of the elements, if it is an array.

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use flate2::read::{GzDecoder, ZlibDecoder};
 use prost::Message;
 
+use crate::error::DecodeError;
 use crate::value::text_of;
 use crate::wire::{self, Scalar};
 use crate::{Birth, DataType, Metric, Value};
@@ -39,7 +40,7 @@ const COMPRESSED: &str = "SPBV1.0_COMPRESSED";
 ///
 /// # Errors
 /// Why it is no Sparkplug B, or which metric the birth does not explain.
-pub fn decode(payload: &Bytes, birth: &Birth) -> Result<Vec<Metric>, String> {
+pub fn decode(payload: &Bytes, birth: &Birth) -> Result<Vec<Metric>, DecodeError> {
     let mut metrics = Vec::new();
     Decoder::new(birth).walk(payload, &mut |decoder, found, metric| {
         let (name, data_type) = found?;
@@ -52,7 +53,11 @@ pub fn decode(payload: &Bytes, birth: &Birth) -> Result<Vec<Metric>, String> {
 }
 
 /// Gets each metric with its name and type, or with the reason why these are unknown.
-type Visit<'v> = dyn FnMut(&mut Decoder<'_>, Result<(Arc<str>, DataType), String>, &wire::Metric) -> Result<(), String>
+type Visit<'v> = dyn FnMut(
+        &mut Decoder<'_>,
+        Result<(Arc<str>, DataType), DecodeError>,
+        &wire::Metric,
+    ) -> Result<(), DecodeError>
     + 'v;
 
 pub(crate) struct Decoder<'a> {
@@ -74,7 +79,7 @@ impl<'a> Decoder<'a> {
     }
 
     /// The payload, or the one that it has in compressed form.
-    pub(crate) fn payload(&mut self, bytes: &Bytes) -> Result<wire::Payload, String> {
+    pub(crate) fn payload(&mut self, bytes: &Bytes) -> Result<wire::Payload, DecodeError> {
         let outer: wire::Payload = self.read(bytes)?;
         if outer.uuid() != COMPRESSED {
             return Ok(outer);
@@ -84,24 +89,21 @@ impl<'a> Decoder<'a> {
     }
 
     /// Visits all metrics, each template before its members.
-    pub(crate) fn walk(mut self, bytes: &Bytes, visit: &mut Visit<'_>) -> Result<(), String> {
+    pub(crate) fn walk(mut self, bytes: &Bytes, visit: &mut Visit<'_>) -> Result<(), DecodeError> {
         let payload = self.payload(bytes)?;
 
-        self.members(
-            &payload.metrics,
-            ("", &wire::Metric { time: payload.time, ..wire::Metric::default() }),
-            0,
-            visit,
-        )
+        let root = wire::Metric { time: payload.time, ..wire::Metric::default() };
+        self.members(&payload.metrics, "", &root, 0, visit)
     }
 
     fn members(
         &mut self,
         members: &[Bytes],
-        (prefix, parent): (&str, &wire::Metric),
+        prefix: &str,
+        parent: &wire::Metric,
         depth: usize,
         visit: &mut Visit<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), DecodeError> {
         check_depth(depth)?;
         for bytes in members {
             let mut metric: wire::Metric = self.read(bytes)?;
@@ -115,11 +117,11 @@ impl<'a> Decoder<'a> {
             let lacks_birth =
                 !self.is_birth && self.birth.is_empty() && metric.data_type() == 0 && !metric.is_null();
             let found = self.birth.identify(prefix, &metric).and_then(|found| match lacks_birth {
-                true => Err(format!("the metric {:?}: no known birth gives its type", found.0)),
+                true => Err(DecodeError::NoBirth { name: found.0 }),
                 false => Ok(found),
             });
             let found = if self.is_birth { Ok(found.unwrap_or_default()) } else { found };
-            self.charge(found.as_ref().map_or_else(String::len, |(name, _)| name.len()))?;
+            self.charge(found.as_ref().map_or_else(|why| why.to_string().len(), |(name, _)| name.len()))?;
             let inner = found
                 .as_ref()
                 .ok()
@@ -129,14 +131,19 @@ impl<'a> Decoder<'a> {
             if let Some(prefix) = inner {
                 let outer = self.inherited_quality;
                 self.inherited_quality = self.own_properties(&metric).map_or(outer, |(_, quality)| quality);
-                self.members(&template.members, (&prefix, &metric), depth + 1, visit)?;
+                self.members(&template.members, &prefix, &metric, depth + 1, visit)?;
                 self.inherited_quality = outer;
             }
         }
         Ok(())
     }
 
-    fn metric(&mut self, name: Arc<str>, data_type: DataType, sent: &wire::Metric) -> Result<Metric, String> {
+    fn metric(
+        &mut self,
+        name: Arc<str>,
+        data_type: DataType,
+        sent: &wire::Metric,
+    ) -> Result<Metric, DecodeError> {
         let mut metric = Metric {
             is_historical: sent.is_historical(),
             is_transient: sent.is_transient(),
@@ -150,19 +157,19 @@ impl<'a> Decoder<'a> {
                     (Some(BAD), Some("neither it nor its birth gives it one name".to_owned()))
             }
             Ok(read) => ((metric.properties, metric.quality), metric.value) = read,
-            Err(why) => (metric.quality, metric.problem) = (Some(BAD), Some(why)),
+            Err(why) => (metric.quality, metric.problem) = (Some(BAD), Some(why.to_string())),
         }
         // This also fails if the problem was that the budget is used up.
         self.charge(ITEM + metric.problem.as_ref().map_or(0, String::len)).map(|()| metric)
     }
 
-    fn value(&mut self, data_type: DataType, metric: &wire::Metric) -> Result<Value, String> {
+    fn value(&mut self, data_type: DataType, metric: &wire::Metric) -> Result<Value, DecodeError> {
         let wire::Metric { int, long, float, double, boolean, .. } = *metric;
-        let other = || format!("its value is no {data_type:?}");
+        let other = || DecodeError::WrongValue { data_type };
         Ok(match (data_type, &metric.bytes, &metric.data_set) {
             _ if metric.is_null() => Value::Null,
             (DataType::Unknown, ..) => {
-                return Err("it has no type of Sparkplug, and its birth gives none".to_owned());
+                return Err(DecodeError::NoType);
             }
             (_, None, None) => Value::of_scalar(
                 data_type,
@@ -179,7 +186,7 @@ impl<'a> Decoder<'a> {
     }
 
     /// The properties of a metric, and its quality among them.
-    fn own_properties(&mut self, metric: &wire::Metric) -> Result<(Value, Option<i32>), String> {
+    fn own_properties(&mut self, metric: &wire::Metric) -> Result<(Value, Option<i32>), DecodeError> {
         if metric.properties.is_none() && self.inherited_quality.is_none() {
             return Ok((Value::Null, None));
         }
@@ -193,17 +200,17 @@ impl<'a> Decoder<'a> {
         Ok((Value::object(all), quality))
     }
 
-    fn data_set(&mut self, bytes: &Bytes) -> Result<Value, String> {
+    fn data_set(&mut self, bytes: &Bytes) -> Result<Value, DecodeError> {
         let wire::DataSet { columns, types, rows } = self.read(bytes)?;
         let row = |bytes| {
             let wire::List { items } = self.read(bytes)?;
             if items.len() > types.len() {
-                return Err("a row of its data set has more cells than there are types".to_owned());
+                return Err(DecodeError::TooManyCells);
             }
-            let cells = items
-                .iter()
-                .zip(&types)
-                .map(|(cell, data_type)| Value::of_scalar(DataType::of(*data_type)?, self.read(cell)?));
+            let cells = items.iter().zip(&types).map(|(cell, &number)| {
+                let data_type = DataType::of(number).ok_or(DecodeError::UnknownType { number })?;
+                Value::of_scalar(data_type, self.read(cell)?)
+            });
             cells.collect::<Result<Vec<_>, _>>().map(Value::list)
         };
         let rows = rows.iter().map(row).collect::<Result<Vec<_>, _>>()?;
@@ -213,11 +220,11 @@ impl<'a> Decoder<'a> {
         ]))
     }
 
-    fn properties(&mut self, bytes: &Bytes, depth: usize) -> Result<Value, String> {
+    fn properties(&mut self, bytes: &Bytes, depth: usize) -> Result<Value, DecodeError> {
         self.property_list(bytes, depth).map(Value::object)
     }
 
-    fn property_list(&mut self, bytes: &Bytes, depth: usize) -> Result<Vec<(String, Value)>, String> {
+    fn property_list(&mut self, bytes: &Bytes, depth: usize) -> Result<Vec<(String, Value)>, DecodeError> {
         check_depth(depth)?;
         let wire::PropertySet { keys, values } = self.read(bytes)?;
         let values =
@@ -225,7 +232,7 @@ impl<'a> Decoder<'a> {
         Ok(keys.iter().map(|key| text_of(key).into_owned()).zip(values).collect())
     }
 
-    fn property(&mut self, bytes: &Bytes, depth: usize) -> Result<Value, String> {
+    fn property(&mut self, bytes: &Bytes, depth: usize) -> Result<Value, DecodeError> {
         match self.read(bytes)? {
             wire::Property { is_null: Some(true), .. } => Ok(Value::Null),
             wire::Property { set: Some(set), .. } => self.properties(&set, depth),
@@ -241,24 +248,24 @@ impl<'a> Decoder<'a> {
             wire::Property { data_type, int, long, float, double, boolean, text, .. } => {
                 Ok(DataType::of(data_type.unwrap_or(0))
                     .and_then(|data_type| {
-                        Value::of_scalar(data_type, Scalar { int, long, float, double, boolean, text })
+                        Value::of_scalar(data_type, Scalar { int, long, float, double, boolean, text }).ok()
                     })
                     .unwrap_or(Value::Null))
             }
         }
     }
 
-    pub(crate) fn read<M: Message + Default>(&mut self, bytes: &Bytes) -> Result<M, String> {
+    pub(crate) fn read<M: Message + Default>(&mut self, bytes: &Bytes) -> Result<M, DecodeError> {
         if bytes.len() > LARGEST {
-            return Err(format!("a payload of Sparkplug has at most {LARGEST} bytes"));
+            return Err(DecodeError::TooLarge { max: LARGEST });
         }
         self.charge(ITEM)?;
-        M::decode(bytes.clone()).map_err(|error| format!("the payload is no Sparkplug B: {error}"))
+        M::decode(bytes.clone()).map_err(|error| DecodeError::Protobuf { error })
     }
 
-    fn charge(&mut self, bytes: usize) -> Result<(), String> {
+    fn charge(&mut self, bytes: usize) -> Result<(), DecodeError> {
         self.left = self.left.saturating_sub(bytes);
-        if self.left > 0 { Ok(()) } else { Err(format!("the metrics would take more than {BUDGET} bytes")) }
+        if self.left > 0 { Ok(()) } else { Err(DecodeError::OverBudget { max: BUDGET }) }
     }
 }
 
@@ -281,13 +288,11 @@ fn milliseconds(sent: u64) -> (Option<u64>, Option<String>) {
     }
 }
 
-fn check_depth(depth: usize) -> Result<(), String> {
-    (depth <= DEEPEST)
-        .then_some(())
-        .ok_or_else(|| format!("templates or properties have more than {DEEPEST} levels"))
+fn check_depth(depth: usize) -> Result<(), DecodeError> {
+    (depth <= DEEPEST).then_some(()).ok_or(DecodeError::TooDeep { max: DEEPEST })
 }
 
-fn inflated(body: &[u8]) -> Result<Bytes, String> {
+fn inflated(body: &[u8]) -> Result<Bytes, DecodeError> {
     let reader: Box<dyn Read> = if body.starts_with(b"\x1f\x8b") {
         Box::new(GzDecoder::new(body))
     } else {
@@ -297,6 +302,6 @@ fn inflated(body: &[u8]) -> Result<Bytes, String> {
     reader
         .take(LARGEST as u64 + 1)
         .read_to_end(&mut bytes)
-        .map_err(|error| format!("the compressed payload is neither GZIP nor DEFLATE: {error}"))?;
+        .map_err(|error| DecodeError::Compression { error: error.to_string() })?;
     Ok(bytes.into())
 }

@@ -9,6 +9,7 @@
 mod birth;
 mod data_type;
 mod decode;
+mod error;
 mod metric;
 mod outline;
 mod value;
@@ -17,6 +18,7 @@ pub mod wire;
 pub use birth::Birth;
 pub use data_type::DataType;
 pub use decode::decode;
+pub use error::DecodeError;
 pub use metric::Metric;
 pub use outline::{Outline, rebirth_request};
 pub use value::Value;

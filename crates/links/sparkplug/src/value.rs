@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use crate::DataType;
+use crate::error::DecodeError;
 use crate::wire::Scalar;
 
 /// A value.
@@ -22,7 +23,7 @@ pub enum Value {
 
 impl Value {
     /// Encoders differ in the field that they use for a type, and in how far they extend a sign.
-    pub(crate) fn of_scalar(data_type: DataType, scalar: Scalar) -> Result<Self, String> {
+    pub(crate) fn of_scalar(data_type: DataType, scalar: Scalar) -> Result<Self, DecodeError> {
         let (is_empty, Scalar { int, long, float, double, boolean, text }) =
             (scalar == Scalar::default(), scalar);
         let value = match data_type {
@@ -40,7 +41,7 @@ impl Value {
                 data_type.width().and(long.or(int.map(u64::from))).map(|bits| Self::of_bits(data_type, bits))
             }
         };
-        value.ok_or_else(|| format!("its value is no {data_type:?}"))
+        value.ok_or(DecodeError::WrongValue { data_type })
     }
 
     fn of_bits(data_type: DataType, bits: u64) -> Self {

@@ -74,7 +74,7 @@ impl Reader<'_> {
                 ("owner", _, owner) => {
                     match quartet_link::check_name("file's owner", owner.as_str().unwrap_or_default()) {
                         Ok(()) => owner.as_str().unwrap_or_default().clone_into(&mut self.file.owner),
-                        Err(why) => self.mistakes.push((line, why)),
+                        Err(why) => self.mistakes.push((line, why.to_string())),
                     }
                 }
                 ("acl" | "acl_file" | "acl_env", ..) => self.acl(pair),

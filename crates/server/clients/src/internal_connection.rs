@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quartet_broker::{ClusterCommand, ConnectionId, ServerPacket};
+use quartet_link::error::ForbiddenMessage;
 use quartet_packet::{PublishProperties, Topic, sparkplug};
 
 use crate::context::ClientContext;
@@ -115,25 +116,30 @@ impl Drop for InternalConnection {
 }
 
 /// The rules for topic and properties that a connection checks for its client.
+pub(crate) fn check_rules(
+    context: &ClientContext,
+    topic: &Topic,
+    properties: &PublishProperties,
+) -> Result<(), ForbiddenMessage> {
+    if sparkplug::is_of_broker(topic) && context.replica.read(|broker| broker.settings().sparkplug_aware) {
+        return Err(ForbiddenMessage::SparkplugTopic);
+    }
+    let any_properties = || context.replica.routes().read().control_characters_in_properties();
+    if let Some(character) = topic.disallowed().or(properties.disallowed().filter(|_| !any_properties())) {
+        return Err(ForbiddenMessage::Character { character });
+    }
+    let largest = context.reloadable().any_connection().maximum_properties_size;
+    if properties.as_bytes().len() > largest as usize {
+        return Err(ForbiddenMessage::PropertiesTooLarge { largest });
+    }
+    Ok(())
+}
+
+/// The same check, with its error as the text for a publisher over HTTP.
 pub fn check_message(
     context: &ClientContext,
     topic: &Topic,
     properties: &PublishProperties,
 ) -> Result<(), String> {
-    if sparkplug::is_of_broker(topic) && context.replica.read(|broker| broker.settings().sparkplug_aware) {
-        return Err("topics under $sparkplug/ belong to a cluster that is Sparkplug Aware".to_owned());
-    }
-    let any_properties = || context.replica.routes().read().control_characters_in_properties();
-    if let Some(character) = topic.disallowed().or(properties.disallowed().filter(|_| !any_properties())) {
-        return Err(format!(
-            "the topic or a property has the character {character:?}, at which clients close their connection"
-        ));
-    }
-    let largest = context.reloadable().any_connection().maximum_properties_size;
-    if properties.as_bytes().len() > largest as usize {
-        return Err(format!(
-            "the properties have more than {largest} bytes (limits.maximum_properties_size)"
-        ));
-    }
-    Ok(())
+    check_rules(context, topic, properties).map_err(|why| why.to_string())
 }

@@ -69,6 +69,7 @@ impl RunningLinks {
             .ok()?
             .secrets()
             .find_map(|name| self.secrets.read(name).err())
+            .map(|why| why.to_string())
     }
 
     /// The progress of a new runner. It is listed until it is dropped.

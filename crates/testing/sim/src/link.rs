@@ -294,7 +294,7 @@ impl SimulatedRunner {
                 }
                 BatchStep::Wait => return Ok(None),
                 BatchStep::Doubt => {
-                    batches.no_witness();
+                    batches.no_later_message();
                     return Ok(None);
                 }
                 BatchStep::Fail(_) | BatchStep::Postpone(..) => {
@@ -346,7 +346,7 @@ impl Cluster {
             0 => Some(change(&process.broker, LinkChange::Pause)),
             1..4 => Some(change(&process.broker, LinkChange::Resume)),
             4..12 => {
-                // An outage never begins between a witness and the last try: no rule could tell that from a bad message.
+                // An outage never begins between a later success and the last try: no rule could tell that from a bad message.
                 database.breaks_next |= choice == 4;
                 process.take_link(database, None).map(ClusterCommand::TakeLink)
             }

@@ -14,8 +14,8 @@ use rdkafka::{ClientConfig, ClientContext};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::Runner;
-use crate::failure::{CONNECT_TIMEOUT, Failure, with_remedy};
-use crate::hosts::joined;
+use crate::error::{Failure, KafkaFailure, LibraryError, SecretError, joined};
+use crate::timeouts::CONNECT_TIMEOUT;
 use crate::tls::{self, Check};
 
 /// Longest wait of one call. It is shorter than the runner's own, so that the error has Kafka's reason.
@@ -31,7 +31,7 @@ const ADVICE: &str = ", verify that ssl.ca.location is correctly configured or r
 /// Most clients of this process. One that hangs past its time-outs keeps its threads, and the link goes on with a new one.
 static CLIENTS: Semaphore = Semaphore::const_new(2 * quartet_broker::MAXIMUM_LINKS);
 
-pub(super) fn settings(runner: &Runner, sasl: &str) -> Result<ClientConfig, String> {
+pub(super) fn settings(runner: &Runner, sasl: &str) -> Result<ClientConfig, SecretError> {
     let (mut settings, url, definition) = (ClientConfig::new(), &runner.plan.url, &runner.plan.definition);
     let login = url.user.as_ref().zip(runner.password()?);
     let protocol = format!(
@@ -116,12 +116,7 @@ impl BrokerErrors {
         );
         // The remedy has to fit into the link's error.
         let text: String = text.chars().take(LONGEST_REASON).collect();
-        let rights = if text.to_lowercase().contains("authorization") {
-            "; docs/links.md lists the rights that the user needs"
-        } else {
-            ""
-        };
-        Failure::Target(with_remedy(text) + rights)
+        KafkaFailure::Call(LibraryError::of_kafka(text)).into()
     }
 }
 
@@ -152,9 +147,7 @@ impl<T: Send + 'static> Blocking<T> {
     pub(super) async fn start(
         make: impl FnOnce() -> Result<T, Failure> + Send + 'static,
     ) -> Result<Self, Failure> {
-        let permit = CLIENTS
-            .try_acquire()
-            .map_err(|_| "too many clients of Kafka hang in this node; restart it".to_owned())?;
+        let permit = CLIENTS.try_acquire().map_err(|_| KafkaFailure::TooManyClients)?;
         tokio::task::spawn_blocking(move || make().map(|client| Self(Some((client, permit)))))
             .await
             .map_err(|_| ended())?
@@ -184,5 +177,5 @@ pub(super) fn drop_elsewhere(client: impl Send + 'static) {
 }
 
 fn ended() -> Failure {
-    Failure::Target("the client of Kafka has ended".to_owned())
+    KafkaFailure::ClientEnded.into()
 }

@@ -18,7 +18,8 @@ use rdkafka::{ClientConfig, ClientContext, Message as _, Offset, TopicPartitionL
 
 use super::client::{BrokerErrors, CALL_TIMEOUT, drop_elsewhere};
 use super::topics::Topics;
-use crate::failure::{Failure, WRITE_TIMEOUT};
+use crate::error::{Failure, KafkaFailure};
+use crate::timeouts::WRITE_TIMEOUT;
 
 /// An offset must belong to a topic. This one stays the same when a link's own topics change.
 pub(super) const POSITION_TOPIC: &str = "quartet-links";
@@ -123,7 +124,7 @@ impl Producer {
         let consumer: BaseConsumer<BrokerErrors> = reading
             .create_with_context(BrokerErrors::default())
             .map_err(|error| failed("starting", error))?;
-        let group = consumer.group_metadata().ok_or_else(|| "the client has no consumer group".to_owned())?;
+        let group = consumer.group_metadata().ok_or(KafkaFailure::NoConsumerGroup)?;
         let mut started = Self {
             settings,
             producer,
@@ -203,7 +204,9 @@ impl Producer {
         // librdkafka repeats what Kafka postpones, such as a partition without a leader or enough replicas, and then reports a time-out.
         let code = content_code(&error).ok_or_else(|| {
             match (error.rdkafka_error_code(), self.failed("writing", &error)) {
-                (Some(code), Failure::Target(why)) if LATER.contains(&code) => Failure::Later(why),
+                (Some(code), Failure::Kafka(KafkaFailure::Call(why))) if LATER.contains(&code) => {
+                    KafkaFailure::Postponed(why).into()
+                }
                 (_, failure) => failure,
             }
         })?;
@@ -270,7 +273,7 @@ impl Producer {
         drop_elsewhere(old);
         match self.take_over()? == self.position {
             true => Ok(()),
-            false => Err("another node has written for this link".to_owned().into()),
+            false => Err(KafkaFailure::Fenced.into()),
         }
     }
 

@@ -25,9 +25,10 @@ use rdkafka::error::RDKafkaErrorCode;
 use self::flows::Flows;
 use self::reader::Reader;
 use super::client::{Blocking, settings};
-use crate::failure::{Failure, WRITE_TIMEOUT, within};
+use crate::error::Failure;
 use crate::local::{Item, publish_some};
 use crate::relay::no_room;
+use crate::timeouts::{WRITE_TIMEOUT, within};
 use crate::{LinkSession, Runner, losses};
 
 /// How often the link asks for partitions and offsets. That also shows a Kafka that hangs.

@@ -12,7 +12,7 @@ use rdkafka::error::{KafkaResult, RDKafkaErrorCode};
 
 use super::client::{Blocking, BrokerErrors, CALL_TIMEOUT, settings};
 use crate::Runner;
-use crate::failure::Failure;
+use crate::error::{Failure, KafkaFailure};
 
 /// Most names that are remembered. Publishers choose them.
 const MAXIMUM_NAMES: usize = 10_000;
@@ -148,7 +148,7 @@ pub(crate) async fn try_out(runner: &Runner, sasl: &str, topics: Vec<String>) ->
                 Some(RDKafkaErrorCode::UnknownTopicOrPartition) => {
                     words += &format!("; there is no topic {topic} yet")
                 }
-                Some(code) => return Err(format!("the topic {topic}: {code}").into()),
+                Some(code) => return Err(KafkaFailure::Topic { topic, code }.into()),
             }
         }
         Ok(words)

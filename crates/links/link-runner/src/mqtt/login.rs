@@ -11,9 +11,10 @@ use tokio_util::either::Either;
 use super::UNANSWERED;
 use super::packets::{PacketReader, PacketWriter, split};
 use crate::Runner;
-use crate::failure::{CONNECT_TIMEOUT, Failure, explained, step};
+use crate::error::{Failure, MqttError, explained};
 use crate::hosts::first_open;
 use crate::socket::{Dialer, Socket};
+use crate::timeouts::{CONNECT_TIMEOUT, step};
 
 /// Keep Alive in seconds. Some hosted brokers accept no less.
 const KEEP_ALIVE: u16 = 30;
@@ -45,13 +46,7 @@ async fn greet(
         let address = address.strip_suffix(if url.tls { ":443" } else { ":80" }).unwrap_or(&address);
         let path = format!("/{}", if url.path.is_empty() { "mqtt" } else { &url.path });
         let opened = websocket::open(address, &path, socket, LARGEST_MESSAGE).await;
-        Either::Right(
-            opened
-                .map_err(|error| {
-                    format!("no WebSocket at the path {path}: {error}; check the port and the path")
-                })?
-                .into(),
-        )
+        Either::Right(opened.map_err(|error| MqttError::NoWebSocket { path, error: error.into() })?.into())
     } else {
         Either::Left(socket)
     };
@@ -60,26 +55,19 @@ async fn greet(
     while writer.is_due {
         writer.write().await?;
     }
-    let foreign =
-        || "its answer is no CONNACK; check the port, and try mqtts:// or ?version=3.1.1".to_owned();
+
     let connack = loop {
         reader.read().await?;
         match reader.decode() {
             Ok(None) => {}
             Ok(Some(Packet::ConnAck(connack))) => break *connack,
-            _ => return Err(foreign().into()),
+            _ => return Err(MqttError::NoConnAck.into()),
         }
     };
-    let remedy = match connack.reason {
-        ReasonCode::Success => return Ok((reader, writer, connack)),
-        ReasonCode::BadUserNameOrPassword | ReasonCode::NotAuthorized => "check the user and the password",
-        ReasonCode::UnsupportedProtocolVersion => "add ?version=3.1.1 to the URL",
-        ReasonCode::ClientIdentifierNotValid => "choose another with --client-id",
-        ReasonCode::RetainNotSupported => "add --no-retain",
-        ReasonCode::QosNotSupported => "add --maximum-qos 0",
-        _ => "see its log",
-    };
-    Err(format!("it refuses the connection: {:?}; {remedy}", connack.reason).into())
+    match connack.reason {
+        ReasonCode::Success => Ok((reader, writer, connack)),
+        reason => Err(MqttError::Refused { reason }.into()),
+    }
 }
 
 pub(super) fn connect(runner: &Runner, plan: &MqttPlan) -> Result<Connect, Failure> {

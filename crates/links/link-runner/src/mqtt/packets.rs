@@ -11,7 +11,7 @@ use quartet_packet::{
 use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
 use tokio_util::either::Either;
 
-use crate::failure::{Failure, explained};
+use crate::error::{Failure, MqttError, explained};
 use crate::socket::Socket;
 
 const READ_SIZE: usize = 16 << 10;
@@ -58,7 +58,7 @@ impl PacketReader {
     pub(super) async fn read(&mut self) -> Result<(), Failure> {
         self.input.reserve(READ_SIZE);
         match (&mut self.socket).take(READ_SIZE as u64).read_buf(&mut self.input).await {
-            Ok(0) => Err("it has closed the connection; see its log".to_owned().into()),
+            Ok(0) => Err(MqttError::Closed.into()),
             Ok(_) => Ok(()),
             Err(error) => Err(explained(&error)),
         }
@@ -101,7 +101,7 @@ impl PacketReader {
 }
 
 /// Flags, topic and identifier of a PUBLISH; `None` until its first bytes are there.
-fn without_payload(packet: &[u8]) -> Option<Result<Publish, String>> {
+fn without_payload(packet: &[u8]) -> Option<Result<Publish, MqttError>> {
     let (flags, rest) = packet.split_first()?;
     let (length, rest) = rest[rest.iter().position(|digit| *digit < 0x80)? + 1..].split_first_chunk()?;
     let (topic, rest) = rest.split_at_checked(u16::from_be_bytes(*length).into())?;
@@ -116,7 +116,7 @@ fn without_payload(packet: &[u8]) -> Option<Result<Publish, String>> {
     Some(match topic.zip(QoS::from_u8((flags >> 1) & 3)) {
         Some((topic, QoS::AtMostOnce)) => Ok(head(topic, QoS::AtMostOnce, None)),
         Some((topic, qos)) if packet_id.is_some() => Ok(head(topic, qos, packet_id)),
-        _ => Err("it has sent a malformed PUBLISH".to_owned()),
+        _ => Err(MqttError::MalformedPublish),
     })
 }
 

@@ -12,7 +12,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::statements::literal;
 use crate::Runner;
-use crate::failure::{CONNECT_TIMEOUT, Failure, step};
+use crate::error::{Failure, SecretError};
+use crate::timeouts::{CONNECT_TIMEOUT, step};
 use crate::tls::{self, Check};
 
 /// A commit must be on disk before the session forgets its messages. The server gives up before the runner does, so that statements do
@@ -108,7 +109,7 @@ fn is_of_tls(error: &Error) -> bool {
         || matches!(kind, Some(ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset))
 }
 
-fn settings(runner: &Runner, plan: &PostgresPlan) -> Result<Config, String> {
+fn settings(runner: &Runner, plan: &PostgresPlan) -> Result<Config, SecretError> {
     let (mut settings, plan) = (Config::new(), &plan.connection);
 
     if let Some(password) = runner.password()? {

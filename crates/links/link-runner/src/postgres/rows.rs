@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use quartet_link::error::{ContentError, ValueError};
 use quartet_link::message_json::PropertiesJson;
 use quartet_link::{Disposition, Field, Hint, Part, Record, Refusal, Rejection, Shape};
 use tokio_postgres::types::{ToSql, Type};
@@ -39,7 +40,7 @@ struct Row {
     is_live: bool,
     payload: Option<Vec<u8>>,
     /// The values, or why one does not fit its column.
-    values: Result<Vec<Option<String>>, String>,
+    values: Result<Vec<Option<String>>, ValueError>,
 }
 
 impl Rows {
@@ -52,7 +53,7 @@ impl Rows {
         let (has_topic, has_properties) = (layout.has("topic"), layout.has("properties"));
         for (place, parts) in parts {
             if let Some(why) = parts.iter().find_map(|row| row.values.as_ref().err()) {
-                dispositions[place] = Disposition::Rejected(Rejection::new(Hint::Message, why));
+                dispositions[place] = Disposition::Rejected(Rejection::new(Hint::Message, why.to_string()));
                 continue;
             }
             let record = &records[place];
@@ -116,7 +117,7 @@ impl Rows {
     }
 }
 
-fn row(layout: &Layout, part: &Part<'_>) -> Result<(Row, usize), String> {
+fn row(layout: &Layout, part: &Part<'_>) -> Result<(Row, usize), ContentError> {
     let read = layout.fields.iter().map(|column| column.field.read(part)).collect::<Result<Vec<_>, _>>()?;
     let texts = layout
         .fields

@@ -8,7 +8,7 @@ use tokio_postgres::{Client, Error};
 
 use super::deaths::DeathsShown;
 use super::statements::quoted;
-use crate::failure::Failure;
+use crate::error::{Failure, PostgresError};
 
 /// The standard columns. A table that exists gets those that it has.
 const STANDARD: [(&str, &str); 5] = [
@@ -150,8 +150,9 @@ impl<'a> Tables<'a> {
 
     pub(super) async fn create(&self, client: &Client) -> Result<(), Failure> {
         for statement in self.missing(client).await? {
-            let explain = |error: Error| {
-                format!("{}, or run this yourself: {statement}", Failure::from(error).into_text())
+            let explain = |error: Error| PostgresError::SchemaChange {
+                why: Box::new(error.into()),
+                statement: statement.clone(),
             };
             client.batch_execute(&statement).await.map_err(explain)?;
         }
@@ -166,10 +167,7 @@ impl<'a> Tables<'a> {
             let allowed =
                 client.query_typed(rights, &[(table, Type::TEXT), (&self.plan.schema, Type::TEXT)]).await?;
             if allowed.first().and_then(|row| row.try_get(0).ok()) != Some(true) {
-                return Err(format!(
-                    "the user may not create the table {table}, or not insert into it; grant that"
-                )
-                .into());
+                return Err(PostgresError::NoPrivilege { table: table.clone() }.into());
             }
         }
         if missing.iter().any(|statement| statement.contains(&format!(" {} ", self.rows))) {
@@ -227,7 +225,7 @@ impl<'a> Tables<'a> {
         Ok(Layout { fingerprint, ..self.assign(self.columns(client).await?)? })
     }
 
-    fn assign(&self, found: Vec<Found>) -> Result<Layout, String> {
+    fn assign(&self, found: Vec<Found>) -> Result<Layout, PostgresError> {
         let (plan, table, mut layout) = (self.plan, &self.rows, Layout::default());
         let lacks = |name: &str| found.iter().all(|column| column.name != name);
         if let Some(name) = plan
@@ -238,15 +236,13 @@ impl<'a> Tables<'a> {
             .chain(&plan.upsert)
             .find(|name| lacks(name))
         {
-            return Err(format!("the table {table} has no column {name:?}; add it, or correct the link"));
+            return Err(PostgresError::MissingColumn { table: table.clone(), name: name.clone() });
         }
         let has_value = |column: &Column| {
             !is_of_metrics(column) || (column.name.starts_with("value") && !lacks(&column.name))
         };
         if !plan.columns.iter().any(has_value) && lacks("payload") {
-            return Err(format!(
-                "the table {table} has no column \"payload\"; name its columns with --column"
-            ));
+            return Err(PostgresError::NoPayloadColumn { table: table.clone() });
         }
         let has_state = plan.has_metrics && !STATE_COLUMNS.into_iter().any(lacks);
         let is_standard = |name: &str, sql_type: &str| {
@@ -282,9 +278,7 @@ impl<'a> Tables<'a> {
                 layout.standard.push(standard);
                 format!("{}::{}", quoted(standard), column_type.name)
             } else if is_required {
-                return Err(format!(
-                    "the column {name:?} of {table} needs a value; give it one with --column, or a default"
-                ));
+                return Err(PostgresError::RequiredColumn { table: table.clone(), name });
             } else {
                 continue;
             };

@@ -7,6 +7,7 @@ use std::time::Duration;
 use quartet_broker::text_digest;
 
 use super::{Answer, BatchStep, Batches, Disposition, Pending, State};
+use crate::error::Stall;
 use crate::patience::Verdict;
 use crate::{Hint, Refusal, Rejection};
 
@@ -32,7 +33,7 @@ impl Batches {
                 .for_each(|pending| pending.state = State::Fresh);
             self.due = Some(BatchStep::Undo);
         }
-        // Records that are never written must not fill the window behind a suspect: no witness could come.
+        // Records that are never written must not fill the window behind a suspect: no later record could come.
         let (mut place, settled) = (0, self.settled());
         self.pending.retain(|pending| {
             place += 1;
@@ -60,7 +61,7 @@ impl Batches {
                     State::Staged
                 }
                 Disposition::Filtered => State::Filtered,
-                Disposition::Unreadable(why) => State::AtFault(Refusal::unreadable(&why)),
+                Disposition::Unreadable(why) => State::AtFault(Refusal::unreadable(why)),
                 Disposition::Rejected(rejection) if Some(nth) < last_written => {
                     suspects.forget(position);
                     State::AtFault(rejection.into_refusal())
@@ -113,7 +114,7 @@ impl Batches {
         history.hint = Some(hint);
         history.failures += u32::from(hint.repetitions() > 0);
         if hint.repetitions() > 0 && !searches {
-            self.due = Some(BatchStep::Fail(rejection.answer));
+            self.due = Some(BatchStep::Fail(Stall::BatchRejected { answer: rejection.answer }));
         } else if count > 1 {
             self.limit = if hint.is_outage() { 1 } else { count / 2 };
         } else {
@@ -136,8 +137,8 @@ impl Batches {
             if hint.pause_before(pending.last_tries).is_some() {
                 return;
             }
-            // An outage may have begun just after the witness. A second one rules that out.
-            if hint.is_outage() && has_later && !std::mem::replace(&mut pending.had_witness, true) {
+            // An outage may have begun just after the later success. A second one rules that out.
+            if hint.is_outage() && has_later && !std::mem::replace(&mut pending.had_later_success, true) {
                 suspects.forget(position);
                 self.limit = 1;
             }

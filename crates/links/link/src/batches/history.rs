@@ -53,7 +53,7 @@ impl BatchHistory {
 
     /// Whether the attempt has ended while a record waited for a later one.
     #[must_use]
-    pub fn lacks_witness(&self) -> bool {
+    pub fn has_suspects(&self) -> bool {
         self.suspects.len() > 0
     }
 

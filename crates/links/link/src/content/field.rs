@@ -6,6 +6,7 @@ use quartet_packet::PublishProperty;
 use serde_json::value::RawValue;
 
 use super::{Expression, Part, json};
+use crate::error::{ContentError, ExpressionError};
 use crate::sparkplug::MetricField;
 
 /// One value of a message.
@@ -55,7 +56,7 @@ pub enum FieldValue {
 }
 
 impl Field {
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, ExpressionError> {
         let is_quoted = |path: &str| path.starts_with('"') || path.contains(".\"") || path.contains("[\"");
         let from_zero = |level: &str| level.parse::<usize>().ok()?.checked_sub(1);
         let field = match text.split_once('.').unwrap_or((text, "")) {
@@ -80,12 +81,7 @@ impl Field {
             }
             _ => None,
         };
-        field.ok_or_else(|| {
-            format!(
-                "{text:?} is no field; there are topic, topic.N (from 1), payload, json.NAME, property.NAME, client, user, position, \
-                 message_id, time, tenant, tenant_topic, tenant_topic.N, and expressions of jq such as .a.b"
-            )
-        })
+        field.ok_or_else(|| ExpressionError::UnknownField { text: text.to_owned() })
     }
 
     /// Whether its value depends on the message's tenant.
@@ -100,9 +96,9 @@ impl Field {
     ///
     /// # Errors
     /// The payload is not the text or JSON that the field needs.
-    pub fn read(&self, part: &Part<'_>) -> Result<FieldValue, String> {
+    pub fn read(&self, part: &Part<'_>) -> Result<FieldValue, ContentError> {
         let (record, message) = (part.record, &*part.record.message);
-        let payload = || str::from_utf8(part.bytes()).map_err(|_| "the payload is not UTF-8".to_owned());
+        let payload = || str::from_utf8(part.bytes()).map_err(|_| ContentError::NotUtf8);
         let text = match self {
             Self::Topic => Some(message.topic.as_str().to_owned()),
             Self::Level(level) => message.topic.levels().nth(*level).map(str::to_owned),
@@ -112,10 +108,13 @@ impl Field {
             Self::Payload => Some(payload()?.to_owned()),
             Self::Json(path) => {
                 let repaired = |_| {
-                    Ok::<_, String>(at_path(json::repaired(payload()?, json::AS_STRINGS)?.as_bytes(), path))
+                    Ok::<_, ContentError>(at_path(
+                        json::repaired(payload()?, json::AS_STRINGS)?.as_bytes(),
+                        path,
+                    ))
                 };
                 let found = at_path(part.bytes(), path).map(Ok).or_else(repaired)?;
-                return found.map_err(|error| format!("the payload is not JSON: {error}"));
+                return found.map_err(|error| ContentError::PayloadNotJson { error: error.to_string() });
             }
             Self::Property(wanted) => message.properties.iter().find_map(|property| match property {
                 PublishProperty::UserProperty(name, value) if name.as_str() == wanted => {

@@ -22,17 +22,18 @@ use quartet_packet::PublishProperty;
 use self::metering::{BUDGET, Meter, Metered, Rewriter};
 use self::syntax::Results;
 use super::{FieldValue, Part, json};
+use crate::error::{ContentError, ExpressionError};
 
 /// The jq functions that are left out, since they would read or write outside the message.
 const LEFT_OUT: [&str; 7] = ["env", "halt", "halt_error", "debug", "debug_empty", "stderr", "stderr_empty"];
 
-type Variable = fn(&Part<'_>) -> Result<Val, String>;
+type Variable = fn(&Part<'_>) -> Result<Val, ContentError>;
 
 const VARIABLES: [(&str, Variable); 14] = [
     ("$topic", |part| Ok(text(part.record.message.topic.as_str()))),
     ("$levels", |part| Ok(part.record.message.topic.levels().map(text).collect())),
     ("$payload", |part| {
-        Ok(text(str::from_utf8(&part.record.message.payload).map_err(|_| "the payload is not UTF-8")?))
+        Ok(text(str::from_utf8(&part.record.message.payload).map_err(|_| ContentError::NotUtf8)?))
     }),
     ("$message", |part| part.message()),
     ("$properties", |part| Ok(properties(part))),
@@ -64,7 +65,7 @@ pub struct Expression {
 }
 
 impl Expression {
-    pub(crate) fn parse(source: &str) -> Result<Self, String> {
+    pub(crate) fn parse(source: &str) -> Result<Self, ExpressionError> {
         Self::compile(source, &|_| true)
     }
 
@@ -74,7 +75,7 @@ impl Expression {
             && Self::compile(&self.source, &|name| !name.starts_with("$tenant")).is_err()
     }
 
-    fn compile(source: &str, has_variable: &dyn Fn(&str) -> bool) -> Result<Self, String> {
+    fn compile(source: &str, has_variable: &dyn Fn(&str) -> bool) -> Result<Self, ExpressionError> {
         let term = syntax::parse(source)?;
         let (reads_input, keys, results) = (syntax::reads_input(&term), keys(source), syntax::results(&term));
         let named: Vec<_> =
@@ -95,7 +96,7 @@ impl Expression {
             definitions.map(|definition| rewriter.definition(definition)).chain([rewriter.definition(own)]),
         );
         let modules =
-            loader.load(&arena, File { code: &main, path: () }).map_err(|_| "it cannot be loaded")?;
+            loader.load(&arena, File { code: &main, path: () }).map_err(|_| ExpressionError::NotLoaded)?;
         let compiler = Compiler::default()
             .with_funs(natives.into_iter().chain(metering::functions()).chain(paths::functions()));
         let filter = compiler
@@ -108,10 +109,11 @@ impl Expression {
                     .map(|(name, kind)| (*name, kind.as_str()))
                     .next()
                     .unwrap_or_default();
-                format!(
-                    "jq has no {kind} {name} here; the variables are {}",
-                    VARIABLES.map(|(name, _)| name).join(", ")
-                )
+                ExpressionError::Undefined {
+                    kind: kind.to_owned(),
+                    name: name.to_owned(),
+                    variables: VARIABLES.map(|(name, _)| name).into(),
+                }
             })?;
         Ok(Self {
             source: source.to_owned(),
@@ -125,20 +127,21 @@ impl Expression {
     }
 
     /// Refuses what would not do the same as in jq. Links that exist already are not asked.
-    pub(crate) fn check_new(&self) -> Result<(), String> {
+    pub(crate) fn check_new(&self) -> Result<(), ExpressionError> {
         if syntax::is_ambiguous(&self.source) {
-            return Err("jq reads `a = b // c` as `(a = b) // c`; write that, or `a = (b // c)`".to_owned());
+            return Err(ExpressionError::AmbiguousAssignment);
         }
         let try_out = |pattern: &String| {
             let run =
                 Self::parse(r#". as $pattern | "" | test($pattern)"#)?.run(Vec::new(), text(pattern), 1);
-            run.map(drop).map_err(|why| format!("the regular expression {pattern:?} cannot be used: {why}"))
+            run.map(drop)
+                .map_err(|why| ExpressionError::InvalidRegex { pattern: pattern.clone(), why: why.into() })
         };
         self.patterns.iter().try_for_each(try_out)
     }
 
     /// The expression's first `most` results, and one more.
-    fn results(&self, part: &Part<'_>, most: usize) -> Result<Vec<Val>, String> {
+    fn results(&self, part: &Part<'_>, most: usize) -> Result<Vec<Val>, ContentError> {
         let variables = self.variables.iter().map(|read| read(part)).collect::<Result<Vec<_>, _>>()?;
         let input = if self.reads_input { part.input()? } else { Val::Null };
         if let Some(found) = self.keys.as_ref().and_then(|keys| scalar_at(&input, keys)) {
@@ -147,32 +150,29 @@ impl Expression {
         self.run(variables, input, most)
     }
 
-    fn run(&self, variables: Vec<Val>, input: Val, most: usize) -> Result<Vec<Val>, String> {
+    fn run(&self, variables: Vec<Val>, input: Val, most: usize) -> Result<Vec<Val>, ContentError> {
         let run = || {
             let meter = Meter::new(&self.filter.lut);
             let results = self.filter.id.run((Ctx::<Metered>::new(&meter, Vars::new(variables)), input));
             let weighed = results
                 .take(most + 1)
                 .map(|result| result.and_then(|value| meter.weigh(&value).map(|_| value)));
-            let results: Result<_, String> =
-                weighed.collect::<Result<_, _>>().map_err(|end| match end.get_err() {
-                    Ok(error) => crate::one_line(&error.to_string()),
-                    Err(_) => format!(
-                        "jq has reached its limit: half a million steps, {BUDGET} bytes, or too many levels"
-                    ),
-                });
-            results
+
+            weighed.collect::<Result<_, _>>().map_err(|end| match end.get_err() {
+                Ok(error) => ContentError::Jq { raised: crate::one_line(&error.to_string()) },
+                Err(_) => ContentError::JqOverBudget { max: BUDGET },
+            })
         };
-        catch_unwind(AssertUnwindSafe(run)).unwrap_or_else(|_| Err("jq has failed on it".to_owned()))
+        catch_unwind(AssertUnwindSafe(run)).unwrap_or(Err(ContentError::JqPanicked))
     }
 
     /// Whether one of its results is neither `false` nor `null`.
-    pub(crate) fn holds(&self, part: &Part<'_>) -> Result<bool, String> {
+    pub(crate) fn holds(&self, part: &Part<'_>) -> Result<bool, ContentError> {
         Ok(self.results(part, BUDGET)?.iter().any(ValT::as_bool))
     }
 
     /// The expression's only result, if it has one.
-    pub(crate) fn value(&self, part: &Part<'_>) -> Result<Option<FieldValue>, String> {
+    pub(crate) fn value(&self, part: &Part<'_>) -> Result<Option<FieldValue>, ContentError> {
         match &self.results(part, 1)?[..] {
             [] => return Ok(None),
             [Val::Null] => Ok(FieldValue::Missing),
@@ -180,26 +180,24 @@ impl Expression {
                 Ok(FieldValue::Json(format!("\"{}\"", Val::from(*number))))
             }
             [value] => Ok(FieldValue::Json(json::text(value))),
-            _ => Err(format!("{} has several results; collect them in [ ], or use --each", self.source)),
+            _ => Err(ContentError::SeveralResults { expression: self.source.clone() }),
         }
         .map(Some)
     }
 
     /// The expression's results, or the elements of the arrays among them: see [`Results`].
-    pub(crate) fn elements(&self, part: &Part<'_>, most: usize) -> Result<Vec<Val>, String> {
+    pub(crate) fn elements(&self, part: &Part<'_>, most: usize) -> Result<Vec<Val>, ContentError> {
         let (results, mut elements) = (self.results(part, BUDGET)?, Vec::new());
         for result in results {
             match (result, self.results) {
                 (Val::Arr(inner), Results::Array | Results::Mixed) => elements.extend(inner.iter().cloned()),
-                (_, Results::Array) => return Err(format!("{} is not one array", self.source)),
+                (_, Results::Array) => {
+                    return Err(ContentError::NotAnArray { expression: self.source.clone() });
+                }
                 (element, _) => elements.push(element),
             }
         }
-        if elements.len() > most {
-            Err(format!("the array has more than {most} elements"))
-        } else {
-            Ok(elements)
-        }
+        if elements.len() > most { Err(ContentError::TooManyElements { most }) } else { Ok(elements) }
     }
 }
 

@@ -4,6 +4,8 @@ use std::borrow::Cow;
 
 use jaq_json::{Num, Val};
 
+use crate::error::ContentError;
+
 /// Most bytes of a payload for jq. Its values take up to sixteen times as much memory.
 const LARGEST: usize = 4 << 20;
 /// Most levels of arrays and objects. Reading and dropping them is recursive.
@@ -22,7 +24,7 @@ const AS_NUMBERS: Words = ["NaN", "Infinity", "-Infinity"];
 ///
 /// # Errors
 /// It is nested too deeply, or has a number that is too long.
-pub(super) fn repaired(text: &str, words: Words) -> Result<Cow<'_, str>, String> {
+pub(super) fn repaired(text: &str, words: Words) -> Result<Cow<'_, str>, ContentError> {
     let text = text
         .trim_start_matches('\u{feff}')
         .trim_end_matches(|end: char| end == '\0' || end.is_ascii_whitespace());
@@ -41,7 +43,7 @@ pub(super) fn repaired(text: &str, words: Words) -> Result<Cow<'_, str>, String>
             b'#' => return Ok(Cow::Borrowed("")),
             b'"' => {}
             _ if length > LONGEST_NUMBER && !byte.is_ascii_alphabetic() => {
-                return Err(format!("a number has more than {LONGEST_NUMBER} digits"));
+                return Err(ContentError::NumberTooLong { max: LONGEST_NUMBER });
             }
             _ if let Some(kind) = special_number(&bytes[place..place + length]) => {
                 result.extend([&text[copied..place], words[kind]]);
@@ -50,7 +52,7 @@ pub(super) fn repaired(text: &str, words: Words) -> Result<Cow<'_, str>, String>
             _ => {}
         }
         if depth > DEEPEST {
-            return Err(format!("the JSON has more than {DEEPEST} levels"));
+            return Err(ContentError::JsonTooDeep { max: DEEPEST });
         }
         place += length;
     }
@@ -77,17 +79,17 @@ fn special_number(word: &[u8]) -> Option<usize> {
 }
 
 /// The value of a text that has to be JSON.
-pub(super) fn parse(text: &str) -> Result<Val, String> {
+pub(super) fn parse(text: &str) -> Result<Val, ContentError> {
     jaq_json::read::parse_single(repaired(text, AS_NUMBERS)?.as_bytes())
-        .map_err(|error| format!("it is not JSON: {error}"))
+        .map_err(|error| ContentError::TextNotJson { error: error.to_string() })
 }
 
 /// A payload for jq. Text that is no JSON is a string.
-pub(super) fn value(payload: &[u8]) -> Result<Val, String> {
+pub(super) fn value(payload: &[u8]) -> Result<Val, ContentError> {
     if payload.len() > LARGEST {
-        return Err(format!("jq reads payloads of up to {LARGEST} bytes"));
+        return Err(ContentError::TooLargeForJq { max: LARGEST });
     }
-    let text = str::from_utf8(payload).map_err(|_| "the payload is not UTF-8")?;
+    let text = str::from_utf8(payload).map_err(|_| ContentError::NotUtf8)?;
     let parsed = jaq_json::read::parse_single(repaired(text, AS_NUMBERS)?.as_bytes());
     Ok(parsed.unwrap_or_else(|_| text.to_owned().into()))
 }

@@ -1,6 +1,7 @@
 //! Text with fields in braces: `plant.{topic.2}`.
 
 use super::{Field, Part};
+use crate::error::{ContentError, ExpressionError};
 
 /// Text with fields.
 #[derive(Clone, Debug)]
@@ -18,12 +19,13 @@ struct Slot {
 }
 
 impl Template {
-    pub(crate) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, ExpressionError> {
         let literal = |rest: &str| rest.find('{').unwrap_or(rest.len());
         let (first, mut rest) = text.split_at(literal(text));
         let mut template = Self::plain(first);
         while !rest.is_empty() {
-            let end = closing(rest).ok_or_else(|| format!("{text:?} has a `{{` without a `}}`"))?;
+            let end =
+                closing(rest).ok_or_else(|| ExpressionError::UnclosedBrace { text: text.to_owned() })?;
             let (name, after) = (&rest[1..end], &rest[end + 1..]);
             let behind;
             (behind, rest) = after.split_at(literal(after));
@@ -60,7 +62,11 @@ impl Template {
     }
 
     /// The text for a part. A field that it lacks is empty, and each value passes `escape`.
-    pub(crate) fn fill(&self, part: &Part<'_>, escape: impl Fn(String) -> String) -> Result<String, String> {
+    pub(crate) fn fill(
+        &self,
+        part: &Part<'_>,
+        escape: impl Fn(String) -> String,
+    ) -> Result<String, ContentError> {
         self.join(|slot| match slot.field.read(part) {
             Err(why) if matches!(slot.field, Field::Jq(_)) => Err(why),
             value => Ok(escape(value.ok().and_then(super::FieldValue::into_text).unwrap_or_default())),
@@ -71,17 +77,18 @@ impl Template {
     pub(crate) fn fill_all(
         &self,
         part: &Part<'_>,
-        escape: impl Fn(&Field, String) -> Result<String, String>,
-    ) -> Result<String, String> {
+        escape: impl Fn(&Field, String) -> Result<String, ContentError>,
+    ) -> Result<String, ContentError> {
         self.join(|slot| {
-            escape(&slot.field, slot.field.read(part)?.into_text().ok_or("the message lacks it")?)
+            escape(&slot.field, slot.field.read(part)?.into_text().ok_or(ContentError::MissingField)?)
         })
     }
 
-    fn join(&self, value: impl Fn(&Slot) -> Result<String, String>) -> Result<String, String> {
+    fn join(&self, value: impl Fn(&Slot) -> Result<String, ContentError>) -> Result<String, ContentError> {
         let mut text = self.first.clone();
         for slot in &self.rest {
-            text += &value(slot).map_err(|why| format!("{{{}}}: {why}", slot.name))?;
+            text += &value(slot)
+                .map_err(|why| ContentError::InField { name: slot.name.clone(), why: why.into() })?;
             text += &slot.behind;
         }
         Ok(text)

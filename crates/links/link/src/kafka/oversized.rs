@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::Refusal;
 
-/// 0.4.0 has the same words, and no place.
+/// Part of the stored format: only this text identifies such a dead letter. Those of 0.4.0 have it too, but no location.
 const ANSWER: &str = "it is larger than limits.maximum_packet_size, and is kept without its value";
 /// Marks such a message in a retry. No record from Kafka gets a content type.
 const CONTENT_TYPE: &str = "application/x-quartet-kafka-place";

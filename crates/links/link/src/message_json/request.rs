@@ -9,6 +9,7 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::{MessageJson, PropertiesJson};
+use crate::error::MessageError;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, expecting = "an object with topic and payload")]
@@ -34,12 +35,12 @@ struct Batch<'a> {
 ///
 /// # Errors
 /// The field that is wrong, and why.
-pub fn read(json: &str) -> Result<(Option<String>, Message), String> {
+pub fn read(json: &str) -> Result<(Option<String>, Message), MessageError> {
     if json.trim_start().starts_with('[') {
-        return Err(r#"a list is no message; send {"messages": […]} to /api/v1/publish/batch"#.to_owned());
+        return Err(MessageError::ListAsMessage);
     }
     let fields: Fields<'_> =
-        serde_json::from_str(json).map_err(|error| format!("the body is no message: {error}"))?;
+        serde_json::from_str(json).map_err(|error| MessageError::NotAMessage { error })?;
     let key = match fields.key {
         Some(number) if number.get().bytes().all(|byte| byte.is_ascii_digit()) => {
             Some(number.get().to_owned())
@@ -47,7 +48,7 @@ pub fn read(json: &str) -> Result<(Option<String>, Message), String> {
         key => field("key", key)?,
     };
     if key.as_deref() == Some("") {
-        return Err("key is empty".to_owned());
+        return Err(MessageError::EmptyKey);
     }
     let message = MessageJson {
         topic: field("topic", Some(fields.topic))?.unwrap_or_default(),
@@ -69,29 +70,28 @@ pub fn read(json: &str) -> Result<(Option<String>, Message), String> {
 ///
 /// # Errors
 /// It is no batch.
-pub fn split_batch(json: &str) -> Result<Vec<&str>, String> {
+pub fn split_batch(json: &str) -> Result<Vec<&str>, MessageError> {
     if json.trim_start().starts_with('[') {
-        return Err(r#"a list is no batch; write {"messages": […]}"#.to_owned());
+        return Err(MessageError::ListAsBatch);
     }
-    let batch: Batch<'_> = serde_json::from_str(json)
-        .map_err(|error| format!(r#"this is no batch: {error}; write {{"messages": […]}}"#))?;
+    let batch: Batch<'_> = serde_json::from_str(json).map_err(|error| MessageError::NotABatch { error })?;
     Ok(batch.messages.into_iter().map(RawValue::get).collect())
 }
 
-fn field<T: DeserializeOwned>(name: &str, json: Option<&RawValue>) -> Result<Option<T>, String> {
-    // The place that the parser names is within the field.
-    let fault = |error: serde_json::Error| {
-        format!("{name}: {}", error.to_string().split(" at line ").next().unwrap_or_default())
-    };
+fn field<T: DeserializeOwned>(
+    name: &'static str,
+    json: Option<&RawValue>,
+) -> Result<Option<T>, MessageError> {
+    let fault = |error| MessageError::FieldType { name, error };
     json.map(|json| serde_json::from_str(json.get()).map_err(fault)).transpose()
 }
 
-fn properties(mut all: BTreeMap<String, Value>) -> Result<PropertiesJson, String> {
+fn properties(mut all: BTreeMap<String, Value>) -> Result<PropertiesJson, MessageError> {
     all.retain(|_, value| !value.is_null());
     PropertiesJson::deserialize(Value::from_iter(all.clone())).map_err(|error| {
         let wrong =
             all.into_iter().find(|one| PropertiesJson::deserialize(Value::from_iter([one.clone()])).is_err());
-        format!("properties.{}: {error}", wrong.unwrap_or_default().0)
+        MessageError::PropertyType { name: wrong.unwrap_or_default().0, error }
     })
 }
 
@@ -124,7 +124,7 @@ mod tests {
             (r#""properties": {"content_type": "a", "message_expiry": -1}"#, "properties.message_expiry: "),
         ] {
             let error = read(&format!(r#"{{"topic": "t", "payload": "", {more}}}"#)).expect_err("refused");
-            assert!(error.contains(name), "{error}");
+            assert!(error.to_string().contains(name), "{error}");
         }
         // An empty retained payload would delete the topic's value.
         assert!(read(r#"{"topic": "t", "payload": null}"#).is_err());

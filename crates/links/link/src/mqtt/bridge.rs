@@ -16,7 +16,8 @@ use quartet_packet::{
 };
 
 use super::outgoing::Outgoing;
-use super::{BridgeHistory, MqttPlan, with_prefix};
+use super::{Awaited, BridgeHistory, MqttPlan, with_prefix};
+use crate::error::{BridgeError, ForbiddenMessage, Stall};
 use crate::plan::BRIDGED;
 use crate::{Record, Refusal, SessionEvent, Shape};
 
@@ -82,7 +83,9 @@ impl BridgeOutput {
     pub(super) fn propose(&mut self, ack: Ack) {
         match self.commands.last_mut() {
             Some(BridgeCommand::Acknowledge(acks)) if acks.len() < usize::from(u16::MAX) => acks.push(ack),
-            _ => self.commands.push(BridgeCommand::Acknowledge(vec![ack])),
+            Some(BridgeCommand::Acknowledge(_) | BridgeCommand::Publish { .. }) | None => {
+                self.commands.push(BridgeCommand::Acknowledge(vec![ack]))
+            }
         }
     }
 }
@@ -102,7 +105,7 @@ pub struct Bridge {
     unanswered: usize,
     /// One side had no room for a message, which only the next connection can repeat. No new handshake begins, and the open ones are
     /// completed, so that their messages are not repeated with it.
-    full: Option<String>,
+    full: Option<BridgeError>,
     output: BridgeOutput,
 }
 
@@ -110,7 +113,8 @@ impl Bridge {
     /// Begins after the broker's CONNACK. `unreleased` are the identifiers that the session holds; `free` is not in flight.
     #[must_use]
     pub fn new(
-        (plan, shape): (MqttPlan, Shape),
+        plan: MqttPlan,
+        shape: Shape,
         connack: ConnAck,
         unreleased: Vec<PacketId>,
         free: PacketId,
@@ -153,7 +157,7 @@ impl Bridge {
 
     /// Why the connection must end once the output is written. The next one continues from the log.
     #[must_use]
-    pub fn disconnect_reason(&self) -> Option<String> {
+    pub fn disconnect_reason(&self) -> Option<BridgeError> {
         self.full.clone().filter(|_| self.outgoing.is_at_rest() && self.unanswered == 0)
     }
 
@@ -184,7 +188,7 @@ impl Bridge {
     ///
     /// # Errors
     /// Why the connection must end.
-    pub fn packet(&mut self, packet: Packet) -> Result<(), String> {
+    pub fn packet(&mut self, packet: Packet) -> Result<(), BridgeError> {
         match packet {
             Packet::Publish(publish) => self.receive(publish, None)?,
             Packet::PubRel(pubrel) => self.release(pubrel.packet_id),
@@ -194,19 +198,16 @@ impl Bridge {
             Packet::SubAck(suback) => {
                 let mut answers = self.next_filters().1.iter().zip(suback.reasons);
                 if let Some((filter, reason)) = answers.find(|(_, reason)| reason.is_error()) {
-                    return Err(format!(
-                        "it refuses the filter {:?}: {reason:?}; allow it there",
-                        filter.as_str()
-                    ));
+                    return Err(BridgeError::FilterRefused { filter: filter.as_str().to_owned(), reason });
                 }
                 self.confirm(suback.packet_id);
             }
             Packet::UnsubAck(unsuback) => self.confirm(unsuback.packet_id),
             Packet::PingResp(_) => {}
             Packet::Disconnect(disconnect) => {
-                return Err(format!("it has disconnected the link: {:?}", disconnect.reason));
+                return Err(BridgeError::Disconnected { reason: disconnect.reason });
             }
-            other => return Err(format!("it has sent an unexpected {}", other.packet_type().name())),
+            other => return Err(BridgeError::UnexpectedPacket { packet_type: other.packet_type() }),
         }
         Ok(())
     }
@@ -223,7 +224,7 @@ impl Bridge {
         self.outgoing.leave_out(record, Undelivered::Refused.code(), &mut self.output);
     }
 
-    /// Whether rejected messages wait, and none is on its way. Call [`no_witness`](Self::no_witness) if that lasts.
+    /// Whether rejected messages wait, and none is on its way. Call [`no_later_message`](Self::no_later_message) if that lasts.
     #[must_use]
     pub fn is_in_doubt(&self) -> bool {
         self.outgoing.is_in_doubt()
@@ -236,8 +237,8 @@ impl Bridge {
     }
 
     /// No later message has come. Returns why the link stands still, if it does; then call [`try_again`](Self::try_again) after a pause.
-    pub fn no_witness(&mut self) -> Option<String> {
-        self.outgoing.no_witness(&mut self.output)
+    pub fn no_later_message(&mut self) -> Option<Stall> {
+        self.outgoing.no_later_message(&mut self.output)
     }
 
     /// Sends the rejected messages again.
@@ -245,21 +246,17 @@ impl Bridge {
         self.outgoing.try_again();
     }
 
-    /// The answer of the broker that the link has waited for longest, in words. The text changes when it comes.
+    /// The answer of the broker that the link has waited for longest.
     #[must_use]
-    pub fn awaited(&self) -> Option<String> {
+    pub fn awaited(&self) -> Option<Awaited> {
         if !self.is_subscribed() {
-            return Some(format!(
-                "the change of the subscription {:?}",
-                self.next_filters().1.first()?.as_str()
-            ));
+            return self.next_filters().1.first().cloned().map(Awaited::Subscription);
         }
-        Some(match self.outgoing.awaited()? {
-            (position, _, AckKind::PubRec) => {
-                format!("the PUBLISH at QoS 2 (position {position}); if it has no QoS 2, add --maximum-qos 1")
-            }
-            (position, _, AckKind::PubAck) => format!("the PUBLISH (position {position})"),
-            (_, packet_id, _) => format!("PUBREL {packet_id}"),
+        let (position, packet_id, kind) = self.outgoing.awaited()?;
+        Some(match kind {
+            AckKind::PubRec => Awaited::PubRec { position },
+            AckKind::PubAck => Awaited::PubAck { position },
+            _ => Awaited::PubComp(packet_id),
         })
     }
 
@@ -277,9 +274,9 @@ impl Bridge {
     ///
     /// # Errors
     /// Why the connection must end.
-    pub fn receive(&mut self, publish: Publish, fault: Option<String>) -> Result<(), String> {
+    pub fn receive(&mut self, publish: Publish, fault: Option<ForbiddenMessage>) -> Result<(), BridgeError> {
         let Publish { topic, packet_id, dup, qos, retain, message_expiry, properties, payload, .. } = publish;
-        let remote = topic.ok_or("it has sent a topic alias, which the link has not allowed")?;
+        let remote = topic.ok_or(BridgeError::TopicAlias)?;
         // A repeated PUBLISH has DUP [MQTT-3.3.1-1]. Without it, the broker has lost its state and uses the identifier anew.
         if let Some(packet_id) = packet_id
             && self.inherited.remove(&packet_id)
@@ -320,7 +317,7 @@ impl Bridge {
         let (packet, has_arrived) = match *answer {
             ServerPacket::PubAck(_, ReasonCode::QuotaExceeded)
             | ServerPacket::PubRec(_, ReasonCode::QuotaExceeded) => {
-                self.full = Some("this cluster cannot take its message now: a queue, the retained messages or a disk is full".to_owned());
+                self.full = Some(BridgeError::ClusterFull);
                 (None, false)
             }
             ServerPacket::PubAck(id, reason) => (Some(Packet::PubAck(PubAck::new(id))), !reason.is_error()),
@@ -329,7 +326,20 @@ impl Bridge {
                 ((!self.forgotten.remove(&id)).then(|| Packet::PubComp(PubComp::new(id))), false)
             }
             ServerPacket::Routed => (None, true),
-            _ => return,
+            ServerPacket::ConnAck { .. }
+            | ServerPacket::Publish { .. }
+            | ServerPacket::PubRel(..)
+            | ServerPacket::FreeId(..)
+            | ServerPacket::SubAck(..)
+            | ServerPacket::UnsubAck(..)
+            | ServerPacket::Replaying
+            | ServerPacket::Deferred { .. }
+            | ServerPacket::KeyNote(..)
+            | ServerPacket::Linked(..)
+            | ServerPacket::Published(..)
+            | ServerPacket::BatchPublished(..)
+            | ServerPacket::SavedPublished(..)
+            | ServerPacket::Relayed(..) => return,
         };
         self.unanswered -= 1;
         self.output.carried += u64::from(has_arrived);

@@ -10,6 +10,7 @@ use quartet_broker::{Ack, AckKind, IDEMPOTENCY_KEY, LinkMarks, Undelivered};
 use quartet_packet::{ConnAck, Packet, PacketId, PubRel, Publish, QoS, ReasonCode, encoded_len};
 
 use super::{BridgeOutput, MqttPlan};
+use crate::error::{BridgeError, Stall};
 use crate::fault::Suspects;
 use crate::{Hint, Record, Refusal, RefusalReason, Rejection, Shape};
 
@@ -34,7 +35,7 @@ pub struct BridgeHistory {
 impl BridgeHistory {
     /// Whether a message waits for a later one.
     #[must_use]
-    pub fn lacks_witness(&self) -> bool {
+    pub fn has_suspects(&self) -> bool {
         self.suspects.len() > 0
     }
 }
@@ -161,9 +162,7 @@ impl Outgoing {
     }
 
     fn packet(&self, record: &Record) -> Result<Option<Publish>, Refusal> {
-        let Some(message) =
-            self.plan.message(&self.shape, record).map_err(|why| Refusal::unreadable(&why))?
-        else {
+        let Some(message) = self.plan.message(&self.shape, record).map_err(Refusal::unreadable)? else {
             return Ok(None);
         };
         let (mut publish, qos) =
@@ -213,12 +212,12 @@ impl Outgoing {
         packet_id: PacketId,
         reason: ReasonCode,
         output: &mut BridgeOutput,
-    ) -> Option<String> {
+    ) -> Option<BridgeError> {
         self.open.get(&packet_id).filter(|handshake| handshake.awaits == kind)?;
         let record = self.open.remove(&packet_id)?.record;
         match (reason, record) {
             (ReasonCode::QuotaExceeded | ReasonCode::PacketIdentifierInUse, _) => {
-                return Some(format!("it does not take a message now: {reason:?}"));
+                return Some(BridgeError::RemoteFull { reason });
             }
             (_, Some(record)) if reason.is_error() => {
                 self.rejected(record, reason, output);
@@ -263,13 +262,13 @@ impl Outgoing {
         }
     }
 
-    /// Whether suspects wait, and no message is on its way that could be their witness.
+    /// Whether suspects wait, and no later message is in flight.
     pub(super) fn is_in_doubt(&self) -> bool {
         !self.suspects.is_empty() && self.open.is_empty()
     }
 
-    /// No witness has come. Returns why the link stands still, if it does.
-    pub(super) fn no_witness(&mut self, output: &mut BridgeOutput) -> Option<String> {
+    /// No later message has come. Returns why the link stands still, if it does.
+    pub(super) fn no_later_message(&mut self, output: &mut BridgeOutput) -> Option<Stall> {
         let (position, refusal) = match self.history.suspects.guess() {
             Some((position, rejection)) => (position, rejection.into_refusal()),
             None => return self.history.suspects.explain(),
@@ -325,7 +324,7 @@ impl Outgoing {
                 .rejected(first, Rejection::new(Hint::Open, answer))
                 .map(|refusal| (first, refusal));
         }
-        // Witnesses go one at a time too.
+        // The messages behind the suspect go one at a time too.
         history.careful_until = last + WINDOW_BEFORE_V5 as u64;
         history
     }

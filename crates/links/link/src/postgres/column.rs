@@ -1,6 +1,7 @@
 //! A column of a link's table: `NAME[:TYPE]=FIELD`.
 
 use crate::Field;
+use crate::error::TableError;
 
 /// Most columns. Each is a parameter of the statement, and is computed for every message.
 const MAXIMUM_COLUMNS: usize = 100;
@@ -36,38 +37,36 @@ pub struct Column {
 }
 
 impl Column {
-    pub(crate) fn parse_all(texts: &[String]) -> Result<Vec<Self>, String> {
+    pub(crate) fn parse_all(texts: &[String]) -> Result<Vec<Self>, TableError> {
         if texts.len() > MAXIMUM_COLUMNS {
-            return Err(format!("a link has at most {MAXIMUM_COLUMNS} columns"));
+            return Err(TableError::TooManyColumns { max: MAXIMUM_COLUMNS });
         }
         let mut columns: Vec<Self> = Vec::new();
         for text in texts {
-            let column = Self::parse(text).map_err(|why| format!("column {text:?}: {why}"))?;
+            let column = Self::parse(text)
+                .map_err(|why| TableError::InColumn { text: text.clone(), why: why.into() })?;
             if columns.iter().any(|other| other.name == column.name) {
-                return Err(format!("the column {:?} is named twice", column.name));
+                return Err(TableError::DuplicateColumn { name: column.name });
             }
             columns.push(column);
         }
         Ok(columns)
     }
 
-    fn parse(text: &str) -> Result<Self, String> {
-        let (left, field) =
-            text.split_once('=').ok_or("write NAME=FIELD or NAME:TYPE=FIELD, as in machine=topic.2")?;
+    fn parse(text: &str) -> Result<Self, TableError> {
+        let (left, field) = text.split_once('=').ok_or(TableError::ColumnSyntax)?;
         let (name, sql_type) = left.split_once(':').unwrap_or((left, "text"));
         check_identifier(name.trim(), LONGEST_COLUMN)?;
         let known = TYPES.into_iter().find(|known| known.eq_ignore_ascii_case(sql_type.trim()));
-        let sql_type = known.ok_or_else(|| {
-            format!("the types are {}; for others, create the table yourself", TYPES.join(", "))
-        })?;
+        let sql_type = known.ok_or(TableError::UnknownType { known: &TYPES })?;
         Ok(Self { name: name.trim().to_owned(), sql_type, field: Field::parse(field.trim())? })
     }
 }
 
 /// Checks a name for PostgreSQL. It is always quoted there.
-pub(crate) fn check_identifier(name: &str, longest: usize) -> Result<(), String> {
+pub(crate) fn check_identifier(name: &str, longest: usize) -> Result<(), TableError> {
     match name.is_empty() || name.len() > longest || name.contains(char::is_control) {
-        true => Err(format!("the name {name:?} must have 1 to {longest} bytes and no control characters")),
+        true => Err(TableError::InvalidIdentifier { name: name.to_owned(), longest }),
         false => Ok(()),
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::TargetUrl;
+use crate::error::UrlError;
 use crate::url::{choice, decoded};
 
 /// The bounds of `connect_timeout`, in seconds. It holds for each host, and the next one has to get its turn.
@@ -66,7 +67,7 @@ pub enum ChannelBinding {
 }
 
 impl ConnectionPlan {
-    pub(super) fn new(url: &TargetUrl, has_authority: bool) -> Result<Self, String> {
+    pub(super) fn new(url: &TargetUrl, has_authority: bool) -> Result<Self, UrlError> {
         use SslMode::{Allow, Disable, Prefer, Require, VerifyCa, VerifyFull};
         let mut plan = Self {
             user: url.user.clone().unwrap_or_default(),
@@ -104,13 +105,11 @@ impl ConnectionPlan {
                 }
                 "sslrootcert" if value == "system" => checks = true,
                 "sslrootcert" | "sslcert" | "sslkey" => {
-                    return Err(format!(
-                        "the parameter {name} names a file; leave it out, and use --authority-secret, --certificate-secret and --key-secret"
-                    ));
+                    return Err(UrlError::FileParameter { name });
                 }
                 "channel_binding" => plan.channel_binding = choice("?channel_binding=", &value, &bindings)?,
                 "connect_timeout" => {
-                    let seconds: u64 = value.parse().map_err(|_| "connect_timeout is a number of seconds")?;
+                    let seconds: u64 = value.parse().map_err(|_| UrlError::ConnectTimeout)?;
                     plan.connect_timeout = (seconds > 0)
                         .then(|| Duration::from_secs(seconds.clamp(CONNECT_SECONDS.0, CONNECT_SECONDS.1)));
                 }
@@ -120,21 +119,19 @@ impl ConnectionPlan {
                 "user" => plan.user = value,
                 "dbname" => plan.database = value,
                 "gssencmode" if value == "require" => {
-                    return Err("a link has no GSSAPI; use sslmode".to_owned());
+                    return Err(UrlError::Gssapi);
                 }
                 _ if WITHOUT_EFFECT.contains(&name.as_str()) => {}
                 _ => {
-                    return Err(format!("the target's URL has the unknown parameter {name:?}; leave it out"));
+                    return Err(UrlError::UnknownParameter { name });
                 }
             }
         }
         if plan.user.is_empty() || plan.database.is_empty() {
-            return Err(
-                "the target's URL needs a user and a database: postgresql://USER@HOST/DATABASE".to_owned()
-            );
+            return Err(UrlError::NoUserOrDatabase);
         }
         plan.ssl_mode = match plan.ssl_mode {
-            Disable if checks => return Err("a CA needs TLS; leave sslmode=disable out".to_owned()),
+            Disable if checks => return Err(UrlError::AuthorityWithoutTls),
             Allow | Prefer | Require if checks => VerifyFull,
             mode => mode,
         };

@@ -7,6 +7,7 @@ use serde_json::value::RawValue;
 
 use super::decimal::Decimal;
 use crate::FieldValue;
+use crate::error::ValueError;
 
 /// The first letter of a time: it is an instant, or a time on some clock.
 const INSTANT: char = 'I';
@@ -29,7 +30,7 @@ impl ColumnType {
     ///
     /// # Errors
     /// The column would change the value.
-    pub fn text(&self, value: FieldValue, may_be_cut: bool) -> Result<Option<String>, String> {
+    pub fn text(&self, value: FieldValue, may_be_cut: bool) -> Result<Option<String>, ValueError> {
         let text = match (value, self.name.strip_suffix("[]")) {
             (FieldValue::Json(json), _) if matches!(&*self.name, "json" | "jsonb") => json,
             (FieldValue::Json(json), Some(element)) if json.starts_with('[') => self.array(element, &json)?,
@@ -40,7 +41,7 @@ impl ColumnType {
             },
         };
         if text.contains('\0') {
-            return Err("invalid byte sequence: PostgreSQL has no text with the character 0".to_owned());
+            return Err(ValueError::NulCharacter);
         }
         Ok(Some(match self.is_timestamp() {
             true => format!("{}{text}", if has_zone(&text) { INSTANT } else { LOCAL }),
@@ -71,15 +72,15 @@ impl ColumnType {
         self.name.starts_with("timestamp") && !self.name.ends_with("[]")
     }
 
-    fn array(&self, element: &str, json: &str) -> Result<String, String> {
+    fn array(&self, element: &str, json: &str) -> Result<String, ValueError> {
         /// PostgreSQL's limit.
         const DIMENSIONS: usize = 6;
         if json.bytes().filter(|byte| !byte.is_ascii_whitespace()).take_while(|byte| *byte == b'[').count()
             > DIMENSIONS
         {
-            return Err(format!("an array has at most {DIMENSIONS} dimensions"));
+            return Err(ValueError::TooManyDimensions { max: DIMENSIONS });
         }
-        let items: Vec<&RawValue> = serde_json::from_str(json).map_err(|error| error.to_string())?;
+        let items: Vec<&RawValue> = serde_json::from_str(json)?;
         let is_json = matches!(element, "json" | "jsonb");
         let is_nested = !is_json && items.first().is_some_and(|first| first.get().starts_with('['));
         let item = |item: &&RawValue| match FieldValue::of_json(item.get()).into_text() {
@@ -90,14 +91,12 @@ impl ColumnType {
                 Ok(format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\"")))
             }
         };
-        Ok(format!("{{{}}}", items.iter().map(item).collect::<Result<Vec<_>, String>>()?.join(",")))
+        Ok(format!("{{{}}}", items.iter().map(item).collect::<Result<Vec<_>, ValueError>>()?.join(",")))
     }
 
-    fn checked(&self, name: &str, text: String) -> Result<String, String> {
-        let changed = |how: &str| {
-            Err(format!(
-                "{text} would be {how} in a column of type {name}; widen the column, or round the value with jq"
-            ))
+    fn checked(&self, name: &str, text: String) -> Result<String, ValueError> {
+        let changed = |how: &'static str| {
+            Err(ValueError::WouldChange { text: text.clone(), how, name: name.to_owned() })
         };
         let number = || Decimal::parse(&text);
         let precision = if self.modifier < 0 { MICROSECONDS } else { self.modifier.into() };
@@ -106,7 +105,7 @@ impl ColumnType {
             "smallint" | "integer" | "bigint" | "numeric" | "real" | "double precision"
                 if is_no_number(&text) =>
             {
-                Err(format!("invalid input syntax for type {name}: \"{}\"", crate::one_line(&text)))
+                Err(ValueError::NotANumber { name: name.to_owned(), text: crate::one_line(&text) })
             }
             "smallint" | "integer" | "bigint" => match number() {
                 Some(number) if number.places() > 0 => changed("rounded"),
@@ -156,11 +155,7 @@ impl ColumnType {
                 let since_1970 =
                     number().filter(|_| name.starts_with("timestamp") && !is_compact_date(&text));
                 let time = since_1970
-                    .map(|number| {
-                        instant(&number).ok_or_else(|| {
-                            format!("{text} is no time in seconds, milli-, micro- or nanoseconds since 1970")
-                        })
-                    })
+                    .map(|number| instant(&number).ok_or_else(|| ValueError::NotATime { text: text.clone() }))
                     .transpose()?;
                 let fraction = clock(time.as_ref().unwrap_or(&text))
                     .split_once('.')

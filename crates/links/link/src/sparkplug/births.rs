@@ -272,7 +272,7 @@ impl Births {
             .all(|(kind, device)| self.scope.has_seen(&(topic.of_node(kind) + device), before.time, now));
         // What the link's own queue has dropped is judged by `own_gap`.
         let is_own = drops(DropNote::Arrivals).any_between(before.time, now)
-            || has_shed(drops, (before.position, before.time), record);
+            || has_shed(drops, before.position, before.time, record);
         if sees_all && !is_own {
             self.timeline.add(subject.event(EventKind::Break, record.delivery.handle.number()), true);
         }
@@ -343,7 +343,7 @@ impl Births {
             .any(|topic| drops(DropNote::Birth(topic)).any_between(own.time, now))
         {
             Some(Doubt::Dropped)
-        } else if has_shed(drops, (own.position, own.time), subject.record) {
+        } else if has_shed(drops, own.position, own.time, subject.record) {
             Some(Doubt::Shed)
         } else {
             // 0.5.0 has learnt only from the first certificate.
@@ -376,7 +376,7 @@ impl Births {
 }
 
 /// Whether the link's queue has lost waiting messages between a position with its date, and a record.
-fn has_shed(drops: Drops<'_>, (position, time): (u64, u64), record: &Record) -> bool {
+fn has_shed(drops: Drops<'_>, position: u64, time: u64, record: &Record) -> bool {
     drops(DropNote::Oldest).any_between(position + 1, record.position())
         || drops(DropNote::Newest).any_between(time, record.delivery.time.0)
 }

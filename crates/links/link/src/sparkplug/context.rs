@@ -1,5 +1,6 @@
 //! [`Context`]: the birth of one record, or why that is in doubt.
 
+use std::fmt;
 use std::sync::{Arc, OnceLock};
 
 use quartet_packet::sparkplug::SparkplugTopic;
@@ -42,30 +43,51 @@ impl Doubt {
     pub(super) fn ends_with_rebirth(self) -> bool {
         !matches!(self, Self::NoRoom | Self::Unusable | Self::Unseen)
     }
+}
 
-    pub(super) fn explain(self, topic: SparkplugTopic<'_>) -> String {
-        let why = match self {
-            Self::Missing => "the link has not got",
-            Self::NoRoom => "the link has not got, or had no room for,",
-            Self::Unusable => "the link could not read, or had no room for, the last",
-            Self::Dead => "a death has ended the last",
-            Self::Break => "messages are missing, as in a break in seq, since the last",
-            Self::Dropped => "a full queue or disk has dropped the last",
-            Self::Shed => "a limit of the link's queue may have dropped the last",
-            Self::Unseen => "the link's filters or its stream have left out",
-            Self::UnknownAlias => "an alias is not in the last",
+/// A record cannot be decoded, because the link does not know its birth.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub struct UnknownBirth {
+    doubt: Doubt,
+    birth_topic: String,
+    edge_node: String,
+}
+
+impl UnknownBirth {
+    pub(super) fn new(doubt: Doubt, topic: SparkplugTopic<'_>) -> Self {
+        Self { doubt, birth_topic: topic.birth(), edge_node: super::topics::edge_node(topic) }
+    }
+}
+
+impl fmt::Display for UnknownBirth {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let why = match self.doubt {
+            Doubt::Missing => "the link has not got",
+            Doubt::NoRoom => "the link has not got, or had no room for,",
+            Doubt::Unusable => "the link could not read, or had no room for, the last",
+            Doubt::Dead => "a death has ended the last",
+            Doubt::Break => "messages are missing, as in a break in seq, since the last",
+            Doubt::Dropped => "a full queue or disk has dropped the last",
+            Doubt::Shed => "a limit of the link's queue may have dropped the last",
+            Doubt::Unseen => "the link's filters or its stream have left out",
+            Doubt::UnknownAlias => "an alias is not in the last",
         };
-        let remedy = match self {
-            Self::NoRoom => "divide the plant among several links".to_owned(),
-            Self::Unusable => {
+        let remedy = match self.doubt {
+            Doubt::NoRoom => "divide the plant among several links".to_owned(),
+            Doubt::Unusable => {
                 "if it is too large or no Sparkplug B, quartet link refused lists it".to_owned()
             }
-            Self::Unseen => "add the births there, or set sparkplug_aware".to_owned(),
-            _ => format!(
+            Doubt::Unseen => "add the births there, or set sparkplug_aware".to_owned(),
+            Doubt::Missing
+            | Doubt::Dead
+            | Doubt::Break
+            | Doubt::Dropped
+            | Doubt::Shed
+            | Doubt::UnknownAlias => format!(
                 "ask the edge node for a rebirth, with --rebirth or quartet link rebirth {}",
-                super::topics::edge_node(topic)
+                self.edge_node
             ),
         };
-        format!("no known birth: {why} {}; {remedy}", topic.birth())
+        write!(f, "no known birth: {why} {}; {remedy}", self.birth_topic)
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use quartet_broker::LinkMarks;
+use quartet_link::error::ContentError;
 use quartet_link::{Answer, BatchHistory, BatchStep, Batches, Disposition, Hint, Record, Rejection};
 
 use crate::record;
@@ -86,10 +87,10 @@ impl Trial {
                     self.position = until;
                     batches.committed();
                 }
-                BatchStep::Doubt => batches.no_witness(),
+                BatchStep::Doubt => batches.no_later_message(),
                 BatchStep::Wait => break None,
                 BatchStep::Postpone(..) => panic!("this link has no patience"),
-                BatchStep::Fail(why) => break Some(why),
+                BatchStep::Fail(why) => break Some(why.to_string()),
             }
         };
         self.acknowledged.extend(batches.take_acks().iter().map(|ack| u64::from(ack.packet_id.get())));
@@ -139,7 +140,7 @@ fn a_long_run_of_bad_records_is_passed_after_some_attempts() {
 }
 
 #[test]
-fn a_target_with_transactions_finds_a_witness_at_the_end_of_the_window() {
+fn a_target_with_transactions_finds_a_good_record_at_the_end_of_the_window() {
     for kind in [TellsEach, TellsNone] {
         let mut trial = Trial::new(kind, Hint::Open);
         assert_eq!(trial.attempt(1503, unless(|position| position <= 1500)), None, "{kind:?}");
@@ -151,7 +152,7 @@ fn a_target_with_transactions_finds_a_witness_at_the_end_of_the_window() {
 }
 
 #[test]
-fn the_last_record_waits_for_a_witness_or_an_operator() {
+fn the_last_record_waits_for_a_later_success_or_an_operator() {
     for kind in KINDS {
         let mut trial = Trial::new(kind, Hint::Open);
         assert!(
@@ -174,12 +175,12 @@ fn only_one_record_is_dead_lettered_by_a_hint() {
 }
 
 #[test]
-fn filtered_records_are_no_witnesses_and_leave_the_window() {
+fn filtered_records_do_not_count_as_successes_and_leave_the_window() {
     for kind in KINDS {
         let mut trial = Trial::new(kind, Hint::Open);
         let disposition = |position| match position {
             1 => None,
-            2 => Some(Disposition::Unreadable("no JSON".to_owned())),
+            2 => Some(Disposition::Unreadable(ContentError::NotUtf8)),
             300 => Some(Disposition::Written),
             _ => Some(Disposition::Filtered),
         };

@@ -70,8 +70,9 @@ pub(crate) fn message(position: u16, number: u64, topic: &str, words: &str) -> R
 pub(crate) fn names(record: &Record) -> Result<String, String> {
     let mut shape = quartet_link::Shape::default();
     shape.decodes = true;
-    let (metrics, _) =
-        shape.apply(record, |part| Ok((serde_json::from_slice::<Value>(part.bytes()).expect("JSON"), 0)))?;
+    let (metrics, _) = shape
+        .apply(record, |part| Ok((serde_json::from_slice::<Value>(part.bytes()).expect("JSON"), 0)))
+        .map_err(|why| why.to_string())?;
     Ok(metrics.iter().filter_map(|metric| metric["name"].as_str().filter(|name| *name != "bdSeq")).collect())
 }
 

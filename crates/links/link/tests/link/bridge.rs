@@ -1,6 +1,7 @@
 //! Handshakes with another broker.
 
 use quartet_broker::{AckKind, PublishVerdict, ServerPacket};
+use quartet_link::error::BridgeError;
 use quartet_link::mqtt::{Bridge, BridgeCommand, BridgeHistory};
 use quartet_link::{LinkPlan, SessionEvent, TargetPlan};
 use quartet_packet::{ConnAck, Packet, PubAck, PubComp, PubRec, Publish, QoS, ReasonCode, SubAck};
@@ -18,7 +19,8 @@ fn continued(more: Value, connack: ConnAck, held: &[u16], history: BridgeHistory
         panic!("MQTT")
     };
     Bridge::new(
-        (plan, shape),
+        plan,
+        shape,
         connack,
         held.iter().copied().map(id).collect(),
         id(100),
@@ -52,7 +54,7 @@ fn output(bridge: &mut Bridge) -> String {
 }
 
 #[test]
-fn pubrel_waits_for_the_log_and_the_brokers_window_is_kept() -> Result<(), String> {
+fn pubrel_waits_for_the_log_and_the_brokers_window_is_kept() -> Result<(), BridgeError> {
     let mut bridge = bridge(json!({}), ConnAck { receive_maximum: 1.try_into().ok(), ..resumed() }, &[]);
     (1..=2).for_each(|position| bridge.session_event(SessionEvent::Record(record(position, ""))));
     assert_eq!(output(&mut bridge), "PUBLISH");
@@ -64,13 +66,16 @@ fn pubrel_waits_for_the_log_and_the_brokers_window_is_kept() -> Result<(), Strin
     assert_eq!(output(&mut bridge), "PUBLISH, Discard 1");
     // A full broker does not cost the message.
     bridge.packet(Packet::PubRec(PubRec::with_reason(id(2), ReasonCode::QuotaExceeded)))?;
-    assert!(bridge.disconnect_reason().is_some());
+    assert_eq!(
+        bridge.disconnect_reason(),
+        Some(BridgeError::RemoteFull { reason: ReasonCode::QuotaExceeded })
+    );
     assert_eq!(output(&mut bridge), "");
     Ok(())
 }
 
 #[test]
-fn a_broker_without_qos_2_gets_qos_1() -> Result<(), String> {
+fn a_broker_without_qos_2_gets_qos_1() -> Result<(), BridgeError> {
     let mut bridge = bridge(json!({}), ConnAck { maximum_qos: QoS::AtLeastOnce, ..resumed() }, &[]);
     bridge.session_event(SessionEvent::Record(record(1, "")));
     bridge.publish_waiting();
@@ -83,7 +88,7 @@ fn a_broker_without_qos_2_gets_qos_1() -> Result<(), String> {
 }
 
 #[test]
-fn identifiers_that_the_broker_has_forgotten_hide_no_new_message() -> Result<(), String> {
+fn identifiers_that_the_broker_has_forgotten_hide_no_new_message() -> Result<(), BridgeError> {
     let inbound = json!({ "remote_filters": ["r/#"], "remote_prefix": "r/" });
     assert_eq!(
         output(&mut bridge(inbound.clone(), ConnAck::new(ReasonCode::Success), &[1, 2])),
@@ -119,7 +124,7 @@ fn a_repeated_message_that_no_longer_fits_frees_its_identifier() {
 }
 
 #[test]
-fn a_rejected_message_is_dead_lettered_after_a_later_one_and_a_last_try() -> Result<(), String> {
+fn a_rejected_message_is_dead_lettered_after_a_later_one_and_a_last_try() -> Result<(), BridgeError> {
     let mut bridge = bridge(json!({ "maximum_qos": 1 }), resumed(), &[]);
     let reject = |bridge: &mut Bridge| {
         bridge.packet(Packet::PubAck(PubAck::with_reason(id(1), ReasonCode::UnspecifiedError)))
@@ -129,7 +134,9 @@ fn a_rejected_message_is_dead_lettered_after_a_later_one_and_a_last_try() -> Res
     reject(&mut bridge)?;
     assert!(
         bridge.is_in_doubt()
-            && bridge.no_witness().is_some_and(|why| why.contains("UnspecifiedError (position 1)"))
+            && bridge
+                .no_later_message()
+                .is_some_and(|why| why.to_string().contains("UnspecifiedError (position 1)"))
     );
     bridge.session_event(SessionEvent::Record(record(2, "")));
     assert_eq!(output(&mut bridge), "PUBLISH");
@@ -175,7 +182,7 @@ fn a_message_at_which_the_broker_closes_is_found() {
 }
 
 #[test]
-fn filters_are_subscribed_in_small_packets_and_the_state_is_published() -> Result<(), String> {
+fn filters_are_subscribed_in_small_packets_and_the_state_is_published() -> Result<(), BridgeError> {
     let filters: Vec<_> = (0..9).map(|number| format!("r/{number}")).collect();
     let mut bridge = bridge(json!({ "remote_filters": filters, "state_topic": "up" }), resumed(), &[]);
     assert_eq!(output(&mut bridge), "PUBLISH, SUBSCRIBE");

@@ -8,9 +8,10 @@ use crate::{plan, record};
 
 /// The keys and values of the Kafka records that a record becomes.
 fn made(more: Value, record: &Record) -> Result<Vec<(String, String)>, String> {
-    let plan = plan("kafka://a", more)?;
+    let plan = plan("kafka://a", more).map_err(|why| why.to_string())?;
     let TargetPlan::Kafka(kafka) = &plan.target else { panic!("Kafka") };
-    let records = plan.shape.apply(record, |part| kafka.record(part))?.0.into_iter();
+    let records =
+        plan.shape.apply(record, |part| kafka.record(part)).map_err(|why| why.to_string())?.0.into_iter();
     Ok(records
         .map(|record| (record.key, String::from_utf8_lossy(&record.value.unwrap_or_default()).into()))
         .collect())

@@ -44,7 +44,7 @@ fn a_wrong_definition_says_what_to_do_and_repeats_no_password() {
         ("http://a", json!({ "filters": [] }), "would carry nothing"),
         ("http://a", json!({ "batch": 0 }), "1 to 4096"),
     ] {
-        let error = plan(to, more).expect_err(to);
+        let error = plan(to, more).expect_err(to).to_string();
         assert!(error.contains(words) && !error.contains("sesame"), "{to}: {error}");
     }
     let url = plan("mqtts://a%40b@[::1],hub:1", json!({})).expect("a link").url;

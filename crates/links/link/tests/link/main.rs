@@ -5,6 +5,7 @@ mod births;
 mod bridge;
 mod content;
 mod definitions;
+mod errors;
 mod outputs;
 mod patience;
 mod plant;
@@ -12,12 +13,15 @@ mod tenants;
 mod values;
 
 use quartet_broker::{Message, Timestamp};
+use quartet_link::error::DefinitionError;
 use quartet_link::message_json::MessageJson;
 use quartet_link::{LinkDefinition, LinkPlan, Record};
 use quartet_packet::PacketId;
 use serde_json::{Value, json};
 
-fn plan(to: &str, mut more: Value) -> Result<LinkPlan, String> {
+type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
+
+fn plan(to: &str, mut more: Value) -> Result<LinkPlan, DefinitionError> {
     more["to"] = to.into();
     more["filters"] = more.get("filters").cloned().unwrap_or(json!(["a/#"]));
     LinkPlan::new("test", LinkDefinition::from_json(&more.to_string())?)

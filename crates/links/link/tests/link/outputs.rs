@@ -7,9 +7,9 @@ use quartet_link::message_json::MessageJson;
 use quartet_link::{DeadLetter, Record, Refusal, TargetPlan};
 use serde_json::{Value, json};
 
-use crate::{plan, record, record_on};
+use crate::{Outcome, plan, record, record_on};
 
-fn requests(url: &str, more: Value, records: &[Record]) -> Result<Vec<HttpRequest>, String> {
+fn requests(url: &str, more: Value, records: &[Record]) -> Outcome<Vec<HttpRequest>> {
     let plan = plan(url, more)?;
     let TargetPlan::Http(http) = &plan.target else { panic!("HTTP") };
     let mut shares = Vec::new();
@@ -20,7 +20,7 @@ fn requests(url: &str, more: Value, records: &[Record]) -> Result<Vec<HttpReques
 }
 
 #[test]
-fn a_batch_is_one_json_object() -> Result<(), String> {
+fn a_batch_is_one_json_object() -> Outcome {
     let request = requests("http://a/in", json!({}), &[record(1, "x"), record(2, "y")])?.remove(0);
     let message = |position: u64, payload| {
         json!({ "idempotency_key": format!("s:{position}"), "position": position, "time": "1970-01-01T00:00:01.500Z", "topic": "a/b",
@@ -38,7 +38,7 @@ fn a_batch_is_one_json_object() -> Result<(), String> {
 }
 
 #[test]
-fn text_stays_text_in_url_header_and_line() -> Result<(), String> {
+fn text_stays_text_in_url_header_and_line() -> Outcome {
     let (url, options) =
         ("http://a/{topic}/{json.a}?q={json.a}", json!({ "headers": ["Title=At {json.a}"] }));
     let request =
@@ -51,7 +51,7 @@ fn text_stays_text_in_url_header_and_line() -> Result<(), String> {
     ] {
         assert!(
             requests(url, options.clone(), &[record_on(topic, 1, payload)])
-                .is_err_and(|error| error.contains(why)),
+                .is_err_and(|error| error.to_string().contains(why)),
             "{why}"
         );
     }
@@ -59,7 +59,7 @@ fn text_stays_text_in_url_header_and_line() -> Result<(), String> {
         requests("http://a", json!({ "format": "lines" }), &[record(1, "one\r\n"), record(2, second)])
     };
     assert_eq!(lines("two")?[0].body, "one\ntwo\n");
-    assert!(lines("two\nforged").is_err_and(|why| why.contains("several lines")));
+    assert!(lines("two\nforged").is_err_and(|why| why.to_string().contains("several lines")));
     Ok(())
 }
 
@@ -114,7 +114,7 @@ fn key_and_headers_of_a_record_become_properties() {
 }
 
 #[test]
-fn a_republished_message_is_not_republished_again() -> Result<(), String> {
+fn a_republished_message_is_not_republished_again() -> Outcome {
     let plan = plan("local://", json!({ "topic": "a/{json.to}", "body": ".n" }))?;
     let TargetPlan::Local(local) = &plan.target else { panic!("local") };
     let made = local.messages(&plan.shape, &record(1, r#"{"to": "c", "n": 5}"#))?.0.remove(0);
@@ -138,7 +138,7 @@ fn a_refused_message_comes_back_as_it_was() {
     assert_eq!((step.sink, &step.messages[0]), (RelaySink::Link(Timestamp(1500)), &*original.message));
 }
 
-fn republished(options: Value, message: Value) -> Result<Value, String> {
+fn republished(options: Value, message: Value) -> Outcome<Value> {
     let plan = plan("local://", options)?;
     let TargetPlan::Local(local) = &plan.target else { panic!("local") };
     let made = local.messages(&plan.shape, &Record::outside(1, Timestamp(1), crate::message(message)))?.0;
@@ -146,7 +146,7 @@ fn republished(options: Value, message: Value) -> Result<Value, String> {
 }
 
 #[test]
-fn clearing_a_retained_message_clears_its_copy() -> Result<(), String> {
+fn clearing_a_retained_message_clears_its_copy() -> Outcome {
     let copy = republished(
         json!({ "topic": "b", "where": ".t > 1", "body": ".t" }),
         json!({ "topic": "a", "payload": "", "retain": true }),
@@ -164,6 +164,6 @@ fn a_key_at_the_end_of_a_topic_may_have_levels() {
         )
         .map(|made| made["topic"].clone())
     };
-    assert_eq!(topic("back/{key}"), Ok(json!("back/x/y")));
+    assert_eq!(topic("back/{key}").ok(), Some(json!("back/x/y")));
     assert!(topic("{key}/set").is_err());
 }

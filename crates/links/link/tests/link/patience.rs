@@ -21,7 +21,8 @@ struct Outcome {
 /// Sends so many messages of ten devices. `status` answers a request at a time.
 fn run(
     patience: Duration,
-    (count, batch): (u16, usize),
+    count: u16,
+    batch: usize,
     mut status: impl FnMut(&[u64], Duration) -> u16,
 ) -> Outcome {
     let (mut outcome, mut history, mut open) =
@@ -53,7 +54,7 @@ fn run(
                 }
                 BatchStep::Commit { .. } => _ = batches.committed(),
                 BatchStep::Postpone(pause, _) => outcome.took += pause,
-                BatchStep::Doubt => batches.no_witness(),
+                BatchStep::Doubt => batches.no_later_message(),
                 BatchStep::Undo | BatchStep::Wait | BatchStep::Fail(_) => break,
             }
         }
@@ -84,9 +85,9 @@ fn later_is_believed_again_after_each_outage() {
         _ => 200,
     };
     for batch in [1, 10] {
-        assert_eq!(run(PATIENCE, (99, batch), status).written.len(), 99);
-        assert!(run(PATIENCE, (20, batch), status).written.into_iter().eq(1..=20));
-        assert_eq!(run(Duration::ZERO, (99, batch), status).dead_letters, [3, 70]);
+        assert_eq!(run(PATIENCE, 99, batch, status).written.len(), 99);
+        assert!(run(PATIENCE, 20, batch, status).written.into_iter().eq(1..=20));
+        assert_eq!(run(Duration::ZERO, 99, batch, status).dead_letters, [3, 70]);
     }
 }
 
@@ -94,7 +95,7 @@ fn later_is_believed_again_after_each_outage() {
 fn a_flaky_target_gets_all_messages_in_order_and_a_bad_one_does_not_wait() {
     for seed in 0..40 {
         let mut dice = Dice(seed);
-        let outcome = run(PATIENCE, (200, 1), |positions, _| match positions {
+        let outcome = run(PATIENCE, 200, 1, |positions, _| match positions {
             _ if dice.below(2) == 0 => 500,
             [100] => 400,
             _ => 200,
@@ -113,7 +114,7 @@ fn sick_devices_cost_the_patience_once() {
     let is_sick = |position: &u64| [3, 7].contains(&(position % 10));
     for (seed, batch) in (0..10).zip([1, 20].into_iter().cycle()) {
         let mut dice = Dice(seed);
-        let outcome = run(PATIENCE, (500, batch), |positions, _| match positions.iter().any(is_sick) {
+        let outcome = run(PATIENCE, 500, batch, |positions, _| match positions.iter().any(is_sick) {
             true => 503,
             false if seed > 1 && dice.below(20) == 0 => 500,
             false => 200,
@@ -129,12 +130,12 @@ fn sick_devices_cost_the_patience_once() {
 
 #[test]
 fn the_retry_after_of_a_sick_device_ends_with_the_patience() {
-    let outcome = run(PATIENCE, (100, 1), |positions, _| if positions[0] % 10 == 3 { 429 } else { 200 });
+    let outcome = run(PATIENCE, 100, 1, |positions, _| if positions[0] % 10 == 3 { 429 } else { 200 });
     assert!(outcome.written.len() == 90 && outcome.took < PATIENCE * 3 / 2, "{:?}", outcome.took);
 }
 
 #[test]
 fn a_message_gets_its_tries_before_the_next_one() {
-    let outcome = run(Duration::ZERO, (3, 1), |positions, _| if positions == [3] { 200 } else { 500 });
+    let outcome = run(Duration::ZERO, 3, 1, |positions, _| if positions == [3] { 200 } else { 500 });
     assert_eq!(outcome.requests[..8], [1, 1, 1, 1, 2, 2, 2, 3]);
 }

@@ -9,7 +9,7 @@ use quartet_packet::TopicFilter;
 use serde_json::json;
 
 use crate::births::{HISTORY, Notes, explained, message};
-use crate::{plan, record_on};
+use crate::{Outcome, plan, record_on};
 
 const DATABASE: &str = "postgresql://u@a/d";
 
@@ -27,7 +27,7 @@ fn under(name: &str, mut record: Record) -> Record {
 }
 
 #[test]
-fn fields_have_the_tenant_and_its_topic() -> Result<(), String> {
+fn fields_have_the_tenant_and_its_topic() -> Outcome {
     let columns = [
         "a=tenant",
         "b=$tenant",
@@ -54,7 +54,7 @@ fn fields_have_the_tenant_and_its_topic() -> Result<(), String> {
 }
 
 #[test]
-fn only_definitions_that_0_5_0_refuses_read_the_tenant() -> Result<(), String> {
+fn only_definitions_that_0_5_0_refuses_read_the_tenant() -> Outcome {
     for (to, more, expected) in [
         (DATABASE, json!({ "columns": ["tenant=topic.1", "a=.tenant"] }), false),
         (DATABASE, json!({ "where": ".a as $tenant | $tenant" }), false),
@@ -69,13 +69,15 @@ fn only_definitions_that_0_5_0_refuses_read_the_tenant() -> Result<(), String> {
         assert_eq!(plan(to, more.clone())?.reads_tenant(), expected, "{to} {more}");
     }
     assert!(
-        plan("http://a/{tenant}", json!({}))?.check_new().is_err_and(|why| why.contains("--format single"))
+        plan("http://a/{tenant}", json!({}))?
+            .check_new()
+            .is_err_and(|why| why.to_string().contains("--format single"))
     );
     Ok(())
 }
 
 #[test]
-fn filters_are_widened_behind_their_tenant() -> Result<(), String> {
+fn filters_are_widened_behind_their_tenant() -> Outcome {
     for (filter, wide, last_certificates) in [
         ("acme/spBv1.0/g/DDATA/n/d", "acme/spBv1.0/g/+/n/#", Some("acme/certificates/spBv1.0/g/+/n/#")),
         ("+/spBv1.0/g/#", "+/spBv1.0/g/#", Some("+/certificates/spBv1.0/g/#")),
@@ -141,7 +143,7 @@ fn a_new_tenant_inherits_no_birth_and_is_asked_for_its_own() {
 }
 
 #[test]
-fn a_table_of_metrics_takes_tenants_only_if_it_keeps_them_apart() -> Result<(), String> {
+fn a_table_of_metrics_takes_tenants_only_if_it_keeps_them_apart() -> Outcome {
     let mut birth = under("acme", message(1, 1, "NBIRTH/n", "a=1"));
     explained(&mut Notes::default().runner("#", 0, true), &mut birth)?;
     for (mut more, rows) in [

@@ -8,7 +8,9 @@ const TIMESTAMPTZ: &str = "timestamp with time zone";
 const CENTS: i32 = (5 << 16 | 2) + 4;
 
 fn text(name: &str, modifier: i32, json: &str) -> Result<Option<String>, String> {
-    ColumnType { name: name.to_owned(), modifier }.text(FieldValue::Json(json.to_owned()), false)
+    ColumnType { name: name.to_owned(), modifier }
+        .text(FieldValue::Json(json.to_owned()), false)
+        .map_err(|why| why.to_string())
 }
 
 #[test]

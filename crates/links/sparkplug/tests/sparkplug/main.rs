@@ -33,7 +33,7 @@ fn holding(member: Metric, outer: Metric) -> Metric {
 
 fn shown(payload: &Bytes, birth: &Birth) -> std::string::String {
     decode(payload, birth).map_or_else(
-        |why| why,
+        |why| why.to_string(),
         |metrics| {
             Vec::from_iter(metrics.iter().map(|metric| format!("{}={}", metric.name, metric.value.json())))
                 .join(" ")

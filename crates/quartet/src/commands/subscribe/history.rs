@@ -111,6 +111,7 @@ fn parse_name(text: &str) -> Result<String, String> {
     text.splitn(2, ':')
         .try_for_each(|part| quartet_link::check_name("stream", part))
         .map(|()| text.to_owned())
+        .map_err(|why| why.to_string())
 }
 
 fn parse_start(text: &str) -> Result<Start, String> {

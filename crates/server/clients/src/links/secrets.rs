@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use quartet_link_runner::Secrets;
+use quartet_link_runner::error::SecretError;
 
 use quartet_text_file as text_file;
 
@@ -15,21 +16,27 @@ pub(super) struct NodeSecrets {
 }
 
 impl Secrets for NodeSecrets {
-    fn read(&self, name: &str) -> Result<String, String> {
+    fn read(&self, name: &str) -> Result<String, SecretError> {
         let variable = format!("QUARTET_SECRET_{}", name.to_ascii_uppercase().replace(['-', '.'], "_"));
-        let missing = |place: &str| {
-            format!("this node has no secret {name}; on every node, set {variable} or write {place}")
+        let missing = |place: &str| SecretError::Missing {
+            name: name.to_owned(),
+            variable: variable.clone(),
+            place: place.to_owned(),
         };
         let text =
             match (std::env::var(&variable), self.directory.as_ref().map(|directory| directory.join(name))) {
                 (Ok(text), _) => text,
                 (Err(_), None) => return Err(missing("a file into the directory of links.secrets")),
                 (Err(_), Some(path)) => text_file::read(&path, LARGEST).map_err(|fault| {
-                    if fault.is_missing() { missing(&path.to_string_lossy()) } else { fault.at(&path) }
+                    if fault.is_missing() {
+                        missing(&path.to_string_lossy())
+                    } else {
+                        SecretError::UnreadableFile { fault: fault.at(&path) }
+                    }
                 })?,
             };
         match text.trim_end_matches(['\r', '\n']) {
-            "" => Err(format!("the secret {name} is empty")),
+            "" => Err(SecretError::Empty { name: name.to_owned() }),
             text => Ok(text.to_owned()),
         }
     }

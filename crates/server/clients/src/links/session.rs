@@ -12,6 +12,7 @@ use quartet_broker::{
 };
 use quartet_connection::Connection;
 use quartet_edge::limits::payloads::{LARGE, Purpose};
+use quartet_link::error::ForbiddenMessage;
 use quartet_link::mqtt::BridgeCommand;
 use quartet_link::sparkplug::Scope;
 use quartet_link::{Record, SessionEvent};
@@ -20,7 +21,7 @@ use quartet_packet::{PacketId, PublishProperties, Topic};
 
 use crate::connection_task::disconnect;
 use crate::context::ClientContext;
-use crate::internal_connection::{InternalConnection, check_message};
+use crate::internal_connection::{InternalConnection, check_rules};
 use crate::loans::LoanKey;
 use crate::mailbox::MailboxItem;
 
@@ -221,8 +222,8 @@ impl LinkSession for TakenLink {
         Box::pin(async move { self.connection.pick(answer).await.ok_or(LinkLost) })
     }
 
-    fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), String> {
-        check_message(&self.context, topic, properties)
+    fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), ForbiddenMessage> {
+        check_rules(&self.context, topic, properties)
     }
 
     fn cluster_version(&self) -> u16 {

@@ -69,7 +69,8 @@ fn check_dead_letters(broker: &Broker, rules: &WorkRules) -> Result<(), Status> 
 pub(super) fn check_name(name: &str, rules: &CollectorRules) -> Result<(), Status> {
     let word = rules.kind().name();
     let (tenant, own) = Namespace::split_name(name).filter(|(tenant, _)| tenant.is_valid()).unzip();
-    quartet_link::check_name(word, own.unwrap_or(name)).map_err(Status::invalid_argument)?;
+    quartet_link::check_name(word, own.unwrap_or(name))
+        .map_err(|why| Status::invalid_argument(why.to_string()))?;
     match tenant.filter(|tenant| !rules.stay_in(*tenant)) {
         Some(Namespace(tenant)) => Err(Status::invalid_argument(format!(
             "the {word} {name} belongs to the tenant {tenant}; let its filters and its topic of dead letters begin with {tenant}/"

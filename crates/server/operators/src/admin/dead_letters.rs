@@ -106,7 +106,7 @@ impl Perform<RetryRefused> for Service {
             quartet_link_runner::retry(&mut session, count.unwrap_or(link.dead_letters).min(RETRIED_AT_ONCE))
                 .await;
         tracing::info!(link = name, retried, "an operator has retried dead letters");
-        Ok(Retried { retried, stopped })
+        Ok(Retried { retried, stopped: stopped.map(|why| why.to_string()) })
     }
 }
 

@@ -27,7 +27,7 @@ impl Perform<TestLink> for Service {
             .and_then(
                 |plan| if body.definition.is_some() { plan.check_new().map(|()| plan) } else { Ok(plan) },
             )
-            .map_err(Status::invalid_argument)?;
+            .map_err(|why| Status::invalid_argument(why.to_string()))?;
         let position = link.as_ref().map_or(0, |link| link.last_position + link.queued) + 1;
         let mut record = message(body)
             .map_err(Status::invalid_argument)?
@@ -72,9 +72,9 @@ impl Perform<TestLink> for Service {
         });
         Ok(LinkTested {
             target_works: target.is_ok(),
-            target: quartet_link::one_line(&target.unwrap_or_else(|why| why)),
+            target: quartet_link::one_line(&target.unwrap_or_else(|why| why.to_string())),
             matches_filters,
-            refused: outputs.as_ref().err().map(|why| quartet_link::one_line(why)),
+            refused: outputs.as_ref().err().map(|why| quartet_link::one_line(&why.to_string())),
             outputs: outputs.unwrap_or_default(),
         })
     }
@@ -99,7 +99,8 @@ fn message(LinkTest { message, client_id, user, .. }: LinkTest) -> Result<Option
     let Some(json) = message else { return Ok(None) };
     let message = serde_json::from_value::<MessageJson>(json)
         .map_err(|error| format!("the message cannot be read: {error}"))?
-        .into_message()?;
+        .into_message()
+        .map_err(|why| why.to_string())?;
     let name = |text: Option<String>| {
         Utf8String::try_from(text.unwrap_or_default()).map_err(|problem| problem.to_string())
     };

@@ -260,7 +260,11 @@ pub(super) fn checked_plan(
     before: Option<&LinkView>,
 ) -> Result<LinkPlan, Status> {
     let name = request.name.as_str();
-    let read = |text: &str| LinkPlan::new(name, LinkDefinition::from_json(text)?);
+    let read = |text: &str| {
+        LinkDefinition::from_json(text)
+            .and_then(|read| LinkPlan::new(name, read))
+            .map_err(|why| why.to_string())
+    };
     let mut plan = read(&request.definition).map_err(Status::invalid_argument)?;
     if let Some((option, since)) = plan.definition.new_option() {
         check_cluster_version(replica, since, &format!("links with the option {option}"))?;
@@ -273,7 +277,7 @@ pub(super) fn checked_plan(
     // With these filters it may be too long for a runner to read.
     read(&plan.definition.to_json()).map_err(Status::invalid_argument)?;
     if old.as_ref().is_none_or(|old| old.check_new().is_ok()) {
-        plan.check_new().map_err(Status::invalid_argument)?;
+        plan.check_new().map_err(|why| Status::invalid_argument(why.to_string()))?;
     }
     match old {
         Some(old) if old.definition != plan.definition && request.action() == LinkAction::Add => {

@@ -236,7 +236,8 @@ impl Service {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         check_cluster_version(self.replica(), Capability::Annotations.since(), "the files of quartet apply")?;
-        quartet_link::check_name("file's owner", owner).map_err(Status::invalid_argument)
+        quartet_link::check_name("file's owner", owner)
+            .map_err(|why| Status::invalid_argument(why.to_string()))
     }
 }
 

@@ -67,7 +67,8 @@ impl Service {
         } = line;
         let mut message = serde_json::from_value::<MessageJson>(message)
             .map_err(|error| error.to_string())?
-            .into_message()?;
+            .into_message()
+            .map_err(|why| why.to_string())?;
         self.check(&message)?;
         let (client_id, user) =
             (http_user.as_ref().map(|_| HTTP_CLIENT_ID.to_owned()).or(client_id), http_user.or(user));

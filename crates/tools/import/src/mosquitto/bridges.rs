@@ -47,7 +47,7 @@ pub(super) fn translate<'a>(
         let target = target(section, address)?;
         let probe = LinkDefinition { filters: vec!["#".to_owned()], ..target.clone() };
         if let Err(why) = LinkPlan::new(&name, probe) {
-            leave_out(section, address, &why);
+            leave_out(section, address, &why.to_string());
             continue;
         }
         let definitions = bridge_topics::definitions(section, &name, &target)?;

@@ -272,7 +272,8 @@ impl Contents {
         // Each further link takes its own messages. The first keeps the rest, and the handshakes.
         for (nth, (name, mut definition)) in bridge.links.into_iter().enumerate().rev() {
             definition.client_id = (nth == 0).then(|| remote_id.clone());
-            let mut plan = LinkPlan::new(&name, definition).map_err(|why| bridge.connection.fault(&why))?;
+            let mut plan =
+                LinkPlan::new(&name, definition).map_err(|why| bridge.connection.fault(&why.to_string()))?;
             plan.retire(if nth == 0 { subscribed.clone() } else { Vec::new() });
             let traffic = match (nth, &mut traffic) {
                 (1.., Some(traffic)) => {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 use quartet_broker::Partition;
 use quartet_link::kafka::OffsetRange;
 
-use crate::hosts::joined;
+use crate::error::joined;
 use crate::progress::SourceLag;
 
 /// The first break of a partition. It doubles up to 3.2 s: each try fetches its records again.

@@ -12,7 +12,7 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 
-use crate::failure::Failure;
+use crate::error::{Failure, KafkaFailure};
 use crate::kafka::client::{BrokerErrors, CALL_TIMEOUT};
 use crate::kafka::producer::connect;
 
@@ -99,7 +99,7 @@ impl Reader {
             .zip(firsts)
             .map(range)
             .collect::<Option<_>>()
-            .ok_or("a partition has not named its end".to_owned())?)
+            .ok_or(KafkaFailure::NoEndOffset)?)
     }
 
     fn offsets(&self, partitions: &[Partition], which: Offset) -> KafkaResult<Vec<Option<u64>>> {
@@ -168,7 +168,7 @@ impl Reader {
             Polled { offset: found, event: Event::Record(fetched), .. } if found == offset.cast_signed() => {
                 record(partition, offset, &fetched).ok()
             }
-            _ => None,
+            Polled { event: Event::Record(_) | Event::End | Event::Error(..), .. } => None,
         }
     }
 }
@@ -181,9 +181,9 @@ fn list<'a>(places: impl IntoIterator<Item = (&'a Partition, Offset)>) -> KafkaR
     Ok(list)
 }
 
-pub(super) fn record(partition: &Partition, offset: u64, fetched: &Fetched) -> Result<Record, String> {
+pub(super) fn record(partition: &Partition, offset: u64, fetched: &Fetched) -> Result<Record, KafkaFailure> {
     let topic = Topic::try_from(partition.topic.as_str())
-        .map_err(|problem| format!("{} is no topic of MQTT: {problem}", partition.topic))?;
+        .map_err(|problem| KafkaFailure::NoMqttTopic { topic: partition.topic.clone(), problem })?;
     let headers = fetched.headers.iter().map(|(name, value)| (name.as_str(), &value[..]));
     let message = message_of(topic, fetched.key.as_deref(), headers, &fetched.value);
     Ok(Record::outside(offset, Timestamp(fetched.time.clamp(0, LATEST).cast_unsigned()), message))

@@ -10,7 +10,7 @@ use quartet_link::{Loss, note, read_note};
 use rdkafka::error::RDKafkaErrorCode;
 
 use super::{Source, partition};
-use crate::failure::Failure;
+use crate::error::{Failure, KafkaFailure};
 use crate::{LinkLost, LinkSession, Runner, losses};
 
 /// Without a date, which links of 0.4.0 lack, a topic begins at its end.
@@ -87,9 +87,7 @@ impl Source<'_> {
             Some(code) => Some(format!("the topic {name}: {code}")),
             None => match self.measure(&topic).await {
                 Err(Failure::Lost) => return Err(Failure::Lost),
-                measured => {
-                    measured.err().map(|failure| format!("the topic {name}: {}", failure.into_text()))
-                }
+                measured => measured.err().map(|failure| format!("the topic {name}: {failure}")),
             },
         };
         self.flows.topic_errors.remove(name);
@@ -120,9 +118,7 @@ impl Source<'_> {
             }
         }
         if marks.offsets.len() + new.len() > MAXIMUM_PARTITIONS {
-            return Err(
-                format!("a link reads at most {MAXIMUM_PARTITIONS} partitions; use several links").into()
-            );
+            return Err(KafkaFailure::TooManyPartitions { max: MAXIMUM_PARTITIONS }.into());
         }
         let since = self.cursor(name).since;
         let starts = self
@@ -134,9 +130,7 @@ impl Source<'_> {
         let unled = partitions.iter().find(|(_, has_leader)| !has_leader);
         self.cursor(name).since.take_if(|_| unled.is_none());
         self.commit(name, None, starts).await?;
-        unled.map_or(Ok(()), |(number, _)| {
-            Err(format!("partition {number} has no leader; see to Kafka").into())
-        })
+        unled.map_or(Ok(()), |(number, _)| Err(KafkaFailure::NoLeader { number: *number }.into()))
     }
 
     async fn ranges(

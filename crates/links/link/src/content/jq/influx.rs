@@ -7,6 +7,21 @@ use jaq_json::{Num, Val};
 use super::metering::Metered;
 use crate::content::json::{self, plain as text};
 
+/// Why the arguments make no line.
+#[derive(Debug, thiserror::Error)]
+enum LineError {
+    #[error("it takes a name, an object of tags, an object of fields, and a time")]
+    Arguments,
+    #[error("the measurement is empty or begins with #")]
+    Measurement,
+    #[error("the field {key} is {value}")]
+    NotFinite { key: Val, value: Val },
+    #[error("all fields are null")]
+    NoFields,
+    #[error("{value} has a backslash or a control character")]
+    Unescapable { value: Val },
+}
+
 pub(super) fn function() -> Fun<Metered> {
     let run = Native::<Metered>::new(|(mut context, _)| {
         let [time, fields, tags, measurement] = [(); 4].map(|()| context.pop_var());
@@ -19,13 +34,13 @@ pub(super) fn function() -> Fun<Metered> {
     ("influx", v(4), run)
 }
 
-fn line(measurement: &Val, tags: &Val, fields: &Val, time: &Val) -> Result<String, String> {
+fn line(measurement: &Val, tags: &Val, fields: &Val, time: &Val) -> Result<String, LineError> {
     let (Val::Obj(tags), Val::Obj(fields), Val::Num(time)) = (tags, fields, time) else {
-        return Err("it takes a name, an object of tags, an object of fields, and a time".to_owned());
+        return Err(LineError::Arguments);
     };
     let mut line = name(measurement, ", ")?;
     if line.is_empty() || line.starts_with('#') {
-        return Err("the measurement is empty or begins with #".to_owned());
+        return Err(LineError::Measurement);
     }
     for (key, value) in tags.iter().filter(|(_, value)| **value != Val::Null && !text(value).is_empty()) {
         line += &format!(",{}={}", name(key, ",= ")?, name(value, ",= ")?);
@@ -35,21 +50,21 @@ fn line(measurement: &Val, tags: &Val, fields: &Val, time: &Val) -> Result<Strin
         let value = match value {
             Val::Null => continue,
             Val::Num(Num::Float(number)) if !number.is_finite() => {
-                return Err(format!("the field {key} is {value}"));
+                return Err(LineError::NotFinite { key: key.clone(), value: value.clone() });
             }
             Val::Num(_) | Val::Bool(_) => json::text(value),
             _ => format!("\"{}\"", text(value).replace('\\', "\\\\").replace('"', "\\\"")),
         };
         line += &format!("{}{}={value}", std::mem::replace(&mut separator, ','), name(key, ",= ")?);
     }
-    if separator == ' ' { Err("all fields are null".to_owned()) } else { Ok(format!("{line} {time}")) }
+    if separator == ' ' { Err(LineError::NoFields) } else { Ok(format!("{line} {time}")) }
 }
 
 /// A name or the value of a tag. The protocol has no escape for a backslash or the end of a line there.
-fn name(value: &Val, special: &str) -> Result<String, String> {
+fn name(value: &Val, special: &str) -> Result<String, LineError> {
     let text = text(value);
     if text.contains(|letter: char| letter == '\\' || letter.is_control()) {
-        return Err(format!("{value} has a backslash or a control character"));
+        return Err(LineError::Unescapable { value: value.clone() });
     }
     Ok(text
         .chars()

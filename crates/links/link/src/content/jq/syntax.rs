@@ -5,6 +5,8 @@ use jaq_core::load::parse::{BinaryOp, Term};
 use jaq_core::load::{Lexer, Parser};
 use jaq_core::path::Part;
 
+use crate::error::ExpressionError;
+
 /// jaq binds `%` more tightly than `*` and `/`. So `a % b` is parsed as `a * REMAINDER * b`, and turned back afterwards.
 pub(super) const REMAINDER: &str = "$!remainder";
 
@@ -16,7 +18,7 @@ const DEEPEST: usize = 24;
 
 const MOST_SYMBOLS: usize = 300;
 
-pub(super) fn parse(source: &str) -> Result<Term<&str>, String> {
+pub(super) fn parse(source: &str) -> Result<Term<&str>, ExpressionError> {
     let unquoted = source.split('"').step_by(2).flat_map(str::bytes);
     let depths = source.bytes().scan(0_usize, |depth, byte| {
         *depth = (*depth + usize::from(b"([{".contains(&byte))).saturating_sub(b")]}".contains(&byte).into());
@@ -29,11 +31,13 @@ pub(super) fn parse(source: &str) -> Result<Term<&str>, String> {
         return Err(too_long());
     }
     let wrong = |wanted: &str, rest: &str| match rest.chars().take(20).collect::<String>() {
-        rest if rest.is_empty() => format!("{source:?} is no jq expression: {wanted} is missing at its end"),
-        rest => format!("{source:?} is no jq expression: {wanted} is missing at {rest:?}"),
+        rest if rest.is_empty() => {
+            ExpressionError::UnexpectedEnd { text: source.to_owned(), wanted: wanted.to_owned() }
+        }
+        rest => ExpressionError::UnexpectedToken { text: source.to_owned(), wanted: wanted.to_owned(), rest },
     };
     let tokens = Lexer::new(source).lex().map_err(|errors| {
-        errors.first().map(|(wanted, rest)| wrong(wanted.as_str(), rest)).unwrap_or_default()
+        errors.first().map_or(ExpressionError::NotLoaded, |(wanted, rest)| wrong(wanted.as_str(), rest))
     })?;
     if symbols(&tokens) > MOST_SYMBOLS {
         return Err(too_long());
@@ -41,10 +45,9 @@ pub(super) fn parse(source: &str) -> Result<Term<&str>, String> {
     let tokens = Vec::from_iter(tokens.into_iter().flat_map(with_remainders));
     let term = Parser::new(&tokens).parse(|parser| parser.term());
     term.map_err(|errors| {
-        errors
-            .first()
-            .map(|(wanted, found)| wrong(wanted.as_str(), found.map_or("", Token::as_str)))
-            .unwrap_or_default()
+        errors.first().map_or(ExpressionError::NotLoaded, |(wanted, found)| {
+            wrong(wanted.as_str(), found.map_or("", Token::as_str))
+        })
     })
 }
 
@@ -57,10 +60,8 @@ fn symbols(tokens: &[Token<&str>]) -> usize {
     tokens.iter().map(of).sum()
 }
 
-fn too_long() -> String {
-    format!(
-        "a jq expression has at most {LONGEST} bytes, {MOST_SYMBOLS} symbols and {DEEPEST} levels of brackets"
-    )
+fn too_long() -> ExpressionError {
+    ExpressionError::TooLong { bytes: LONGEST, symbols: MOST_SYMBOLS, levels: DEEPEST }
 }
 
 /// `false` only where that is plain: variables and constants, with operators between them.

@@ -211,7 +211,8 @@ impl Api {
         }
         let _turn = self.publishers.reading_turn.lock().await;
         tokio::task::yield_now().await;
-        let messages = request::split_batch(&text).map_err(Status::invalid_argument)?;
+        let messages =
+            request::split_batch(&text).map_err(|why| Status::invalid_argument(why.to_string()))?;
         if messages.len() > MAXIMUM_BATCH {
             return Err(Status::out_of_range(format!(
                 "a batch has at most {MAXIMUM_BATCH} messages; send the rest in another"
@@ -256,7 +257,7 @@ fn keyed(
     header: Option<&[u8]>,
     uses_property: bool,
 ) -> Result<Keyed, String> {
-    let (own, message) = request::read(json)?;
+    let (own, message) = request::read(json).map_err(|why| why.to_string())?;
     if route == PublishRoute::Batch && own.is_none() && header.is_some() {
         return Err(
             "the header Idempotency-Key does not protect a batch; give each message the field key".to_owned()

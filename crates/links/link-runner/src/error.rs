@@ -1,0 +1,117 @@
+//! Why an attempt of a runner ends. Operators read the text as the link's last error.
+
+mod library;
+mod secret;
+mod targets;
+
+use std::error::Error;
+use std::time::Duration;
+
+use quartet_link::error::{BridgeError, ContentError, Stall};
+use quartet_link::mqtt::Awaited;
+use quartet_link::{Host, Rejection};
+
+use crate::session::LinkLost;
+pub use library::{Cause, LibraryError};
+pub use secret::SecretError;
+pub use targets::{KafkaFailure, MqttError, PostgresError};
+
+/// Errors in one line share so many characters, which fit into the link's error.
+const ERROR_LENGTH: usize = 420;
+
+/// Why an attempt ends. The runner tries again, unless the link is `Lost`.
+#[expect(missing_docs, reason = "the texts say it")]
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    #[error("its position has changed while the link was away")]
+    PositionChanged,
+    #[error(
+        "it has position {stored} for {stream}, and the link has reached only {reached}; correct the position there"
+    )]
+    PositionAhead { stored: u64, stream: String, reached: u64 },
+    /// Another runner has the link, or an operator has changed it.
+    #[error("another node has taken the link")]
+    Lost,
+    /// The target rejects messages, and may have asked for a wait.
+    #[error("{stall}")]
+    Stalled { stall: Stall, wait: Duration },
+    #[error("no answer within {} s; check the server and the network", .limit.as_secs())]
+    Timeout { limit: Duration },
+    #[error("{doing}: {why}")]
+    InStep { doing: &'static str, why: Box<Self> },
+    #[error("{why}; it has not answered {awaited}")]
+    WhileAwaiting { why: Box<Self>, awaited: Awaited },
+    /// No host can be used. This has the failure of each address that was tried.
+    #[error("{}", of_hosts(.0))]
+    NoHost(Vec<(Host, Self)>),
+    #[error(transparent)]
+    Secret(#[from] SecretError),
+    #[error(transparent)]
+    Library(#[from] LibraryError),
+    #[error(transparent)]
+    Postgres(#[from] PostgresError),
+    #[error(transparent)]
+    Kafka(#[from] KafkaFailure),
+    #[error(transparent)]
+    Mqtt(#[from] MqttError),
+    #[error(transparent)]
+    Bridge(#[from] BridgeError),
+}
+
+impl Failure {
+    /// Whether the target has answered that it may take the batch later.
+    pub(crate) fn says_later(&self) -> bool {
+        matches!(self, Self::Kafka(KafkaFailure::Postponed(_)))
+            || matches!(self, Self::Postgres(error) if error.says_later())
+    }
+
+    /// The wait that the target has asked for.
+    pub(crate) fn retry_after(&self) -> Duration {
+        if let Self::Stalled { wait, .. } = self { *wait } else { Duration::ZERO }
+    }
+}
+
+impl From<LinkLost> for Failure {
+    fn from(LinkLost: LinkLost) -> Self {
+        Self::Lost
+    }
+}
+
+impl From<tokio_postgres::Error> for Failure {
+    fn from(error: tokio_postgres::Error) -> Self {
+        Self::Postgres(error.into())
+    }
+}
+
+/// Why the message of `quartet link test` would become a dead letter.
+#[expect(missing_docs, reason = "the texts say it")]
+#[derive(Debug, thiserror::Error)]
+pub enum TrialRefusal {
+    #[error("{}", .0.answer)]
+    Rejected(Rejection),
+    #[error(transparent)]
+    Unreadable(#[from] ContentError),
+    #[error(transparent)]
+    Database(#[from] PostgresError),
+}
+
+/// The failure for an error of a library.
+pub(crate) fn explained(error: &(dyn Error + 'static)) -> Failure {
+    LibraryError::new(error).into()
+}
+
+/// Errors in one line. A long one does not push out the others.
+pub(crate) fn joined(errors: impl ExactSizeIterator<Item = String>) -> String {
+    let share = ERROR_LENGTH / errors.len().max(1);
+    Vec::from_iter(errors.map(|error| error.chars().take(share).collect::<String>())).join(" | ")
+}
+
+/// The addresses of one host often fail alike, and are then shown once.
+fn of_hosts(failures: &[(Host, Failure)]) -> String {
+    let mut lines = Vec::from_iter(failures.iter().map(|(host, why)| (host, why.to_string())));
+    lines.dedup();
+    match &lines[..] {
+        [(_, only)] => only.clone(),
+        _ => joined(lines.iter().map(|(host, why)| format!("{host}: {why}"))),
+    }
+}

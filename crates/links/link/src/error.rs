@@ -1,0 +1,11 @@
+//! The errors of links, by the time at which they occur. Operators read their texts, and dead letters store them.
+
+mod content;
+mod definition;
+mod delivery;
+mod message;
+
+pub use content::{ContentError, TopicError, ValueError};
+pub use definition::{DefinitionError, ExpressionError, InvalidName, TableError, UnknownChoice, UrlError};
+pub use delivery::{BridgeError, Stall};
+pub use message::{ForbiddenMessage, MessageError};

@@ -1,0 +1,35 @@
+//! Errors that interrupt the delivery to a target. Their messages are tried again.
+
+use quartet_packet::{PacketType, ReasonCode};
+
+const REMEDY: &str = "fix the target, or pass the message with quartet link skip";
+
+/// Why the connection to another broker must end.
+#[expect(missing_docs, reason = "the texts say it")]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BridgeError {
+    #[error("it refuses the filter {filter:?}: {reason:?}; allow it there")]
+    FilterRefused { filter: String, reason: ReasonCode },
+    #[error("it has disconnected the link: {reason:?}")]
+    Disconnected { reason: ReasonCode },
+    #[error("it has sent an unexpected {}", .packet_type.name())]
+    UnexpectedPacket { packet_type: PacketType },
+    #[error("it has sent a topic alias, which the link has not allowed")]
+    TopicAlias,
+    #[error("this cluster cannot take its message now: a queue, the retained messages or a disk is full")]
+    ClusterFull,
+    #[error("it does not take a message now: {reason:?}")]
+    RemoteFull { reason: ReasonCode },
+}
+
+/// Why a link makes no progress. `answer` is the target's, and `position` is that of the first suspect.
+#[expect(missing_docs, reason = "the texts say it")]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Stall {
+    #[error("{answer}")]
+    BatchRejected { answer: String },
+    #[error("{answer} (position {position}), and no later message has come; {REMEDY}")]
+    OneSuspect { answer: String, position: u64 },
+    #[error("{answer} (position {position}), and all {count} messages that were tried fail; {REMEDY}")]
+    AllFail { answer: String, position: u64, count: usize },
+}
