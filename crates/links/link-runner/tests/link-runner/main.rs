@@ -1,0 +1,38 @@
+//! A runner between a session in memory and mock targets on loopback. `tests/links` has the real servers.
+
+mod connecting;
+mod delivery;
+mod session;
+
+use std::sync::Arc;
+
+use anyhow::Result;
+use quartet_link::LinkPlan;
+use quartet_link_runner::error::SecretError;
+use quartet_link_runner::{HostOrder, LinkProgress, Runner, Secrets};
+use serde_json::{Value, json};
+
+struct TestSecrets;
+
+impl Secrets for TestSecrets {
+    fn read(&self, name: &str) -> Result<String, SecretError> {
+        match name {
+            "password" => Ok("sesame".to_owned()),
+            _ => Err(SecretError::Empty { name: name.to_owned() }),
+        }
+    }
+}
+
+fn runner(to: String, mut options: Value) -> Result<Runner> {
+    options["to"] = to.into();
+    options["filters"] = json!(["#"]);
+    Ok(Runner {
+        name: "test".to_owned(),
+        stream: "s".to_owned(),
+        plan: LinkPlan::new("test", serde_json::from_value(options)?)?,
+        secrets: Arc::new(TestSecrets),
+        maximum_packet_size: 1024,
+        progress: Arc::new(LinkProgress::new("test")),
+        hosts: HostOrder::default(),
+    })
+}
