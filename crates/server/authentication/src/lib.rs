@@ -56,7 +56,7 @@ use quartet_edge::listener::ClientPeer;
 use quartet_metrics::authentication::{AuthenticationMetrics, DecidedBy, Outcome};
 pub use rules::AuthenticationRules;
 use scram::ScramExchange;
-pub use url::Url;
+pub use url::{Url, UrlError};
 use verified_passwords::VerifiedPasswords;
 
 /// Pause between two looks at the files, which take a few system calls.

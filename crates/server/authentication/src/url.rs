@@ -17,17 +17,28 @@ const LARGEST: u64 = 1 << 20;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Url(pub(super) Uri);
 
+/// Why a text is not a [`Url`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UrlError {
+    /// The parser refuses it, in these words.
+    #[error("{0}")]
+    Malformed(String),
+    /// It has another scheme, no host, or a user.
+    #[error("the URL must have http:// or https://, a host, and no user")]
+    Unsupported,
+}
+
 impl Url {
     /// Parses a URL.
     ///
     /// # Errors
     /// What is wrong with it.
-    pub fn read(text: &str) -> Result<Self, String> {
-        let uri: Uri = text.parse().map_err(|error| format!("{error}"))?;
+    pub fn read(text: &str) -> Result<Self, UrlError> {
+        let uri: Uri = text.parse().map_err(|error| UrlError::Malformed(format!("{error}")))?;
         let has_user = uri.authority().is_some_and(|authority| authority.as_str().contains('@'));
         match (uri.scheme_str(), uri.host()) {
             (Some("http" | "https"), Some(host)) if !host.is_empty() && !has_user => Ok(Self(uri)),
-            _ => Err(String::new()),
+            _ => Err(UrlError::Unsupported),
         }
     }
 

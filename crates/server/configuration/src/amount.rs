@@ -2,7 +2,7 @@
 
 use quartet_units::ByteSize;
 
-use super::field::{self, Field};
+use super::field::{self, Field, FieldError};
 use super::layers::Value;
 
 const UNLIMITED: &str = "unlimited";
@@ -38,7 +38,7 @@ pub(super) struct Amount<T>(pub(super) T);
 impl<T: Limit> Field for Amount<T> {
     const EXPECTED: &'static str = <T as Limit>::EXPECTED;
 
-    fn read(value: &Value) -> Result<Self, String> {
+    fn read(value: &Value) -> Result<Self, FieldError> {
         match field::text(value).map(str::trim) {
             Ok(UNLIMITED) => Ok(Self(T::MOST)),
             _ => T::read(value).map(Self),

@@ -4,14 +4,14 @@ use jsonwebtoken::Algorithm;
 use quartet_units::Span;
 
 use super::choice::Choice;
-use super::field::{Field, text};
+use super::field::{Field, FieldError, text};
 use super::key::Applies::{AtOnce, NextConnection};
 use super::layers::Value;
 use super::reader::ConfigReader;
 use quartet_authentication::http::{self, WhenDown};
 use quartet_authentication::jwt::claims::RequiredClaim;
 use quartet_authentication::jwt::{self, KeyFile, KeySource, TopicClaims, key_server};
-use quartet_authentication::{Config, IdentitySource, Url};
+use quartet_authentication::{Config, IdentitySource, Url, UrlError};
 
 /// What has to be written before a source knows any user.
 fn needs(source: IdentitySource) -> &'static str {
@@ -57,8 +57,11 @@ impl Field for Url {
     const EXPECTED: &'static str =
         "write \"https://host:port/path\" or the same with http, as \"http://127.0.0.1:8080/mqtt\"";
 
-    fn read(value: &Value) -> Result<Self, String> {
-        Self::read(text(value)?)
+    fn read(value: &Value) -> Result<Self, FieldError> {
+        Self::read(text(value)?).map_err(|error| match error {
+            UrlError::Malformed(why) => FieldError::Invalid(why),
+            UrlError::Unsupported => FieldError::WrongKind,
+        })
     }
 
     fn toml(&self) -> String {
@@ -72,7 +75,7 @@ struct Audiences(Vec<String>);
 impl Field for Audiences {
     const EXPECTED: &'static str = "write text in quotes, or a list of such";
 
-    fn read(value: &Value) -> Result<Self, String> {
+    fn read(value: &Value) -> Result<Self, FieldError> {
         String::read(value).map(|one| vec![one]).or_else(|_| Vec::read(value)).map(Self)
     }
 
@@ -84,8 +87,8 @@ impl Field for Audiences {
 impl Field for RequiredClaim {
     const EXPECTED: &'static str = "write \"CLAIM=VALUE\", as \"token_use=access\"";
 
-    fn read(value: &Value) -> Result<Self, String> {
-        let (name, value) = text(value)?.split_once('=').ok_or_else(String::new)?;
+    fn read(value: &Value) -> Result<Self, FieldError> {
+        let (name, value) = text(value)?.split_once('=').ok_or(FieldError::WrongKind)?;
         Ok(Self { name: name.trim().to_owned(), value: value.trim().to_owned() })
     }
 

@@ -1,6 +1,6 @@
 //! Settings whose value is one of a few names.
 
-use super::field::{Field, text};
+use super::field::{Field, FieldError, text};
 use super::layers::Value;
 use super::nearest::nearest;
 
@@ -19,19 +19,19 @@ pub trait Choice: Copy + PartialEq + 'static {
 }
 
 /// The value whose name is written.
-pub(super) fn named<T: Copy>(names: &[(&str, T)], value: &Value) -> Result<T, String> {
+pub(super) fn named<T: Copy>(names: &[(&str, T)], value: &Value) -> Result<T, FieldError> {
     let text = text(value)?.trim();
     if let Some((_, value)) = names.iter().find(|(name, _)| *name == text) {
         return Ok(*value);
     }
     let meant = nearest(text, names.iter().map(|(name, _)| *name));
-    Err(meant.map_or_else(String::new, |meant| format!("did you mean {meant:?}?")))
+    Err(meant.map_or(FieldError::WrongKind, |meant| FieldError::Invalid(format!("did you mean {meant:?}?"))))
 }
 
 impl<T: Choice> Field for T {
     const EXPECTED: &'static str = <T as Choice>::EXPECTED;
 
-    fn read(value: &Value) -> Result<Self, String> {
+    fn read(value: &Value) -> Result<Self, FieldError> {
         named(T::NAMES, value)
     }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use quartet_units::{ByteSize, Span};
 
-use super::field::{Field, text};
+use super::field::{Field, FieldError, text};
 use super::key::Applies::Restart;
 use super::layers::Value;
 use super::node::valid_name;
@@ -217,12 +217,12 @@ fn is_host_and_port(address: &str) -> bool {
 impl Field for Seed {
     const EXPECTED: &'static str = "write each node as \"name=host:port\"";
 
-    fn read(value: &Value) -> Result<Self, String> {
-        let (name, address) = text(value)?.split_once('=').ok_or_else(String::new)?;
+    fn read(value: &Value) -> Result<Self, FieldError> {
+        let (name, address) = text(value)?.split_once('=').ok_or(FieldError::WrongKind)?;
         let (name, address) = (name.trim().to_owned(), address.trim().to_owned());
         match (valid_name(&name), is_host_and_port(&address)) {
-            (false, _) => Err(format!("{name:?} is no node name")),
-            (true, false) => Err(format!("{address:?} is no host and port")),
+            (false, _) => Err(FieldError::Invalid(format!("{name:?} is no node name"))),
+            (true, false) => Err(FieldError::Invalid(format!("{address:?} is no host and port"))),
             (true, true) => Ok(Self { name, address }),
         }
     }

@@ -7,6 +7,25 @@ use quartet_units::{ByteSize, Span, parse_size, parse_span};
 
 use super::layers::Value;
 
+/// Why a value cannot be read.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum FieldError {
+    /// The value is of another kind. [`Field::EXPECTED`] says all that there is to say.
+    WrongKind,
+    /// The value has this fault.
+    Invalid(String),
+}
+
+impl FieldError {
+    /// The text that follows the value in an error's line.
+    pub(super) fn suffix(&self) -> String {
+        match self {
+            Self::WrongKind => String::new(),
+            Self::Invalid(why) => format!(": {why}"),
+        }
+    }
+}
+
 /// A kind of value.
 pub(crate) trait Field: Sized {
     /// What to write instead, with an example: the end of an error's line.
@@ -15,30 +34,32 @@ pub(crate) trait Field: Sized {
     /// Whether the field is a list of values.
     const IS_LIST: bool = false;
 
-    /// Reads what was written. The error says what is wrong; it is empty if the value is of another kind.
-    fn read(value: &Value) -> Result<Self, String>;
+    /// Reads what was written.
+    fn read(value: &Value) -> Result<Self, FieldError>;
 
     /// The value as TOML has it.
     fn toml(&self) -> String;
 }
 
 /// The text of a text value, from any layer.
-pub(super) fn text(value: &Value) -> Result<&str, String> {
+pub(super) fn text(value: &Value) -> Result<&str, FieldError> {
     match value {
         Value::Text(text) | Value::Untyped(text) => Ok(text),
-        Value::Integer(_) | Value::Boolean(_) | Value::List(_) | Value::Other(_) => Err(String::new()),
+        Value::Integer(_) | Value::Boolean(_) | Value::List(_) | Value::Other(_) => {
+            Err(FieldError::WrongKind)
+        }
     }
 }
 
 /// The text of a number with a unit, which may be left out.
-fn quantity(value: &Value) -> Result<&str, String> {
+fn quantity(value: &Value) -> Result<&str, FieldError> {
     if let Value::Integer(digits) = value { Ok(digits) } else { text(value) }
 }
 
 impl Field for String {
     const EXPECTED: &'static str = "write text in quotes";
 
-    fn read(value: &Value) -> Result<Self, String> {
+    fn read(value: &Value) -> Result<Self, FieldError> {
         text(value).map(str::to_owned)
     }
 
@@ -50,9 +71,9 @@ impl Field for String {
 impl Field for PathBuf {
     const EXPECTED: &'static str = "write a path in quotes";
 
-    fn read(value: &Value) -> Result<Self, String> {
+    fn read(value: &Value) -> Result<Self, FieldError> {
         match text(value)? {
-            "" => Err("the path is empty".to_owned()),
+            "" => Err(FieldError::Invalid("the path is empty".to_owned())),
             path => Ok(Self::from(path)),
         }
     }
@@ -65,11 +86,13 @@ impl Field for PathBuf {
 impl Field for bool {
     const EXPECTED: &'static str = "write true or false";
 
-    fn read(value: &Value) -> Result<Self, String> {
+    fn read(value: &Value) -> Result<Self, FieldError> {
         match value {
             Value::Boolean(value) => Ok(*value),
-            Value::Untyped(text) => text.trim().parse().map_err(|_| String::new()),
-            Value::Text(_) | Value::Integer(_) | Value::List(_) | Value::Other(_) => Err(String::new()),
+            Value::Untyped(text) => text.trim().parse().map_err(|_| FieldError::WrongKind),
+            Value::Text(_) | Value::Integer(_) | Value::List(_) | Value::Other(_) => {
+                Err(FieldError::WrongKind)
+            }
         }
     }
 
@@ -84,13 +107,13 @@ macro_rules! integer {
         impl Field for $kind {
             const EXPECTED: &'static str = $expected;
 
-            fn read(value: &Value) -> Result<Self, String> {
+            fn read(value: &Value) -> Result<Self, FieldError> {
                 match value {
                     Value::Integer(digits) | Value::Untyped(digits) => {
-                        digits.trim().replace('_', "").parse().map_err(|_| String::new())
+                        digits.trim().replace('_', "").parse().map_err(|_| FieldError::WrongKind)
                     }
                     Value::Text(_) | Value::Boolean(_) | Value::List(_) | Value::Other(_) => {
-                        Err(String::new())
+                        Err(FieldError::WrongKind)
                     }
                 }
             }
@@ -109,8 +132,8 @@ integer!(u64, "write a whole number, not negative");
 impl Field for ByteSize {
     const EXPECTED: &'static str = "write a whole number and B, KB, MB, GB, KiB, MiB or GiB, as \"256 KiB\"";
 
-    fn read(value: &Value) -> Result<Self, String> {
-        parse_size(quantity(value)?)
+    fn read(value: &Value) -> Result<Self, FieldError> {
+        parse_size(quantity(value)?).map_err(FieldError::Invalid)
     }
 
     fn toml(&self) -> String {
@@ -121,8 +144,8 @@ impl Field for ByteSize {
 impl Field for Span {
     const EXPECTED: &'static str = "write a whole number and ms, s, min, h or d, as \"10s\"";
 
-    fn read(value: &Value) -> Result<Self, String> {
-        parse_span(quantity(value)?)
+    fn read(value: &Value) -> Result<Self, FieldError> {
+        parse_span(quantity(value)?).map_err(FieldError::Invalid)
     }
 
     fn toml(&self) -> String {
@@ -133,10 +156,10 @@ impl Field for Span {
 impl Field for SocketAddr {
     const EXPECTED: &'static str = "write an IP address and a port, as \"127.0.0.1:1884\" or \"[::1]:1884\"";
 
-    fn read(value: &Value) -> Result<Self, String> {
-        let address: Self = text(value)?.trim().parse().map_err(|_| String::new())?;
+    fn read(value: &Value) -> Result<Self, FieldError> {
+        let address: Self = text(value)?.trim().parse().map_err(|_| FieldError::WrongKind)?;
         if address.port() == 0 {
-            return Err("port 0 would be a different port at each start".to_owned());
+            return Err(FieldError::Invalid("port 0 would be a different port at each start".to_owned()));
         }
         Ok(address)
     }
@@ -152,7 +175,7 @@ impl<T: Field> Field for Vec<T> {
 
     const IS_LIST: bool = true;
 
-    fn read(value: &Value) -> Result<Self, String> {
+    fn read(value: &Value) -> Result<Self, FieldError> {
         let items = match value {
             Value::List(items) => items.clone(),
             Value::Untyped(text) => {
@@ -160,13 +183,12 @@ impl<T: Field> Field for Vec<T> {
                 items.map(|item| Value::Untyped(item.to_owned())).collect()
             }
             Value::Text(_) | Value::Integer(_) | Value::Boolean(_) | Value::Other(_) => {
-                return Err(String::new());
+                return Err(FieldError::WrongKind);
             }
         };
         let read = |(index, item): (usize, &Value)| {
             T::read(item).map_err(|wrong| {
-                let colon = if wrong.is_empty() { "" } else { ": " };
-                format!("entry {} is {item}{colon}{wrong}", index + 1)
+                FieldError::Invalid(format!("entry {} is {item}{}", index + 1, wrong.suffix()))
             })
         };
         items.iter().enumerate().map(read).collect()

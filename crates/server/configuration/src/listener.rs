@@ -6,7 +6,7 @@ use quartet_broker::{Namespace, TENANT_NAMES};
 use quartet_websocket::Origins;
 
 use super::choice::Choice;
-use super::field::{Field, text};
+use super::field::{Field, FieldError, text};
 use super::key::Applies::Restart;
 use super::layers::Value;
 use super::reader::ConfigReader;
@@ -96,8 +96,11 @@ impl Choice for ProxyProtocol {
 impl Field for Network {
     const EXPECTED: &'static str = "write an IP network or address, as \"10.0.0.0/8\"";
 
-    fn read(value: &Value) -> Result<Self, String> {
-        text(value)?.trim().parse()
+    fn read(value: &Value) -> Result<Self, FieldError> {
+        text(value)?.trim().parse().map_err(|why: String| match why.is_empty() {
+            true => FieldError::WrongKind,
+            false => FieldError::Invalid(why),
+        })
     }
 
     fn toml(&self) -> String {

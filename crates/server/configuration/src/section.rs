@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 
 use super::choice::named;
-use super::field::Field;
+use super::field::{Field, FieldError};
 use super::key::{Applies, Key};
 use super::layers::{Origin, Value, join};
 use super::reader::ConfigReader;
@@ -119,7 +119,7 @@ impl KeyReader<'_> {
         mut self,
         each: &str,
         expected: &str,
-        parse: impl FnOnce(&Value) -> Result<T, String>,
+        parse: impl FnOnce(&Value) -> Result<T, FieldError>,
         toml: impl FnOnce(&T) -> String,
         rule: impl FnOnce(&T) -> Result<(), String>,
     ) -> Option<T> {
@@ -132,10 +132,7 @@ impl KeyReader<'_> {
                 None
             }
             (Some(setting), None) => {
-                let read = parse(&setting.value).map_err(|wrong| match wrong.as_str() {
-                    "" => format!("; {expected}"),
-                    wrong => format!(": {wrong}; {expected}"),
-                });
+                let read = parse(&setting.value).map_err(|wrong| format!("{}; {expected}", wrong.suffix()));
                 let checked =
                     read.and_then(|value| rule(&value).map(|()| value).map_err(|wrong| format!(": {wrong}")));
                 match checked {

@@ -1,6 +1,6 @@
 //! A Server Reference (MQTT 5.0, 4.11): the text that tells clients of a node that stops where to connect.
 
-use super::field::{Field, text};
+use super::field::{Field, FieldError, text};
 use super::layers::Value;
 
 /// Host names or addresses with one space between them, each with a port unless it is the usual one.
@@ -14,13 +14,13 @@ impl Field for ServerReference {
     const EXPECTED: &'static str =
         "write host or host:port, several with one space between, as \"mqtt.example:1883\"";
 
-    fn read(value: &Value) -> Result<Self, String> {
+    fn read(value: &Value) -> Result<Self, FieldError> {
         let text = text(value)?;
         if text.len() > MAXIMUM_LENGTH {
-            return Err(format!("longer than {MAXIMUM_LENGTH} bytes"));
+            return Err(FieldError::Invalid(format!("longer than {MAXIMUM_LENGTH} bytes")));
         }
         match text.split(' ').find(|reference| !is_reference(reference)) {
-            Some(reference) => Err(format!("{reference:?} is no host and port")),
+            Some(reference) => Err(FieldError::Invalid(format!("{reference:?} is no host and port"))),
             None => Ok(Self(text.to_owned())),
         }
     }

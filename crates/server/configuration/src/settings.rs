@@ -7,7 +7,7 @@ use quartet_broker::{Capability, SETTINGS, Setting, SettingKind, Settings, WhenQ
 use quartet_units::{ByteSize, Span};
 
 use super::amount::{Amount, Limit};
-use super::field::{self, Field};
+use super::field::{self, Field, FieldError};
 use super::key::Applies::Formation;
 use super::key::Key;
 use super::layers::{Layers, Origin, Value};
@@ -159,8 +159,8 @@ struct Percent(u64);
 impl Field for Percent {
     const EXPECTED: &'static str = "write a whole number from 0 to 100";
 
-    fn read(value: &Value) -> Result<Self, String> {
-        Some(u64::read(value)?).filter(|share| *share <= 100).map(Self).ok_or_else(String::new)
+    fn read(value: &Value) -> Result<Self, FieldError> {
+        Some(u64::read(value)?).filter(|share| *share <= 100).map(Self).ok_or(FieldError::WrongKind)
     }
 
     fn toml(&self) -> String {
@@ -177,7 +177,7 @@ enum Expiry {
 impl Field for Expiry {
     const EXPECTED: &'static str = "write a whole number and s, min, h or d, as \"7d\", or \"never\"";
 
-    fn read(value: &Value) -> Result<Self, String> {
+    fn read(value: &Value) -> Result<Self, FieldError> {
         match field::text(value).map(str::trim) {
             Ok(NEVER) => Ok(Self::Never),
             _ => Span::read(value).map(Self::After),
