@@ -5,6 +5,24 @@ use quartet_tests::{LIMIT, quartet, story};
 
 use crate::admin::first_hour::{at_terminal, fits, into_closed_pipe, says};
 
+/// The lines of the groups in the help of `quartet` itself.
+fn groups(help: &str) -> impl Iterator<Item = &str> {
+    help.lines().skip_while(|line| *line != "Get started:").take_while(|line| *line != "Options:")
+}
+
+#[test]
+fn each_form_of_help_has_groups_with_the_commonest_commands_first() -> Result<()> {
+    story(LIMIT, async {
+        for word in ["--help", "-h", "help"] {
+            let help = quartet([word]).await?.expect_code(0)?.stdout;
+            let first = groups(&help).filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+            ensure!(first.filter(|name| !name.is_empty()).take(3).eq(["dev", "pub", "sub"]), "{help}");
+            says(&help, &["\nControl access:\n", "--version"])?;
+        }
+        Ok(())
+    })
+}
+
 #[test]
 fn the_help_of_every_command_fits_80_columns() -> Result<()> {
     story(LIMIT, async {
@@ -23,7 +41,11 @@ fn the_help_of_every_command_fits_80_columns() -> Result<()> {
                     "{example:?} in:\n{help}"
                 );
             }
-            let names = section("Commands:").filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
+            let listed = match command.is_empty() {
+                true => Vec::from_iter(groups(&help)),
+                false => Vec::from_iter(section("Commands:")),
+            };
+            let names = listed.into_iter().filter_map(|line| line.strip_prefix("  ")?.split(' ').next());
             commands.extend(
                 names.filter(|name| !["", "help"].contains(name)).map(|name| format!("{command} {name}")),
             );

@@ -3,6 +3,8 @@
 //! clap breaks long lines, but keeps the line ends of the doc comments, and an example that it has broken cannot be pasted. So paragraphs
 //! are joined here, and indented lines and the usage are broken here.
 
+mod groups;
+
 use clap::Command;
 use unicode_width::UnicodeWidthStr;
 
@@ -19,7 +21,8 @@ const CONTINUED: &str = "\n      ";
 /// The command line, with help that fits standard output.
 pub(super) fn fitted(mut command: Command) -> Command {
     command.build();
-    fit(command, terminal::width().unwrap_or(WIDEST).clamp(NARROWEST, WIDEST))
+    let width = terminal::width().unwrap_or(WIDEST).clamp(NARROWEST, WIDEST);
+    groups::grouped(fit(command, width), width)
 }
 
 fn fit(mut command: Command, width: usize) -> Command {
