@@ -24,7 +24,7 @@ impl Node {
         let config = directory.path().join("quartet.toml").display().to_string();
         let text = format!(
             r#"
-                node = {{ name = "node-1", data_dir = "data" }}
+                node = {{ name = "node-1", data_dir = "data", pid_file = "pid" }}
                 listener = [{{ address = "{mqtt}", anonymous = "allow" }}]
                 cluster = {{ address = "{own}", seeds = ["node-1={own}"] }}
                 authentication.password_file.path = "passwords"
@@ -70,7 +70,13 @@ fn guesses_work() -> Result<()> {
         node.fill("away", "a").await?;
         says(
             &node.ask("status").await?,
-            &["healthy", "term: elections", "applied: log entries", "version of the rules"],
+            &[
+                "healthy",
+                "term: elections",
+                "applied: log entries",
+                "version of the rules",
+                "nodes need release",
+            ],
         )?;
         says(&node.ask("session list").await?, &["away"])?;
         ensure!(node.ask("settings show").await? == node.ask("settings").await?);
@@ -78,11 +84,29 @@ fn guesses_work() -> Result<()> {
         says(&node.ask("settings set maximum_session_expiry=60s").await?, &["never -> 1 min"])?;
         says(&node.ask("settings set maximum_session_expiry=never").await?, &["1 min -> never"])?;
         says(&quartet(["config", "check", &node.config]).await?.expect_code(0)?.stdout, &["would start"])?;
+        quartet(["config", "check", "-c", &node.config]).await?.expect_code(0)?.says(&["would start"])?;
+        says(
+            &node.ask("queue add z --filter z/+ --key topic.5 --attempts 5").await?,
+            &["warning: no topic of z/+ has the level topic.5", "5; the first retry comes after 1 s"],
+        )?;
+        says(&node.ask("stream add s --filter s/#").await?, &["evicted", "0 messages (deleted early"])?;
         for (command, advice) in
             [("settings show nope", "lists all"), ("retained show nope", "retained list")]
         {
             says(&quartet(node.words(command)).await?.expect_code(1)?.stderr, &[advice])?;
         }
+        Ok(())
+    })
+}
+
+#[test]
+fn a_second_start_leaves_the_pid_file_of_the_running_node() -> Result<()> {
+    story(LIMIT, async {
+        let node = Node::start().await?;
+        let pid = || fs::read_to_string(node.directory.path().join("pid"));
+        let before = pid()?;
+        quartet(["server", "-c", &node.config]).await?.expect_code(1)?.says(&["is taken"])?;
+        ensure!(pid()? == before);
         Ok(())
     })
 }

@@ -17,7 +17,7 @@ pub(super) const INSTALLED: &str = "/etc/quartet/quartet.toml";
 #[derive(Args, Clone, Debug, Default)]
 pub(super) struct ConfigFile {
     /// Configuration file of the node [default: the file in QUARTET_CONFIG, else /etc/quartet/quartet.toml]
-    #[arg(long, value_name = "FILE")]
+    #[arg(short, long, value_name = "FILE")]
     pub(super) config: Option<PathBuf>,
 }
 

@@ -155,7 +155,7 @@ fn details(queue: &WorkQueue) -> String {
         ("filter", queue.filter.clone()),
         ("key", queue.key.clone()),
         ("window", format!("{} at a worker{at_qos2}", words::count(queue.window.into(), "job"))),
-        ("attempts", format!("{attempts}, the second after {}", span(queue.pause_seconds))),
+        ("attempts", format!("{attempts}; the first retry comes after {}", span(queue.pause_seconds))),
         ("timeout", queue.timeout_seconds.map_or("never".to_owned(), span)),
         (
             "dead letters",

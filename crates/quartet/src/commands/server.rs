@@ -1,11 +1,10 @@
 //! `quartet server`.
 
+mod pid_file;
 mod preparation;
 
-use std::fs;
 use std::future::pending;
 use std::io::{ErrorKind, Read, stdin};
-use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +22,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::oneshot;
 use tracing::{info, warn};
 
+use self::pid_file::PidFile;
 use self::preparation::Preparation;
 use super::config_file::ConfigFile;
 use super::{import, ownership};
@@ -107,13 +107,16 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             open_files::needed(wanted)
         );
     }
-    let _pid_file = config.node.pid_file.as_deref().map(PidFile::write).transpose()?;
+    let pid_file = config.node.pid_file.as_deref().map(PidFile::create).transpose()?;
     let runtime = client_runtime().context("the runtime")?;
     let result = runtime.block_on(async {
         let stop = stop(arguments.until_stdin_closes)?;
         info!(node = config.node.name, version = env!("CARGO_PKG_VERSION"), "starting");
         reload_on_hangup(Arc::clone(&reload))?;
         let services = |handle: server::Handle| {
+            if let Some(Err(error)) = pid_file.as_ref().map(PidFile::take_over) {
+                warn!("{error:#}");
+            }
             reload.attach(handle.clone());
             tokio::spawn(Arc::clone(&reload).watch());
             admin::services(handle, reload)
@@ -227,66 +230,4 @@ fn stdin_closed() -> oneshot::Receiver<()> {
         drop(closed);
     });
     waiting
-}
-
-/// A file with the id of this process, for scripts. It is removed when the node stops in order, if no other process has written its own id.
-#[derive(Debug)]
-struct PidFile {
-    path: PathBuf,
-}
-
-impl PidFile {
-    fn write(path: &Path) -> anyhow::Result<Self> {
-        let text = format!("{}\n", std::process::id());
-        let unfinished = path.with_extension(format!("{}.unfinished", std::process::id()));
-        path.parent()
-            .map_or(Ok(()), fs::create_dir_all)
-            .and_then(|()| fs::write(&unfinished, text))
-            .and_then(|()| fs::rename(&unfinished, path))
-            .with_context(|| {
-                format!(
-                    "node.pid_file {} cannot be written; correct the path, or leave the key out",
-                    path.display()
-                )
-            })?;
-        Ok(Self { path: path.to_owned() })
-    }
-}
-
-impl Drop for PidFile {
-    fn drop(&mut self) {
-        let ours =
-            fs::read_to_string(&self.path).is_ok_and(|text| text.trim() == std::process::id().to_string());
-        if ours {
-            // If this fails, the file names a process that has ended. Its readers must expect that anyway.
-            let _removed = fs::remove_file(&self.path);
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pid_file_is_removed_unless_another_process_has_written_it() {
-        let directory = tempfile::tempdir().expect("a directory");
-        let path = directory.path().join("new/pid");
-        let file = PidFile::write(&path).expect("written");
-        assert_eq!(fs::read_to_string(&path).expect("there").trim(), std::process::id().to_string());
-        drop(file);
-        assert!(!path.exists());
-        let file = PidFile::write(&path).expect("written");
-        fs::write(&path, "1\n").expect("taken over");
-        drop(file);
-        assert_eq!(fs::read_to_string(&path).expect("left"), "1\n");
-    }
-
-    #[test]
-    fn a_pid_file_that_cannot_be_written_is_an_error_of_one_line() {
-        let error = PidFile::write(Path::new("/proc/nowhere/pid")).expect_err("refused");
-        let said = format!("{error:#}");
-        assert!(said.starts_with("node.pid_file /proc/nowhere/pid cannot be written;"), "{said}");
-        assert!(!said.contains('\n'));
-    }
 }

@@ -170,6 +170,12 @@ fn details(stream: &Stream) -> String {
         ("has", format!("{}, {}", words::count(stream.messages, "message"), words::size(stream.bytes))),
         ("oldest", at(stream.first_position, &stream.first_time)),
         ("newest", at(stream.next_position - 1, &stream.last_time)),
-        ("given way", format!("{} (deleted early, for the budget)", stream.given_way)),
+        (
+            "evicted",
+            format!(
+                "{} (deleted early, at the disk budget or a quota)",
+                words::count(stream.given_way, "message")
+            ),
+        ),
     ])
 }

@@ -48,7 +48,8 @@ impl ClusterVersion {
     pub(super) fn sentence(&self) -> String {
         let Self { in_force, newest, old, silent, within } = self;
         let release = u16::try_from(*in_force).ok().and_then(release_with);
-        let since = release.map_or_else(String::new, |release| format!(", known since {release}"));
+        let since =
+            release.map_or_else(String::new, |release| format!(" (nodes need release {release} or newer)"));
         let hindering = || [&old[..], silent].concat().join(", ");
         match within {
             _ if newest <= in_force && old.is_empty() => format!("behaviour: {in_force}{since}"),
@@ -93,7 +94,7 @@ mod tests {
     fn the_sentence_says_why_a_newer_cluster_version_waits() {
         // 0.1.0 reports no cluster version.
         let old = knowing(3, Role::Follower, 0);
-        assert_eq!(sentence(std::slice::from_ref(&old)), "behaviour: 1, known since 0.1.0");
+        assert_eq!(sentence(std::slice::from_ref(&old)), "behaviour: 1 (nodes need release 0.1.0 or newer)");
         let mut leader = knowing(1, Role::Leader, 2);
         assert_eq!(
             sentence(&[leader.clone(), down(2), old.clone()]),

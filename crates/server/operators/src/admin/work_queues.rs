@@ -233,6 +233,10 @@ fn in_words(warning: &QueueWarning, name: &str, rules: &WorkRules) -> String {
         QueueWarning::NoLastAttempt => {
             "a job is tried for ever, and does not become a dead letter; set --attempts".to_owned()
         }
+        QueueWarning::OneKey if matches!(rules.key, JobKey::Level(level) if usize::from(level) > rules.filter.levels().count()) => format!(
+            "no topic of {filter} has the level {}, so all jobs have one key and run one at a time; name another level",
+            rules.key
+        ),
         QueueWarning::OneKey => format!(
             "{} is the same in all topics of {filter}, so one job runs at a time; name another level",
             rules.key
