@@ -50,6 +50,9 @@ fn each_refusal_has_a_line_that_says_who_and_why() -> Result<()> {
         ensure!(client.subscribe(1, &[("a/#/b", 0), ("a", 0)]).await? == [0x8f, 0]);
         let said = cluster.logs(0, &["listener"]).await?;
         ensure!(said.contains("subscription refused") && said.contains("0x8f"), "{said}");
+        ensure!(said.contains("topic=\"a/#/b\""), "{said}");
+        ensure!(client.subscribe(2, &[("$queue/nope", 1)]).await? == [0x83]);
+        cluster.logs(0, &["no work queue of this name", "topic=\"$queue/nope\"", "quartet why"]).await?;
         // A message to a topic of the broker.
         let mut client = Client::connect(address, &Connect::clean(Version::V5, "usurper")).await?;
         client.send(&frame::publish(Version::V5, "$SYS/broker/uptime", "1", 1, Some(1), false)).await?;
@@ -116,6 +119,18 @@ async fn publish(cluster: &Cluster, size: usize, more: &[&str]) -> Result<Finish
         quartet(["pub", "-h", &host, "-p", &port, "-t", "photo", "-f", &file].iter().chain(more)).await?;
     ensure!(begun.elapsed() < PATIENCE, "it took {:?}: {finished:?}", begun.elapsed());
     Ok(finished)
+}
+
+#[test]
+fn publishing_to_an_http_port_says_so() -> Result<()> {
+    story(LIMIT, async {
+        let cluster = Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
+        for address in [cluster.http_address(0), cluster.websocket_address(0)] {
+            let words = format!("pub -h {} -p {} -t a -m b", address.ip(), address.port());
+            quartet(words.split(' ')).await?.expect_code(1)?.says(&["This port speaks HTTP", "--ws"])?;
+        }
+        Ok(())
+    })
 }
 
 #[test]

@@ -168,3 +168,32 @@ fn everyday_causes_are_found_and_leave_the_cluster_healthy() -> Result<()> {
             .says(&["notice: messages acknowledged and dropped"])
     })
 }
+
+#[test]
+fn mistakes_with_queues_and_streams_and_a_hanging_client_each_get_one_cause() -> Result<()> {
+    story(LIMIT, async {
+        let plant = crate::security::users::Plant::start().await?;
+        let (cluster, kept) = (&plant.cluster, |id| Connect::kept(Version::V5, id));
+        plant.run("queue add jobs --filter jobs/#").await?;
+        plant.run("stream add plant --filter plant/#").await?;
+        for (id, filter, cause) in [
+            ("a", "$queue/nope", ": there is no work queue of this name"),
+            ("b", "$queue/jobs/other", ": the work queue has another filter"),
+            ("c", "$stream/nope/#", ": there is no stream of this name"),
+            ("d", "$stream/plant@position:99/#", ": the stream has not reached this position"),
+            ("e", "$stream/plant@earliest/press-7/#", "problem  Its filter \"press-7/#\" matches no topic"),
+        ] {
+            let _client = subscriber(cluster, kept(id), filter).await?;
+            says(cluster, &[id], &[cause]).await?;
+        }
+        let mut reader = subscriber(cluster, kept("reader"), "$stream/plant/+/press-7/#").await?;
+        ensure!(!says(cluster, &["reader"], &["It is subscribed"]).await?.contains("problem"));
+
+        let _hanging =
+            subscriber(cluster, Connect { receive_maximum: Some(2), ..kept("hanging") }, "t").await?;
+        for id in 1..=3 {
+            reader.publish("t", "x", 1, id).await?;
+        }
+        says(cluster, &["hanging"], &["problem  It has not acknowledged 2 messages"]).await.map(drop)
+    })
+}

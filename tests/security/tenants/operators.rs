@@ -49,6 +49,7 @@ fn a_disabled_tenant_keeps_all_and_a_new_one_inherits_nothing() -> Result<()> {
         ensure!(
             publish(&hosting.plant, 0, &hosting.basic(0), "1", message.clone()).await?.starts_with("403")
         );
+        hosting.shows("why acme/plc", "Its tenant is disabled").await?;
         hosting.plant.ask(0, "POST tenants/acme/enable", Value::Null, 200).await?;
         publish(&hosting.plant, 0, &hosting.basic(0), "1", message.clone()).await?;
         gets(&mut hosting.connect(0, "plc").await?, "t", "x").await?;

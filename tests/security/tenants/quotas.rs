@@ -44,6 +44,8 @@ fn quotas_refuse_only_their_tenant_and_show_everywhere() -> Result<()> {
             Ok(plant.ask(0, "GET tenants/acme", json!(null), 200).await?["traffic"]["slowed"] != 0)
         })
         .await?;
+        plant.tries("why acme/plc").await?.says(&["Its tenant was slowed", "5 messages a second"])?;
+        ensure!(!plant.run("why bolt/plc").await?.contains("slowed"));
         let messages =
             Vec::from_iter((0..6).map(|key| json!({"key": format!("k{key}"), "topic": "t", "payload": "x"})));
         let (login, body) = (

@@ -29,6 +29,7 @@ use crate::presence::Presence;
 use crate::read_budget::{COMMAND_COST, READ_BUDGET, cost};
 use crate::read_pause::ReadPause;
 use crate::reader_window::ReaderWindow;
+use crate::refusals::Refusals;
 use crate::tenancy::TenantClient;
 use crate::traffic::ConnectionTraffic;
 use crate::{
@@ -99,6 +100,7 @@ pub struct Connection {
     pub(crate) uses_keys: bool,
     /// Explains the next PUBACK or PUBREC.
     pub(crate) key_note: Option<quartet_broker::KeyRefusal>,
+    pub(crate) refusals: Refusals,
     /// Whether the caller's buffer may hold complete packets.
     pub(crate) may_hold_packets: bool,
     /// Bytes left in the caller's buffer by the last call; all others are new.
@@ -153,6 +155,7 @@ impl Connection {
             replicates_grants: true,
             uses_keys: false,
             key_note: None,
+            refusals: Refusals::default(),
             may_hold_packets: false,
             left_in_buffer: 0,
             alarm: None,

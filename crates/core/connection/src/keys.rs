@@ -9,7 +9,7 @@ use quartet_broker::{Delay, IDEMPOTENCY_KEY, KeyRefusal};
 use quartet_packet::{Connect, PublishProperties, Topic, UserProperties, Utf8String, Will};
 
 use crate::client::yes;
-use crate::{Connection, reason_string, why_key_is_refused};
+use crate::{Connection, RefusalOf, reason_string, why_key_is_refused};
 
 /// `$once/KEY/TOPIC` is for clients without user properties.
 pub const ONCE_PREFIX: &str = "$once/";
@@ -79,11 +79,14 @@ impl Connection {
     /// The reason string and the user properties of a PUBACK or PUBREC, if the client accepts them [MQTT-3.1.2-29].
     pub(crate) fn explain_answer(
         &mut self,
+        packet_id: quartet_packet::PacketId,
         reason: quartet_packet::ReasonCode,
     ) -> (Option<Utf8String>, UserProperties) {
+        let cause =
+            self.refusals.take(RefusalOf::Message(Some(packet_id)), reason).and_then(|refusal| refusal.cause);
         match self.key_note.take() {
             _ if !self.wants_problem_information() => Default::default(),
-            None => (reason_string::of_publish(reason), UserProperties::default()),
+            None => (reason_string::of_publish(reason, cause), UserProperties::default()),
             Some(KeyRefusal::Repeated) => (None, yes(["repeated"])),
             Some(refusal) => (why_key_is_refused(refusal).try_into().ok(), UserProperties::default()),
         }

@@ -49,7 +49,7 @@ pub fn why_key_is_refused(refusal: KeyRefusal) -> &'static str {
 const OF_FILTER: [(ReasonCode, &str); 4] = [
     (
         ReasonCode::TopicFilterInvalid,
-        "the topic filter is invalid, or has control characters or non-characters; a stream starts at \
+        "the topic filter is invalid or too long, or has too many levels, control characters or non-characters; a stream starts at \
          earliest, latest, position:N, last:N, a span such as 1h, or a time",
     ),
     (
@@ -65,8 +65,8 @@ const OF_FILTER: [(ReasonCode, &str); 4] = [
 ];
 
 /// For PUBACK and PUBREC.
-pub(crate) fn of_publish(reason: ReasonCode) -> Option<Utf8String> {
-    let text = words(&OF_PUBLISH, reason).unwrap_or("the message was refused");
+pub(crate) fn of_publish(reason: ReasonCode, cause: Option<&'static str>) -> Option<Utf8String> {
+    let text = cause.or_else(|| words(&OF_PUBLISH, reason)).unwrap_or("the message was refused");
     reason.is_error().then(|| Utf8String::try_from(text).ok()).flatten()
 }
 

@@ -16,7 +16,7 @@ use quartet_packet::{
 };
 
 use crate::reserved_topics::{is_event, is_system};
-use crate::{Connection, DisconnectReason, Error, MonotonicTime, Output};
+use crate::{Connection, DisconnectReason, Error, MonotonicTime, Output, RefusalOf};
 
 impl Connection {
     /// Handles one packet after CONNACK.
@@ -98,9 +98,24 @@ impl Connection {
         if subscribe.beyond.count() > 0 {
             outputs.push(Output::FiltersUnread);
         }
-        let requests = subscribe.filters.into_iter();
+        let requests = subscribe.filters.into_iter().enumerate();
         let filters = requests
-            .map(|request| self.filter_request(request, &subscribe.user_properties, outputs))
+            .map(|(index, request)| {
+                let text = match &request.filter {
+                    Ok(filter) => filter.as_utf8().clone(),
+                    Err(invalid) => invalid.as_utf8().clone(),
+                };
+                let request = self.filter_request(request, &subscribe.user_properties, outputs);
+                if let FilterRequest::Refuse(code) = request {
+                    self.refusals.add(
+                        RefusalOf::Filter(subscribe.packet_id, index),
+                        code,
+                        text.as_str(),
+                        None,
+                    );
+                }
+                request
+            })
             .collect();
         let command = Subscribe {
             connection: self.id,

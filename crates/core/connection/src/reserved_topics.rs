@@ -11,6 +11,23 @@ pub(crate) fn is_reserved(topic: &Topic) -> bool {
     topic.is_reserved() && !is_bridge_state(topic)
 }
 
+/// What to write instead of a reserved topic, if its first level shows what the client has meant.
+pub(crate) fn why_reserved(topic: &Topic) -> Option<&'static str> {
+    Some(match topic.levels().next()? {
+        "$delayed" => {
+            "a delayed message goes to $delayed/SECONDS/TOPIC, with a number without a unit, and a topic that is not reserved"
+        }
+        "$queue" => {
+            "$queue/NAME is only for workers to subscribe to; publish a job to a topic that matches the queue's filter"
+        }
+        "$stream" => {
+            "$stream/NAME is only for readers to subscribe to; publish to a topic that matches the stream's filter"
+        }
+        "$share" => "$share/GROUP/TOPIC is only for subscribers; publish to the topic itself",
+        _ => return None,
+    })
+}
+
 /// Whether this is the topic with the state of a bridge.
 pub(crate) fn is_bridge_state(topic: &Topic) -> bool {
     let rest = topic.as_bytes().strip_prefix(b"$SYS/broker/connection/");

@@ -34,7 +34,7 @@ impl Connection {
             ServerPacket::Publish { .. } => self.send_publish(now, &packet, message, outputs),
             ServerPacket::PubAck(packet_id, reason) => {
                 self.in_flight.acknowledged(&mut self.faults);
-                let (reason_string, user_properties) = self.explain_answer(reason);
+                let (reason_string, user_properties) = self.explain_answer(packet_id, reason);
                 let puback =
                     PubAck { reason_string, user_properties, ..PubAck::with_reason(packet_id, reason) };
                 self.check_sayable(reason).and_then(|()| self.write(&Packet::PubAck(puback)))
@@ -45,7 +45,7 @@ impl Connection {
             }
             ServerPacket::PubRec(packet_id, reason) => {
                 self.in_flight.received(packet_id, reason.is_error(), &mut self.faults);
-                let (reason_string, user_properties) = self.explain_answer(reason);
+                let (reason_string, user_properties) = self.explain_answer(packet_id, reason);
                 let pubrec =
                     PubRec { reason_string, user_properties, ..PubRec::with_reason(packet_id, reason) };
                 self.check_sayable(reason).and_then(|()| self.write(&Packet::PubRec(pubrec)))
@@ -68,6 +68,7 @@ impl Connection {
                 self.write(&Packet::PubComp(PubComp::with_reason(packet_id, reason)))
             }
             ServerPacket::SubAck(packet_id, mut reasons) => {
+                self.refusals.forget_filters(packet_id);
                 let beyond = self.in_flight.answered_filters(packet_id, &mut self.faults);
                 reasons.resize(reasons.len() + beyond, ReasonCode::QuotaExceeded);
                 let reason_string = self.reason_string(|| reason_string::of_filters(&reasons));

@@ -14,6 +14,8 @@ pub struct TenantRate {
     meter: AtomicU64,
     published: AtomicU64,
     slowed: AtomicU64,
+    /// Until when a publisher last had to wait; 0 if none has under this quota.
+    slowed_until: AtomicU64,
 }
 
 impl TenantRate {
@@ -22,6 +24,7 @@ impl TenantRate {
         let quota = per_second.map_or(0, |most| u32::try_from(most).unwrap_or(u32::MAX).max(1));
         if self.quota.swap(quota, Relaxed) != quota {
             self.meter.store(0, Relaxed);
+            self.slowed_until.store(0, Relaxed);
         }
     }
 
@@ -42,7 +45,10 @@ impl TenantRate {
             (quota > 0).then_some(meter.0)
         };
         self.meter.fetch_update(Relaxed, Relaxed, advance).ok()?;
-        until.inspect(|_| _ = self.slowed.fetch_add(1, Relaxed))
+        until.inspect(|until| {
+            self.slowed.fetch_add(1, Relaxed);
+            self.slowed_until.fetch_max(until.0, Relaxed);
+        })
     }
 
     /// For a publisher that is refused instead of paused. While the tenant is ahead, its messages do not count.
@@ -57,6 +63,13 @@ impl TenantRate {
     /// Whether the next message would have to wait beyond this time.
     fn is_booked_until(&self, time: MonotonicTime) -> bool {
         RateMeter(self.meter.load(Relaxed)).more(0, self.quota.load(Relaxed), time).is_some()
+    }
+
+    /// Milliseconds since a publisher last had to wait for the present quota; 0 while one waits.
+    #[must_use]
+    pub fn slowed_ago(&self, now: MonotonicTime) -> Option<u64> {
+        let until = self.slowed_until.load(Relaxed);
+        (until > 0).then(|| now.0.saturating_sub(until))
     }
 
     /// The messages so far, and how often a publisher had to wait.

@@ -84,7 +84,7 @@ pub use subscribe::{
     MAX_FILTERS, RetainHandling, Subscribe, SubscriptionOptions, SubscriptionRequest, UnreadFilters,
 };
 pub use topic::{MAX_LEVELS, Topic, TopicProblem};
-pub use topic_filter::{FilterProblem, InvalidTopicFilter, TopicFilter, covers, matches};
+pub use topic_filter::{FilterProblem, InvalidTopicFilter, TopicFilter, covers, matches, overlap};
 pub use unsuback::UnsubAck;
 pub use unsubscribe::Unsubscribe;
 pub use utf8_string::{StringProblem, Utf8String};

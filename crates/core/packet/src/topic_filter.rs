@@ -171,6 +171,18 @@ fn check_pattern(pattern: &str) -> Result<(), FilterProblem> {
     Ok(())
 }
 
+/// Whether some topic may match both filters. The rule for topics that begin with `$` is left out, so `#` overlaps every filter.
+pub fn overlap(one: &TopicFilter, other: &TopicFilter) -> bool {
+    let (mut one, mut other) = (one.pattern().split('/'), other.pattern().split('/'));
+    loop {
+        match (one.next(), other.next()) {
+            (Some("#"), _) | (_, Some("#")) | (None, None) => return true,
+            (Some(one), Some(other)) if one == other || one == "+" || other == "+" => {}
+            _ => return false,
+        }
+    }
+}
+
 /// Whether the filter (for a shared subscription, its pattern) matches the topic. It follows section 4.7 level by level, and faster
 /// matchers are tested against it. A filter that begins with a wildcard does not match a topic that begins with `$` `[MQTT-4.7.2-1]`.
 pub fn matches(filter: &TopicFilter, topic: &Topic) -> bool {

@@ -44,7 +44,10 @@ pub async fn accept(mut acceptor: TcpAcceptor, entrance: Arc<OpenListener>, cont
             }
             Err(error) => {
                 context.metrics.accept_failures.inc();
-                tracing::warn!("accept: {error}; trying again in {PAUSE:?}");
+                tracing::warn!(
+                    "a listener cannot accept connections: {error}; trying again in {} ms",
+                    PAUSE.as_millis()
+                );
                 tokio::time::sleep(PAUSE).await;
             }
         }

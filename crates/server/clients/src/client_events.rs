@@ -47,6 +47,8 @@ pub struct RememberedEvent {
     pub happened: Happened,
     /// The topic or filter that it concerns.
     pub topic: Option<Box<str>>,
+    /// The exact cause of a refusal whose reason code has several.
+    pub cause: Option<&'static str>,
     /// The client's user.
     pub user: Box<str>,
     /// The client's network address.
@@ -68,7 +70,16 @@ impl RememberedEvent {
         at: Instant,
     ) -> Self {
         let cut = |text| shortened(text, LONGEST);
-        Self { happened, topic: topic.map(cut), user: cut(user), address, at, times: 1, had_grants: false }
+        Self {
+            happened,
+            topic: topic.map(cut),
+            cause: None,
+            user: cut(user),
+            address,
+            at,
+            times: 1,
+            had_grants: false,
+        }
     }
 
     fn bytes(&self) -> usize {

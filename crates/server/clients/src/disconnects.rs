@@ -8,6 +8,7 @@
 //! Each line says which client, why, and what to do. `groups.rs` limits their number.
 
 mod advice;
+pub(crate) mod collector_filters;
 mod groups;
 
 use std::hash::{BuildHasher as _, RandomState};
@@ -17,8 +18,12 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 use quartet_broker::{CloseReason, KeyRefusal, ServerPacket};
-use quartet_connection::{ConnectRefusal, DisconnectReason, DropReason, Error, StopReason};
+use quartet_connection::{
+    ConnectRefusal, DisconnectReason, DropReason, Error, Refusal, StopReason, why_filter_is_refused,
+    why_key_is_refused, why_message_is_refused,
+};
 use quartet_packet::{ReasonCode, Utf8String, Version};
+use quartet_units::words::shortened;
 
 use crate::http_publishers::HttpRefusal;
 use advice::advice;
@@ -58,6 +63,22 @@ pub enum RefusedRequest {
     TooLarge,
     /// A request over HTTP, or one of its messages.
     Http(HttpRefusal),
+}
+
+/// What is known of a refused request beside its reason code.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct RefusalDetail<'a> {
+    /// The topic or filter.
+    pub(crate) topic: Option<&'a str>,
+    /// The exact cause, if the reason code has several.
+    pub(crate) cause: Option<&'static str>,
+}
+
+impl<'a> RefusalDetail<'a> {
+    pub(crate) fn of(refusal: Option<&'a Refusal>) -> Self {
+        refusal
+            .map_or_else(Self::default, |refusal| Self { topic: Some(&refusal.topic), cause: refusal.cause })
+    }
 }
 
 /// Lines are grouped by this.
@@ -101,7 +122,7 @@ pub(crate) fn log_ended(
     };
     let what = if accepted { "connection ended" } else { "client refused" };
     let what = if reason == Reason::PeerClosed { "client gone" } else { what };
-    line(client, reason, level, || format!("{what}: {}", with_advice(disconnect_reason)));
+    line(client, reason, level, None, || format!("{what}: {}", with_advice(disconnect_reason)));
 }
 
 /// Why a connection has ended, and what to do.
@@ -111,8 +132,8 @@ pub fn with_advice(disconnect_reason: DisconnectReason) -> String {
 }
 
 /// Logs a refused request of a connected client.
-pub(crate) fn log_refused(refused: RefusedRequest, client: &LoggedClient<'_>) {
-    line(client, Reason::Connected(refused), Level::Warning, || refused.text());
+pub(crate) fn log_refused(refused: RefusedRequest, client: &LoggedClient<'_>, detail: RefusalDetail<'_>) {
+    line(client, Reason::Connected(refused), Level::Warning, detail.topic, || refused.text(detail.cause));
 }
 
 impl RefusedRequest {
@@ -139,21 +160,19 @@ impl RefusedRequest {
         })
     }
 
-    fn text(self) -> String {
-        let (what, code) = match self {
-            Self::Filters(code) => ("subscription refused", code),
-            Self::Message(code) => ("message refused", code),
-            Self::Key(code, refusal) => {
-                return format!(
-                    "message refused: {code:?} ({:#04x}); {}",
-                    code.value(),
-                    quartet_connection::why_key_is_refused(refusal)
-                );
-            }
+    fn text(self, cause: Option<&str>) -> String {
+        let (what, code, meaning) = match self {
+            Self::Filters(code) => ("subscription refused", code, why_filter_is_refused(code)),
+            Self::Message(code) => ("message refused", code, why_message_is_refused(code)),
+            Self::Key(code, refusal) => ("message refused", code, Some(why_key_is_refused(refusal))),
             Self::Http(refusal) => {
                 return format!("publishing over HTTP refused with {}: {}", refusal.status(), refusal.text());
             }
-            Self::Will => ("its will is going to be dropped", ReasonCode::NotAuthorized),
+            Self::Will => (
+                "its will is going to be dropped",
+                ReasonCode::NotAuthorized,
+                why_message_is_refused(ReasonCode::NotAuthorized),
+            ),
             Self::TooLarge => {
                 return "message not delivered: it is larger than the maximum packet size that the client announced"
                     .to_owned();
@@ -161,16 +180,22 @@ impl RefusedRequest {
         };
         let advice = match code {
             ReasonCode::NotAuthorized => "allow the topic in the ACL; ",
-            ReasonCode::QuotaExceeded => "`quartet settings` shows the limits; ",
+            ReasonCode::QuotaExceeded if cause.is_none() => "`quartet settings` shows the limits; ",
             _ => "",
         };
-        let value = code.value();
-        format!("{what}: {code:?} ({value:#04x}); {advice}`quartet trace` shows what the client sends")
+        let why = cause.or(meaning).unwrap_or("this connection may not do that");
+        format!("{what}: {why} ({:#04x}); {advice}`quartet why` says more about this client", code.value())
     }
 }
 
 /// Writes the line, unless there are too many of its group. The last one stands for those that are left out.
-fn line(client: &LoggedClient<'_>, reason: Reason, level: Level, why: impl FnOnce() -> String) {
+fn line(
+    client: &LoggedClient<'_>,
+    reason: Reason,
+    level: Level,
+    topic: Option<&str>,
+    why: impl FnOnce() -> String,
+) {
     let LoggedClient { address, client_id, user_name, version, .. } = client;
     let who = match client_id {
         Some(id) => LOGGED.1.hash_one(id.as_bytes()),
@@ -179,10 +204,15 @@ fn line(client: &LoggedClient<'_>, reason: Reason, level: Level, why: impl FnOnc
     match LOGGED.0.lock().meets(Instant::now(), reason, who) {
         LogDecision::TraceLine { again } => {
             let (client_id, user, version) = (shown(*client_id), shown(*user_name), version.map_or("", name));
-            let why = why();
+            let (why, topic) = (why(), topic.map(|topic| shortened(topic, SHOWN)));
+            let topic = topic.as_deref();
             match level {
-                Level::Info => tracing::info!(client_id, user, client = %address, version, again, "{why}"),
-                Level::Warning => tracing::warn!(client_id, user, client = %address, version, again, "{why}"),
+                Level::Info => {
+                    tracing::info!(topic, client_id, user, client = %address, version, again, "{why}")
+                }
+                Level::Warning => {
+                    tracing::warn!(topic, client_id, user, client = %address, version, again, "{why}")
+                }
             }
         }
         LogDecision::Nothing => {}

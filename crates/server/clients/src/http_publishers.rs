@@ -10,7 +10,7 @@ use quartet_packet::Utf8String;
 
 use crate::client_events::{Happened, RememberedEvent};
 use crate::context::ClientContext;
-use crate::disconnects::{LoggedClient, RefusedRequest, log_refused};
+use crate::disconnects::{LoggedClient, RefusalDetail, RefusedRequest, log_refused};
 use crate::topic_tree::TopicSampler;
 
 /// The client id of users' requests, as the ACL and bans see it.
@@ -34,6 +34,8 @@ pub enum HttpRefusal {
     Invalid(u16),
     /// The ACL, a ban or the state of the user forbids the message.
     Denied,
+    /// The user's tenant is disabled.
+    TenantDisabled,
     /// The key stands for another message.
     KeyInUse,
     /// A limit of the cluster is reached.
@@ -46,7 +48,7 @@ impl HttpRefusal {
     pub fn status(self) -> u16 {
         match self {
             Self::Login(_) => 401,
-            Self::Forbidden(_) | Self::Denied => 403,
+            Self::Forbidden(_) | Self::Denied | Self::TenantDisabled => 403,
             Self::Busy(_) | Self::Limit(_) => 429,
             Self::Unavailable(_) => 503,
             Self::Invalid(status) => status,
@@ -61,6 +63,7 @@ impl HttpRefusal {
             Self::Login(why) | Self::Forbidden(why) | Self::Busy(why) | Self::Unavailable(why) => why,
             Self::Invalid(_) => "it is not valid; the body of the answer says why",
             Self::Denied => "this user may not publish to this topic, or is disabled; see quartet acl test, and quartet user show",
+            Self::TenantDisabled => "the tenant of this user is disabled; an operator can enable it with quartet tenant enable",
             Self::KeyInUse => "another message was published with this key: its topic or payload differs; give each message its own key",
             Self::Limit(limit) => return format!("a limit is reached ({}); try again later with the same key", limit.name()),
         }
@@ -124,9 +127,12 @@ impl<'a> HttpSender<'a> {
             user_name: user.as_ref(),
             version: None,
         };
-        log_refused(RefusedRequest::Http(refusal), &client);
+        log_refused(RefusedRequest::Http(refusal), &client, RefusalDetail { topic, cause: None });
         self.remember(Happened::Refused(RefusedRequest::Http(refusal)), topic, 1);
-        self.context.metrics.denied(DeniedAction::Publish, (refusal == HttpRefusal::Denied).into());
+        self.context.metrics.denied(
+            DeniedAction::Publish,
+            matches!(refusal, HttpRefusal::Denied | HttpRefusal::TenantDisabled).into(),
+        );
         self.context.report_refusal(&client, "publish", &format!("http_{}", refusal.status()));
     }
 

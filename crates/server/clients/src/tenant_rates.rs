@@ -34,6 +34,11 @@ impl TenantRates {
         self.rates.lock().get(&tenant).map(|rate| rate.counts()).unwrap_or_default()
     }
 
+    /// See [`TenantRate::slowed_ago`].
+    pub fn slowed_ago(&self, tenant: TenantId, now: MonotonicTime) -> Option<u64> {
+        self.rates.lock().get(&tenant)?.slowed_ago(now)
+    }
+
     /// Follows the registry, if that is due. Clients of tenants call it, so an idle node does nothing.
     pub fn refresh(&self, replica: &Replica, now: MonotonicTime) {
         let postpone = |due| (due <= now.0).then_some(now.0 + REFRESH);

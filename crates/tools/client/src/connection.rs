@@ -22,6 +22,9 @@ const READ_SIZE: usize = 2048;
 /// First bytes of a TLS alert (RFC 8446, 5.1), the answer of a TLS port to CONNECT. No broker sends a packet of this type.
 const TLS_ALERT: [u8; 2] = [0x15, 0x03];
 
+/// First bytes of the answer of an HTTP server. No MQTT packet begins with them.
+const HTTP_ANSWER: &[u8] = b"HTTP/";
+
 /// An open connection. Its socket and buffers are public for clients that read and write packets without the codec.
 #[derive(Debug)]
 pub struct Connection {
@@ -49,6 +52,9 @@ pub enum ConnectionError {
     /// The port expects TLS.
     #[error("a TLS alert. This port speaks TLS, and this connection does not")]
     Tls,
+    /// The port expects HTTP, or MQTT in a WebSocket.
+    #[error("an HTTP answer. This port speaks HTTP")]
+    Http,
     /// The broker sent bytes that are no MQTT packet.
     #[error(transparent)]
     Malformed(#[from] DecodeError),
@@ -103,10 +109,12 @@ impl Connection {
     pub async fn receive(&mut self) -> Result<Packet, ConnectionError> {
         loop {
             let alert = self.input.starts_with(&TLS_ALERT);
+            let is_http = self.input.starts_with(HTTP_ANSWER);
             match self.decoder.decode(&mut self.input) {
                 Ok(Some(packet)) => return Ok(packet),
                 Ok(None) => {}
                 Err(_) if alert => return Err(ConnectionError::Tls),
+                Err(_) if is_http => return Err(ConnectionError::Http),
                 Err(error) => return Err(error.into()),
             }
             self.input.reserve(READ_SIZE);

@@ -310,6 +310,7 @@ impl LiveConnection {
                 return ConnectionLoss::Permanent(Error::Unsent(error.to_string()));
             }
             ConnectionError::Tls => ": add --cafile or --tls-use-os-certs",
+            ConnectionError::Http => ": name the MQTT port with -p, or add --ws for a WebSocket listener",
             _ => "",
         };
         let what = format!("{error}{hint}");
@@ -339,6 +340,7 @@ fn is_permanent(reason: ReasonCode) -> bool {
 
 /// A reason code, followed by the broker's reason string if there is one.
 pub fn reason_text(reason: ReasonCode, reason_string: Option<&str>) -> String {
-    let text = reason_string.map(|text| format!(": {text}")).unwrap_or_default();
+    let text =
+        reason_string.map(|text| format!(": {}", text.replace(char::is_control, " "))).unwrap_or_default();
     format!("{reason:?} (0x{:02X}){text}", reason.value())
 }

@@ -260,9 +260,8 @@ impl Publisher<'_> {
                     let mut explanation = None;
                     if let Packet::PubAck(PubAck { user_properties, reason_string, .. })
                     | Packet::PubRec(PubRec { user_properties, reason_string, .. }) = &packet
-                        && self.publish.keys.is_some()
-                    {
-                        self.repeated += u64::from(user_properties.is_true("repeated"));
+                        {
+                        self.repeated += u64::from(self.publish.keys.is_some() && user_properties.is_true("repeated"));
                         explanation = reason_string.clone();
                     }
                     let Received { reply, event } = self.session.receive(packet);

@@ -71,6 +71,9 @@ pub struct ClientEvents {
     /// Of a publisher over HTTP: the milliseconds since its last accepted message, and their number
     #[serde(default)]
     pub published: Option<(u64, u64)>,
+    /// The milliseconds since this node last slowed a publisher of the client's tenant
+    #[serde(default)]
+    pub tenant_slowed: Option<u64>,
 }
 
 /// The end of a connection, or something that was refused or dropped

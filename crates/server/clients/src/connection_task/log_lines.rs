@@ -3,7 +3,7 @@
 use quartet_connection::{DisconnectReason, reason_name};
 
 use super::Task;
-use crate::disconnects::{self, LoggedClient, RefusedRequest};
+use crate::disconnects::{self, LoggedClient, RefusalDetail, RefusedRequest};
 
 impl Task {
     fn client(&self) -> LoggedClient<'_> {
@@ -33,8 +33,8 @@ impl Task {
         }
     }
 
-    pub(super) fn log_refused(&self, refused: RefusedRequest) {
-        disconnects::log_refused(refused, &self.client());
+    pub(super) fn log_refused(&self, refused: RefusedRequest, detail: RefusalDetail<'_>) {
+        disconnects::log_refused(refused, &self.client(), detail);
         let (action, code) = match refused {
             RefusedRequest::Filters(code) => ("subscribe", code),
             RefusedRequest::Message(code) | RefusedRequest::Key(code, _) => ("publish", code),

@@ -25,7 +25,7 @@ use quartet_replica::Replica;
 use tokio::sync::watch;
 
 use super::Task;
-use crate::disconnects::RefusedRequest;
+use crate::disconnects::{RefusalDetail, RefusedRequest};
 use crate::trace::packet_text;
 use quartet_metrics::DeniedAction;
 
@@ -144,7 +144,8 @@ impl Task {
         }
         // Before MQTT 5.0 the answer does not show the refusal.
         self.trace(|| packet_text::DENIED.to_owned());
-        self.log_refused(RefusedRequest::Message(ReasonCode::NotAuthorized));
+        let detail = RefusalDetail { topic: Some(publish.message.topic.as_str()), cause: None };
+        self.log_refused(RefusedRequest::Message(ReasonCode::NotAuthorized), detail);
         if publish.packet_id.is_none() {
             // A QoS 0 message has no answer in which the denial would be counted.
             self.context.metrics.denied(DeniedAction::Publish, 1);

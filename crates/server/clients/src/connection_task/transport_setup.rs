@@ -134,7 +134,7 @@ impl Task {
         let mut tls = match TlsSocket::new(socket, identity.server()) {
             Ok(tls) => tls,
             Err(error) => {
-                tracing::error!(%client, "no tls: {error}");
+                tracing::error!(%client, "TLS cannot be set up for a client: {error}");
                 return None;
             }
         };

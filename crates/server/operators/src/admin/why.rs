@@ -1,5 +1,6 @@
 //! Explains one client: from the replicated state, and from what each node remembers of it.
 
+mod obstacles;
 pub(crate) mod restarts;
 mod sentences;
 
@@ -112,6 +113,9 @@ impl Service {
             client_id: &client_id,
             topic: topic.as_ref(),
             session: session.as_ref(),
+            obstacles: self
+                .replica()
+                .read(|broker| obstacles::findings(broker, &client_id, session.as_ref(), &nodes)),
             nodes,
             queues_qos0: self.replica().read(|broker| broker.settings().queue_qos0_messages),
             has_receivers: topic.as_ref().is_none_or(|topic| {
@@ -174,6 +178,9 @@ impl Perform<ClientEventsHere> for Service {
                 .iter()
                 .find(|event| event.happened == Happened::PublishedOverHttp)
                 .map(|event| (milliseconds(event.at.elapsed()), event.times));
+            let tenant =
+                context.replica.read(|broker| Some(broker.registry().tenants().of_client(&client_id)?.id));
+            let now = context.instant(tokio::time::Instant::now());
             let all = own.into_iter().map(|event| (client_id.clone(), event)).chain(others);
             ClientEvents {
                 reach: milliseconds(since.elapsed()),
@@ -182,6 +189,7 @@ impl Perform<ClientEventsHere> for Service {
                 dropped,
                 clients_of_user,
                 published,
+                tenant_slowed: tenant.and_then(|tenant| context.tenant_rates.slowed_ago(tenant, now)),
             }
         })
         .await
@@ -189,7 +197,7 @@ impl Perform<ClientEventsHere> for Service {
 }
 
 fn in_words((client_id, event): (String, RememberedEvent)) -> Option<ClientEvent> {
-    let RememberedEvent { happened, topic, user, address, at, times, had_grants } = event;
+    let RememberedEvent { happened, topic, user, address, at, times, had_grants, cause } = event;
     let code = |code: ReasonCode, text: Option<&str>| match text.filter(|_| code != ReasonCode::NotAuthorized)
     {
         Some(text) => format!("{text} ({:#04x})", code.value()),
@@ -208,10 +216,10 @@ fn in_words((client_id, event): (String, RememberedEvent)) -> Option<ClientEvent
             (ClientEventKind::ConnectRefused, with_advice(disconnect_reason))
         }
         Happened::Refused(RefusedRequest::Filters(reason)) => {
-            (ClientEventKind::SubscribeRefused, code(reason, why_filter_is_refused(reason)))
+            (ClientEventKind::SubscribeRefused, code(reason, cause.or(why_filter_is_refused(reason))))
         }
         Happened::Refused(RefusedRequest::Message(reason)) => {
-            (ClientEventKind::PublishRefused, code(reason, why_message_is_refused(reason)))
+            (ClientEventKind::PublishRefused, code(reason, cause.or(why_message_is_refused(reason))))
         }
         Happened::Refused(RefusedRequest::Key(reason, refusal)) => {
             (ClientEventKind::PublishRefused, code(reason, Some(why_key_is_refused(refusal))))

@@ -38,9 +38,10 @@ pub(crate) enum ConnectionEnd {
 impl From<ConnectionError> for ConnectionEnd {
     fn from(error: ConnectionError) -> Self {
         match error {
-            ConnectionError::Tls | ConnectionError::Malformed(_) | ConnectionError::NoConnAck(_) => {
-                Self::Forbidden(error.to_string())
-            }
+            ConnectionError::Tls
+            | ConnectionError::Http
+            | ConnectionError::Malformed(_)
+            | ConnectionError::NoConnAck(_) => Self::Forbidden(error.to_string()),
             ConnectionError::Closed | ConnectionError::Io(_) | ConnectionError::Unencodable(_) => {
                 Self::Lost(error.to_string())
             }

@@ -12,7 +12,7 @@ use FindingLevel::{Fine, Note, Problem};
 use quartet_units::words::{self, count};
 
 /// Filters that one sentence names.
-const NAMED: usize = 5;
+pub(super) const NAMED: usize = 5;
 
 /// Decides for a user, a client id, an action and a topic.
 type Decide<'a> = dyn Fn(&str, &str, Action, &str) -> Option<Decision> + 'a;
@@ -29,14 +29,16 @@ pub(super) struct ClientFacts<'a> {
     pub(super) has_receivers: bool,
     /// Whether the node that has read the session has a leader, and does not lag.
     pub(super) is_current: bool,
+    /// The findings of `obstacles.rs`.
+    pub(super) obstacles: Vec<Finding>,
     pub(super) decide: &'a Decide<'a>,
 }
 
-fn finding(level: FindingLevel, text: impl Into<String>) -> Finding {
+pub(super) fn finding(level: FindingLevel, text: impl Into<String>) -> Finding {
     Finding { level, text: text.into() }
 }
 
-fn span(milliseconds: u64) -> String {
+pub(super) fn span(milliseconds: u64) -> String {
     words::span(milliseconds.max(1000) / 1000 * 1000)
 }
 
@@ -45,7 +47,7 @@ fn as_user(user: &str) -> String {
 }
 
 impl ClientFacts<'_> {
-    pub(super) fn findings(&self) -> Vec<Finding> {
+    pub(super) fn findings(mut self) -> Vec<Finding> {
         if let Some((session, kind)) =
             self.session.and_then(|session| Some((session, session.kind.as_ref()?)))
         {
@@ -53,6 +55,7 @@ impl ClientFacts<'_> {
             return [what].into_iter().chain(self.subscriptions(session)).chain(missed(session)).collect();
         }
         let mut found = vec![self.whereabouts()];
+        found.append(&mut self.obstacles);
         found.extend(self.last_end());
         found.extend(self.deleted_session());
         found.extend(self.client_events().into_iter().filter_map(|(node, event)| self.refusal(node, event)));
@@ -491,6 +494,7 @@ mod tests {
                 queues_qos0: false,
                 has_receivers: true,
                 is_current: true,
+                obstacles: Vec::new(),
                 decide: &|_, _, _, _| None,
             };
             facts.whereabouts().level

@@ -1,0 +1,86 @@
+//! What keeps messages from a client although nothing is refused: a full window, a filter outside its stream, its tenant's state or rate.
+
+use quartet_admin::sessions::{SessionState, Step};
+use quartet_admin::why::{ClientEvents, Finding, FindingLevel};
+use quartet_broker::{Broker, Quota, StreamRequest, Tenant, TenantState};
+use quartet_packet::{TopicFilter, overlap};
+use quartet_units::words::count;
+
+use super::sentences::{NAMED, finding, span};
+
+/// Milliseconds for which a slowed tenant is a problem, and not only a note: time to hear of a delay and to ask.
+const RECENT: u64 = 60_000;
+
+/// Subscriptions that are compared with their streams. The state is locked meanwhile.
+const MOST_READERS: usize = 100;
+
+pub(super) fn findings(
+    broker: &Broker,
+    client_id: &str,
+    session: Option<&SessionState>,
+    nodes: &[(String, Option<ClientEvents>)],
+) -> Vec<Finding> {
+    let tenant = broker.registry().tenants().of_client(client_id);
+    let mut found =
+        Vec::from_iter(tenant.and_then(|tenant| disabled(tenant).or_else(|| slowed(tenant, nodes))));
+    if let Some(session) = session {
+        found.extend(full_window(session, broker.settings().maximum_inflight));
+        let readers = session.subscriptions.iter().filter_map(|one| StreamRequest::parse(&one.filter));
+        found.extend(
+            readers.take(MOST_READERS).filter_map(|reader| outside_stream(broker, &reader)).take(NAMED),
+        );
+    }
+    found
+}
+
+fn disabled(Tenant { name, state, .. }: &Tenant) -> Option<Finding> {
+    (*state == TenantState::Disabled).then(|| {
+        finding(
+            FindingLevel::Problem,
+            format!("Its tenant is disabled. To let it in, run `quartet tenant enable {name}`."),
+        )
+    })
+}
+
+fn slowed(tenant: &Tenant, nodes: &[(String, Option<ClientEvents>)]) -> Option<Finding> {
+    let quota = count(tenant.quota(Quota::PublishesPerSecond)?, "message");
+    let (ago, node) =
+        nodes.iter().filter_map(|(node, answer)| Some((answer.as_ref()?.tenant_slowed?, node))).min()?;
+    let text = format!(
+        "Its tenant was slowed {} ago at {node}, by its quota of {quota} a second. A slowed publisher waits for its \
+         acknowledgements and its PINGRESP. Publish less, or run `quartet tenant change {} --publishes-per-second N`.",
+        span(ago),
+        tenant.name
+    );
+    Some(finding(if ago < RECENT { FindingLevel::Problem } else { FindingLevel::Note }, text))
+}
+
+/// A window that is full of handshakes of earlier connections has its own remedy, in `restarts.rs`.
+fn full_window(session: &SessionState, maximum_inflight: u16) -> Option<Finding> {
+    let listed =
+        session.handshakes.iter().filter(|handshake| handshake.step() != Step::AwaitingPubrel).count();
+    let open =
+        (listed as u64 + session.handshakes_left_out).saturating_sub(session.open_resumed_handshakes.into());
+    let is_full = open >= maximum_inflight.into() || (open > 0 && session.queue.messages > 0);
+    (is_full && session.connection.is_some() && !session.stuck).then(|| {
+        let text = format!(
+            "It has not acknowledged {}, and further ones wait for that. If this lasts, its program hangs, does not \
+             acknowledge, or is slower than its publishers.",
+            count(open, "message")
+        );
+        finding(FindingLevel::Problem, text)
+    })
+}
+
+fn outside_stream(broker: &Broker, reader: &StreamRequest<'_>) -> Option<Finding> {
+    let (kept, wanted) =
+        (&broker.receivers().stream(reader.name)?.rules.filters, TopicFilter::try_from(reader.filter).ok()?);
+    let example = kept.first().filter(|_| !kept.iter().any(|filter| overlap(filter, &wanted)))?;
+    let text = format!(
+        "Its filter {:?} matches no topic that the stream {:?} takes, such as {:?}. Write the whole topic after the stream's name.",
+        reader.filter,
+        reader.name,
+        example.as_str()
+    );
+    Some(finding(FindingLevel::Problem, text))
+}
