@@ -13,6 +13,7 @@ pub(crate) mod import;
 mod init;
 mod install;
 mod log;
+mod log_lines;
 mod operators;
 mod reload;
 mod settings;

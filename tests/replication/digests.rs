@@ -79,7 +79,8 @@ fn differs(leads: bool) -> Result<()> {
         let entry = line.split("after entry ").nth(1).and_then(|rest| rest.split(' ').next());
         let entry: u64 = entry.context("it names no entry")?.parse()?;
         // The others may apply the last vote later than the node that it stops.
-        let logged = format!("the states of nodes [{id}] differ from the majority's after entry {entry}");
+        let logged =
+            format!("the state of {} differs from the majority's after entry {entry}", Cluster::name(wrong));
         for node in &healthy {
             cluster.logs(*node, &[&logged]).await?;
         }

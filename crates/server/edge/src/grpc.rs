@@ -113,7 +113,7 @@ impl GrpcPort {
                 .http2_keepalive_interval(Some(PROBE))
                 .add_routes(routes);
             if let Err(error) = server.serve_with_incoming_shutdown(incoming, until).await {
-                tracing::error!("gRPC server: {error}");
+                tracing::error!("the server of the cluster port has failed: {error}");
             }
         });
         Ok(GrpcServer { close, task })

@@ -316,8 +316,7 @@ async fn report_no_users(context: Arc<ClientContext>) {
     }
 }
 
-/// Reports to the log and to systemd each time this node begins or stops serving clients. Reports to systemd first that the start is
-/// complete.
+/// Tells systemd that the start is complete, and then each time this node begins or stops serving clients.
 async fn report_serving(replica: Replica) {
     systemd::notify(Notification::Ready);
     let mut serving = replica.serving();
@@ -326,7 +325,6 @@ async fn report_serving(replica: Replica) {
         let now = *serving.borrow_and_update();
         if now != last {
             let word = if now.is_yes() { "serving clients" } else { now.reason() };
-            tracing::info!("{word}");
             systemd::notify(Notification::Status(word));
             last = now;
         }

@@ -36,7 +36,8 @@ pub(crate) async fn let_balancers_notice(context: &ClientContext, life: &Life) {
     let wait = context.reloadable().drain_wait;
     if !wait.is_zero() {
         tracing::info!(
-            "draining: not ready any more; clients are served for {wait:?} more, until balancers have noticed"
+            "draining: not ready any more; clients are served for {} s more, until balancers have noticed",
+            wait.as_secs_f32()
         );
         tokio::time::sleep(wait).await;
     }
@@ -73,7 +74,7 @@ pub(crate) async fn after_failure(context: &ClientContext) {
 async fn in_time(context: &ClientContext, steps: impl Future<Output = ()>) {
     let most = context.reloadable().shutdown_timeout;
     if tokio::time::timeout(most, steps).await.is_err() {
-        tracing::warn!("the stop did not finish within {most:?}; the process ends now");
+        tracing::warn!("the stop did not finish within {} s; the process ends now", most.as_secs_f32());
     }
 }
 

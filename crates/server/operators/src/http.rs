@@ -190,7 +190,10 @@ async fn accept(
                 tokio::spawn(Connection::new(Arc::clone(&port), peer, place).run(socket));
             }
             Err(error) => {
-                tracing::warn!("{NAME}: accept: {error}; trying again in {ACCEPT_PAUSE:?}");
+                tracing::warn!(
+                    "{NAME} cannot accept connections: {error}; trying again in {} ms",
+                    ACCEPT_PAUSE.as_millis()
+                );
                 tokio::time::sleep(ACCEPT_PAUSE).await;
             }
         }

@@ -4,6 +4,7 @@
 //! forge a line.
 
 mod repeats;
+pub(crate) mod requests;
 
 use std::io::{IsTerminal, stderr};
 

@@ -35,6 +35,9 @@ use settled::SettledServing;
 /// A start is over when fewer committed entries wait to be applied. A busy cluster always has some.
 const REPLAYED: u64 = 256;
 
+/// Why a member does not serve right after its restart.
+pub(crate) const LOADING: &str = "loading its data";
+
 /// The state that the probes read.
 pub struct Probes {
     life: Arc<Life>,
@@ -108,6 +111,7 @@ impl Probes {
         let status = context.replica.status();
         // Not the lag: catching up with the leader is no part of the start.
         let fault = match (status.cluster_id, status.committed.0.saturating_sub(status.applied.0)) {
+            (None, _) if context.replica.is_formatted() => Some((1, LOADING)),
             (None, _) => Some((1, Serving::Forming.reason())),
             (Some(_), REPLAYED..) => Some((2, "the log is being replayed")),
             (Some(_), _) => None,
@@ -127,6 +131,11 @@ impl Probes {
             context.no_room().filter(|lack| *lack != NoRoom::Memory || !is_way_to_queues(&context.replica))
         };
         let mut checks = check::readiness(self.life.phase(), serving, self.context.get().and_then(no_room));
+        let is_loading = serving == Serving::Forming
+            && self.context.get().is_none_or(|context| context.replica.is_formatted());
+        if let Some(joined) = checks.first_mut().filter(|_| is_loading) {
+            *joined = Check::fault(joined.name, LOADING);
+        }
         let all_expired = |(all, listeners): &(Arc<Certificates>, usize)| {
             all.expired().iter().filter(|setting| setting.starts_with("listener")).count()
                 >= *listeners.max(&1)

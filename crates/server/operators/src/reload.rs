@@ -145,7 +145,7 @@ impl Reload {
             }
         }
         for file in &files_read {
-            tracing::info!("has read {file}");
+            tracing::info!("this node has read {file}");
         }
         *read = config;
         Ok(Reloaded { changes: found, files_read })

@@ -2,6 +2,7 @@
 
 pub(crate) mod backlog;
 mod calls;
+mod leader_log;
 mod report;
 
 use std::pin::pin;
@@ -21,6 +22,7 @@ use quartet_replica_core::{
 };
 use tokio::sync::mpsc;
 
+use self::leader_log::LeaderLog;
 use crate::applying::undelivered_log::UndeliveredLog;
 use crate::formed::{Formed, Leadership};
 use crate::members::upgrade;
@@ -73,11 +75,13 @@ impl Driver {
     async fn drive(&self) -> Result<(), Error> {
         let Formed { member, raft, contact, .. } = &*self.formed;
         let (mut work, mut outputs, mut metrics) = (Work::default(), Vec::new(), raft.server_metrics());
+        let mut leader_log = LeaderLog::default();
         let mut alarm = pin!(tokio::time::sleep_until(tick::instant(tick::now())));
         loop {
             if member.read(Member::check_due) <= tick::now() {
                 // Metrics are sent when they change. This is only a safeguard.
                 self.follow_leadership();
+                leader_log.follow(&self.formed);
                 member.feed(Input::Check(&report::read(&self.formed, &self.gates)?));
                 let is_out = *self.formed.view.serving.borrow() == Serving::Sick(Sickness::ShortOfDisk);
                 contact.is_full.store(is_out && self.gates.shortage.lock().of_reserve, Ordering::Relaxed);
@@ -163,7 +167,7 @@ impl Driver {
                     HandOverReason::Outranked => "this node is a witness, or not in the preferred site",
                     HandOverReason::Sick => "this node has left service",
                 };
-                tracing::warn!("handing the leadership to node {}: {why}", to.0);
+                tracing::warn!("handing the leadership to {}: {why}", formed.view.name_of(to));
                 formed.raft.trigger().transfer_leader(to.0).await.map_err(stopped)?;
             }
             Output::Purge(index) => formed.raft.trigger().purge_log(index.0).await.map_err(stopped)?,
@@ -212,9 +216,8 @@ impl Driver {
         let peer_check = &self.formed.peers.peer_check;
         let next = Boot(self.formed.log.next_boot().await?);
         tracing::warn!(
-            "boot {} of this node was declared over; it goes on as boot {}",
-            peer_check.boot().0,
-            next.0
+            boot = next.0,
+            "the cluster has declared this node down, which ended the connections of its clients; it joins again"
         );
         peer_check.set_boot(next);
         Ok(Input::BootStored(next))

@@ -74,6 +74,12 @@ impl Replica {
         Ok(Self { parts: Arc::new(parts), formation, lifetime, backing_up: Arc::default() })
     }
 
+    /// Whether the data directory belongs to a cluster. If so, [`Serving::Forming`] only means that its data is being loaded.
+    #[must_use]
+    pub fn is_formatted(&self) -> bool {
+        self.formation.is_formatted()
+    }
+
     /// The gRPC service for peers. Serve it with TCP_NODELAY and keep its message limits.
     #[must_use]
     pub fn peer_service(&self) -> PeerServiceServer {
@@ -490,12 +496,14 @@ impl Replica {
             }
             if tokio::time::timeout(step, Self::end_boot(&formed)).await.is_err() {
                 tracing::warn!(
-                    "the end of this boot was not committed in time: the leader declares this node down after its silence"
+                    "the cluster has not confirmed the stop of this node in time: the leader declares it down after cluster.node_down_after"
                 );
             }
             match tokio::time::timeout(step, self.checkpoint()).await {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!("no last checkpoint: {error}"),
+                Ok(Err(error)) => tracing::warn!(
+                    "no checkpoint was written before the stop, so the next start replays more of the log: {error}"
+                ),
                 Err(_) => {
                     tracing::warn!("the last checkpoint was not complete in time; the log has everything")
                 }

@@ -312,7 +312,7 @@ impl Peer for PeerService {
     ) -> Result<Response<Self::FetchStateStream>, Status> {
         let (formed, node) = self.enter(&request)?;
         let proto::FetchStateRequest { at_least } = request.into_inner();
-        tracing::info!("node {} rebuilds its state from this node's", node.0);
+        tracing::info!("{} rebuilds its state from this node's", formed.view.name_of(node));
         send_state(&formed, at_least).await
     }
 

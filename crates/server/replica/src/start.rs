@@ -153,7 +153,13 @@ async fn start(
         (NodeId(identity.node_id), last.unwrap_or(0), Arc::new(checkpoints));
     stale::check(&log)?;
     let boot = Boot(log.next_boot().await?);
-    tracing::info!("boot {} of {identity}", boot.0);
+    tracing::info!(
+        node_id = node.0,
+        boot = boot.0,
+        "{} starts as a member of cluster {:032x}",
+        identity.name,
+        identity.cluster_id
+    );
     let peers = peers(&parts, PeerCheck::new(identity.cluster_id, node, boot, incarnation));
     if let Some(diverged) = diverged {
         let rebuilt = diverged.rebuild(&log, &peers, &checkpoints, node, purged.unwrap_or(0)).await?;

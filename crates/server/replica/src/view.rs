@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU16, AtomicU64, Ordering};
 
 use parking_lot::RwLock;
 use quartet_broker::{
-    AccessState, Broker, Capability, ConnectionCommand, LogIndex, Message, Origin, Routes, Settings,
+    AccessState, Broker, Capability, ConnectionCommand, LogIndex, Message, NodeId, Origin, Routes, Settings,
     WhenWillDenied,
 };
 use quartet_packet::{Topic, Utf8String};
@@ -107,6 +107,11 @@ impl View {
         if !self.roster.read().is_of(applier) {
             *self.roster.write() = Roster::of(applier);
         }
+    }
+
+    /// See [`Roster::name_of`]. Callers may hold the member's lock, so this does not queue behind a waiting writer.
+    pub(crate) fn name_of(&self, node: NodeId) -> String {
+        self.roster.read_recursive().name_of(node)
     }
 
     /// A node that stops never serves again.

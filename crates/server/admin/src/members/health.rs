@@ -103,7 +103,10 @@ impl Health {
                 "no leader: nothing is acknowledged until one is elected, which takes about a second"
                     .to_owned()
             }
-            Self::Forming => "forming: the nodes wait until all seeds answer for the first time".to_owned(),
+            Self::Forming => {
+                "forming: the nodes load their data, or wait until all seeds answer for the first time"
+                    .to_owned()
+            }
             Self::Unreachable => "unreachable: no node answers".to_owned(),
         }
     }

@@ -153,6 +153,10 @@ pub struct Node {
     #[prost(bool, tag = 43)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub standing_by: bool,
+    /// The node is a member, and has the role `forming` only until it has loaded its data
+    #[prost(bool, tag = 47)]
+    #[serde(skip)]
+    pub is_loading: bool,
     /// `None`: there are no keys
     #[prost(message, optional, tag = 44)]
     #[serde(skip)]

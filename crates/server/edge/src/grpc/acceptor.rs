@@ -85,7 +85,10 @@ impl Acceptor {
                     });
                 }
                 Err(error) => {
-                    tracing::warn!("accepting on the cluster port: {error}; trying again in {PAUSE:?}");
+                    tracing::warn!(
+                        "the cluster port cannot accept connections: {error}; trying again in {} ms",
+                        PAUSE.as_millis()
+                    );
                     tokio::time::sleep(PAUSE).await;
                 }
             }

@@ -92,7 +92,11 @@ impl Perform<ReplaceAccessList> for Service {
         let load =
             AccessLoad { text: request.text.into(), replaces: LogIndex(request.replaces), from_file: false };
         self.replica().load_access(load).await.map_err(refused)?;
-        tracing::info!("another ACL is in force: {:?}", in_force(self).list);
+        let list = in_force(self).list;
+        match list.is_loaded() {
+            true => tracing::info!(rules = list.len(), "an operator has loaded another ACL"),
+            false => tracing::info!("an operator has cleared the ACL"),
+        }
         self.perform(GetAccessList {}).await
     }
 }

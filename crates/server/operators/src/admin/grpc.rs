@@ -16,6 +16,7 @@ use tonic::{Request, Response, Status};
 
 use super::actor::Actor;
 use super::{Service, TABLE};
+use crate::logging::requests::{LoggedRequest, call_in_words};
 use quartet_edge::grpc::caller::{Caller, Connection};
 
 /// gRPC's usual limit. A request may carry one saved message on top of it.
@@ -69,16 +70,19 @@ impl ServerStreamingService<Bytes> for Call {
             };
             let (metadata, extensions, message) = request.into_parts();
             grpc::check_header(message.clone(), &service.cluster_id())?;
-            if about.logged {
-                let parameters =
-                    grpc::parameters(message.clone()).map(|all| format!(" {all}")).unwrap_or_default();
-                tracing::info!(who = who(extensions.get()), "{}{parameters}", about.name);
-            }
             let actor = actor(extensions.get(), &metadata);
+            let logged = about.logged.then(|| {
+                let what = call_in_words(&about.name, grpc::parameters(message.clone()).as_ref());
+                LoggedRequest::begin(who(extensions.get(), actor.as_ref()), what)
+            });
             if actor.is_some() {
                 service.handle.replica.freshen().await;
             }
-            Actor::run(actor, perform(&service, message)).await.map(Response::new)
+            let answer = Actor::run(actor, perform(&service, message)).await;
+            if let (Some(logged), Err(status)) = (logged, &answer) {
+                logged.failed(status);
+            }
+            answer.map(Response::new)
         })
     }
 }
@@ -99,12 +103,12 @@ fn actor(connection: Option<&Connection>, metadata: &MetadataMap) -> Option<Acto
     })
 }
 
-/// The caller, for the log.
-fn who(connection: Option<&Connection>) -> &str {
+/// The caller, for the log: the name in its certificate, or else the login name that it states.
+fn who<'a>(connection: Option<&'a Connection>, actor: Option<&'a Actor>) -> &'a str {
     match connection.map(|connection| &connection.caller) {
         Some(Caller::Certified { nodes, operator }) => {
             operator.as_deref().or(nodes.first().map(String::as_str)).unwrap_or_default()
         }
-        Some(Caller::Unauthenticated) | None => "a command",
+        Some(Caller::Unauthenticated) | None => actor.map_or("another node", |actor| &actor.who),
     }
 }

@@ -14,6 +14,7 @@ use tonic::Status;
 
 use super::Service;
 use crate::handle::Handle;
+use crate::probes::LOADING;
 use crate::rates;
 
 /// The longest queues that a status names. `quartet backlog show` has more.
@@ -48,6 +49,7 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
         Role::Leader => nodes::Role::Leader,
         Role::Stopped => nodes::Role::Stopped,
     };
+    let is_loading = status.serving == Serving::Forming && handle.replica.is_formatted();
     let serving = status.serving.is_yes();
     let members = status.members.iter().map(|member| KnownMember {
         node_id: member.node.0,
@@ -94,7 +96,12 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
         committed: status.committed.0,
         applied: status.applied.0,
         serving,
-        not_serving_reason: if serving { String::new() } else { status.serving.reason().to_owned() },
+        not_serving_reason: match (serving, is_loading) {
+            (true, _) => String::new(),
+            (false, true) => LOADING.to_owned(),
+            (false, false) => status.serving.reason().to_owned(),
+        },
+        is_loading,
         connections: handle.metrics.connections(),
         sessions: status.statistics.sessions,
         subscriptions: status.statistics.subscriptions,

@@ -36,6 +36,7 @@ use tonic::{Code, Status};
 use super::answer::Answer;
 use crate::admin::actor::Actor;
 use crate::admin::{Service, TABLE};
+use crate::logging::requests::LoggedRequest;
 use body::BodyRoom;
 pub(super) use publish::PublishRoute;
 use quartet_configuration::for_node::ApiConfig;
@@ -139,11 +140,14 @@ impl Api {
             }
             misunderstood::check(&parameters).map_err(failed)?;
         }
-        if about.logged {
-            tracing::info!(who = requester.operator.name, "{method} {}", target.escape_debug());
-        }
+        let logged = about.logged.then(|| {
+            LoggedRequest::begin(&requester.operator.name, format!("{method} {}", target.escape_debug()))
+        });
         let answer =
             Actor::run(Some(actor.clone()), self.perform(work, parameters, requester, request)).await;
+        if let (Some(logged), Err(status)) = (logged, &answer) {
+            logged.failed(status);
+        }
         match answer {
             Err(status) if status.code() == Code::PermissionDenied => {
                 self.forbid(actor, asked).await;

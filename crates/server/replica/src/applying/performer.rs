@@ -82,7 +82,11 @@ impl Performer {
         counters.faults.add(&outcome.faults, || format!("after entry {index}"));
         for &(position, node, malformed) in &outcome.malformed {
             counters.malformed.one();
-            tracing::error!("{} of node {} is skipped: {malformed}", Poisoned { index, position }, node.0);
+            tracing::error!(
+                "{} from {} is skipped: {malformed}",
+                Poisoned { index, position },
+                self.view.name_of(node)
+            );
         }
     }
 

@@ -25,7 +25,9 @@ impl StateMachine {
     pub(super) async fn recover(&mut self, first: Poisoned) -> Result<(), Error> {
         let mut panicked = first;
         loop {
-            tracing::error!("{panicked} made apply panic: it is skipped, its connection closed; report this");
+            tracing::error!(
+                "{panicked} caused a panic: it is skipped, and its client is disconnected; report this"
+            );
             self.log.add_poisoned(panicked).await?;
             let poisoned: BTreeSet<Poisoned> = self.log.poisoned()?.into_iter().collect();
             match self.replay(Arc::new(poisoned), first.index).await? {

@@ -158,8 +158,10 @@ async fn promote(formed: &Formed, view: &MembershipView, node: u64, member: &Mem
         return;
     }
     match commit(formed, ChangeMembers::AddVoterIds(BTreeSet::from([node])), view.base).await {
-        Ok(()) => tracing::info!("{member} (node {node}) has caught up and is a voter now"),
-        Err(error) => tracing::warn!("{member} (node {node}) has caught up but is not a voter yet: {error}"),
+        Ok(()) => tracing::info!(node_id = node, "{member} has caught up and is a voter now"),
+        Err(error) => {
+            tracing::warn!(node_id = node, "{member} has caught up but is not a voter yet: {error}")
+        }
     }
 }
 

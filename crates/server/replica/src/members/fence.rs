@@ -115,7 +115,8 @@ async fn ask_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_w
         match verdict {
             Verdict::GoOn | Verdict::Wait => {}
             Verdict::Decide(resolve) => {
-                let does = if resolve == Resolve::Yielded { "yields to" } else { "stays, and fences" };
+                let does =
+                    if resolve == Resolve::Yielded { "gives up, and joins" } else { "stays, and fences" };
                 tracing::warn!("nobody has used this promoted cluster; it {does} the cluster of {node}");
                 formed.member.tell(Input::Cluster(&ClusterCommand::NoteSite(NoteSite::Decide(resolve))));
             }

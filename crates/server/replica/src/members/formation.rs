@@ -207,7 +207,11 @@ impl Formation {
         let written = identity.clone();
         let formatted = tokio::task::spawn_blocking(move || quartet_raft_log::format(&dir, &written)).await;
         formatted.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
-        tracing::info!("formatted as {identity}");
+        tracing::info!(
+            "the empty data directory now belongs to {} of cluster {:032x}",
+            identity.name,
+            identity.cluster_id
+        );
         self.identity.send_replace(Some(identity));
         Ok(())
     }
@@ -395,6 +399,10 @@ SeedsState::Ready(None) if !self.config.placement.site.is_empty() && self.strang
              or give it a new node id by: quartet cluster replace {name} (after a recovery: quartet cluster add \
              {name} ADDRESS)"
         ));
+    }
+
+    pub(crate) fn is_formatted(&self) -> bool {
+        self.identity.borrow().is_some()
     }
 
     fn say(&self, what: &str) {

@@ -164,8 +164,8 @@ impl SuspectedLeader {
 
     async fn replace(&self, formed: &Formed) {
         tracing::warn!(
-            "the process of leader {} is gone (its address {} refuses connections here and at a quorum): standing for election",
-            self.leader.0,
+            "the leader {} is gone: its address {} refuses the connections of most nodes; this node starts an election",
+            formed.view.name_of(self.leader),
             self.address
         );
         formed.counters.leaders_found_gone.one();

@@ -141,6 +141,10 @@ impl Peers {
         self.moved.lock().insert(node, (from.to_owned(), to.to_owned()));
     }
 
+    pub(crate) fn name_of(&self, node: NodeId) -> String {
+        self.roster.read().name_of(node)
+    }
+
     /// A request that identifies this node.
     pub(crate) fn request<T>(&self, message: T) -> Request<T> {
         self.peer_check.request(message)
@@ -174,7 +178,14 @@ impl Peers {
             let mut said = self.refusal_said.lock();
             if said.is_none_or(|said| now.duration_since(said) >= SAY) {
                 *said = Some(now);
-                tracing::warn!("a peer was refused: {refusal}");
+                let peer = if let PeerRefusal::StaleBoot { node, .. } | PeerRefusal::Outdated { node, .. } =
+                    refusal
+                {
+                    name(node)
+                } else {
+                    None
+                };
+                tracing::warn!("{} was refused: {refusal}", peer.as_deref().unwrap_or("a peer"));
             }
             refusal.into()
         })
@@ -193,8 +204,11 @@ impl Peers {
                 let answered = self.admit(response.metadata(), None)?;
                 if answered.node != node {
                     self.redial(node);
-                    let message =
-                        format!("node {} answers at the address of node {}", answered.node.0, node.0);
+                    let message = format!(
+                        "{} answers at the address of {}",
+                        self.name_of(answered.node),
+                        self.name_of(node)
+                    );
                     return Err(Status::unavailable(message));
                 }
                 Ok(response.into_inner())

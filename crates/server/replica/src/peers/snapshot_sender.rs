@@ -101,8 +101,9 @@ impl SnapshotSender<'_> {
                 ended => return ended,
             };
             tracing::info!(
-                "the snapshot for node {} broke off, and goes on where it was: {broke}",
-                self.node.0
+                "the snapshot for {} broke off, and goes on where it was: {}",
+                self.peers.name_of(self.node),
+                broke.message()
             );
             let (since, broke_at) = (*advanced.get_or_insert_with(Instant::now), Instant::now());
             let next = loop {

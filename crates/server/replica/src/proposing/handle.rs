@@ -191,9 +191,8 @@ impl MemberHandle {
                     self.view.origin.send_replace(*live);
                 }
                 Output::Serving(serving) if *self.view.serving.borrow() != Serving::Stopping => {
-                    match serving {
-                        Serving::Sick(_) => tracing::warn!("this node leaves service: {}", serving.reason()),
-                        _ => tracing::info!("{}", serving.reason()),
+                    if *self.view.serving.borrow() != *serving {
+                        notices::log_serving(*serving);
                     }
                     self.view.set_serving(*serving);
                     // The loop says what the ACL waits for.
@@ -203,7 +202,7 @@ impl MemberHandle {
                 Output::EndPeerStreams => self.peer_streams_end.send_replace(()),
                 Output::WaitOver { ticket, .. } => drop(waits.remove(ticket)),
                 Output::AskAgain(ticket) => _ = waits.remove(ticket).map(|wait| wait.send(())),
-                Output::Notice(notice) => notices::record(notice, &self.counters),
+                Output::Notice(notice) => notices::record(notice, &self.counters, &self.view),
                 _ => return true,
             }
             false

@@ -1,11 +1,22 @@
 //! Turns the member's notices into lines of the log and counts.
 
 use quartet_broker::DigestVerdict;
-use quartet_replica_core::{Notice, StreamEnd};
+use quartet_replica_core::{Notice, Serving, StreamEnd};
 
 use crate::counters::Counters;
+use crate::view::View;
 
-pub(super) fn record(notice: &Notice, counters: &Counters) {
+pub(super) fn log_serving(serving: Serving) {
+    if serving.is_yes() {
+        tracing::info!("serving clients");
+    } else if matches!(serving, Serving::Sick(_)) {
+        tracing::warn!("this node leaves service: {}", serving.reason());
+    } else {
+        tracing::info!("clients are not served now: {}", serving.reason());
+    }
+}
+
+pub(super) fn record(notice: &Notice, counters: &Counters, view: &View) {
     match notice {
         Notice::CommandTook(time) => counters.commit_times.add(*time),
         Notice::DeadBoot(commands) => counters.proposed_for_dead_boot.add(u64::from(*commands)),
@@ -16,7 +27,7 @@ pub(super) fn record(notice: &Notice, counters: &Counters) {
         Notice::ClockJumped(cut) => {
             counters.clock_jumps.one();
             tracing::warn!(
-                "the wall clock is far ahead of replicated time: a downtime counts for a day at most, and {} s are left out; if the cluster \
+                "this node's clock is far ahead of the cluster's: a downtime counts for a day at most, and {} s are left out; if the cluster \
                  was not down for so long, check the clocks",
                 cut.as_secs()
             );
@@ -24,27 +35,26 @@ pub(super) fn record(notice: &Notice, counters: &Counters) {
         Notice::DeclaredDown(origin, silent) => {
             counters.nodes_declared_down.one();
             tracing::warn!(
-                "node {} is silent for {} s: boot {} is over",
-                origin.node.0,
-                silent.as_secs(),
-                origin.boot.0
+                "{} has not answered for {} s: it is declared down, and its clients count as disconnected",
+                view.name_of(origin.node),
+                silent.as_secs()
             );
         }
         Notice::DeclaredOut(origin, time) => {
             counters.nodes_declared_down.one();
             tracing::warn!(
-                "node {} is out of service for {} s, and its log says why: boot {} is over",
-                origin.node.0,
-                time.as_secs(),
-                origin.boot.0
+                "{} has been out of service for {} s, and its log says why: it is declared down, and its clients count as disconnected",
+                view.name_of(origin.node),
+                time.as_secs()
             );
         }
         Notice::Voted(_, DigestVerdict::Agreed(_)) => counters.digests_agreed.one(),
         Notice::Voted(index, DigestVerdict::Minority { differing, .. }) => {
             counters.digests_differing.one();
-            let nodes: Vec<_> = differing.iter().map(|node| node.0).collect();
+            let nodes: Vec<_> = differing.iter().map(|node| view.name_of(*node)).collect();
             tracing::error!(
-                "the states of nodes {nodes:?} differ from the majority's after entry {}",
+                "the state of {} differs from the majority's after entry {}",
+                nodes.join(" and of "),
                 index.0
             );
         }
@@ -53,7 +63,9 @@ pub(super) fn record(notice: &Notice, counters: &Counters) {
             tracing::error!("no majority agrees on the state after entry {}: report this", index.0);
         }
         Notice::LastCommandsLate => {
-            tracing::warn!("not all last commands are committed: wills of closed clients may be published");
+            tracing::warn!(
+                "the last packets of some disconnected clients were not committed in time, so their wills may be published"
+            );
         }
         Notice::StreamEnded(StreamEnd::Broken) | Notice::Voted(_, DigestVerdict::Waiting) => {}
     }

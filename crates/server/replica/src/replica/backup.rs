@@ -109,7 +109,7 @@ async fn make(formed: &Arc<Formed>, give: mpsc::Sender<BackupChunk>) -> Result<(
     let Some(database) = formed.checkpoints.database() else { return Err(Error::Stopped) };
     let sending = Arc::clone(formed);
     let bytes = blocking(move || send(&sending, &database, &give)).await??;
-    tracing::info!("a backup of {bytes} bytes was sent in {:.1?}", begun.elapsed());
+    tracing::info!("a backup of {bytes} bytes was sent in {:.1} s", begun.elapsed().as_secs_f32());
     Ok(())
 }
 

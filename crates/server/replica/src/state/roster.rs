@@ -62,6 +62,11 @@ impl Roster {
         self.membership.membership().get_node(&node.0)
     }
 
+    /// A node's name for the log. Only its id is known before it is a member, and after its removal.
+    pub(crate) fn name_of(&self, node: NodeId) -> String {
+        self.member(node).map_or_else(|| format!("the node with id {}", node.0), |member| member.name.clone())
+    }
+
     /// Whether a node is a standby; `None` if it is no member yet.
     pub(crate) fn stands_by(&self, node: NodeId) -> Option<bool> {
         Some(
