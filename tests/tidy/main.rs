@@ -1,6 +1,7 @@
 //! Rules that a machine checks better than a reviewer: headers of files, edges between crates and folders, names, cited
 //! statements, and nothing left unfinished.
 
+mod modules;
 mod statements;
 
 use std::collections::BTreeSet;
@@ -303,91 +304,6 @@ fn no_arrow_between_the_groups_runs_up() -> Result<()> {
         }
     }
     none(faults)
-}
-
-/// The folders of a crate, each below those that may use it.
-const FOLDERS: [(&str, &[&str]); 1] = [(
-    "replica",
-    &[
-        "tick",
-        "long_work",
-        "raft_rules",
-        "error",
-        "counters",
-        "dial",
-        "config",
-        "sink",
-        "status",
-        "state",
-        "view",
-        "shutdown",
-        "disk",
-        "proposing",
-        "peers",
-        "applying",
-        "formed",
-        "members",
-        "maintenance",
-        "driving",
-        "start",
-        "service",
-        "replica",
-    ],
-)];
-
-/// A folder uses only those below it, so that each can be read without those above.
-#[test]
-fn folders_use_only_those_below_them() -> Result<()> {
-    let files = sources(".rs")?;
-    let mut faults = Vec::new();
-    for (name, folders) in FOLDERS {
-        let place = |folder: &str| folders.iter().position(|known| *known == folder);
-        let source = format!("crates/server/{name}/src/");
-        let inside = files.iter().filter_map(|(path, text)| Some((path, path.strip_prefix(&source)?, text)));
-        let lib = fs::read_to_string(root().join(&source).join("lib.rs"))?;
-        let mut seen = BTreeSet::new();
-        for (path, rest, text) in inside.filter(|(_, rest, _)| *rest != "lib.rs") {
-            let folder = rest.split('/').next().unwrap_or_default().trim_end_matches(".rs");
-            let Some(own) = place(folder) else {
-                faults.push(format!("{path}: {folder} has no place in the order of folders"));
-                continue;
-            };
-            seen.insert(folder);
-            for used in words_from_the_root(text).map(|word| home_of(word, &lib)) {
-                if place(used).is_some_and(|place| place > own) {
-                    faults.push(format!("{path}: {folder} may not use {used}, which stands above it"));
-                }
-            }
-        }
-        ensure!(seen.len() == folders.len(), "{name}: only {seen:?} were found");
-    }
-    none(faults)
-}
-
-/// The first word of each path that begins at the crate's root, outside comments.
-fn words_from_the_root(text: &str) -> impl Iterator<Item = &str> {
-    let is_comment = |at: usize| text[..at].rsplit('\n').next().is_some_and(|line| line.contains("//"));
-    let paths = text
-        .match_indices("crate::")
-        .filter(move |(at, _)| !is_comment(*at))
-        .map(|(at, found)| &text[at + found.len()..]);
-    let listed = paths.flat_map(|rest| match rest.strip_prefix('{') {
-        Some(list) => list.split(';').next().unwrap_or_default().split(',').collect(),
-        None => vec![rest],
-    });
-    listed.filter_map(|path| words(path).next())
-}
-
-fn words(text: &str) -> impl Iterator<Item = &str> {
-    text.split(|letter: char| !letter.is_alphanumeric() && letter != '_').filter(|word| !word.is_empty())
-}
-
-/// The folder of a type that `lib.rs` exports; else the word itself.
-fn home_of<'a>(word: &'a str, lib: &'a str) -> &'a str {
-    let exports = lib.split("\npub use ").skip(1).filter_map(|export| export.split(';').next());
-    let mut its = exports
-        .filter(|export| word.starts_with(char::is_uppercase) && words(export).any(|name| name == word));
-    its.next().and_then(|export| words(export).next()).unwrap_or(word)
 }
 
 /// The pure crates cannot reach clocks, sockets, threads or random maps.

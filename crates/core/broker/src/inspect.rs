@@ -1,9 +1,11 @@
 //! What the state tells about itself: listings and views for operators, `$SYS` and `$events` for clients.
 
-pub(crate) mod events;
+pub(crate) mod dead_letters;
+pub(crate) mod links;
 pub(crate) mod listing;
-
 pub(crate) mod statistics;
-pub(crate) mod system;
-pub(crate) mod tenants;
+pub(crate) mod tenant_usage;
+mod tenants;
+pub(crate) mod users;
 pub(crate) mod view;
+pub(crate) mod work_queues;

@@ -37,7 +37,7 @@ pub mod publishing_order_is_kept;
 
 use alloc::string::String;
 
-use crate::Broker;
+use crate::broker::Broker;
 
 /// A property of one state.
 #[derive(Clone, Copy, Debug)]

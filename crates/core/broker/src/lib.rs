@@ -34,29 +34,19 @@
 //! assert_eq!(broker.digest(), broker.recompute_digest());
 //! ```
 //!
-//! The folders, in the order in which a message meets them:
+//! The modules are floors. Each uses only the floors before it:
 //!
-//! | folder | what it holds |
+//! | floor | what it holds |
 //! | --- | --- |
-//! | `cluster/` | whether a command counts: boots and numbered streams; also time, cluster version and settings |
-//! | `command/` | what each command does |
-//! | `compat/` | what each cluster version has added, and the rules that only old logs need |
-//! | `collector/` | streams with their readers, and work queues with their workers |
-//! | `delayed/` | messages that are published later |
-//! | `registry/` | who may connect: users and bans; also the tokens of operators, and the audit trail |
-//! | `tenant/` | customers whose clients each see a broker of their own |
-//! | `session/` | who owns a session, the two halves of a QoS 2 handshake (`inbound.rs`, `outbound.rs`), queues, wills, links |
-//! | `receiver.rs` | the kinds of receivers |
-//! | `gate/` | whether a message may come in, and go out to a client |
-//! | `routing/` | who gets a message |
-//! | `shared/` | which consumer of a shared subscription gets it |
-//! | `backlog/` | the part of a queue that is on disk, its budget, and who gives way |
-//! | `ledger/` | who owns each stored byte, and has room for more |
-//! | `message/` | how long it is kept, and its account |
-//! | `stored/` | the state as rows and as a digest |
-//! | `inspect/` | listings, `$SYS` and `$events` |
+//! | `values/` | names, messages, settings and effects |
+//! | `stores/` | tables that belong to no receiver: retained and delayed messages, users, the ACL |
+//! | `receivers/` | sessions, shared subscriptions, links, streams and work queues, with their queues and limits |
+//! | `broker.rs`, `inspect/` | the whole state, and read-only queries for operators |
+//! | `gate/` | the checks that every message passes, and its fan-out to the receivers |
+//! | `commands/` | what each command does, and the background work at the end of each entry |
+//! | `stored/`, [`invariants`] | the state as rows for checkpoints; what must hold in every state |
 //!
-//! Left-over work is in `work.rs`, and what must always hold in [`invariants`]. `scripts/` plays rules of the standard as scripts.
+//! The golden scripts in `scripts/` show the rules of MQTT as examples.
 //!
 //! Not here: verdicts by rules of the front end (they come with the command), topic aliases, packet sizes, and the bytes of messages (a
 //! store follows the effects).
@@ -68,169 +58,98 @@ extern crate alloc;
 #[cfg(test)]
 extern crate std;
 
-mod backlog;
 mod broker;
-mod cluster;
-mod collector;
-mod command;
-mod compat;
-mod counts;
-mod delayed;
-mod effect;
-mod faults;
+mod commands;
 mod gate;
 mod inspect;
 pub mod invariants;
-mod lazy_box;
-mod ledger;
-mod message;
-mod mutants;
-mod paged_map;
-mod prefetch;
-mod receiver;
-mod registry;
-mod routing;
-mod session;
-mod shared;
-mod small_map;
+mod receivers;
 mod stored;
-mod tenant;
-mod views;
-mod work;
+mod stores;
+mod values;
 
-pub use backlog::ITEM_BYTES;
-pub use backlog::budget::{BacklogMeasure, BacklogUse, NodeRoom, ReportRoom, Room, SearchPause};
-pub use backlog::budget_basis::{BudgetBasis, RaiseBudget};
-pub use backlog::ration::Ration;
-pub use backlog::refill::{Refill, RefillPart, RefillRequest};
-pub use backlog::rules::{MAXIMUM_QUEUE_RULES, QueueLimits, QueueRule, QueueRules, RuleHolder, SetQueueRule};
-pub use backlog::samples::Sample;
-pub use backlog::summary::{Backlog, BacklogId, BacklogRun};
 pub use broker::Broker;
-pub use cluster::calendar::{Calendar, SetDate};
-pub use cluster::cluster_version::{NEWEST_CLUSTER_VERSION, release_with};
-pub use cluster::connection_id::{Boot, ConnectionId, NodeId, Origin};
-pub use cluster::limit::{Limit, LimitCounts};
-pub use cluster::settings::{
-    SETTINGS, Setting, SettingKind, Settings, WhenLinkQueueFull, WhenPublishDenied, WhenQueueFull,
-    WhenSubscriptionDenied, WhenWillDenied,
-};
-pub use cluster::sites::{NoteSite, Resolve, SiteState, StandbyGap, Standing};
-pub use cluster::stream::{Admission, CommandNumber, CommandStream};
-pub use cluster::timestamp::{LogIndex, Timestamp};
-pub use cluster::value_dates::ValueDates;
-pub use cluster::votes::DigestVerdict;
-pub use collector::history::cursor::{Cursor, Loss};
-pub use collector::history::reading::{History, HistoryRequest, Past, Reading, is_notice};
-pub use collector::history::request::{SHARED_STREAM_PREFIX, STARTS, STREAM_PREFIX, Start, StreamRequest};
-pub use collector::history::signature::{SignatureFilter, TopicSignature};
-pub use collector::history::stream::{MessageStream, StreamRules};
-pub use collector::history::used_positions::UsedPositions;
-pub use collector::mark::{Label, Mark};
-pub use collector::work_queue::barriers::Barrier;
-pub use collector::work_queue::dead_letters::AwaitedLetters;
-pub use collector::work_queue::key_queue::{Handling, JobFailure, KeyQueue, OpenJob, Stage};
-pub use collector::work_queue::operator::{JobAction, JobChange};
-pub use collector::work_queue::rules::{JobKey, WorkRules};
-pub use collector::work_queue::view::{JobView, Stall, WorkView};
-pub use collector::work_queue::warnings::QueueWarning;
-pub use collector::work_queue::{FailedJob, JobList, QUEUE_PREFIX, WorkProgress, WorkQueue};
-pub use collector::{Collector, CollectorKind, CollectorRules, MAXIMUM_COLLECTORS};
-pub use command::acknowledge::{Ack, AckKind, Acknowledge};
-pub use command::cluster::{
+pub use commands::acknowledge::Acknowledge;
+pub use commands::budget::{RaiseBudget, ReportRoom, SetQueueRule};
+pub use commands::cluster::{
     AdvanceTime, Configure, EndSession, LoadAccess, NodeDown, NodeUp, PublishSystem, RemoveRetained,
-    ReportDisk, ReportNode, Upgrade, VoteDigest,
+    ReportDisk, ReportNode, ReportRefusal, Upgrade, VoteDigest,
 };
-pub use command::connect::{Connect, Principal, Will};
-pub use command::disconnect::Disconnect;
-pub use command::link::{ChangeLink, LinkChange, TakeLink};
-pub use command::publish::{Publish, PublishVerdict};
-pub use command::publish_batch::PublishBatch;
-pub use command::publish_due::{Due, DueMessage, PublishDue};
-pub use command::publish_once::{KeyScope, PublishOnce, PublishOutcome};
-pub use command::publish_saved::{PublishSaved, SavedMessage, SavedOutcome};
-pub use command::relay::{Relay, RelaySink, RelaySource, RelayStep, Relayed};
-pub use command::set_grants::SetGrants;
-pub use command::subscribe::{FilterRequest, Subscribe};
-pub use command::unsubscribe::Unsubscribe;
-pub use command::{ClusterCommand, Command, ConnectionCommand};
-pub use compat::Capability;
-pub use compat::repetitions::packet_id_run::PacketIdRun;
-pub use compat::repetitions::{RememberedMessage, Repetitions};
-pub use delayed::table::{DelayedBy, DelayedMessage, DelayedMessages};
-pub use delayed::topic::Delay;
-pub use delayed::{CancelDelayed, MAXIMUM_DELAYED};
-pub use effect::{CloseReason, Effect, Effects, RouteChange, ServerPacket, SessionSlot};
-pub use faults::{Fault, FaultKind, Faults};
+pub use commands::connect::{Connect, Will};
+pub use commands::delayed::CancelDelayed;
+pub use commands::disconnect::Disconnect;
+pub use commands::history::History;
+pub use commands::link::history::LinkEpoch;
+pub use commands::link::{ChangeLink, LinkChange, TakeLink};
+pub use commands::publish_batch::PublishBatch;
+pub use commands::publish_due::PublishDue;
+pub use commands::publish_once::{KeyScope, PublishOnce};
+pub use commands::publish_saved::{PublishSaved, SavedMessage};
+pub use commands::refill::{Refill, RefillPart};
+pub use commands::registry::tenants::TenantEdit;
+pub use commands::registry::{ChangeRegistry, MAXIMUM_EDITS, RegistryChange};
+pub use commands::relay::{Relay, RelaySink, RelaySource, RelayStep};
+pub use commands::set_grants::SetGrants;
+pub use commands::sites::NoteSite;
+pub use commands::subscribe::{FilterRequest, Subscribe};
+pub use commands::unsubscribe::Unsubscribe;
+pub use commands::{ClusterCommand, Command, ConnectionCommand};
+pub use gate::idempotency::IDEMPOTENCY_KEY;
 pub use gate::inbound::COPIES_IN_AN_ENTRY;
 pub use gate::outbound::{Cleared, DeniedBy};
-pub use gate::rights::{ClientRights, queue_named_by};
-pub use gate::stored_rights::{StoredRights, subject_of};
-pub use inspect::events::ReportRefusal;
-pub use inspect::listing::{
-    Page, RetainedSummary, SessionOrder, SessionQuery, SessionSearch, SessionSummary, SubscriptionSummary,
-};
-pub use inspect::statistics::{EventCounters, NewerCounters, Statistics};
-pub use inspect::system::{LoadAverages, NodeCounts, NodeGauges, NodeReport, SysState};
+pub use inspect::dead_letters::DeadLetterPage;
+pub use inspect::links::LinkView;
+pub use inspect::listing::search::{SessionOrder, SessionQuery, SessionSearch};
+pub use inspect::listing::subscriptions::SubscriptionSummary;
+pub use inspect::listing::{Page, RetainedSummary, SessionSummary};
+pub use inspect::statistics::{KeyUse, Statistics};
+pub use inspect::tenant_usage::TenantUse;
+pub use inspect::users::UserClient;
 pub use inspect::view::{GroupView, SessionView};
-pub use ledger::Ledger;
-pub use ledger::limits::LEFT_FOR_OTHERS;
-pub use ledger::listing::{Holding, Owner};
-pub use message::accounts::Accounts;
-pub use message::id::{Era, MESSAGE_ID, MessageId};
-pub use message::publish_keys::batch::{KeyBatch, KeyBatchId};
-pub use message::publish_keys::keyed::{IDEMPOTENCY_KEY, KeyRefusal, KeyUse};
-pub use message::publish_keys::table::{KEY_BYTES, UNKEYED_FOR};
-pub use message::publish_keys::{KeyCounts, PublishKey, UsedKey};
-pub use message::retained::RetainedMessage;
-pub use message::stored::StoredMessage;
-pub use message::undelivered::{Undelivered, UndeliveredCounts};
-pub use message::{Message, MessageHandle, PublishedBy};
-pub use mutants::{Mutant, Mutants};
-pub use paged_map::{NumberKey, PagedMap};
-pub use receiver::{Receiver, ReceiverKind, Receivers};
-pub use registry::admission::{Login, Withdrawal};
-pub use registry::annotation::{AnnotationKey, AnnotationKind};
-pub use registry::audit::{AUDIT_RECORDS, AuditRecord, AuditTrail, Deed};
-pub use registry::ban::{Ban, BanTarget, Bans, MAXIMUM_BANS};
-pub use registry::change::{
-    Answer, ChangeRegistry, Changed, MAXIMUM_EDITS, Obstacle, RegistryChange, Unchanged,
+pub use inspect::work_queues::warnings::QueueWarning;
+pub use inspect::work_queues::{JobView, Stall, WorkView};
+pub use receivers::all::Receivers;
+pub use receivers::broadcasts::{Broadcast, Broadcasts};
+pub use receivers::collectors::{Collector, CollectorKind, CollectorRules};
+pub use receivers::disk_reads::DiskReads;
+pub use receivers::disk_reads::due::{Due, DueMessage};
+pub use receivers::disk_reads::history::HistoryRequest;
+pub use receivers::disk_reads::ration::Ration;
+pub use receivers::disk_reads::refills::RefillRequest;
+pub use receivers::groups::group::GroupSource;
+pub use receivers::inspector::Inspector;
+pub use receivers::jobs::operator::{JobAction, JobChange};
+pub use receivers::ledger::Ledger;
+pub use receivers::ledger::budget::BacklogUse;
+pub use receivers::ledger::limits::LEFT_FOR_OTHERS;
+pub use receivers::ledger::listing::{Holding, Owner};
+pub use receivers::link::notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, LinkNotes, VERSION_NOTE};
+pub use receivers::link::{
+    LINK_WINDOW_BYTES, Link, LinkMarks, MAXIMUM_LINKS, MAXIMUM_PARTITIONS, Partition, SEARCH_WINDOW,
 };
-pub use registry::network::Network;
-pub use registry::rows::{RegistryKey, RegistryRow};
-pub use registry::token::{ApiToken, CookieId, MAXIMUM_SIGN_OUTS, MAXIMUM_TOKENS, TokenDigest, TokenRole};
-pub use registry::used_names::UsedName;
-pub use registry::user::{SecretHash, SecretId, User, UserDetails, UserGroups};
-pub use registry::user_edit::{Expects, SecretEdit, UserEdit};
-pub use registry::user_table::UserTable;
-pub use registry::withdrawal::Sweep;
-pub use registry::withdrawal::UserClient;
-pub use registry::{Registry, RegistryHead};
-pub use routing::access::{AccessState, substitution_in, text_digest};
-pub use routing::access_history::{AccessHistory, EarlierAccess};
-pub use routing::broadcasts::{Broadcast, Broadcasts};
-pub use routing::routes::{MessageCopy, Routes};
-pub use routing::subscriptions::Subscription;
-pub use routing::subscriptions::crowds::MissedByCrowds;
-pub use session::dead_letters::{DeadLetterPage, dead_letter_queue_name};
-pub use session::deduplication::id_count::{IdCount, RecentIds};
-pub use session::deduplication::{Deduplication, DeduplicationTimes, KnownMessage};
-pub use session::inbound::outcomes::Outcomes;
-pub use session::inflight::{Inflight, InflightMessage};
-pub use session::link::{
-    LINK_WINDOW_BYTES, Link, LinkDelivery, LinkMarks, LinkView, MAXIMUM_LINKS, MAXIMUM_PARTITIONS, Partition,
-    SEARCH_WINDOW, link_client_id, link_name,
-};
-pub use session::link_drops::{DropNote, Spans};
-pub use session::link_history::LinkEpoch;
-pub use session::link_notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, LinkNotes, VERSION_NOTE};
-pub use session::outbound::freeing::{FreeingAnswers, UnfreedIds};
-pub use session::outbound::places::{Places, SMALLEST_READER_WINDOW};
-pub use session::queue::full::{FullQueue, QueueName};
-pub use session::queue::{Delivery, QueueItem};
-pub use session::replays::Replay;
-pub use session::will::SessionWill;
-pub use shared::group::{GroupId, GroupSource};
+pub use receivers::queue::QueueItem;
+pub use receivers::queue::full::FullQueue;
+pub use receivers::queue::rules::{MAXIMUM_QUEUE_RULES, QueueLimits, QueueRule, QueueRules};
+pub use receivers::queues::link_drops::{DropNote, Spans};
+pub use receivers::reading::{Past, Reading, is_notice};
+pub use receivers::routes::{MessageCopy, Routes};
+pub use receivers::session::cursors::{Cursor, Loss};
+pub use receivers::session::deduplication::id_count::{IdCount, RecentIds};
+pub use receivers::session::deduplication::{Deduplication, DeduplicationTimes, KnownMessage};
+pub use receivers::session::inbound::compat::repetitions::packet_id_run::PacketIdRun;
+pub use receivers::session::inbound::compat::repetitions::{RememberedMessage, Repetitions};
+pub use receivers::session::inbound::outcomes::Outcomes;
+pub use receivers::session::inflight::{Inflight, InflightMessage};
+pub use receivers::session::outbound::freeing::{FreeingAnswers, UnfreedIds};
+pub use receivers::session::outbound::window::{Places, SMALLEST_READER_WINDOW};
+pub use receivers::session::replays::Replay;
+pub use receivers::session::will::SessionWill;
+pub use receivers::stream::used_positions::UsedPositions;
+pub use receivers::stream::{MessageStream, StreamRules};
+pub use receivers::subscriptions::crowds::MissedByCrowds;
+pub use receivers::work_queue::key_queue::{Handling, KeyQueue, OpenJob, Stage};
+pub use receivers::work_queue::rules::{JobKey, WorkRules};
+pub use receivers::work_queue::{AwaitedLetters, Barrier, FailedJob, JobList, WorkProgress, WorkQueue};
 pub use stored::builder::BrokerBuilder;
 pub use stored::changes::Changes;
 pub use stored::error::Error;
@@ -239,13 +158,80 @@ pub use stored::frozen::FrozenBroker;
 pub use stored::import::{ImportedDelivery, ImportedLink, ImportedSession, ImportedState, ImportedTraffic};
 pub use stored::parts::{BrokerParts, GroupPart, RetainedPart, SessionPart, StateHeader};
 pub use stored::rows::{Row, RowChange, RowKey, Rows};
-pub use tenant::change::{NameUse, TenantEdit};
-pub use tenant::id_mask::IdMask;
-pub use tenant::namespace::{Namespace, TENANT_NAMES};
-pub use tenant::table::{MAXIMUM_TENANTS, Tenants};
-pub use tenant::usage::TenantUse;
-pub use tenant::{Quota, Tenant, TenantId, TenantState};
-pub use views::{DiskReads, Inspector};
+pub use stores::acl::client_rights::{ClientRights, queue_named_by};
+pub use stores::acl::history::{AccessHistory, EarlierAccess};
+pub use stores::acl::stored_rights::{StoredRights, subject_of};
+pub use stores::acl::{AccessState, substitution_in};
+pub use stores::budget::basis::BudgetBasis;
+pub use stores::budget::{BacklogMeasure, NodeRoom, Room, SearchPause};
+pub use stores::cluster::command_stream::{Admission, CommandStream};
+pub use stores::cluster::sites::{Resolve, SiteState, StandbyGap, Standing};
+pub use stores::cluster::value_dates::ValueDates;
+pub use stores::cluster::votes::DigestVerdict;
+pub use stores::counts::{Accounts, EventCounters, NewerCounters};
+pub use stores::delayed::{DelayedBy, DelayedMessage, DelayedMessages, MAXIMUM_DELAYED};
+pub use stores::publish_keys::batch::{KeyBatch, KeyBatchId};
+pub use stores::publish_keys::table::{KEY_BYTES, UNKEYED_FOR};
+pub use stores::publish_keys::{KeyCounts, UsedKey};
+pub use stores::registry::admission::Login;
+pub use stores::registry::annotation::{AnnotationKey, AnnotationKind};
+pub use stores::registry::answer::{Answer, Changed, NameUse, Obstacle, Unchanged};
+pub use stores::registry::audit::{AUDIT_RECORDS, AuditRecord, AuditTrail, Deed};
+pub use stores::registry::ban::{Ban, BanTarget, Bans, MAXIMUM_BANS};
+pub use stores::registry::network::Network;
+pub use stores::registry::rows::{RegistryKey, RegistryRow};
+pub use stores::registry::tenants::{MAXIMUM_TENANTS, Tenants};
+pub use stores::registry::token::{
+    ApiToken, CookieId, MAXIMUM_SIGN_OUTS, MAXIMUM_TOKENS, TokenDigest, TokenRole,
+};
+pub use stores::registry::used_names::UsedName;
+pub use stores::registry::user::{SecretHash, SecretId, User, UserDetails, UserGroups};
+pub use stores::registry::user_edit::{Expects, SecretEdit, UserEdit};
+pub use stores::registry::user_table::UserTable;
+pub use stores::registry::{Registry, RegistryHead, Sweep};
+pub use stores::retained::RetainedMessage;
+pub use stores::system::load::LoadAverages;
+pub use stores::system::{NodeCounts, NodeGauges, NodeReport, SysState};
+pub use values::ack::{Ack, AckKind};
+pub use values::amount::ITEM_BYTES;
+pub use values::backlog::{Backlog, BacklogId, BacklogRun, Sample};
+pub use values::calendar::{Calendar, SetDate};
+pub use values::capability::Capability;
+pub use values::cluster_version::{NEWEST_CLUSTER_VERSION, release_with};
+pub use values::collections::paged_map::{NumberKey, PagedMap};
+pub use values::connection_id::{Boot, CommandNumber, ConnectionId, NodeId, Origin};
+pub use values::delay::Delay;
+pub use values::delivery::{Delivery, LinkDelivery};
+pub use values::digest::text_digest;
+pub use values::effect::effects::Effects;
+pub use values::effect::{CloseReason, Effect, RouteChange, ServerPacket};
+pub use values::faults::{Fault, FaultKind, Faults};
+pub use values::limit::{Limit, LimitCounts};
+pub use values::mark::{JobFailure, Label, Mark};
+pub use values::message::id::{Era, MESSAGE_ID, MessageId};
+pub use values::message::key::PublishKey;
+pub use values::message::stored::StoredMessage;
+pub use values::message::{Message, MessageHandle, PublishedBy};
+pub use values::mutants::{Mutant, Mutants};
+pub use values::principal::{Principal, Withdrawal};
+pub use values::publish::{KeyRefusal, Publish, PublishOutcome, PublishVerdict, Relayed, SavedOutcome};
+pub use values::receiver::{
+    GroupId, MAXIMUM_COLLECTORS, QUEUE_PREFIX, QueueName, Receiver, ReceiverKind, RuleHolder, SessionSlot,
+    dead_letter_queue_name, link_client_id, link_name,
+};
+pub use values::settings::table::{Setting, SettingKind};
+pub use values::settings::{
+    SETTINGS, Settings, WhenLinkQueueFull, WhenPublishDenied, WhenQueueFull, WhenSubscriptionDenied,
+    WhenWillDenied,
+};
+pub use values::stream_request::{SHARED_STREAM_PREFIX, STARTS, STREAM_PREFIX, Start, StreamRequest};
+pub use values::subscription::Subscription;
+pub use values::tenant::id_mask::IdMask;
+pub use values::tenant::namespace::{Namespace, TENANT_NAMES};
+pub use values::tenant::{Quota, Tenant, TenantId, TenantState};
+pub use values::timestamp::{LogIndex, Timestamp};
+pub use values::topic_signature::{SignatureFilter, TopicSignature};
+pub use values::undelivered::{Undelivered, UndeliveredCounts};
 
 /// Whether this build has the feature `mutants`, with which tests remove guards. Not for production.
 pub const HAS_MUTANTS: bool = cfg!(feature = "mutants");

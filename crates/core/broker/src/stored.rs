@@ -2,12 +2,10 @@
 
 pub(crate) mod builder;
 pub(crate) mod changes;
-pub(crate) mod digest;
 pub(crate) mod error;
 pub(crate) mod fork;
 pub(crate) mod frozen;
 pub(crate) mod import;
 pub(crate) mod parts;
-pub(crate) mod queue_rows;
-pub(crate) mod restoration;
+mod restoration;
 pub(crate) mod rows;

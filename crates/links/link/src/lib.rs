@@ -1,4 +1,4 @@
-//! Links as values. `link-runner` does their I/O; their sessions are in the core (`broker/session/link.rs`).
+//! Links as values. `link-runner` does their I/O; their sessions are in the core (`broker/receivers/link.rs`).
 //!
 //! ```text
 //!   LinkDefinition ── check ──► LinkPlan        what an operator wrote, and what it means

@@ -8,8 +8,10 @@ use alloc::sync::Arc;
 use quartet_packet::Topic;
 use quartet_packet::sparkplug::{birth_of, certificate_of};
 
-use super::inbound::{Content, Publisher};
-use crate::{Broker, Effects, Message, PublishedBy};
+use crate::broker::Broker;
+use crate::gate::inbound::{Content, Publisher};
+use crate::values::effect::effects::Effects;
+use crate::values::message::{Message, PublishedBy};
 
 /// The retained copy of a Sparkplug birth. It is published after the birth, in the same log entry.
 pub(crate) struct Certificate {

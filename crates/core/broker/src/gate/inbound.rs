@@ -5,15 +5,24 @@ use core::net::IpAddr;
 
 use quartet_packet::{QoS, Topic, sparkplug};
 
-use crate::routing::access::ClientIdentity;
-use crate::routing::fan_out::{Custody, FanOut, QueueAdmission};
-use crate::session::Session;
-use crate::session::users::{ANONYMOUS, in_tenant, user};
-use crate::tenant::TenantId;
-use crate::{
-    Broker, Capability, Delay, Effects, Limit, Login, Message, Mutant, Principal, PublishedBy, ReceiverKind,
-    SessionSlot, StoredMessage, Timestamp, Withdrawal,
-};
+use crate::broker::Broker;
+use crate::gate::fan_out::refusal::QueueAdmission;
+use crate::gate::fan_out::{Custody, FanOut};
+use crate::receivers::session::Session;
+use crate::stores::acl::ClientIdentity;
+use crate::stores::registry::admission::Login;
+use crate::stores::user_usage::{ANONYMOUS, in_tenant, user};
+use crate::values::capability::Capability;
+use crate::values::delay::Delay;
+use crate::values::effect::effects::Effects;
+use crate::values::limit::Limit;
+use crate::values::message::stored::StoredMessage;
+use crate::values::message::{Message, PublishedBy};
+use crate::values::mutants::Mutant;
+use crate::values::principal::{Principal, Withdrawal};
+use crate::values::receiver::{ReceiverKind, SessionSlot};
+use crate::values::tenant::TenantId;
+use crate::values::timestamp::Timestamp;
 
 /// A command with several messages ends when its entry has made so many copies (invariant 12). Its proposer sends the rest again.
 pub const COPIES_IN_AN_ENTRY: u64 = 16_384;
@@ -28,7 +37,7 @@ pub(crate) enum Publisher {
     Client(SessionSlot),
     /// The will of this session.
     Will(SessionSlot),
-    /// A delayed message that is due. The fields are those of its [`DelayedBy`](crate::DelayedBy).
+    /// A delayed message that is due. The fields are those of its [`DelayedBy`](crate::stores::delayed::DelayedBy).
     Delayed { added: Option<u32>, address: Option<IpAddr> },
     /// A job that has failed for good.
     DeadLetter,

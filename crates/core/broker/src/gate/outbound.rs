@@ -7,9 +7,15 @@ use quartet_acl::{AccessList, Subject};
 use quartet_packet::Topic;
 
 use crate::gate::certificate::Certificate;
-use crate::gate::stored_rights::StoredRights;
-use crate::tenant::namespace::Namespace;
-use crate::{AccessState, ClientRights, Label, Message, NEWEST_CLUSTER_VERSION, ServerPacket, is_notice};
+use crate::receivers::reading::is_notice;
+use crate::stores::acl::AccessState;
+use crate::stores::acl::client_rights::ClientRights;
+use crate::stores::acl::stored_rights::StoredRights;
+use crate::values::cluster_version::NEWEST_CLUSTER_VERSION;
+use crate::values::effect::ServerPacket;
+use crate::values::mark::Label;
+use crate::values::message::Message;
+use crate::values::tenant::namespace::Namespace;
 
 /// A message that has passed [`AccessState::let_out`]. A connection sends no other.
 #[derive(Clone, Debug)]

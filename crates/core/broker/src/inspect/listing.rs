@@ -3,18 +3,21 @@
 //! A page begins after the last name of the page before. So each look at the state is short, and additions and removals between two pages
 //! move nothing.
 
-mod search;
-mod subscriptions;
+pub(crate) mod search;
+pub(crate) mod subscriptions;
 
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use quartet_packet::{QoS, Topic, TopicFilter, Utf8String, Version};
 
-use crate::message::retained::{self, LookupStep};
-use crate::{ConnectionId, Inspector, Principal, ReceiverKind, Timestamp};
-pub use search::{SessionOrder, SessionQuery, SessionSearch};
-pub use subscriptions::SubscriptionSummary;
+use crate::receivers::inspector::Inspector;
+use crate::stores::retained;
+use crate::stores::retained::lookup::LookupStep;
+use crate::values::connection_id::ConnectionId;
+use crate::values::principal::Principal;
+use crate::values::receiver::ReceiverKind;
+use crate::values::timestamp::Timestamp;
 
 /// The summary of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +59,7 @@ pub struct RetainedSummary {
     pub size: u32,
     /// When the message expires.
     pub expires_at: Option<Timestamp>,
-    /// The message's number ([`RetainedMessage::number`](crate::RetainedMessage::number)).
+    /// The message's number ([`RetainedMessage::number`](crate::stores::retained::RetainedMessage::number)).
     pub number: u64,
 }
 
@@ -142,11 +145,14 @@ mod tests {
     use quartet_packet::TopicFilter;
 
     use super::*;
-    use crate::{MessageHandle, RetainedMessage, Settings};
+    use crate::broker::Broker;
+    use crate::stores::retained::RetainedMessage;
+    use crate::values::message::MessageHandle;
+    use crate::values::settings::Settings;
 
     #[test]
     fn pages_of_retained_messages_hold_each_once() {
-        let mut broker = crate::Broker::new(1, Settings::default());
+        let mut broker = Broker::new(1, Settings::default());
         let topics = ["a", "a/b", "a/b/c", "a!", "b/x/y", "c/x", "d/x/y"];
         for (handle, topic) in (1..).zip(topics) {
             let retained = RetainedMessage {

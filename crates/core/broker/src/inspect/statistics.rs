@@ -1,63 +1,18 @@
 //! Numbers about the state: its current content, and events since the cluster was formed.
 
-use crate::stored::digest::{DigestHasher, DigestKind};
-use crate::{Accounts, LimitCounts};
+use core::hash::{Hash, Hasher};
 
-/// Events counted in the replicated state, the same on every node.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct EventCounters {
-    /// Messages that were not queued because of the limits of a session or a shared subscription, also of those that are gone.
-    pub overflowed: u64,
-    /// Queued messages that expired before their first send.
-    pub expired: u64,
-    /// QoS 0 deliveries dropped because no client was connected and the settings do not queue them.
-    pub unsent: u64,
-    /// Commands skipped because they made `apply` panic.
-    pub poisoned: u64,
-    /// CONNECTs refused because a later one of the same client id had been applied already.
-    pub superseded: u64,
-    /// CONNECTs refused because of another principal, the will's topic or a limit.
-    pub refused: u64,
-    /// Commands of connections that owned no session any more.
-    pub fenced: u64,
-    /// Sessions that expired.
-    pub sessions_expired: u64,
-    /// Wills that were published.
-    pub wills_published: u64,
-    /// Wills that were due but dropped, since the ACL denies them now.
-    pub wills_denied: u64,
-    /// Messages that waited in a shared subscription when its last consumer left.
-    pub abandoned: u64,
-    /// Messages with RETAIN that were not kept because of the limits.
-    pub retained_refused: u64,
-    /// Retained messages that expired.
-    pub retained_expired: u64,
-    /// How often each limit was reached.
-    pub reached: LimitCounts,
-    /// Events that are counted since cluster version 3.
-    pub newer: NewerCounters,
-    /// New QoS 2 messages under an identifier that was held for an earlier one. Since cluster version 4.
-    pub held_identifiers_reused: u64,
-    /// What has become of messages. Since cluster version 4.
-    pub accounts: Accounts,
-}
 
-/// Events counted since cluster version 3; all 0 before.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct NewerCounters {
-    /// QoS 2 PUBLISHes that clients repeated after PUBREL, recognised and not published again.
-    pub repetitions: u64,
-    /// Messages of clients before 5.0 that were acknowledged and dropped, since the ACL denies them.
-    pub publishes_denied: u64,
-    /// Messages refused because a session's queue was full.
-    pub refused_for_full_queue: u64,
-}
+use crate::broker::Broker;
+use crate::stores::counts::EventCounters;
+use crate::stores::publish_keys::{KeyCounts, PROMISED, REMEMBERED};
+use crate::values::digest::length;
 
 /// The content of the state in numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Statistics {
     /// Idempotency keys.
-    pub keys: crate::KeyUse,
+    pub keys: KeyUse,
     /// Living sessions.
     pub sessions: u64,
     /// Living sessions with an owner.
@@ -68,7 +23,7 @@ pub struct Statistics {
     pub queued_messages: u64,
     /// Bytes of the queued messages' topics, properties and payloads, counted once for each queue.
     pub queued_bytes: u64,
-    /// Copies that are queued, or sent and not confirmed: what is open in the [`Accounts`].
+    /// Copies that are queued, or sent and not confirmed: what is open in the [`Accounts`](crate::stores::counts::Accounts).
     pub waiting: u64,
     /// Packet identifiers in use towards clients.
     pub inflight: u64,
@@ -100,55 +55,69 @@ pub struct Statistics {
     pub counters: EventCounters,
 }
 
-impl EventCounters {
-    /// The hash of the counters in the digest.
-    pub(crate) fn element(&self) -> u64 {
-        let mixer = DigestHasher::new(DigestKind::Header)
-            .word(self.overflowed)
-            .word(self.expired)
-            .word(self.unsent)
-            .word(self.poisoned)
-            .word(self.superseded)
-            .word(self.refused)
-            .word(self.fenced)
-            .word(self.sessions_expired)
-            .word(self.wills_published)
-            .word(self.wills_denied)
-            .word(self.abandoned)
-            .word(self.retained_refused)
-            .word(self.retained_expired);
-        let mixer = self.reached.values().into_iter().fold(mixer, DigestHasher::word);
-        let mixer = match self.held_identifiers_reused {
-            0 => mixer,
-            reused => mixer.word(reused),
-        };
-        let mixer = Some(self.reached.of_budget())
-            .filter(|count| *count > 0)
-            .into_iter()
-            .fold(mixer, DigestHasher::word);
-        let of_tenants =
-            Some(self.reached.of_tenants()).filter(|counts| counts.iter().any(|count| *count > 0));
-        let mixer = of_tenants.into_iter().flatten().copied().fold(mixer, DigestHasher::word);
-        let mixer = self.accounts.mix(mixer);
-        // Left out while all are 0, so that older releases get the same digest.
-        if self.newer == NewerCounters::default() {
-            return mixer.finish();
+impl Broker {
+    /// Numbers about the state.
+    #[must_use]
+    pub fn statistics(&self) -> Statistics {
+        let totals = self.receivers.sessions.indexes().totals();
+        let (group_messages, group_bytes) = self.receivers.groups.waiting();
+        Statistics {
+            sessions: length(self.receivers.sessions.len()),
+            connected: length(self.receivers.sessions.indexes().attached()),
+            ending: length(self.receivers.sessions.indexes().ending()),
+            queued_messages: totals.queued + group_messages + self.receivers.collectors.jobs(),
+            queued_bytes: totals.queued_bytes + group_bytes,
+            waiting: self.receivers.waiting(),
+            inflight: totals.inflight,
+            unreleased: totals.unreleased,
+            subscriptions: totals.subscriptions,
+            shared: totals.shared,
+            wills: totals.wills,
+            groups: length(self.receivers.groups.len()),
+            group_messages,
+            group_bytes,
+            retained_messages: length(self.store.retained.len() - self.store.retained.system()),
+            retained_bytes: self.store.retained.bytes(),
+            replays: totals.replays,
+            messages: length(self.store.messages.len()),
+            remembered_ends: length(self.receivers.ends.len()),
+            keys: self.key_use(),
+            counters: self.counts.counters,
         }
-        self.newer.values().into_iter().fold(mixer, DigestHasher::word).finish()
+    }
+
+    pub(crate) fn key_use(&self) -> KeyUse {
+        let keys = &self.store.publish_keys;
+        let recent = keys.table.last_eviction.filter(|(at, _)| self.cluster.time < at.plus_seconds(PROMISED));
+        let (bytes, room) = (keys.table.bytes(), self.key_room());
+        // Until keys give way, the rate so far says when the room will be full.
+        let age = keys
+            .table
+            .oldest()
+            .map_or(0, |oldest| self.cluster.time.0.saturating_sub(oldest.0) / 1000)
+            .max(1);
+        let seconds = recent.map_or(age.saturating_mul(room / bytes.max(1)), |(_, age)| age / 1000);
+        KeyUse {
+            keys: keys.table.len() + length(keys.earlier.len()),
+            bytes,
+            room,
+            lifetime: u32::try_from(seconds).unwrap_or(REMEMBERED).clamp(PROMISED, REMEMBERED),
+            counts: keys.counts,
+        }
     }
 }
 
-impl NewerCounters {
-    /// The counters in the order in which they are stored.
-    #[must_use]
-    pub fn values(&self) -> [u64; 3] {
-        [self.repetitions, self.publishes_denied, self.refused_for_full_queue]
-    }
-
-    /// The inverse of [`values`](Self::values).
-    #[must_use]
-    pub fn from_values(values: [u64; 3]) -> Self {
-        let [repetitions, publishes_denied, refused_for_full_queue] = values;
-        Self { repetitions, publishes_denied, refused_for_full_queue }
-    }
+/// The table of keys for operators.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct KeyUse {
+    /// The number of keys.
+    pub keys: u64,
+    /// The memory that they take.
+    pub bytes: u64,
+    /// The memory that they may take.
+    pub room: u64,
+    /// Seconds for which the keys of the busiest client last now.
+    pub lifetime: u32,
+    /// What keys have brought about.
+    pub counts: KeyCounts,
 }

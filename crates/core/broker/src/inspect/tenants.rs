@@ -3,10 +3,12 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use crate::collector::history::request::StreamRequest;
-use crate::session::Session;
-use crate::tenant::namespace::Namespace;
-use crate::{Inspector, Page, Receiver};
+use crate::inspect::listing::Page;
+use crate::receivers::inspector::Inspector;
+use crate::receivers::session::Session;
+use crate::values::receiver::Receiver;
+use crate::values::stream_request::StreamRequest;
+use crate::values::tenant::namespace::Namespace;
 
 /// Sessions and filters that one step looks at: about a millisecond.
 const STEP: usize = 8192;

@@ -2,12 +2,18 @@
 
 use alloc::vec::Vec;
 
+use quartet_acl::AccessList;
 use quartet_packet::{PacketId, TopicFilter, Utf8String, Version};
 
-use crate::{
-    ConnectionId, InflightMessage, Inspector, LogIndex, Principal, ReceiverKind, SessionSlot, SessionWill,
-    Subscription, Timestamp, UndeliveredCounts,
-};
+use crate::receivers::inspector::Inspector;
+use crate::receivers::session::inflight::InflightMessage;
+use crate::receivers::session::will::SessionWill;
+use crate::values::connection_id::ConnectionId;
+use crate::values::principal::Principal;
+use crate::values::receiver::{ReceiverKind, SessionSlot};
+use crate::values::subscription::Subscription;
+use crate::values::timestamp::{LogIndex, Timestamp};
+use crate::values::undelivered::{Undelivered, UndeliveredCounts};
 
 /// One session as `session show` prints it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,7 +109,7 @@ impl<'a> Inspector<'a> {
         inflight.sort_unstable_by_key(|(_, message)| message.sequence);
         let subscriptions = session.filters.iter();
         let mut undelivered = session.undelivered.as_deref().copied().unwrap_or_default();
-        undelivered.add(crate::Undelivered::AwayAtQos0, self.receivers.missed_in_crowds(slot));
+        undelivered.add(Undelivered::AwayAtQos0, self.receivers.missed_in_crowds(slot));
         Some(SessionView {
             slot,
             client_id: session.client_id.clone(),
@@ -174,5 +180,27 @@ impl<'a> Inspector<'a> {
     pub fn client_ids(self, after: &str, most: usize) -> Vec<Utf8String> {
         let clients = self.receivers.sessions.clients_after(after.as_bytes());
         clients.take(most).cloned().collect()
+    }
+
+    /// The topics that the token of a connected client allows, if it lists any.
+    #[must_use]
+    pub fn grants_of(self, client_id: &str) -> Option<AccessList> {
+        let slot = self.receivers.sessions.find(client_id.as_bytes())?;
+        Some(self.receivers.sessions.get(slot)?.grants.as_ref()?.list.clone())
+    }
+
+    /// The connection of a client's session, if its boot is alive.
+    #[must_use]
+    pub fn owner_of(self, client_id: &Utf8String) -> Option<ConnectionId> {
+        let slot = self.receivers.sessions.find(client_id.as_bytes())?;
+        self.cluster.live(self.receivers.sessions.get(slot)?)
+    }
+
+    /// Whether a client has a session that outlives its connection.
+    #[must_use]
+    pub fn has_lasting_session(self, client_id: &Utf8String) -> bool {
+        let slot = self.receivers.sessions.find(client_id.as_bytes());
+        slot.and_then(|slot| self.receivers.sessions.get(slot))
+            .is_some_and(|session| session.session_expiry > 0)
     }
 }

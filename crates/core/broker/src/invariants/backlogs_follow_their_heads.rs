@@ -3,9 +3,10 @@
 use alloc::collections::BTreeSet;
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::backlog::samples::Samples;
-use crate::{Broker, QueueName};
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::stores::samples::Samples;
+use crate::values::receiver::QueueName;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "backlogs-follow-their-heads", check };
 

@@ -3,8 +3,8 @@
 
 use alloc::format;
 
-use super::{Violation, require};
-use crate::Broker;
+use crate::broker::Broker;
+use crate::invariants::{Violation, require};
 
 /// The invariant's name in reports.
 pub const ID: &str = "boots-and-cursors-never-go-back";

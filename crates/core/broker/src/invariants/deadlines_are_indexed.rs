@@ -3,9 +3,9 @@
 use alloc::collections::BTreeSet;
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::Broker;
-use crate::session::NEVER;
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::values::timestamp::NEVER;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "deadlines-are-indexed", check };
 

@@ -1,7 +1,7 @@
 //! The index of expiries contains every queued message that can expire, and the first of each queue.
 
-use super::{Invariant, Violation, require};
-use crate::Broker;
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "expiries-are-indexed", check };
 

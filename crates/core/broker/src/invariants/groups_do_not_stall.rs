@@ -4,9 +4,9 @@ use alloc::format;
 
 use quartet_packet::QoS;
 
-use super::{Invariant, Violation, require};
-use crate::Broker;
-use crate::shared::consumers::ConsumerChoice;
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::receivers::groups::consumers::ConsumerChoice;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "groups-do-not-stall", check };
 

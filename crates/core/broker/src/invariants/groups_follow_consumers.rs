@@ -4,10 +4,11 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::Broker;
-use crate::session::slab::consumer_state;
-use crate::shared::consumers::Consumers;
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::receivers::groups::consumers::Consumers;
+use crate::receivers::queue::QueueItem;
+use crate::receivers::sessions::consumer_state;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "groups-follow-members", check };
 
@@ -40,7 +41,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         }
         let (messages, bytes) = group.waiting();
         waiting = (waiting.0 + messages, waiting.1 + bytes);
-        let queued = group.queue().iter().filter_map(crate::QueueItem::delivery);
+        let queued = group.queue().iter().filter_map(QueueItem::delivery);
         let on_disk = group.queue().on_disk();
         let sizes = queued.chain(group.returned()).map(|delivery| u64::from(delivery.size));
         let found = sizes

@@ -4,9 +4,9 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::Broker;
-use crate::session::inflight::HeldMessages;
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::receivers::session::inflight::HeldMessages;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "inflight-is-indexed", check };
 

@@ -2,13 +2,17 @@
 
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::{Broker, Stage, WorkQueue};
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::receivers::work_queue::WorkQueue;
+use crate::receivers::work_queue::key_queue::Stage;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "jobs-are-where-they-seem", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    require(broker.has_true_rosters(), INVARIANT.id, || "a roster of workers is out of date".into())?;
+    require(broker.inspect().has_true_rosters(), INVARIANT.id, || {
+        "a roster of workers is out of date".into()
+    })?;
     for (slot, _) in broker.receivers.collectors.iter() {
         require(broker.receivers.links.values().any(|link| *link == slot), INVARIANT.id, || {
             format!("the collector of {slot:?} has no link")

@@ -2,8 +2,11 @@
 
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::{Accounts, Broker, Capability, UndeliveredCounts};
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::stores::counts::Accounts;
+use crate::values::capability::Capability;
+use crate::values::undelivered::UndeliveredCounts;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "messages-are-accounted-for", check };
 

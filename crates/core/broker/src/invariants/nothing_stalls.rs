@@ -3,8 +3,9 @@
 
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::Broker;
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::receivers::queue::QueueItem;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "nothing-stalls", check };
 
@@ -14,8 +15,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let unfinished = outbound.inflight().len() - outbound.owed().len();
         let replays = outbound.replays();
         let waits = !outbound.owed().is_empty() || !outbound.queue().is_empty() || !replays.is_empty();
-        let once =
-            outbound.owed().is_empty() && outbound.queue().front().is_some_and(crate::QueueItem::is_qos0);
+        let once = outbound.owed().is_empty() && outbound.queue().front().is_some_and(QueueItem::is_qos0);
         let once = once && !outbound.replay_is_due();
         let place = once || outbound.has_place();
         let is_refilled = outbound.queue().front().is_none()

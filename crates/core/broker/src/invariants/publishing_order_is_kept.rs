@@ -8,8 +8,12 @@ use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::vec::Vec;
 
-use super::{Violation, require};
-use crate::{Broker, Delivery, MessageHandle};
+use crate::broker::Broker;
+use crate::invariants::{Violation, require};
+use crate::receivers::queue::QueueItem;
+use crate::values::delivery::Delivery;
+use crate::values::mark::Mark;
+use crate::values::message::MessageHandle;
 
 /// The property's name.
 pub const ID: &str = "publishing-order-is-kept";
@@ -27,11 +31,11 @@ pub fn check(broker: &Broker, kept: &BTreeSet<MessageHandle>) -> Result<(), Viol
         let flights = flights.iter().filter(|message| message.from.is_none());
         let flights = flights.filter_map(|message| message.step.delivery());
         let flights = flights.filter(|delivery| !delivery.retain);
-        let queued = outbound.queue().iter().filter_map(crate::QueueItem::delivery);
+        let queued = outbound.queue().iter().filter_map(QueueItem::delivery);
         let mut last: Option<&Delivery> = None;
         for delivery in flights.chain(queued) {
             let handle = delivery.handle;
-            let is_kept = kept.contains(&handle) || delivery.passed_on || delivery.mark != crate::Mark::None;
+            let is_kept = kept.contains(&handle) || delivery.passed_on || delivery.mark != Mark::None;
             let follows = last.is_none_or(|last| {
                 let copy = last.subscription_identifiers != delivery.subscription_identifiers;
                 last.handle < handle || (copy && last.handle == handle)

@@ -5,8 +5,9 @@ use alloc::format;
 
 use quartet_packet::QoS;
 
-use super::{Invariant, Violation, require};
-use crate::{Broker, QueueItem};
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::receivers::queue::QueueItem;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "qos-0-waits-in-queues-alone", check };
 

@@ -2,9 +2,10 @@
 
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::stored::digest::length;
-use crate::{Broker, QueueItem};
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::receivers::queue::QueueItem;
+use crate::values::digest::length;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "queue-counters-are-true", check };
 

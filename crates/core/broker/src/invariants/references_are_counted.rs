@@ -3,8 +3,9 @@
 use alloc::collections::BTreeMap;
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::{Broker, QueueItem};
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::receivers::queue::QueueItem;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "references-are-counted", check };
 

@@ -2,10 +2,11 @@
 
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::compat::repetitions::MAXIMUM_REMEMBERED;
-use crate::session::deduplication::{Deduplication, MAXIMUM_IN_DOUBT};
-use crate::{Broker, Capability};
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::receivers::session::deduplication::{Deduplication, MAXIMUM_IN_DOUBT};
+use crate::receivers::session::inbound::compat::repetitions::MAXIMUM_REMEMBERED;
+use crate::values::capability::Capability;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "repetitions-are-bounded", check };
 

@@ -3,8 +3,8 @@
 use alloc::collections::BTreeMap;
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::Broker;
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "subscriptions-mirror-sessions", check };
 

@@ -3,10 +3,13 @@
 use alloc::format;
 use alloc::string::ToString;
 
-use super::{Invariant, Violation, require};
-use crate::backlog::summary::Amount;
-use crate::stored::digest::length;
-use crate::{Broker, QueueName, Quota, ReceiverKind, Tenant, TenantUse};
+use crate::broker::Broker;
+use crate::inspect::tenant_usage::TenantUse;
+use crate::invariants::{Invariant, Violation, require};
+use crate::values::amount::Amount;
+use crate::values::digest::length;
+use crate::values::receiver::{QueueName, ReceiverKind};
+use crate::values::tenant::{Quota, Tenant};
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "tenants-are-indexed", check };
 

@@ -2,11 +2,11 @@
 
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::Broker;
-use crate::session::slab::indexes::Totals;
-use crate::session::users::{UserUsage, Users};
-use crate::stored::digest::length;
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
+use crate::receivers::sessions::indexes::Totals;
+use crate::stores::user_usage::{UserUsage, Users};
+use crate::values::digest::length;
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "totals-are-true", check };
 

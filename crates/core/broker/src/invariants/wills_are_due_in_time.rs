@@ -4,8 +4,8 @@
 use alloc::collections::BTreeSet;
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::Broker;
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "wills-are-due-in-time", check };
 

@@ -2,8 +2,8 @@
 
 use alloc::format;
 
-use super::{Invariant, Violation, require};
-use crate::Broker;
+use crate::broker::Broker;
+use crate::invariants::{Invariant, Violation, require};
 
 pub(super) const INVARIANT: Invariant = Invariant { id: "withdrawn-are-closed", check };
 

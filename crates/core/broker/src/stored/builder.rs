@@ -7,24 +7,28 @@ use alloc::vec::Vec;
 
 use quartet_packet::Utf8String;
 
-use crate::backlog::samples::Samples;
-use crate::message::references::Messages;
-use crate::message::retained::RetainedMessages;
-use crate::session::Session;
-use crate::session::ended::EndedSessions;
-use crate::session::grants::Grants;
-use crate::session::outbound::Outbound;
-use crate::session::queue::Queue;
-use crate::session::queue::full::FullQueues;
-use crate::session::replays::Replays;
-use crate::shared::group::Group;
-use crate::shared::table::Groups;
+use crate::broker::Broker;
+use crate::receivers::groups::group::Group;
+use crate::receivers::groups::table::Groups;
+use crate::receivers::queue::full::FullQueues;
+use crate::receivers::queue::{Queue, QueueItem};
+use crate::receivers::session::Session;
+use crate::receivers::session::outbound::Outbound;
+use crate::receivers::session::replays::Replays;
+use crate::receivers::sessions::ended::EndedSessions;
+use crate::stored::error::Error;
 use crate::stored::parts::{BrokerParts, GroupPart, RetainedPart, SessionPart, StateHeader};
 use crate::stored::rows::Row;
-use crate::{AccessState, Broker, Error, GroupId, LogIndex, QueueItem, SessionSlot, link_name};
+use crate::stores::acl::AccessState;
+use crate::stores::acl::grants::Grants;
+use crate::stores::references::Messages;
+use crate::stores::retained::RetainedMessages;
+use crate::stores::samples::Samples;
+use crate::values::receiver::{GroupId, SessionSlot, link_name};
+use crate::values::timestamp::LogIndex;
 
 /// Builds a state piece by piece, so that a reader needs no second copy of it. What was read counts as written: the next
-/// [`Changes`](crate::Changes) begin from there.
+/// [`Changes`](crate::stored::changes::Changes) begin from there.
 #[derive(Debug)]
 pub struct BrokerBuilder {
     broker: Broker,

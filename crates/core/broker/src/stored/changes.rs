@@ -18,20 +18,25 @@ use core::ops::Range;
 
 use quartet_packet::Utf8String;
 
-use crate::collector::CollectorChanges;
-use crate::delayed::table::DelayedChanges;
-use crate::message::publish_keys::KeyChanges;
-use crate::message::publish_keys::batch::BatchChanges;
-use crate::message::retained::ChangedTopics;
-use crate::registry::rows::RegistryChanges;
-use crate::session::link_notes::NoteTable;
-use crate::session::slab::marks::{FreedSlots, SessionChange};
-use crate::shared::table::GroupChange;
+use crate::broker::Broker;
+use crate::mutant;
+use crate::receivers::collectors::CollectorChanges;
+use crate::receivers::groups::table::GroupChange;
+use crate::receivers::link::notes::{LinkNote, NoteTable};
+use crate::receivers::queue::rows::QueueChange;
+use crate::receivers::queue::rules::QueueRules;
+use crate::receivers::sessions::marks::{FreedSlots, SessionChange};
 use crate::stored::frozen::{group_part, part};
 use crate::stored::parts::{RetainedPart, StateHeader};
-use crate::stored::queue_rows::QueueChange;
 use crate::stored::rows::{Row, RowChange, RowKey, Rows};
-use crate::{AccessState, Broker, LinkNote, LogIndex, QueueRules, mutant};
+use crate::stores::acl::AccessState;
+use crate::stores::delayed::DelayedChanges;
+use crate::stores::publish_keys::KeyChanges;
+use crate::stores::publish_keys::batch::BatchChanges;
+use crate::stores::registry::rows::RegistryChanges;
+use crate::stores::retained::ChangedTopics;
+use crate::values::receiver::SessionSlot;
+use crate::values::timestamp::LogIndex;
 
 /// Changes that were collected and not drained yet.
 #[derive(Clone, Debug)]
@@ -241,7 +246,7 @@ impl Changes {
     }
 }
 
-fn delete_queued(slot: crate::SessionSlot, places: Range<u64>, each: &mut impl FnMut(RowChange)) {
+fn delete_queued(slot: SessionSlot, places: Range<u64>, each: &mut impl FnMut(RowChange)) {
     if !places.is_empty() {
         each(RowChange::DeleteQueued(slot, places));
     }

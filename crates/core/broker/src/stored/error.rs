@@ -2,7 +2,9 @@
 
 use quartet_packet::Topic;
 
-use crate::{Boot, GroupId, LogIndex, NodeId, SessionSlot};
+use crate::values::connection_id::{Boot, NodeId};
+use crate::values::receiver::{GroupId, SessionSlot};
+use crate::values::timestamp::LogIndex;
 
 /// Why stored parts are not a valid state. The node must not serve: the copy is damaged, or belongs to another log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

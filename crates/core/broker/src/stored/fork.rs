@@ -5,7 +5,13 @@
 
 use alloc::vec::Vec;
 
-use crate::{Broker, Capability, Mutant, Resolve, SiteState, Standing, Timestamp, ValueDates, mutant};
+use crate::broker::Broker;
+use crate::mutant;
+use crate::stores::cluster::sites::{Resolve, SiteState, Standing};
+use crate::stores::cluster::value_dates::ValueDates;
+use crate::values::capability::Capability;
+use crate::values::mutants::Mutant;
+use crate::values::timestamp::Timestamp;
 
 /// The old cluster may serve on until it is fenced. Streams leave room for a day of that at full speed, in milliseconds.
 const UNFENCED: u64 = 24 * 3_600_000;

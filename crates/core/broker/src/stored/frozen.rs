@@ -9,14 +9,21 @@ use alloc::vec::Vec;
 
 use quartet_packet::{Topic, Utf8String};
 
-use crate::session::Session;
-use crate::session::queue::Queue;
-use crate::shared::group::Group;
+use crate::broker::Broker;
+use crate::receivers::groups::group::Group;
+use crate::receivers::link::notes::LinkNote;
+use crate::receivers::queue::rules::QueueRules;
+use crate::receivers::queue::{Queue, QueueItem};
+use crate::receivers::session::Session;
 use crate::stored::parts::{BrokerParts, GroupPart, RetainedPart, SessionPart, StateHeader};
-use crate::{
-    AccessState, Broker, GroupId, LinkNote, LogIndex, PublishKey, QueueItem, QueueRules, RegistryRow,
-    RetainedMessage, Row, SessionSlot, UsedKey,
-};
+use crate::stored::rows::Row;
+use crate::stores::acl::AccessState;
+use crate::stores::publish_keys::UsedKey;
+use crate::stores::registry::rows::RegistryRow;
+use crate::stores::retained::RetainedMessage;
+use crate::values::message::key::PublishKey;
+use crate::values::receiver::{GroupId, SessionSlot};
+use crate::values::timestamp::LogIndex;
 
 /// A copy of the state, which may be sent to another thread.
 #[derive(Clone, Debug)]

@@ -9,19 +9,36 @@ use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, QoS, TopicFilter, Utf8String, Version};
 
-use crate::cluster::ClusterState;
+use crate::broker::Broker;
+use crate::commands::ClusterCommand;
+use crate::commands::link::{ChangeLink, LinkChange};
+use crate::commands::registry::tenants::TenantEdit;
 use crate::gate::inbound::{Content, Publisher};
-use crate::message::retained;
-use crate::message::store::Store;
-use crate::session::deduplication::KnownMessage;
-use crate::session::inbound::content;
-use crate::session::users::ANONYMOUS;
-use crate::session::{NEVER, Session, UNCLAIMED};
-use crate::{
-    Broker, ChangeLink, ClusterCommand, Delivery, Effect, Effects, FaultKind, Inflight, LinkChange, LogIndex,
-    Message, MessageHandle, NEWEST_CLUSTER_VERSION, Principal, Receivers, RegistryHead, RegistryRow,
-    RetainedMessage, SessionSlot, Settings, Subscription, TenantEdit, Timestamp, UserEdit,
-};
+use crate::receivers::all::Receivers;
+use crate::receivers::session::deduplication::KnownMessage;
+use crate::receivers::session::inbound::content;
+use crate::receivers::session::inflight::Inflight;
+use crate::receivers::session::{Session, UNCLAIMED};
+use crate::stores::cluster::ClusterState;
+use crate::stores::registry::RegistryHead;
+use crate::stores::registry::rows::RegistryRow;
+use crate::stores::registry::user_edit::UserEdit;
+use crate::stores::retained;
+use crate::stores::retained::RetainedMessage;
+use crate::stores::store::Store;
+use crate::stores::user_usage::ANONYMOUS;
+use crate::values::cluster_version::NEWEST_CLUSTER_VERSION;
+use crate::values::delivery::Delivery;
+use crate::values::effect::Effect;
+use crate::values::effect::effects::Effects;
+use crate::values::faults::FaultKind;
+use crate::values::mark::Mark;
+use crate::values::message::{Message, MessageHandle};
+use crate::values::principal::Principal;
+use crate::values::receiver::SessionSlot;
+use crate::values::settings::Settings;
+use crate::values::subscription::Subscription;
+use crate::values::timestamp::{LogIndex, NEVER, Timestamp};
 
 /// What another broker has stored. Messages are named by their index in `messages`.
 #[derive(Clone, Debug, Default)]
@@ -208,7 +225,7 @@ impl Import {
                     link_time: outbound.link_time(*now),
                     passed_on: false,
                     outlives: 0,
-                    mark: crate::Mark::None,
+                    mark: Mark::None,
                 };
                 references.refer(delivery.handle, delivery.size, 1);
                 match (imported.packet_id.filter(|id| outbound.can_inherit(*id)), delivery.qos) {
@@ -277,9 +294,11 @@ mod tests {
     use alloc::vec;
 
     use super::*;
-    use crate::{
-        Boot, CommandNumber, Connect, ConnectionCommand, ConnectionId, NodeId, NodeUp, Origin, invariants,
-    };
+    use crate::commands::ConnectionCommand;
+    use crate::commands::cluster::NodeUp;
+    use crate::commands::connect::Connect;
+    use crate::invariants;
+    use crate::values::connection_id::{Boot, CommandNumber, ConnectionId, NodeId, Origin};
 
     #[test]
     fn a_session_without_a_user_belongs_to_its_first_client() {

@@ -9,13 +9,46 @@ use alloc::vec::Vec;
 use quartet_acl::AccessList;
 use quartet_packet::{PacketId, Topic, TopicFilter, Utf8String, Version};
 
-use crate::{
-    AccessState, Backlog, Broadcasts, Calendar, CommandStream, ConnectionId, Cursor, Deduplication, Delivery,
-    EventCounters, FullQueue, GroupId, InflightMessage, KnownMessage, Link, LogIndex, Login, MessageHandle,
-    NodeId, Origin, Principal, PublishKey, QueueItem, QueueName, QueueRules, RegistryRow, Repetitions,
-    Replay, RetainedMessage, Room, SessionSlot, SessionWill, Settings, Subscription, SysState, Timestamp,
-    UndeliveredCounts, UsedKey,
-};
+use crate::receivers::broadcasts::Broadcasts;
+use crate::receivers::link::Link;
+use crate::receivers::queue::QueueItem;
+use crate::receivers::queue::full::FullQueue;
+use crate::receivers::queue::rules::QueueRules;
+use crate::receivers::session::cursors::Cursor;
+use crate::receivers::session::deduplication::{Deduplication, KnownMessage};
+use crate::receivers::session::inbound::compat::repetitions::Repetitions;
+use crate::receivers::session::inbound::outcomes::Outcomes;
+use crate::receivers::session::inflight::InflightMessage;
+use crate::receivers::session::outbound::freeing::{FreeingAnswers, UnfreedIds};
+use crate::receivers::session::outbound::window::Places;
+use crate::receivers::session::replays::Replay;
+use crate::receivers::session::will::SessionWill;
+use crate::receivers::stream::used_positions::UsedPositions;
+use crate::receivers::subscriptions::crowds::MissedByCrowds;
+use crate::stored::rows::Row;
+use crate::stores::acl::AccessState;
+use crate::stores::budget::Room;
+use crate::stores::cluster::command_stream::CommandStream;
+use crate::stores::cluster::sites::SiteState;
+use crate::stores::counts::EventCounters;
+use crate::stores::publish_keys::{KeyCounts, UsedKey};
+use crate::stores::registry::admission::Login;
+use crate::stores::registry::rows::RegistryRow;
+use crate::stores::retained::RetainedMessage;
+use crate::stores::system::SysState;
+use crate::values::backlog::Backlog;
+use crate::values::calendar::Calendar;
+use crate::values::connection_id::{ConnectionId, NodeId, Origin};
+use crate::values::delivery::Delivery;
+use crate::values::message::MessageHandle;
+use crate::values::message::id::Era;
+use crate::values::message::key::PublishKey;
+use crate::values::principal::Principal;
+use crate::values::receiver::{GroupId, QueueName, SessionSlot};
+use crate::values::settings::Settings;
+use crate::values::subscription::Subscription;
+use crate::values::timestamp::{LogIndex, Timestamp};
+use crate::values::undelivered::UndeliveredCounts;
 
 /// The whole state.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,7 +72,7 @@ pub struct BrokerParts {
     /// The rows of the registry.
     pub registry: Vec<RegistryRow>,
     /// The rows of collectors, delayed messages, links' notes and idempotency keys.
-    pub others: Vec<crate::Row>,
+    pub others: Vec<Row>,
 }
 
 /// A topic's retained message.
@@ -93,15 +126,15 @@ pub struct StateHeader {
     /// What absent clients still have to get.
     pub broadcasts: Broadcasts,
     /// The first part of the ids of new messages.
-    pub era: Option<crate::Era>,
+    pub era: Option<Era>,
     /// What is known of forks and standbys.
-    pub sites: Box<crate::SiteState>,
+    pub sites: Box<SiteState>,
     /// The positions of removed streams.
-    pub used_positions: crate::UsedPositions,
+    pub used_positions: UsedPositions,
     /// What idempotency keys have brought about.
-    pub key_counts: crate::KeyCounts,
+    pub key_counts: KeyCounts,
     /// What the offline subscribers of popular filters have missed at QoS 0.
-    pub missed_by_crowds: crate::MissedByCrowds,
+    pub missed_by_crowds: MissedByCrowds,
     /// The digest of the whole state, including retained messages and sessions.
     pub digest: u64,
 }
@@ -175,11 +208,11 @@ pub struct SessionPart {
     /// Most unacknowledged messages towards the current or last connection.
     pub window: u16,
     /// What changes the window of its connection.
-    pub places: crate::Places,
+    pub places: Places,
     /// QoS 2 handshakes that have ended on a later connection than their PUBREC came on.
     pub resumed_handshakes: u32,
     /// Which of its client's QoS 2 messages were accepted.
-    pub outcomes: crate::Outcomes,
+    pub outcomes: Outcomes,
     /// The packet identifier to try next.
     pub next_packet_id: PacketId,
     /// The number of first sends so far.
@@ -197,9 +230,9 @@ pub struct SessionPart {
     /// The session's places among the live messages of streams.
     pub cursors: Vec<Cursor>,
     /// The identifiers that its client may hold from before a fork.
-    pub unfreed_ids: crate::UnfreedIds,
+    pub unfreed_ids: UnfreedIds,
     /// How the client has met their PUBRELs.
-    pub freeing_answers: crate::FreeingAnswers,
+    pub freeing_answers: FreeingAnswers,
     /// The session's replays, in order.
     pub replays: Vec<(TopicFilter, Replay)>,
     /// The session's connection has not confirmed yet that it has written the last batch at QoS 0.

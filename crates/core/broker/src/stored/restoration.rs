@@ -7,8 +7,14 @@
 
 use alloc::vec::Vec;
 
-use crate::session::NEVER;
-use crate::{Broker, Capability, Deed, Effects, NodeId, SessionSlot, Timestamp};
+use crate::broker::Broker;
+use crate::stored::fork::ForkKind;
+use crate::stores::registry::audit::Deed;
+use crate::values::capability::Capability;
+use crate::values::connection_id::NodeId;
+use crate::values::effect::effects::Effects;
+use crate::values::receiver::SessionSlot;
+use crate::values::timestamp::{NEVER, Timestamp};
 
 impl Broker {
     /// Pauses all links of a state that begins a new cluster: it may be a copy, which must not write to the targets of its original.
@@ -23,7 +29,7 @@ impl Broker {
 
     /// Continues at the date `now`, or at the state's own date if that is later, and removes all of `nodes`.
     pub fn restore(&mut self, now: Timestamp, nodes: impl IntoIterator<Item = NodeId>) {
-        self.fork(now, crate::ForkKind::Restore);
+        self.fork(now, ForkKind::Restore);
         self.extend_sessions(now);
         nodes.into_iter().for_each(|node| self.remove_node(node, &mut Effects::all()));
     }
@@ -82,11 +88,17 @@ mod tests {
     use quartet_packet::{PublishProperties, QoS, Topic, Utf8String, Version};
 
     use super::*;
-    use crate::command::connect::Will;
-    use crate::{
-        Boot, ClusterCommand, CommandNumber, Connect, ConnectionCommand, ConnectionId, Disconnect, LogIndex,
-        Message, NodeUp, Origin, Principal, SessionView, Settings, invariants,
-    };
+    use crate::commands::cluster::NodeUp;
+    use crate::commands::connect::{Connect, Will};
+    use crate::commands::disconnect::Disconnect;
+    use crate::commands::{ClusterCommand, ConnectionCommand};
+    use crate::inspect::view::SessionView;
+    use crate::invariants;
+    use crate::values::connection_id::{Boot, CommandNumber, ConnectionId, Origin};
+    use crate::values::message::Message;
+    use crate::values::principal::Principal;
+    use crate::values::settings::Settings;
+    use crate::values::timestamp::LogIndex;
 
     const ORIGIN: Origin = Origin { node: NodeId(1), boot: Boot(1) };
     const WEEK: u64 = 7 * 24 * 3_600_000;

@@ -11,19 +11,19 @@
 //!   ended    client id       a client whose session has ended, with the index of its last CONNECT
 //!   retained topic           a retained message without its payload
 //!   used     key             an idempotency key from before cluster version 6
-//!   registry …               users, bans, tokens and the audit trail (`registry/rows.rs`)
+//!   registry …               users, bans, tokens and the audit trail (`stores/registry/rows.rs`)
 //!   collector slot           a stream or a work queue
 //!   delayed  number          a delayed message without its payload
 //!   note     slot, key       a note of a link
 //!   keys     time, holder    the idempotency keys of one client and millisecond
 //! ```
 //!
-//! [`Broker::begin_changes`](crate::Broker::begin_changes) returns the changes since the last checkpoint; [`BrokerBuilder`] builds the
+//! [`Broker::begin_changes`] returns the changes since the last checkpoint; [`BrokerBuilder`] builds the
 //! state from rows in the order of their keys. Payloads are not here: the store writes all messages that the state refers to at the same
 //! index.
 //!
 //! To add a kind of row: add a variant to [`Row`] and [`RowKey`] (after [`Header`](RowKey::Header)), its changes to
-//! [`Changes`](crate::Changes), its reading to `BrokerBuilder`, and its bytes to `codec/rows` of the replica.
+//! [`Changes`](crate::stored::changes::Changes), its reading to `BrokerBuilder`, and its bytes to `codec/rows` of the replica.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -32,11 +32,22 @@ use core::ops::Range;
 
 use quartet_packet::{Topic, Utf8String};
 
+use crate::broker::Broker;
+use crate::receivers::collectors::Collector;
+use crate::receivers::link::notes::LinkNote;
+use crate::receivers::queue::QueueItem;
+use crate::receivers::queue::rules::QueueRules;
+use crate::stored::builder::BrokerBuilder;
+use crate::stored::error::Error;
 use crate::stored::parts::{GroupPart, RetainedPart, SessionPart, StateHeader};
-use crate::{
-    AccessState, BrokerBuilder, Collector, DelayedMessage, Error, GroupId, KeyBatch, KeyBatchId, LinkNote,
-    LogIndex, PublishKey, QueueItem, QueueRules, RegistryKey, RegistryRow, SessionSlot, UsedKey,
-};
+use crate::stores::acl::AccessState;
+use crate::stores::delayed::DelayedMessage;
+use crate::stores::publish_keys::UsedKey;
+use crate::stores::publish_keys::batch::{KeyBatch, KeyBatchId};
+use crate::stores::registry::rows::{RegistryKey, RegistryRow};
+use crate::values::message::key::PublishKey;
+use crate::values::receiver::{GroupId, SessionSlot};
+use crate::values::timestamp::LogIndex;
 
 /// The key of a row. Rows are read in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -203,7 +214,7 @@ impl Rows {
     ///
     /// # Errors
     /// The rows are not a valid state, or not the one that was written.
-    pub fn thaw(&self) -> Result<crate::Broker, Error> {
+    pub fn thaw(&self) -> Result<Broker, Error> {
         let mut rows = self.iter().cloned();
         let Some(Row::Header(header)) = rows.next() else {
             return Err(Error::NoHeader);

@@ -1,6 +1,6 @@
 //! Applies the ACL to what the log does not check, and counts what is denied.
 //!
-//! The replicated state checks everything in the log (`broker/routing/access.rs`). This node's copy of the list is used for:
+//! The replicated state checks everything in the log (`broker/stores/acl.rs`). This node's copy of the list is used for:
 //!
 //! ```text
 //!   PUBLISH at QoS 0 beside the log ──► dropped              if its publisher or its receiver may not

@@ -5,8 +5,8 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 use core::ops::Bound::{Excluded, Unbounded};
 
-use super::{Page, SessionSummary};
-use crate::Broker;
+use crate::broker::Broker;
+use crate::inspect::listing::{Page, SessionSummary};
 
 /// The work of one step, in bytes of names. It takes well under a millisecond.
 const STEP_BYTES: usize = 128 << 10;

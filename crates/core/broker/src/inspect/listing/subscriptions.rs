@@ -7,8 +7,13 @@ use core::ops::Bound::{Included, Unbounded};
 
 use quartet_packet::{Topic, TopicFilter, Utf8String, matches};
 
-use super::{Page, STEPS};
-use crate::{ConnectionId, GroupView, Inspector, Principal, ReceiverKind, Subscription};
+use crate::inspect::listing::{Page, STEPS};
+use crate::inspect::view::GroupView;
+use crate::receivers::inspector::Inspector;
+use crate::values::connection_id::ConnectionId;
+use crate::values::principal::Principal;
+use crate::values::receiver::ReceiverKind;
+use crate::values::subscription::Subscription;
 
 /// The summary of a subscription.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,12 +96,13 @@ mod tests {
     use quartet_packet::{QoS, SubscriptionOptions, Version};
 
     use super::*;
-    use crate::session::Session;
-    use crate::{Principal, Settings};
+    use crate::broker::Broker;
+    use crate::receivers::session::Session;
+    use crate::values::settings::Settings;
 
     #[test]
     fn pages_of_subscriptions_hold_each_once() {
-        let mut broker = crate::Broker::new(1, Settings::default());
+        let mut broker = Broker::new(1, Settings::default());
         let wanted = [("a", "t/#"), ("a", "u"), ("b:1", "$share/g/t/+"), ("b:1", "+/x"), ("d", "t/x")];
         for client in ["a", "b:1", "c", "d"] {
             let client_id = Utf8String::try_from(client).expect("an id");

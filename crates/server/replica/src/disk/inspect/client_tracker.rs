@@ -2,7 +2,7 @@
 //! applied.
 //!
 //! A proposal with an unknown result is sent again under its old number, so a command may be in the log more than once, but it counts
-//! once. The rules are those of the state (`broker/cluster/stream.rs`), as far as the log shows them. Whether a connection still owned its
+//! once. The rules are those of the state (`broker/stores/cluster/command_stream.rs`), as far as the log shows them. Whether a connection still owned its
 //! session is only in the state: use a replay for that.
 
 use std::collections::BTreeMap;

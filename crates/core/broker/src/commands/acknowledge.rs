@@ -1,0 +1,273 @@
+//! Acknowledgements. Those of one connection travel together as one command, since they are most of the log.
+
+use alloc::vec::Vec;
+use core::num::NonZeroU16;
+
+use quartet_packet::{PacketId, ReasonCode};
+
+use crate::broker::Broker;
+use crate::receivers::session::Session;
+use crate::receivers::session::outbound::acknowledgements::{AckOutcome, Released};
+use crate::values::ack::{Ack, AckKind};
+use crate::values::capability::Capability;
+use crate::values::connection_id::ConnectionId;
+use crate::values::delivery::Delivery;
+use crate::values::effect::effects::Effects;
+use crate::values::effect::{CloseReason, ServerPacket, send};
+use crate::values::message::MessageHandle;
+use crate::values::mutants::Mutants;
+use crate::values::receiver::{GroupId, QueueName, SessionSlot};
+use crate::values::timestamp::Timestamp;
+use crate::values::undelivered::Undelivered;
+
+/// Acknowledgements of one connection, in the order they were read. At most 65,535.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Acknowledge {
+    /// The client's connection.
+    pub connection: ConnectionId,
+    /// The client's session, from CONNACK.
+    pub session: SessionSlot,
+    /// The acknowledgements.
+    pub acks: Vec<Ack>,
+    /// The most open QoS 2 handshakes from now on, if the window follows its reader and has changed.
+    pub reader_window: Option<NonZeroU16>,
+}
+
+impl Acknowledge {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        if !broker.admits(self.connection, self.session) {
+            return;
+        }
+        broker.guess_if_passed_over(&self, effects);
+        let (to, now) = (self.connection, broker.cluster.time);
+        let rules = Rules {
+            mutants: broker.cluster.mutants,
+            may_guess: broker.cluster.has(Capability::GuessedIds),
+            passes_on: broker.cluster.has(Capability::PassingOn),
+            confirms_repeated_pubrel: broker.cluster.settings.confirm_repeated_pubrel,
+        };
+        let worker = broker.receivers.sessions.get(self.session).filter(|_| {
+            broker.receivers.collectors.queues().any(|(_, queue)| queue.has_jobs_at(self.session))
+        });
+        let (is_worker, earliest) = (worker.is_some(), worker.and_then(|session| self.earliest(session)));
+        let latest_job = worker.and_then(|session| self.latest_job(session));
+        let returns_denied = broker.cluster.has(Capability::Grants);
+        let (messages, groups) = (&mut broker.store.messages, &mut broker.receivers.groups);
+        let awaits_letters =
+            broker.receivers.collectors.queues().any(|(_, queue)| !queue.letters.jobs.is_empty());
+        let mut ends = MessageEnds { taken: awaits_letters.then(Vec::new), ..MessageEnds::default() };
+        let freed = broker.receivers.sessions.change(self.session, |session| {
+            let mut freed = self.reader_window.is_some_and(|most| session.outbound.follow_reader(most));
+            for ack in &self.acks {
+                let counts = !session.outbound.has_job(ack.packet_id);
+                let returning = (returns_denied && ack.leaves_out_denied())
+                    .then(|| session.outbound.for_its_group(ack.packet_id))
+                    .flatten();
+                match ack.step(session, rules, now) {
+                    Step::Answer(packet) => effects.push(send(to, packet)),
+                    Step::Received(packet, handle) => {
+                        // The windows of links and tenants count bytes too.
+                        freed |= session.link.is_some() || session.outbound.places.byte_units.is_some();
+                        effects.push(send(to, packet));
+                        let waits_again = match returning {
+                            Some((group, delivery)) => groups.give_back(group, delivery, messages, effects),
+                            None => {
+                                messages.release(handle, effects);
+                                false
+                            }
+                        };
+                        ends.count((counts && !waits_again).then_some(*ack));
+                        ends.note_taken(*ack, handle);
+                    }
+                    Step::Done(handle) => {
+                        freed = true;
+                        if let Some(handle) = handle {
+                            messages.release(handle, effects);
+                            ends.count(counts.then_some(*ack));
+                            ends.note_taken(*ack, handle);
+                        }
+                    }
+                    Step::Back(group, delivery) => {
+                        freed = true;
+                        if ack.kind == AckKind::Discard {
+                            ends.too_large.push((group, delivery));
+                        } else if !groups.give_back(group, delivery, messages, effects) {
+                            ends.count(Some(*ack));
+                        }
+                    }
+                    Step::Nothing => {}
+                    Step::WrongType => return Err(WrongType),
+                }
+            }
+            Ok(freed)
+        });
+        broker.queues().count_delivered(ends.delivered);
+        if is_worker {
+            broker.work_queues().jobs_answered(self.session, &self.acks, earliest, effects);
+            broker.work_queues().note_answered(self.session, latest_job);
+        }
+        if let Some(taken) = ends.taken {
+            broker.work_queues().letters_taken(&taken, effects);
+        }
+        for reason in ends.undelivered {
+            broker.queues().count_undelivered(QueueName::Session(self.session), reason, 1, effects);
+        }
+        for (group, delivery) in ends.too_large {
+            broker.shared_groups().pass_on(self.session, group, delivery, effects);
+        }
+        match freed {
+            Some(Ok(true)) => {
+                broker.work_queues().serve_before_backlog(self.session, effects);
+                broker.pump(self.session, effects);
+            }
+            Some(Ok(false)) | None => {}
+            Some(Err(WrongType)) => _ = broker.close(to, CloseReason::ProtocolError, effects),
+        }
+    }
+
+    /// The sequence of the job that was sent last, among those that the client itself answers here.
+    fn latest_job(&self, Session { outbound, .. }: &Session) -> Option<u64> {
+        let answers = self.acks.iter().filter(|ack| {
+            matches!(ack.kind, AckKind::PubAck | AckKind::PubRec) && outbound.has_job(ack.packet_id)
+        });
+        answers.filter_map(|ack| outbound.sequence_of(ack.packet_id)).max()
+    }
+
+    /// The identifier and the sequence of the message that was sent first, among those that are answered here.
+    fn earliest(&self, session: &Session) -> Option<(PacketId, u64)> {
+        let answers = self
+            .acks
+            .iter()
+            .filter(|ack| !matches!(ack.kind, AckKind::PubRel | AckKind::Replayed | AckKind::Overdue));
+        answers
+            .filter_map(|ack| Some((ack.packet_id, session.outbound.sequence_of(ack.packet_id)?)))
+            .min_by_key(|(_, sequence)| *sequence)
+    }
+}
+
+/// What has become of the messages that the session no longer holds.
+#[derive(Default)]
+struct MessageEnds {
+    delivered: u64,
+    undelivered: Vec<Undelivered>,
+    /// Messages of groups that another consumer may take.
+    too_large: Vec<(GroupId, Delivery)>,
+    /// The messages that the receiver has taken, while a work queue waits for that.
+    taken: Option<Vec<MessageHandle>>,
+}
+
+impl MessageEnds {
+    fn note_taken(&mut self, ack: Ack, handle: MessageHandle) {
+        if let Some(taken) = &mut self.taken
+            && ack.undelivered().is_none()
+            && ack.reason != Ack::FILTERED
+        {
+            taken.push(handle);
+        }
+    }
+
+    /// A job has no `ack` here: its queue counts it.
+    fn count(&mut self, ack: Option<Ack>) {
+        match ack.map(Ack::undelivered) {
+            Some(Some(reason)) => self.undelivered.push(reason),
+            Some(None) => self.delivered += 1,
+            None => {}
+        }
+    }
+}
+
+/// What the cluster says about acknowledgements.
+#[derive(Clone, Copy)]
+struct Rules {
+    mutants: Mutants,
+    passes_on: bool,
+    may_guess: bool,
+    confirms_repeated_pubrel: bool,
+}
+
+/// An acknowledgement of the wrong type for its message.
+struct WrongType;
+
+/// The result of one acknowledgement.
+enum Step {
+    Answer(ServerPacket),
+    Received(ServerPacket, MessageHandle),
+    Done(Option<MessageHandle>),
+    Back(GroupId, Delivery),
+    Nothing,
+    WrongType,
+}
+
+impl Ack {
+    /// The reason with which a link ends a message that it has filtered out.
+    pub const FILTERED: ReasonCode = ReasonCode::NoMatchingSubscribers;
+
+    fn leaves_out_denied(self) -> bool {
+        self.kind == AckKind::LeftOut && self.undelivered() == Some(Undelivered::ReceiverDenied)
+    }
+
+    fn step(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
+        let Rules { mutants, passes_on, may_guess, confirms_repeated_pubrel } = rules;
+        let outbound = &mut session.outbound;
+        if self.kind == AckKind::PubComp {
+            outbound.freeing_answers.closes = 0;
+        }
+        let acked = match self.kind {
+            AckKind::PubRel => {
+                let (connected, faults) = (session.last_connect, &mut outbound.faults);
+                let held = session.inbound.release(self.packet_id, connected, mutants, faults);
+                let confirms = confirms_repeated_pubrel && session.version.is_v5();
+                if held && confirms {
+                    session.inbound.outcomes.accept(self.packet_id);
+                }
+                let is_accepted = held || confirms && session.inbound.outcomes.is_accepted(self.packet_id);
+                let reason =
+                    if is_accepted { ReasonCode::Success } else { ReasonCode::PacketIdentifierNotFound };
+                return Step::Answer(ServerPacket::PubComp(self.packet_id, reason));
+            }
+            AckKind::PubComp if outbound.is_freeing(self.packet_id) => {
+                outbound.freeing_answers.has_answered |= may_guess;
+                return outbound.freed(self.packet_id, now).map_or(Step::Nothing, Step::Answer);
+            }
+            // The acknowledgement answers a message of the lost cluster.
+            AckKind::PubAck | AckKind::PubRec if outbound.is_freeing(self.packet_id) => return Step::Nothing,
+            AckKind::Overdue => return outbound.probe(now).map_or(Step::Nothing, Step::Answer),
+            AckKind::PubAck => outbound.puback(self.packet_id),
+            AckKind::PubRec => outbound.pubrec(self.packet_id, self.reason),
+            AckKind::PubComp => {
+                let is_resumed = outbound.is_resumed(self.packet_id);
+                outbound.resumed_handshakes = outbound.resumed_handshakes.saturating_add(is_resumed.into());
+                outbound.pubcomp(self.packet_id)
+            }
+            AckKind::LeftOut => outbound.pubrec(self.packet_id, ReasonCode::Success),
+            AckKind::Discard if !passes_on || self.reason != ReasonCode::PacketTooLarge => {
+                outbound.discard(self.packet_id)
+            }
+            AckKind::Discard | AckKind::Withheld => match outbound.withheld(self.packet_id) {
+                Some(Released::Back(group, delivery)) => return Step::Back(group, delivery),
+                Some(Released::Message(handle)) => AckOutcome::Done(Some(handle)),
+                Some(Released::Nothing) => AckOutcome::Done(None),
+                None => AckOutcome::Unknown,
+            },
+            AckKind::Replayed => {
+                outbound.replayed();
+                return Step::Done(None);
+            }
+        };
+        let pubrel = |reason| ServerPacket::PubRel(self.packet_id, reason);
+        match acked {
+            AckOutcome::Done(handle) => Step::Done(handle),
+            AckOutcome::Received(handle) => Step::Received(pubrel(ReasonCode::Success), handle),
+            AckOutcome::ReceivedBefore => Step::Answer(pubrel(ReasonCode::Success)),
+            // A PUBREC ≥ 0x80 ends its handshake, which may be forgotten here: no answer.
+            AckOutcome::Unknown
+                if self.kind == AckKind::LeftOut
+                    || self.kind == AckKind::PubRec && !self.reason.is_error() =>
+            {
+                Step::Answer(pubrel(ReasonCode::PacketIdentifierNotFound))
+            }
+            AckOutcome::Unknown => Step::Nothing,
+            AckOutcome::WrongType => Step::WrongType,
+        }
+    }
+}

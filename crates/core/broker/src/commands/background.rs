@@ -1,0 +1,136 @@
+//! Left-over work: work that one entry caused but that would take too long within it, done in bounded steps at the end of each entry.
+//!
+//! It comes from broadcasts, the end of a node with many connections, mass expiry of sessions and messages, delayed wills, ended sessions
+//! and groups with many messages, replays of retained messages, messages that were returned to a group, withdrawn users, a new ACL, lower
+//! limits, and `$SYS`. What is left is part of the state, so every node does the same step at the same index, also after a restart. For
+//! queries it is done already: the boot is not alive, the session is not found, the retained message is not returned.
+
+use crate::broker::Broker;
+use crate::gate::events::{NODE_LOST, SessionEnd};
+use crate::values::capability::Capability;
+use crate::values::digest::length;
+use crate::values::effect::effects::Effects;
+use crate::values::receiver::SessionSlot;
+use crate::values::timestamp::Timestamp;
+
+impl Broker {
+    /// Ends an entry with a bounded step of left-over work (`Settings::work_per_entry`). The last item of a step may exceed the budget.
+    pub fn end_entry(&mut self, effects: &mut Effects) {
+        // At least one, so that a setting of 0 does not stop the work for ever.
+        let mut budget = self.cluster.settings.work_per_entry.max(1);
+        self.counts.spare = 0;
+        // Ends and wills, the windows of sessions, and all the rest have a budget each, so that none starves the others.
+        let own_budget = self.cluster.has(Capability::Turns).then_some(budget);
+        self.continue_broadcasts(budget, effects);
+        self.continue_removals(budget, effects);
+        self.detach_ended_boots(&mut budget, effects);
+        self.withdraw(&mut budget, effects);
+        self.expire_sessions(&mut budget, effects);
+        self.publish_due_wills(&mut budget, effects);
+        self.queues().expire_retained(&mut budget, effects);
+        self.publish_system(&mut budget, effects);
+        budget = own_budget.unwrap_or(budget);
+        self.pump_unpumped(&mut budget, effects);
+        budget = own_budget.unwrap_or(budget);
+        self.queues().release_ended(&mut budget, effects);
+        self.shared_groups().return_shared_messages(&mut budget);
+        self.recheck_groups(&mut budget);
+        self.shared_groups().pump_groups(&mut budget, effects);
+        self.shared_groups().release_abandoned(&mut budget, effects);
+        // Last, since a message that needs room makes it itself.
+        self.queues().expire_queued(&mut budget, effects);
+        self.queues().shorten_streams(&mut budget);
+        self.dispatch_jobs(effects);
+        self.expire_keys(&mut budget);
+        while budget > 0 && self.receivers.ends.forget_beyond(self.cluster.settings.remembered_ends) {
+            budget -= 1;
+        }
+    }
+
+    fn detach_ended_boots(&mut self, budget: &mut u32, effects: &mut Effects) {
+        while let Some((origin, at)) = self.cluster.ended_boots.first_key_value() {
+            let (origin, at) = (*origin, *at);
+            while let Some(slot) = self.receivers.sessions.indexes().first_of_boot(origin) {
+                if *budget == 0 {
+                    return;
+                }
+                *budget = budget.saturating_sub(1 + self.detach(slot, at, NODE_LOST, effects));
+            }
+            self.cluster.ended_boots.remove(&origin);
+        }
+    }
+
+    fn expire_sessions(&mut self, budget: &mut u32, effects: &mut Effects) {
+        while let Some((at, slot)) = self.receivers.sessions.indexes().first_deadline() {
+            if at > self.cluster.time || *budget == 0 {
+                return;
+            }
+            self.counts.counters.sessions_expired += 1;
+            *budget = budget.saturating_sub(1 + self.end_session(slot, SessionEnd::Expired, effects));
+            self.queues().release_content(slot, budget, effects);
+        }
+    }
+
+    fn pump_unpumped(&mut self, budget: &mut u32, effects: &mut Effects) {
+        while let Some(slot) = self.next_unpumped() {
+            if *budget == 0 {
+                return;
+            }
+            *budget = self.fill(slot, *budget, effects).saturating_sub(1);
+        }
+    }
+
+    fn next_unpumped(&self) -> Option<SessionSlot> {
+        let indexes = self.receivers.sessions.indexes();
+        if self.cluster.has(Capability::Turns) {
+            indexes.unpumped_at(self.cluster.index)
+        } else {
+            indexes.first_unpumped()
+        }
+    }
+
+    /// Whether left-over work waits, so that the leader should propose another entry.
+    #[must_use]
+    pub fn has_work(&self) -> bool {
+        !self.cluster.ended_boots.is_empty()
+            || self.is_broadcasting()
+            || self.receivers.sessions.indexes().ending() > 0
+            || self.receivers.sessions.indexes().first_unpumped().is_some()
+            || self.receivers.groups.first_unpumped().is_some()
+            || self.receivers.groups.first_abandoned().is_some()
+            || !self.system.due.is_empty()
+            || self.acl.recheck_from.is_some()
+            || self.registry.head.sweep.is_some()
+            || self.registry.tenants.first_removing().is_some()
+            || self.receivers.collectors.queues().any(|(_, queue)| queue.progress.is_behind)
+            || length(self.receivers.ends.len()) > u64::from(self.cluster.settings.remembered_ends)
+            || self.next_deadline().is_some_and(|at| at <= self.cluster.time)
+    }
+
+    /// When the next session, message, user or ban expires, or the next delayed message, will, job or return of shared messages is due.
+    #[must_use]
+    pub fn next_deadline(&self) -> Option<Timestamp> {
+        let sessions = [
+            self.receivers.sessions.indexes().first_deadline(),
+            self.receivers.sessions.indexes().first_will(),
+            self.receivers.next_return(&self.cluster),
+        ];
+        let sessions = sessions.into_iter().flatten().map(|(at, _)| at);
+        sessions
+            .chain(self.store.retained.first_deadline())
+            .chain(self.receivers.next_expiry(&self.cluster))
+            .chain(self.registry.next_deadline().map(|date| self.cluster.calendar.due_time(date)))
+            .chain(self.receivers.collectors.next_deadline())
+            .chain(self.receivers.next_job_expiry(&self.cluster))
+            // One that is due waits for the leader to read it, and for no entry.
+            .chain(
+                self.store
+                    .delayed
+                    .after(None, &self.cluster.calendar)
+                    .next()
+                    .map(|first| first.due_time(&self.cluster.calendar))
+                    .filter(|due| *due > self.cluster.time),
+            )
+            .min()
+    }
+}

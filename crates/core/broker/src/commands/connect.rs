@@ -1,0 +1,345 @@
+//! CONNECT: create, resume or take over a session [MQTT-3.1.2-4], [MQTT-3.1.2-5], [MQTT-3.1.4-3].
+//!
+//! A CONNECT may be applied long after it was read, if its node is slow. It carries the index that its node had applied when it read the
+//! packet, and is refused if a later CONNECT of the same client id was applied after that index. Otherwise it could take over a session
+//! that continues on another node, and bring an old PUBLISH with it.
+
+use alloc::boxed::Box;
+
+use quartet_acl::AccessList;
+use quartet_packet::{QoS, Utf8String, Version};
+
+use crate::broker::Broker;
+use crate::gate::events::{NODE_LOST, SessionEnd};
+use crate::mutant;
+use crate::receivers::session::Session;
+use crate::receivers::session::outbound::window::WindowTerms;
+use crate::stores::acl::ClientIdentity;
+use crate::stores::acl::grants::Grants;
+use crate::stores::registry::admission::Login;
+use crate::stores::user_usage::{ANONYMOUS, in_tenant, user};
+use crate::values::capability::Capability;
+use crate::values::connection_id::ConnectionId;
+use crate::values::digest::length;
+use crate::values::effect::effects::Effects;
+use crate::values::effect::{CloseReason, Effect, RouteChange, ServerPacket, send};
+use crate::values::limit::Limit;
+use crate::values::message::Message;
+use crate::values::principal::Principal;
+use crate::values::receiver::{ReceiverKind, SessionSlot};
+use crate::values::settings::WhenWillDenied;
+use crate::values::tenant::Quota;
+use crate::values::timestamp::LogIndex;
+use crate::values::undelivered::UndeliveredCounts;
+
+/// A CONNECT that the front end has accepted.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Connect {
+    /// The new connection.
+    pub connection: ConnectionId,
+    /// The last log index that the client's node had applied when it read the packet.
+    pub read_at: LogIndex,
+    /// The client's id, or the one that the node assigned.
+    pub client_id: Utf8String,
+    /// The client's identity.
+    pub principal: Principal,
+    /// The protocol version the client speaks.
+    pub version: Version,
+    /// Clean Start (5.0) or Clean Session (3.x).
+    pub clean_start: bool,
+    /// Session Expiry Interval in seconds; 0 ends the session with the connection, `u32::MAX` never. Before 5.0: 0 with Clean Session, else
+    /// `u32::MAX`. The settings may grant less.
+    pub session_expiry: u32,
+    /// Most unacknowledged QoS 1 and 2 messages that the client accepts; 65,535 if it did not say.
+    pub receive_maximum: u16,
+    /// The client's will, which replaces the session's previous one.
+    pub will: Option<Will>,
+    /// The client's network address, while events are published. Boxed, since this is the largest command.
+    pub address: Option<Box<Utf8String>>,
+    /// The largest packet that the client accepts, if it says so. The log has it from cluster version 4 on.
+    pub maximum_packet_size: Option<u32>,
+    /// How the client logged in. The log has this from cluster version 4 on.
+    pub login: Login,
+    /// The topics that the client's token allows; without a list it allows all. The log has them from cluster version 6 on.
+    pub grants: AccessList,
+}
+
+/// The will of a CONNECT.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Will {
+    /// The message. Its expiry counts from when it is published.
+    pub message: Message,
+    /// Will Delay Interval in seconds; 0 before 5.0.
+    pub delay_interval: u32,
+}
+
+impl Connect {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        if !broker.cluster.proposal_cursors.alive(self.connection.origin())
+            && !mutant!(broker.cluster.mutants, NoFencing)
+        {
+            broker.counts.counters.fenced += 1;
+            return;
+        }
+        if broker.receivers.sessions.indexes().owned_by(self.connection).is_some() {
+            // A second CONNECT on one connection [MQTT-3.1.0-2]. The front end should have closed the connection already.
+            broker.counts.counters.refused += 1;
+            broker.close(self.connection, CloseReason::ProtocolError, effects);
+            return;
+        }
+        let held = self.living_session(broker, effects);
+        match self.refusal(broker, held) {
+            Some(CloseReason::Superseded) => {
+                broker.counts.counters.superseded += 1;
+                let (connection, reason) = (self.connection, CloseReason::Superseded);
+                effects.push(Effect::Close { connection, reason });
+                return;
+            }
+            Some(reason) => {
+                broker.counts.counters.refused += 1;
+                if let CloseReason::QuotaExceeded(limit) = reason {
+                    broker.counts.counters.reached.count(limit);
+                }
+                let connection = self.connection;
+                effects.push(Effect::Close { connection, reason });
+                return;
+            }
+            None => {}
+        }
+        let Some(slot) = held else {
+            return self.begin(broker, None, effects);
+        };
+        // A session with expiry 0 ends with its connection, which the new connection ends ([MQTT3-3.1.2-6]).
+        let lasts = broker.receivers.sessions.get(slot).is_some_and(|session| session.session_expiry > 0);
+        // The old connection is closed before the new one gets the session ([MQTT-3.1.4-3]).
+        broker.take_from_owner(slot, CloseReason::SessionTakenOver, effects);
+        if lasts
+            && !self.clean_start
+            && broker.receivers.sessions.get(slot).is_some_and(|session| session.admits(&self.principal))
+        {
+            broker.publish_due_will(slot, effects);
+            return self.attach(broker, slot, true, effects);
+        }
+        broker.end_session(
+            slot,
+            if lasts { SessionEnd::CleanStart } else { SessionEnd::WithConnection },
+            effects,
+        );
+        // The client stays the same receiver, so operators can see what it has missed.
+        let undelivered =
+            broker.receivers.sessions.change(slot, |session| session.undelivered.take()).flatten();
+        broker.queues().release_session(slot, effects);
+        self.begin(broker, undelivered, effects);
+    }
+
+    /// The live session of this client id. A session that is over, but still waits for clean-up, is deleted first.
+    fn living_session(&self, broker: &mut Broker, effects: &mut Effects) -> Option<SessionSlot> {
+        let slot = broker.receivers.sessions.find(self.client_id.as_bytes())?;
+        let owner = broker.receivers.sessions.get(slot)?.connection;
+        if let Some(owner) = owner
+            && let Some(at) = broker.cluster.ended_boots.get(&owner.origin())
+        {
+            broker.detach(slot, *at, NODE_LOST, effects);
+        }
+        // The session may have ended with its connection, and its slot may be free.
+        let session = broker.receivers.sessions.get(slot).filter(|session| !session.ending)?;
+        if session.expired(broker.cluster.time) {
+            broker.counts.counters.sessions_expired += 1;
+            broker.end_session(slot, SessionEnd::Expired, effects);
+            broker.queues().release_session(slot, effects);
+            return None;
+        }
+        Some(slot)
+    }
+
+    fn refusal(&self, broker: &Broker, held: Option<SessionSlot>) -> Option<CloseReason> {
+        let session = held.and_then(|slot| broker.receivers.sessions.get(slot));
+        let superseded = match session {
+            Some(session) => session.last_connect > self.read_at,
+            None => broker.receivers.ends.supersedes(self.client_id.as_bytes(), self.read_at),
+        };
+        if superseded && !mutant!(broker.cluster.mutants, NoReadAt) {
+            return Some(CloseReason::Superseded);
+        }
+        // The client's node checked the login against a registry that may have changed since.
+        let withdrawal = broker.registry.refusal(
+            self.client_id.as_str(),
+            self.principal.0.as_str(),
+            self.login,
+            broker.cluster.date(),
+        );
+        if let Some(why) = withdrawal.filter(|_| !mutant!(broker.cluster.mutants, ConnectNotJudged)) {
+            return Some(CloseReason::Withdrawn(why));
+        }
+        let own = session.filter(|session| session.admits(&self.principal));
+        let replaces = session.is_some_and(|session| own.is_none() && self.replaces_foreign(broker, session));
+        if own.is_none() && session.is_some_and(|session| !replaces || session.link.is_some()) {
+            return Some(CloseReason::NotAuthorized);
+        }
+        let client = ClientIdentity {
+            principal: &self.principal,
+            client_id: &self.client_id,
+            kind: ReceiverKind::Client,
+            // The client's node has judged the will by its token.
+            grants: None,
+            tenant: self.login.tenant,
+        };
+        let judged =
+            self.will.as_ref().filter(|_| broker.cluster.settings.when_will_denied == WhenWillDenied::Refuse);
+        if judged.is_some_and(|will| !broker.rights().publishes(client, &will.message.topic)) {
+            return Some(CloseReason::WillNotAuthorized);
+        }
+        // Ended sessions use memory until they are released. As many of them are allowed as living ones: so a session can be replaced at
+        // the limit, but a client that ends large sessions quickly cannot fill the node.
+        let most = u64::from(broker.cluster.settings.maximum_sessions);
+        let full = session.is_none() && length(broker.receivers.sessions.len()) >= most;
+        if full || length(broker.receivers.sessions.indexes().ending()) > most {
+            return Some(CloseReason::QuotaExceeded(Limit::Sessions));
+        }
+        if session.is_none() && broker.cluster.proposal_cursors.short_of_disk() {
+            return Some(CloseReason::QuotaExceeded(Limit::DiskReserve));
+        }
+        self.tenant_limit(broker, session)
+            .or_else(|| self.user_limit(broker, own))
+            .map(CloseReason::QuotaExceeded)
+    }
+
+    /// Whether the client may replace the session of another user. It may if an operator has assigned the client id to its user, and either
+    /// it asks for a Clean Start or no message waits.
+    fn replaces_foreign(&self, broker: &Broker, session: &Session) -> bool {
+        let is_assigned = broker.cluster.has(Capability::Scopes)
+            && broker
+                .registry
+                .users
+                .owner_of(self.login.tenant, self.login.seen_id(&self.client_id))
+                .is_some_and(|owner| *owner.name == *self.principal.0.as_str());
+        self.clean_start && broker.cluster.settings.clean_start_across_users
+            || is_assigned && (self.clean_start || session.waiting() == 0)
+    }
+
+    /// The tenant's quota that this CONNECT would exceed. A session with its client id counts already, and so does that one's connection.
+    fn tenant_limit(&self, broker: &Broker, session: Option<&Session>) -> Option<Limit> {
+        let tenant = broker.registry.tenants.get(self.login.tenant?)?;
+        let counts = broker.receivers.sessions.indexes().tenants().counts(tenant.id);
+        let is_reached = |quota, used| tenant.quota(quota).is_some_and(|most| used >= most);
+        if session.is_none() && is_reached(Quota::Sessions, counts.sessions) {
+            return Some(Limit::TenantSessions);
+        }
+        let replaces = session.is_some_and(|session| session.connection.is_some());
+        (!replaces && is_reached(Quota::Connections, counts.connections)).then_some(Limit::TenantConnections)
+    }
+
+    /// The user's limit that this CONNECT would exceed. A session of its own counts already, and so does its connection.
+    fn user_limit(&self, broker: &Broker, session: Option<&Session>) -> Option<Limit> {
+        let user = in_tenant(user(broker.cluster.seed, self.principal.0.as_bytes()), self.login.tenant);
+        if user == ANONYMOUS {
+            return None;
+        }
+        let (usage, settings) =
+            (broker.receivers.sessions.indexes().users().of(user), &broker.cluster.settings);
+        if session.is_none() && usage.sessions >= u64::from(settings.maximum_user_sessions) {
+            return Some(Limit::UserSessions);
+        }
+        let replaces = session.is_some_and(|session| session.connection.is_some());
+        let full = usage.connections >= u64::from(settings.maximum_user_connections);
+        (full && !replaces).then_some(Limit::UserConnections)
+    }
+
+    fn begin(self, broker: &mut Broker, undelivered: Option<Box<UndeliveredCounts>>, effects: &mut Effects) {
+        broker.receivers.ends.remove(self.client_id.as_bytes());
+        let mut session = Session::new(
+            broker.cluster.seed,
+            self.client_id.detach(),
+            Principal(self.principal.0.detach()),
+            self.version,
+            broker.cluster.settings.window(self.receive_maximum),
+        );
+        session.undelivered = undelivered;
+        session.set_tenant(self.login.tenant);
+        let slot = broker.receivers.sessions.insert(session);
+        self.attach(broker, slot, false, effects);
+    }
+
+    /// Gives the session to this connection and sends what is due.
+    fn attach(self, broker: &mut Broker, slot: SessionSlot, session_present: bool, effects: &mut Effects) {
+        let connection = self.connection;
+        let session_expiry = broker.cluster.settings.session_expiry(self.version, self.session_expiry);
+        let tenant = self.login.tenant.and_then(|id| broker.registry.tenants.get(id)).map(|tenant| &**tenant);
+        let (terms, era) =
+            (WindowTerms::new(&broker.cluster, self.receive_maximum, tenant), broker.cluster.era);
+        let (now, index, next_retained) =
+            (broker.cluster.time, broker.cluster.index, broker.store.retained.next_number());
+        let (seed, keeps_qos0) = (broker.cluster.seed, broker.cluster.settings.queue_qos0_messages);
+        let maximum_packet_size =
+            self.maximum_packet_size.filter(|_| broker.cluster.has(Capability::PassingOn));
+        let login = if broker.cluster.has(Capability::Registry) { self.login } else { Login::default() };
+        let grants = Grants::new(self.grants).filter(|_| broker.cluster.has(Capability::Grants));
+        let resends = !mutant!(broker.cluster.mutants, InflightNotResent);
+        let skips_silent = broker.cluster.settings.recognise_repetitions_without_dup;
+        broker.replace_will(slot, self.will, effects);
+        broker.catch_up(slot, effects);
+        let holds_qos0 =
+            broker.receivers.sessions.get(slot).is_some_and(|session| session.outbound.holds_qos0());
+        effects.push(Effect::Route(RouteChange::Attached {
+            session: slot,
+            connection,
+            holds_qos0,
+            maximum_packet_size,
+        }));
+        broker.receivers.sessions.change(slot, |session| {
+            session.claim(seed, &self.principal);
+            session.connection = Some(connection);
+            session.left_at = None;
+            session.deferred = None;
+            session.last_connect = index;
+            session.version = self.version;
+            session.set_maximum_packet_size(maximum_packet_size);
+            session.login = login;
+            (session.had_grants, session.grants) = (grants.is_some(), grants);
+            let shares = session.shares_not_granted();
+            if !shares.is_empty() {
+                effects.push(Effect::Route(RouteChange::NotGranted { session: slot, shares }));
+            }
+            session.session_expiry = session_expiry;
+            session.expires_at = None;
+            if let Some(deduplication) = session.inbound.deduplication_mut() {
+                deduplication.connect(skips_silent);
+            }
+            let unreleased = session.inbound.iter().collect();
+            let releases = session.outbound.releases();
+            let packet = ServerPacket::ConnAck {
+                session: slot,
+                session_present,
+                session_expiry,
+                unreleased,
+                releases,
+                follows_reader: terms.follows_reader,
+                era,
+            };
+            effects.push(send(connection, packet));
+            let mut nowhere = Effects::of(None);
+            session.outbound.resume(terms, connection, now, if resends { effects } else { &mut nowhere });
+            for (filter, subscription) in session.filters.of_system().take(RESUMED_REPLAYS) {
+                if subscription.options.qos > QoS::AtMostOnce || keeps_qos0 {
+                    session.outbound.replay(filter.clone(), next_retained);
+                }
+            }
+        });
+        broker.queues().follow_presence(slot, effects);
+        broker.system.clients_maximum =
+            broker.system.clients_maximum.max(length(broker.receivers.sessions.indexes().attached()));
+        broker.work_queues().worker_resumed(slot);
+        broker.pump(slot, effects);
+        broker.session_event("connected", slot, effects, |json| {
+            json.text("address", self.address.as_deref().map_or("", Utf8String::as_str));
+            json.value("node_id", connection.node.0);
+            json.value("protocol_level", self.version.level());
+            json.value("session_present", session_present);
+            json.value("session_expiry", session_expiry);
+        });
+    }
+}
+
+/// Most `$SYS` filters whose values a resumed session gets again; for further ones it waits until the values change. Each is a replay that
+/// is set up within one entry, and a dashboard has few of them.
+const RESUMED_REPLAYS: usize = 64;

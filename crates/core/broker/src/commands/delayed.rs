@@ -1,0 +1,24 @@
+//! [`CancelDelayed`]: an operator removes delayed messages.
+
+use alloc::vec::Vec;
+
+use crate::broker::Broker;
+use crate::stores::cluster::value_dates::ValueName;
+
+/// An operator cancels delayed messages.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct CancelDelayed {
+    /// The numbers of the messages to cancel. Numbers are never used again. The proposer keeps the list short.
+    pub numbers: Vec<u64>,
+}
+
+impl CancelDelayed {
+    pub(crate) fn apply(self, broker: &mut Broker) {
+        for number in self.numbers {
+            if let Some(key) = broker.store.delayed.get(number).and_then(|one| one.key) {
+                broker.cluster.end_value(ValueName::Timer(key));
+            }
+            broker.forget_delayed(number);
+        }
+    }
+}

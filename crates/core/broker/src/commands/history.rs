@@ -1,0 +1,86 @@
+//! [`Reading`](crate::receivers::reading::Reading): a reader's way through the past of a stream. `apply` never reads a disk, so the leader finds the next messages and proposes
+//! them as a [`History`].
+
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use crate::broker::Broker;
+use crate::mutant;
+use crate::receivers::disk_reads::history::HistoryRequest;
+use crate::receivers::reading::Past;
+use crate::values::delivery::Delivery;
+use crate::values::digest::length;
+use crate::values::effect::effects::Effects;
+use crate::values::mark::Mark;
+use crate::values::receiver::QueueName;
+use crate::values::undelivered::Undelivered;
+
+/// All messages that a reader wants among some positions. It names what was asked for, so a late or repeated one changes nothing.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct History {
+    /// The request. Its `unread` ends where the leader has stopped.
+    pub request: HistoryRequest,
+    /// The end of the reading, on which the last ones of each topic depend.
+    pub until: u64,
+    /// The messages, each with [`Mark::Position`].
+    pub items: Vec<Delivery>,
+}
+
+impl History {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        let Self { request: found, until, mut items } = self;
+        let asked = HistoryRequest { unread: found.unread.start..until, ..found.clone() };
+        let Some(wanted) =
+            broker.disk_reads().history_request(found.session).filter(|wanted| wanted.continues(&asked))
+        else {
+            return;
+        };
+        // The first ones may have been deleted or taken since they were read.
+        let first = mutant!(broker.cluster.mutants, HistoryRepeated, right = wanted.unread.start, wrong = 0);
+        let is_new = |item: &Delivery| {
+            item.handle.is_in_backlog() && matches!(item.mark, Mark::Position(position) if position >= first)
+        };
+        let stream = broker.receivers.collectors.stream_with(found.backlog);
+        if stream
+            .zip(broker.receivers.sessions.get(found.session))
+            .is_some_and(|(stream, session)| !broker.rights().reads(session.client(), &stream.name))
+        {
+            let denied = length(items.drain(..).filter(is_new).count());
+            broker.queues().count_matched(denied);
+            broker.queues().count_undelivered(
+                QueueName::Session(found.session),
+                Undelivered::ReceiverDenied,
+                denied,
+                effects,
+            );
+        }
+        let is_told = !mutant!(broker.cluster.mutants, MissedUntold);
+        let stream = broker.receivers.collectors.stream_with(found.backlog);
+        let count = |positions: Range<u64>| {
+            stream.map_or(positions.end - positions.start, |stream| stream.count(positions))
+        };
+        let missed = broker.receivers.sessions.change(found.session, |session| {
+            session.outbound.change_reading(|reading| {
+                let missed = if core::mem::take(&mut reading.takes_oldest) {
+                    0
+                } else {
+                    count(reading.unread.start..wanted.unread.start)
+                };
+                reading.ahead.extend((missed > 0 && is_told).then_some(Past::Missed(wanted.unread.start)));
+                reading.ahead.extend(items.into_iter().filter(is_new).map(Past::Message));
+                reading.unread.start = found.unread.end.clamp(wanted.unread.start, until);
+                reading.notify_at_end();
+                missed
+            })
+        });
+        let missed = missed.flatten().unwrap_or(0);
+        broker.queues().count_matched(missed);
+        broker.queues().count_undelivered(
+            QueueName::Session(found.session),
+            Undelivered::Deleted,
+            missed,
+            effects,
+        );
+        broker.pump(found.session, effects);
+    }
+}

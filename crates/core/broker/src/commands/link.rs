@@ -1,0 +1,352 @@
+//! The commands of links. Like all commands of the cluster they name what their proposer has seen, and may come late and twice.
+
+mod collectors;
+pub(crate) mod history;
+mod tenants;
+
+use alloc::boxed::Box;
+use alloc::string::ToString;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+
+use quartet_packet::{SubscriptionOptions, TopicFilter, Utf8String, Version};
+
+use crate::broker::Broker;
+use crate::gate::events::SessionEnd;
+use crate::receivers::collectors::{CollectorRules, OPTIONS};
+use crate::receivers::jobs::operator::JobChange;
+use crate::receivers::link::notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, VERSION_NOTE};
+use crate::receivers::link::{Link, MAXIMUM_LINKS};
+use crate::receivers::queue::rules::QueueRule;
+use crate::receivers::session::Session;
+use crate::receivers::session::outbound::window::WindowTerms;
+use crate::stores::registry::annotation::AnnotationKind;
+use crate::values::capability::Capability;
+use crate::values::connection_id::ConnectionId;
+use crate::values::effect::effects::Effects;
+use crate::values::effect::{CloseReason, Effect, RouteChange, ServerPacket, send};
+use crate::values::principal::Principal;
+use crate::values::receiver::{
+    MAXIMUM_COLLECTORS, RuleHolder, SessionSlot, dead_letter_queue_name, link_client_id,
+};
+use crate::values::stream_request::StreamRequest;
+use crate::values::subscription::Subscription;
+use crate::values::timestamp::{LogIndex, NEVER};
+
+/// An operator adds, changes or removes a link.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ChangeLink {
+    /// The link's name.
+    pub name: Utf8String,
+    /// The last entry that the proposer had applied. The command counts only if no link of this name was changed since.
+    pub read_at: LogIndex,
+    /// The change.
+    pub change: LinkChange,
+}
+
+/// A change of a link. Each ends the link's runner.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum LinkChange {
+    /// Adds the link, or replaces its definition and filters. Waiting messages and positions stay.
+    Define {
+        /// See [`Link::definition`].
+        definition: Arc<str>,
+        /// The link's filters; shared ones are left out. The proposer keeps the list short.
+        filters: Vec<TopicFilter>,
+        /// The options of all of them.
+        options: SubscriptionOptions,
+    },
+    /// Lets the link's messages wait.
+    Pause,
+    /// Lets a node run it again.
+    Resume,
+    /// Deletes the link's session and its dead letters.
+    Remove,
+    /// Lets the next runner dead-letter the messages up to this position that its target does not have.
+    Skip(u64),
+    /// Adds the link of a stream or a work queue, or replaces its rules. It must have the name that [`link`](crate::receivers::collectors::CollectorKind::link)
+    /// gives.
+    Collect(CollectorRules),
+    /// Repeats or removes jobs of a work queue, from cluster version 5 on. The number tells its proposer that it was applied.
+    Jobs(u64, JobChange),
+    /// Leaves a note for its next runner, from cluster version 5 on.
+    Note(LinkNote),
+}
+
+impl LinkChange {
+    /// The change's kind in one word.
+    #[must_use]
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Define { .. } | Self::Collect(_) => "define",
+            Self::Pause => "pause",
+            Self::Resume => "resume",
+            Self::Remove => "remove",
+            Self::Skip(_) => "skip",
+            Self::Jobs(..) => "jobs",
+            Self::Note(_) => "note",
+        }
+    }
+}
+
+impl ChangeLink {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        if let LinkChange::Collect(rules) = &self.change
+            && !rules.fit_tenant_of(&self.name, &broker.registry.tenants)
+        {
+            return;
+        }
+        let slot = match broker.inspect().link(self.name.as_str()) {
+            Some(view) => (view.link.changed_at <= self.read_at).then_some(view.slot),
+            None => self.add(broker, effects),
+        };
+        let Some(slot) = slot else { return };
+        broker.receivers.collectors.rosters.clear();
+        broker.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
+        let (index, before) = (broker.cluster.index, broker.receivers.present_epoch(slot));
+        broker.receivers.sessions.change(slot, |session| {
+            let Some(link) = &mut session.link else { return };
+            link.changed_at = index;
+            match &self.change {
+                LinkChange::Define { definition, .. } => link.definition = Arc::clone(definition),
+                LinkChange::Pause => link.paused = true,
+                LinkChange::Resume => link.paused = false,
+                LinkChange::Skip(until) => Arc::make_mut(&mut link.marks).skipped = *until,
+                LinkChange::Remove | LinkChange::Collect(_) | LinkChange::Jobs(..) | LinkChange::Note(_) => {}
+            }
+        });
+        match self.change {
+            LinkChange::Define { filters, options, .. } => {
+                broker.note_date(slot, DEFINED_NOTE);
+                set_filters(broker, slot, &filters, options, effects);
+                broker.begin_epoch(slot, before);
+            }
+            LinkChange::Collect(rules) => {
+                let receiver = broker.receivers.sessions.get(slot).map(Session::receiver);
+                let Some(receiver) = receiver.filter(|receiver| receiver.kind == rules.kind().receiver())
+                else {
+                    return;
+                };
+                set_filters(broker, slot, rules.filters(), OPTIONS, effects);
+                broker.define_collector(slot, receiver.name.as_str(), rules, effects);
+            }
+            LinkChange::Jobs(request, change) if broker.cluster.has(Capability::CommonGates) => {
+                broker
+                    .receivers
+                    .collectors
+                    .queue_mut(slot)
+                    .into_iter()
+                    .for_each(|queue| queue.progress.last_request = request);
+                change.apply(slot, &mut broker.work_queues(), effects)
+            }
+            LinkChange::Note(note) => broker.receivers.notes.set(slot, note),
+            LinkChange::Pause | LinkChange::Resume | LinkChange::Skip(_) | LinkChange::Jobs(..) => {}
+            LinkChange::Remove => broker.remove_link_with_annotations(&self.name, effects),
+        }
+    }
+
+    /// Creates the session of a new link, if this command may.
+    fn add(&self, broker: &mut Broker, effects: &mut Effects) -> Option<SessionSlot> {
+        let (definition, has_room) = match &self.change {
+            LinkChange::Define { definition, .. } => {
+                (Arc::clone(definition), broker.receivers.link_count() < MAXIMUM_LINKS)
+            }
+            LinkChange::Collect(_) => (
+                "{}".into(),
+                broker.cluster.has(Capability::Collectors)
+                    && broker.receivers.collectors.len() < MAXIMUM_COLLECTORS,
+            ),
+            LinkChange::Pause
+            | LinkChange::Resume
+            | LinkChange::Remove
+            | LinkChange::Skip(_)
+            | LinkChange::Note(_)
+            | LinkChange::Jobs(..) => return None,
+        };
+        let client_id = link_client_id(self.name.as_str())?;
+        if !broker.cluster.has(Capability::Links)
+            || !has_room
+            || broker.receivers.sessions.find(client_id.as_bytes()).is_some()
+            || broker.receivers.ends.supersedes(client_id.as_bytes(), self.read_at)
+        {
+            return None;
+        }
+        let slot = broker.add_link(&self.name, definition, effects)?;
+        broker.note_date(slot, ADDED_NOTE);
+        if broker.cluster.has(Capability::LinkHistory) {
+            let value = broker.cluster.cluster_version.to_string().into();
+            broker.receivers.notes.set(slot, LinkNote { key: VERSION_NOTE.into(), value });
+        }
+        Some(slot)
+    }
+}
+
+impl Broker {
+    /// Creates the session of a link. No session may have its client id.
+    pub(crate) fn add_link(
+        &mut self,
+        name: &Utf8String,
+        definition: Arc<str>,
+        effects: &mut Effects,
+    ) -> Option<SessionSlot> {
+        let (client_id, index) = (link_client_id(name.as_str())?, self.cluster.index);
+        self.receivers.ends.remove(client_id.as_bytes());
+        let mut session =
+            Session::new(self.cluster.seed, client_id, Principal(Utf8String::default()), Version::V5, 0);
+        session.set_tenant(self.registry.tenants.of_name(name).map(|tenant| tenant.id));
+        session.session_expiry = NEVER;
+        session.last_connect = index;
+        session.set_link(Box::new(Link {
+            definition,
+            paused: false,
+            added_at: index,
+            changed_at: index,
+            marks: Arc::default(),
+        }));
+        let slot = self.receivers.sessions.insert(session);
+        self.receivers.links.insert(name.detach(), slot);
+        effects.push(Effect::Route(RouteChange::Link { session: slot, exists: true }));
+        Some(slot)
+    }
+
+    fn note_date(&mut self, link: SessionSlot, key: &str) {
+        if self.cluster.has(Capability::LinkNotes) {
+            self.receivers.notes.set_date(link, key, self.cluster.date());
+        }
+    }
+
+    /// Removes a link, its dead letters, and what the registry notes about it.
+    pub(crate) fn remove_link_with_annotations(&mut self, name: &str, effects: &mut Effects) {
+        for kind in [AnnotationKind::MadeLink, AnnotationKind::SecretFields] {
+            self.registry.delete_annotation(kind.of(name));
+        }
+        if let Some(id) = link_client_id(name) {
+            self.registry.delete_annotation(AnnotationKind::MadeSessionRule.of(id.as_str()));
+        }
+        self.remove_link(name, effects);
+        self.remove_link(&dead_letter_queue_name(name), effects);
+    }
+
+    fn remove_link(&mut self, name: &str, effects: &mut Effects) {
+        let (Some(slot), index) = (self.receivers.links.remove(name.as_bytes()), self.cluster.index) else {
+            return;
+        };
+        self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
+        // The end of the session remembers this index, and refuses a late `Define` by it.
+        self.receivers.sessions.change(slot, |session| session.last_connect = index);
+        let holder = link_client_id(name).map(RuleHolder::Session);
+        if let Some(holder) = holder.filter(|holder| self.receivers.queue_rules.get(holder).is_some()) {
+            self.receivers.set_queue_rule(&self.cluster, holder, QueueRule::default());
+        }
+        self.remove_collector(slot, effects);
+        self.receivers.notes.remove_link(slot);
+        effects.push(Effect::Route(RouteChange::Link { session: slot, exists: false }));
+        self.end_session(slot, SessionEnd::Operator, effects);
+        self.queues().release_session(slot, effects);
+    }
+
+    /// The session that keeps a link's dead letters. It is created for the first one.
+    pub(crate) fn dead_letter_queue(&mut self, link: &str, effects: &mut Effects) -> Option<SessionSlot> {
+        let name = Utf8String::try_from(dead_letter_queue_name(link)).ok()?;
+        if let Some(slot) = self.receivers.links.get(&name) {
+            return Some(*slot);
+        }
+        // A client with this id would otherwise stop the link.
+        if let Some(slot) = self.receivers.sessions.find(link_client_id(name.as_str())?.as_bytes()) {
+            self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
+            self.end_session(slot, SessionEnd::Operator, effects);
+            self.queues().release_session(slot, effects);
+        }
+        self.add_link(&name, "{}".into(), effects)
+    }
+}
+
+fn set_filters(
+    broker: &mut Broker,
+    slot: SessionSlot,
+    filters: &[TopicFilter],
+    options: SubscriptionOptions,
+    effects: &mut Effects,
+) {
+    // A stream that is gone gives nothing, but the link keeps its filter.
+    let of_stream = |filter: &TopicFilter| {
+        StreamRequest::parse(filter.as_str())
+            .filter(|_| broker.cluster.has(Capability::Collectors))?
+            .in_session()
+    };
+    let wanted =
+        Vec::from_iter(filters.iter().map(|filter| of_stream(filter).unwrap_or_else(|| filter.detach())));
+    let before = broker.receivers.sessions.get(slot).into_iter().flat_map(|session| session.filters.iter());
+    let gone: Vec<_> = before.map(|(filter, _)| filter.clone()).filter(|old| !wanted.contains(old)).collect();
+    for filter in gone {
+        broker.remove_subscription(slot, filter.as_bytes(), effects);
+    }
+    let subscription = Subscription { options, identifier: None };
+    for (filter, in_session) in filters.iter().zip(wanted).filter(|(filter, _)| !filter.is_shared()) {
+        match broker.receivers.collecting(&broker.cluster, filter, options.qos) {
+            Some(Ok(collecting)) => broker.add_collecting(slot, collecting, subscription, effects),
+            Some(Err(_)) | None => broker.add_subscription(slot, in_session, subscription, effects),
+        }
+    }
+}
+
+/// A node takes a link: the CONNECT of a runner. The runner before it is closed, and its commands change nothing any more.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct TakeLink {
+    /// The link's name.
+    pub name: Utf8String,
+    /// The new runner. It gets a CONNACK, or is closed.
+    pub runner: ConnectionId,
+    /// The last entry that the proposer had applied. The command counts only if the link was neither taken nor changed since.
+    pub read_at: LogIndex,
+    /// Most unacknowledged messages. With 0 the runner holds the link while its target is away: messages stay in the queue, within
+    /// its limits.
+    pub window: u16,
+}
+
+impl TakeLink {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        let Self { name, runner: connection, read_at, window } = self;
+        if broker.receivers.sessions.indexes().owned_by(connection).is_some()
+            || !broker.cluster.proposal_cursors.alive(connection.origin())
+        {
+            return;
+        }
+        let view = broker.inspect().link(name.as_str());
+        let Some(view) =
+            view.filter(|view| !view.link.paused && view.taken_at.max(view.link.changed_at) <= read_at)
+        else {
+            return effects.push(Effect::Close { connection, reason: CloseReason::Superseded });
+        };
+        let (slot, index, now) = (view.slot, broker.cluster.index, broker.cluster.time);
+        let skips_silent = broker.cluster.settings.recognise_repetitions_without_dup;
+        broker.take_from_owner(slot, CloseReason::SessionTakenOver, effects);
+        effects.push(Effect::Route(RouteChange::Attached {
+            session: slot,
+            connection,
+            holds_qos0: false,
+            maximum_packet_size: None,
+        }));
+        broker.receivers.sessions.change(slot, |session| {
+            session.connection = Some(connection);
+            session.left_at = None;
+            session.last_connect = index;
+            // A runner asks for a window once for each connection to the other broker.
+            if let Some(deduplication) = session.inbound.deduplication_mut().filter(|_| window > 0) {
+                deduplication.connect(skips_silent);
+            }
+            let packet = ServerPacket::ConnAck {
+                session: slot,
+                session_present: true,
+                session_expiry: NEVER,
+                unreleased: session.inbound.iter().collect(),
+                releases: session.outbound.releases(),
+                follows_reader: false,
+                era: None,
+            };
+            effects.push(send(connection, packet));
+            session.outbound.resume(WindowTerms::fixed(window), connection, now, effects);
+        });
+        broker.pump(slot, effects);
+    }
+}

@@ -1,0 +1,86 @@
+//! Creates, changes and removes the stream or work queue that a link holds.
+
+use alloc::sync::Arc;
+use core::mem;
+
+use crate::broker::Broker;
+use crate::receivers::collectors::{Collector, CollectorRules};
+use crate::receivers::stream::MessageStream;
+use crate::receivers::work_queue::WorkQueue;
+use crate::values::backlog::Removed;
+use crate::values::capability::Capability;
+use crate::values::effect::effects::Effects;
+use crate::values::mutants::Mutant;
+use crate::values::receiver::SessionSlot;
+
+impl Broker {
+    /// Gives the link in this slot its collector, or changes the rules of that. What it has stays.
+    pub(crate) fn define_collector(
+        &mut self,
+        slot: SessionSlot,
+        name: &str,
+        rules: CollectorRules,
+        effects: &mut Effects,
+    ) {
+        let knows_shares = self.cluster.has_fix_for(Mutant::ShareBesideQueue);
+        match (self.receivers.collectors.get_mut(slot), rules) {
+            (Some(Collector::Stream(stream)), CollectorRules::Stream(rules)) => stream.rules = rules,
+            (Some(Collector::Queue(queue)), CollectorRules::Queue(rules)) => {
+                if knows_shares {
+                    queue.remember_filter(&rules.filter);
+                }
+                let before = mem::replace(&mut queue.rules, rules);
+                if self.cluster.has(Capability::QueueChanges) {
+                    queue.follow_new_times(&before, self.cluster.time);
+                }
+                if before.key != queue.rules.key {
+                    self.work_queues().add_barrier(slot);
+                }
+            }
+            (_, rules) => {
+                let collector = match rules {
+                    CollectorRules::Stream(rules) => {
+                        let first = self.receivers.collectors.used_positions.take(name);
+                        Collector::Stream(MessageStream::new(
+                            name,
+                            rules,
+                            self.store.room.name_backlog(),
+                            first,
+                        ))
+                    }
+                    CollectorRules::Queue(rules) => {
+                        Collector::Queue(WorkQueue::restored(name.into(), rules, Default::default(), []))
+                    }
+                };
+                self.receivers.collectors.restore(slot, Arc::new(collector));
+                self.receivers.collectors.changed.insert(slot);
+                if knows_shares {
+                    self.work_queues().inherit_backlog(slot, effects);
+                    self.work_queues().inherit_inflight(slot, effects);
+                    self.work_queues().add_barrier(slot);
+                }
+            }
+        }
+    }
+
+    /// Removes the collector of a link that ends, if it has one.
+    pub(crate) fn remove_collector(&mut self, slot: SessionSlot, effects: &mut Effects) {
+        let Some(collector) = self.receivers.collectors.by_slot.remove(&slot) else { return };
+        self.receivers.collectors.changed.insert(slot);
+        self.receivers.collectors.rosters.clear();
+        match &*collector {
+            Collector::Stream(stream) => {
+                self.queues().free(&Removed::of(stream.items.runs()));
+                if self.cluster.has(Capability::LastingIds) {
+                    self.receivers.collectors.used_positions.keep(&stream.name, stream.items.end);
+                }
+            }
+            Collector::Queue(queue) => {
+                self.work_queues().drop_jobs(slot, queue, effects);
+                if self.cluster.has_fix_for(Mutant::ShareBesideQueue) {
+                    self.restore_members(queue, effects);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,82 @@
+//! Removal of a node: its id left the membership and is never given to another node.
+//!
+//! This is not a command. It is applied with the log entry whose membership lacks the node, so no crash can separate the two. It implies
+//! NodeDown and leaves a tombstone above every boot: commands of the node are ignored, and a disk that still has its id is refused like one
+//! that was restored from an old copy.
+
+use crate::broker::Broker;
+use crate::values::connection_id::{Boot, NodeId, Origin};
+use crate::values::effect::Effect;
+use crate::values::effect::effects::Effects;
+
+impl Broker {
+    /// Ends the node's boot, if it is alive, and refuses all later ones. Call it within an entry. Repeating it changes nothing.
+    pub fn remove_node(&mut self, node: NodeId, effects: &mut Effects) {
+        if let Some(boot) = self.cluster.proposal_cursors.remove(node) {
+            self.end_boot(Origin { node, boot }, effects);
+        }
+        self.system.nodes.remove(&node);
+        self.cluster.sites.gaps.remove(&node);
+        self.store.room.nodes.remove(&node);
+    }
+
+    /// Whether the node was a member and has been removed.
+    #[must_use]
+    pub fn was_removed(&self, node: NodeId) -> bool {
+        self.highest_boot(node).is_some_and(|(boot, _)| boot == Boot::REMOVED)
+    }
+
+    /// Ends a boot. All fences know it at once; its sessions are detached in bounded steps, as of now.
+    pub(crate) fn end_boot(&mut self, origin: Origin, effects: &mut Effects) {
+        effects.push(Effect::BootEnded(origin));
+        self.refresh_system();
+        if self.receivers.sessions.indexes().first_of_boot(origin).is_some() {
+            self.cluster.ended_boots.insert(origin, self.cluster.time);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::commands::ClusterCommand;
+    use crate::commands::cluster::NodeUp;
+    use crate::stores::cluster::command_stream::Admission;
+    use crate::values::connection_id::CommandNumber;
+    use crate::values::settings::Settings;
+    use crate::values::timestamp::{LogIndex, Timestamp};
+
+    fn up(broker: &mut Broker, node: u64, boot: u64) -> Origin {
+        let origin = Origin { node: NodeId(node), boot: Boot(boot) };
+        broker.apply(ClusterCommand::NodeUp(NodeUp { origin }), &mut Effects::all());
+        origin
+    }
+
+    #[test]
+    fn a_removed_node_never_counts_again() {
+        let mut broker = Broker::new(7, Settings::default());
+        broker.begin_entry(LogIndex(1), Timestamp(1));
+        let origin = up(&mut broker, 3, 5);
+        let mut effects = Effects::all();
+        broker.remove_node(NodeId(3), &mut effects);
+        assert_eq!(*effects, [Effect::BootEnded(origin)], "removing implies NodeDown");
+        broker.remove_node(NodeId(3), &mut effects);
+        assert_eq!(effects.len(), 1, "once");
+        assert_eq!(broker.admit(origin, CommandNumber(1)), Admission::NotAlive);
+        let later = up(&mut broker, 3, u64::MAX - 1);
+        assert_eq!(broker.admit(later, CommandNumber(1)), Admission::NotAlive, "no later boot of it begins");
+        assert!(broker.was_removed(NodeId(3)) && !broker.was_removed(NodeId(4)));
+        assert_eq!(broker.digest(), broker.recompute_digest());
+    }
+
+    #[test]
+    fn a_node_without_a_boot_can_be_removed() {
+        let mut broker = Broker::new(7, Settings::default());
+        broker.begin_entry(LogIndex(1), Timestamp(1));
+        let mut effects = Effects::all();
+        broker.remove_node(NodeId(9), &mut effects);
+        assert!(effects.is_empty() && broker.was_removed(NodeId(9)));
+        let origin = up(&mut broker, 9, 1);
+        assert_eq!(broker.admit(origin, CommandNumber(1)), Admission::NotAlive);
+    }
+}

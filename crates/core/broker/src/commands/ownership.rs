@@ -1,0 +1,210 @@
+//! Ownership of sessions: the fence before every command, and how ownership and sessions end.
+//!
+//! A connection owns a session while the session names it *and* its boot is alive. Later commands of that connection change nothing.
+
+use crate::broker::Broker;
+use crate::gate::events::SessionEnd;
+use crate::mutant;
+use crate::receivers::all::Receivers;
+use crate::receivers::queue::Queue;
+use crate::receivers::queues::link_drops::DropNote;
+use crate::receivers::session::pulls::Pulls;
+use crate::receivers::session::pump_context::{PumpContext, Subscriber, WorkBudget};
+use crate::stores::acl::ClientIdentity;
+use crate::stores::cluster::ClusterState;
+use crate::stores::retained::RetainedMessages;
+use crate::values::capability::Capability;
+use crate::values::connection_id::ConnectionId;
+use crate::values::effect::effects::Effects;
+use crate::values::effect::{CloseReason, Effect, RouteChange};
+use crate::values::receiver::{QueueName, SessionSlot};
+use crate::values::timestamp::{NEVER, Timestamp};
+use crate::values::undelivered::Undelivered;
+
+impl Receivers {
+    /// The fence: whether this connection owns this session now. Only then its commands are applied.
+    pub(crate) fn owns(&self, cluster: &ClusterState, connection: ConnectionId, slot: SessionSlot) -> bool {
+        // A late command may name a slot that is free by now.
+        let Some(session) = self.sessions.get(slot) else {
+            return false;
+        };
+        if mutant!(cluster.mutants, NoFencing) {
+            return !session.ending;
+        }
+        session.connection == Some(connection) && cluster.proposal_cursors.alive(connection.origin())
+    }
+}
+
+impl Broker {
+    /// Whether this connection owns this session, so that its command may be applied. Counts a rejected command.
+    pub(crate) fn admits(&mut self, connection: ConnectionId, slot: SessionSlot) -> bool {
+        let owns = self.receivers.owns(&self.cluster, connection, slot);
+        if !owns {
+            self.counts.counters.fenced += 1;
+        }
+        owns
+    }
+
+    /// Closes a connection: it owns no session any more, and its node closes the socket. Returns the work that this cost.
+    pub(crate) fn close(
+        &mut self,
+        connection: ConnectionId,
+        reason: CloseReason,
+        effects: &mut Effects,
+    ) -> u32 {
+        effects.push(Effect::Close { connection, reason });
+        let slot = self.receivers.sessions.indexes().owned_by(connection);
+        slot.map_or(0, |slot| self.detach(slot, self.cluster.time, reason.name(), effects))
+    }
+
+    /// Closes the connection that owns a session, if there is one. The caller ends the session or gives it to another connection. The
+    /// session's will is due after its delay.
+    pub(crate) fn take_from_owner(&mut self, slot: SessionSlot, reason: CloseReason, effects: &mut Effects) {
+        let owner = self.receivers.sessions.get(slot).and_then(|session| session.connection);
+        let Some(connection) = owner else {
+            return;
+        };
+        effects.push(Effect::Close { connection, reason });
+        effects.push(Effect::Route(RouteChange::Detached { session: slot }));
+        self.receivers.sessions.change(slot, |session| {
+            (session.connection, session.grants) = (None, None);
+            session.unpumped = false;
+            session.outbound.detach();
+        });
+        self.work_queues().worker_lost(slot, false, effects);
+        self.session_event("disconnected", slot, effects, |json| json.text("reason", reason.name()));
+        self.arm_will(slot, self.cluster.time, effects);
+    }
+
+    /// Removes the owner of a session, as of the time `at`: the session's expiry ([MQTT-3.1.2-23]) and the delay of its will count from
+    /// there. Returns the work that publishing the will and events cost.
+    pub(crate) fn detach(
+        &mut self,
+        slot: SessionSlot,
+        at: Timestamp,
+        reason: &str,
+        effects: &mut Effects,
+    ) -> u32 {
+        let (is_awaited, may_give_back) =
+            (self.cluster.awaits_full_queues(), self.cluster.has(Capability::PassingOn));
+        let expiry = self.receivers.sessions.change(slot, |session| {
+            (session.connection, session.grants) = (None, None);
+            session.left_at =
+                (is_awaited || may_give_back && session.outbound.held().returnable > 0).then_some(at);
+            session.unpumped = false;
+            session.outbound.detach();
+            let expiry = session.session_expiry;
+            session.expires_at = (expiry != NEVER).then(|| at.plus_seconds(expiry));
+            expiry
+        });
+        let Some(expiry) = expiry else {
+            return 0;
+        };
+        effects.push(Effect::Route(RouteChange::Detached { session: slot }));
+        self.queues().follow_presence(slot, effects);
+        let work = self.work_queues().worker_lost(slot, false, effects)
+            + self.session_event("disconnected", slot, effects, |json| json.text("reason", reason));
+        if expiry > 0 {
+            return work + self.arm_will(slot, at, effects);
+        }
+        let work = work + self.end_session(slot, SessionEnd::WithConnection, effects);
+        self.queues().release_session(slot, effects);
+        work
+    }
+
+    /// Deletes a session: it cannot be found any more. Its will, if it still has one, is published, but not to the session itself. Returns
+    /// the work that this cost. `release_session` releases the session's content.
+    pub(crate) fn end_session(&mut self, slot: SessionSlot, end: SessionEnd, effects: &mut Effects) -> u32 {
+        self.catch_up(slot, effects);
+        if self.registry.tokens().len() > 0
+            && let Some(session) = self.receivers.sessions.get(slot)
+        {
+            self.registry.note_use(
+                &self.cluster,
+                (session.principal.0.as_str(), session.login),
+                Some(session.client_id.as_str()),
+            );
+        }
+        let ended = self.receivers.sessions.change(slot, |session| {
+            let waiting = session.waiting();
+            session.ending = true;
+            (session.connection, session.grants) = (None, None);
+            session.expires_at = None;
+            session.unpumped = false;
+            (session.client_id.clone(), session.last_connect, waiting - session.waiting())
+        });
+        self.queues().follow_presence(slot, effects);
+        self.queues().drop_from_backlog(QueueName::Session(slot), Queue::drop_backlog);
+        if let Some((client_id, last_connect, dropped)) = ended {
+            self.queues().count_undelivered(QueueName::Session(slot), end.undelivered(), dropped, effects);
+            self.receivers.ends.remember(client_id, last_connect);
+        }
+        self.shared_groups().leave_groups(slot);
+        self.work_queues().worker_lost(slot, true, effects)
+            + self.publish_will(slot, effects)
+            + self.session_event("session-ended", slot, effects, |json| json.text("reason", end.name()))
+    }
+
+    /// Fills the window of an attached session, also with its groups' messages, with this entry's spare work.
+    pub(crate) fn pump(&mut self, slot: SessionSlot, effects: &mut Effects) {
+        self.counts.spare = self.fill(slot, self.counts.spare, effects);
+    }
+
+    /// Fills the window of a session if it is attached, and returns the rest of the budget. Marks it as unpumped if that runs out before.
+    pub(crate) fn fill(&mut self, slot: SessionSlot, budget: u32, effects: &mut Effects) -> u32 {
+        let mut work = WorkBudget { left: budget, ..WorkBudget::default() };
+        let session = self.receivers.sessions.get(slot);
+        let held_qos0 = session.is_some_and(|session| session.outbound.holds_qos0());
+        let live = session.and_then(|session| self.cluster.live(session));
+        let (groups, seed, access) =
+            (&mut self.receivers.groups, self.cluster.seed, self.acl.rights(&self.registry, &self.cluster));
+        let (now, retained, messages) = (self.cluster.time, &self.store.retained, &mut self.store.messages);
+        let search = if self.cluster.has(Capability::RetainedEndings) {
+            RetainedMessages::seek
+        } else if self.cluster.has(Capability::Turns) {
+            RetainedMessages::stride
+        } else {
+            RetainedMessages::step
+        };
+        let mut context = PumpContext { now, retained, search, messages, work: &mut work, effects };
+        let mut positions = [0; 2];
+        let holds_qos0 = self.receivers.sessions.change(slot, |session| {
+            positions[0] = session.outbound.next_sequence() + 1;
+            session.unpumped = live.is_some_and(|to| {
+                let client = ClientIdentity {
+                    principal: &session.principal,
+                    client_id: &session.client_id,
+                    kind: session.kind(),
+                    grants: session.grants.as_deref(),
+                    tenant: session.login.tenant,
+                };
+                let subscriber = Subscriber { filters: &session.filters, client, access, seed };
+                let mut pulls = Pulls::new(slot, &subscriber, groups);
+                session.outbound.pump(to, &subscriber, &mut pulls, &mut context)
+            });
+            positions[1] = session.outbound.next_sequence() + 1;
+            session.settle_cursors(&self.receivers.collectors);
+            session.outbound.holds_qos0()
+        });
+        if held_qos0 && holds_qos0 == Some(false) {
+            effects.push(Effect::Route(RouteChange::Drained { session: slot }));
+        }
+        self.queues().count_matched(work.replayed);
+        self.queues().count_delivered(work.sent_once);
+        self.queues().count_undelivered(
+            QueueName::Session(slot),
+            Undelivered::QueueFull,
+            work.skipped,
+            effects,
+        );
+        let expired = (work.expired > 0).then_some(positions);
+        for span in work.gaps.iter().map(|position| [*position; 2]).chain(expired) {
+            self.queues().note_drop_within(QueueName::Session(slot), DropNote::Oldest, Some(span));
+        }
+        self.queues().count_expired(QueueName::Session(slot), work.expired, effects);
+        for id in work.expired_in_groups {
+            self.queues().count_expired(QueueName::Group(id), 1, effects);
+        }
+        work.left
+    }
+}

@@ -1,0 +1,41 @@
+//! How cluster versions before 4 tell a new QoS 2 message from a known one.
+
+use quartet_packet::PacketId;
+
+use crate::broker::Broker;
+use crate::commands::publish::{Arrival, Memory};
+use crate::receivers::session::inbound::Inbound;
+use crate::receivers::session::inbound::compat::repetitions;
+use crate::values::capability::Capability;
+use crate::values::publish::Publish;
+
+impl Publish {
+    pub(super) fn recognise_by_old_rules(&self, packet_id: PacketId, broker: &mut Broker) -> Arrival {
+        let Some(session) = broker.receivers.sessions.get(self.session) else {
+            return Arrival::New(Memory::Nothing);
+        };
+        let (connected, inbound) = (session.last_connect, &session.inbound);
+        let remembers = inbound.repetitions().is_some();
+        if inbound.holds(packet_id) {
+            if remembers {
+                let again = |inbound: &mut Inbound| inbound.answer_again(packet_id, connected);
+                broker.receivers.sessions.change_inbound(self.session, again);
+            }
+            return Arrival::Known;
+        }
+        // The runner of a link decides that by itself.
+        let recognises = session.kind().is_of_clients()
+            && broker.cluster.has(Capability::Policies)
+            && broker.cluster.settings.recognise_repetitions;
+        if !recognises && !remembers {
+            return Arrival::New(Memory::Nothing);
+        }
+        let content = recognises.then(|| repetitions::content(broker.cluster.seed, &self.message));
+        let repeats = |inbound: &mut Inbound| inbound.take_back(packet_id, content, connected);
+        if broker.receivers.sessions.change_inbound(self.session, repeats) == Some(true) {
+            broker.counts.counters.newer.repetitions += 1;
+            return Arrival::Known;
+        }
+        Arrival::New(content.map_or(Memory::Nothing, Memory::OfOldRules))
+    }
+}

@@ -1,0 +1,43 @@
+//! The messages of one request over HTTP.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::broker::Broker;
+use crate::commands::publish_once::PublishOnce;
+use crate::values::capability::Capability;
+use crate::values::effect::effects::Effects;
+use crate::values::effect::{ServerPacket, send};
+
+/// Publishes messages in their order, until the entry is full. The requester gets an outcome for each message up to there.
+///
+/// When a limit refuses a message, the later ones to its topic are refused too. Otherwise they would overtake it (invariant 18).
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct PublishBatch {
+    /// Comes back in the answer, so that the requester can ignore a late answer to its earlier command.
+    pub round: u32,
+    /// They have one requester and one end. The proposer keeps the list short.
+    pub messages: Vec<PublishOnce>,
+}
+
+impl PublishBatch {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        let Some(&PublishOnce { requester, valid_until, .. }) = self.messages.first() else { return };
+        if !broker.cluster.has(Capability::PublishBatches) || valid_until < broker.cluster.time {
+            return;
+        }
+        let (mut outcomes, mut refused) = (Vec::new(), BTreeMap::new());
+        for publish in self.messages {
+            let topic = publish.message.topic.clone();
+            let outcome = refused.get(&topic).copied().unwrap_or_else(|| publish.outcome(broker, effects));
+            if outcome.is_temporary() {
+                refused.insert(topic, outcome);
+            }
+            outcomes.push(outcome);
+            if broker.is_entry_full() {
+                break;
+            }
+        }
+        effects.push(send(requester, ServerPacket::BatchPublished(self.round, outcomes)));
+    }
+}

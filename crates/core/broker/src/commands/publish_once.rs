@@ -1,0 +1,168 @@
+//! A message of a program that has no session. Its idempotency key does the work of a packet identifier.
+
+use alloc::boxed::Box;
+use core::num::NonZeroU64;
+
+use quartet_packet::Utf8String;
+
+use crate::broker::Broker;
+use crate::gate::idempotency::Keyed;
+use crate::gate::inbound::{Content, Publisher};
+use crate::stores::publish_keys::UsedKey;
+use crate::stores::registry::admission::Login;
+use crate::stores::user_usage::user;
+use crate::values::capability::Capability;
+use crate::values::connection_id::ConnectionId;
+use crate::values::effect::effects::Effects;
+use crate::values::effect::{ServerPacket, send};
+use crate::values::message::Message;
+use crate::values::message::key::PublishKey;
+use crate::values::publish::{KeyRefusal, PublishOutcome};
+use crate::values::timestamp::Timestamp;
+
+/// Publishes a message, unless its key was used before.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct PublishOnce {
+    /// This connection gets the [`PublishOutcome`].
+    pub requester: ConnectionId,
+    /// The idempotency key.
+    pub key: PublishKey,
+    /// The hash that keys from before cluster version 6 have of their message.
+    pub content: u64,
+    /// After this time the command changes nothing. So a late copy cannot come after its key is forgotten.
+    pub valid_until: Timestamp,
+    /// The message.
+    pub message: Message,
+    /// How the user of [`Message::published_by`] has come in; `None` for an operator.
+    pub login: Option<Box<Login>>,
+    /// What the key covers.
+    pub scope: KeyScope,
+}
+
+/// What the key of a [`PublishOnce`] covers.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum KeyScope {
+    /// Its node has proposed it for a cluster before version 6.
+    Earlier,
+    /// The key is that of a request over HTTP.
+    Http,
+    /// The request had none, so its node has made one up.
+    Unkeyed,
+    /// An operator publishes a message of a lost site again. In place of [`PublishOnce::key`], the key that its client had given counts.
+    Mqtt {
+        /// The client's user.
+        user: Utf8String,
+        /// The client's key.
+        key: Utf8String,
+    },
+}
+
+impl Broker {
+    /// Whether a request has used this key before cluster version 6.
+    #[must_use]
+    pub fn has_earlier_key(&self, key: PublishKey) -> bool {
+        self.store.publish_keys.earlier.get(key).is_some()
+    }
+}
+
+impl KeyScope {
+    pub(super) fn keyed(
+        &self,
+        key: PublishKey,
+        user: Option<&str>,
+        message: &Message,
+        broker: &Broker,
+    ) -> Option<Keyed> {
+        match self {
+            Self::Earlier => None,
+            Self::Http => Some(broker.keyed_over_http(user, key, message)),
+            Self::Unkeyed => Some(broker.unkeyed(key)),
+            Self::Mqtt { user, key } => {
+                Some(broker.keyed_over_mqtt(user.as_str(), &[], key.as_bytes(), message))
+            }
+        }
+    }
+}
+
+impl PublishOnce {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        if !broker.cluster.has(Capability::Links) || self.valid_until < broker.cluster.time {
+            return;
+        }
+        let requester = self.requester;
+        let outcome = self.outcome(broker, effects);
+        effects.push(send(requester, ServerPacket::Published(outcome)));
+    }
+
+    pub(super) fn outcome(self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
+        if let Some((user, login)) = self.user().zip(self.login.as_deref()) {
+            broker.registry.note_use(&broker.cluster, (user, *login), None);
+        }
+        match self.earlier_use(broker) {
+            Some(used) if used.content == self.content => PublishOutcome::Repeated,
+            Some(_) => PublishOutcome::KeyInUse,
+            None => match self.scope.keyed(self.key, self.user(), &self.message, broker) {
+                Some(keyed) => self.publish_keyed(keyed, broker, effects),
+                None => self.publish_by_earlier_rules(broker, effects),
+            },
+        }
+    }
+
+    /// The name of its user; `None` for an operator.
+    fn user(&self) -> Option<&str> {
+        self.message.published_by.as_ref().filter(|_| self.login.is_some()).map(|by| by.user.as_str())
+    }
+
+    /// The use of its key before cluster version 6, unless that was by a removed user of the same name.
+    fn earlier_use(&self, broker: &Broker) -> Option<UsedKey> {
+        let user = self
+            .user()
+            .and_then(|name| broker.registry.users.get(name))
+            .filter(|_| self.scope == KeyScope::Http);
+        let is_own = |used: &UsedKey| {
+            self.login.as_ref().is_none_or(|login| login.tenant.is_none())
+                && user.is_none_or(|user| user.added_at() <= broker.cluster.calendar.date_of(used.at))
+        };
+        broker.store.publish_keys.earlier.get(self.key).filter(is_own)
+    }
+
+    fn publish_keyed(self, keyed: Keyed, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
+        if let Err(refusal) = broker.try_key(keyed) {
+            if self.scope != KeyScope::Unkeyed {
+                broker.count_key_refusal(refusal);
+            }
+            return match refusal {
+                KeyRefusal::Repeated => PublishOutcome::Repeated,
+                KeyRefusal::OtherContent => PublishOutcome::KeyInUse,
+                KeyRefusal::NoRoom => PublishOutcome::TooManyKeys,
+            };
+        }
+        let outcome = self.publish(broker, effects);
+        if outcome == PublishOutcome::Published {
+            broker.use_key(keyed);
+        }
+        outcome
+    }
+
+    fn publish_by_earlier_rules(self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
+        let user = self.user().and_then(|name| NonZeroU64::new(user(broker.cluster.seed, name.as_bytes())));
+        if user.is_some_and(|user| !broker.store.publish_keys.earlier.make_room(user, broker.cluster.time)) {
+            return PublishOutcome::TooManyKeys;
+        }
+        let (key, used) = (self.key, UsedKey { content: self.content, at: broker.cluster.time, user });
+        let outcome = self.publish(broker, effects);
+        if outcome == PublishOutcome::Published {
+            broker.store.publish_keys.earlier.insert(key, used);
+        }
+        outcome
+    }
+
+    fn publish(mut self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
+        self.message.id = broker.naming_era().map(|era| era.of_request(self.requester, self.key));
+        let publisher = self.login.map_or(Publisher::Http, |login| Publisher::HttpUser(*login));
+        match broker.publish(publisher, Content::New(self.message), effects) {
+            Ok(_) => PublishOutcome::Published,
+            Err(refusal) => refusal.limit().map_or(PublishOutcome::Denied, PublishOutcome::Refused),
+        }
+    }
+}

@@ -1,0 +1,87 @@
+//! [`Refill`]: the next items of backlogs come back into memory, ahead of their readers.
+
+use alloc::vec::Vec;
+
+use crate::broker::Broker;
+use crate::mutant;
+use crate::receivers::queue::QueueItem;
+use crate::values::backlog::BacklogId;
+use crate::values::capability::Capability;
+use crate::values::delivery::Delivery;
+use crate::values::effect::effects::Effects;
+use crate::values::faults::FaultKind;
+use crate::values::receiver::{QueueName, ReceiverKind};
+use crate::values::timestamp::Timestamp;
+
+/// Items that the leader has read from its store. Each part names its place, so a late or repeated one changes nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct Refill {
+    /// One for each queue.
+    pub parts: Vec<RefillPart>,
+}
+
+/// The next items of one queue.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct RefillPart {
+    /// The queue.
+    pub queue: QueueName,
+    /// The queue's backlog.
+    pub backlog: BacklogId,
+    /// The place of the first item.
+    pub from: u64,
+    /// Items at consecutive places.
+    pub items: Vec<Delivery>,
+}
+
+impl Refill {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        self.parts.into_iter().for_each(|part| part.apply(broker, effects));
+    }
+}
+
+impl RefillPart {
+    fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        let Self { queue, backlog, from, mut items } = self;
+        let Some(wanted) = broker.disk_reads().refill_of(queue, backlog) else { return };
+        // The first items may have been dropped or refilled since they were read.
+        let gone = mutant!(
+            broker.cluster.mutants,
+            RefillRepeated,
+            right = wanted.from.checked_sub(from),
+            wrong = Some(0)
+        );
+        let Some(gone) = gone.and_then(|gone| usize::try_from(gone).ok()).filter(|gone| *gone < items.len())
+        else {
+            return;
+        };
+        items.drain(..gone);
+        items.truncate(usize::try_from(wanted.count).unwrap_or(usize::MAX));
+        let next = broker.store.messages.next();
+        if !items.iter().all(|item| item.handle.is_in_backlog() && item.handle < next) {
+            return broker.counts.faults.count(FaultKind::Queue);
+        }
+        items.iter().for_each(|item| broker.store.messages.refer(item.handle, item.size, 1));
+        if let QueueName::Session(slot) = queue
+            && broker.disk_reads().key_queue_refill(slot, backlog).is_some()
+        {
+            return broker.work_queues().refill_key_queue(slot, backlog, items);
+        }
+        // The messages that a work queue has inherited from a shared subscription have no time of their own.
+        if broker.cluster.has(Capability::CommonGates)
+            && broker.ledger().kind(queue) == ReceiverKind::WorkQueue
+            && let Some(run) = broker.receivers.queue(queue).and_then(|queue| queue.backlog()?.runs().first())
+        {
+            items
+                .iter_mut()
+                .filter(|job| job.link_time == Timestamp(0))
+                .for_each(|job| job.link_time = run.since);
+        }
+        broker.receivers.change_queue(queue, |queue| {
+            queue.refill(items.into_iter().map(QueueItem::Message), &mut broker.store.samples)
+        });
+        match queue {
+            QueueName::Session(slot) => broker.pump(slot, effects),
+            QueueName::Group(id) => drop(broker.receivers.groups.change(id, |group| group.unpumped = true)),
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Adds the action of an operator to the audit trail, and publishes it as an event.
+
+use alloc::format;
+use alloc::sync::Arc;
+
+use crate::broker::Broker;
+use crate::gate::events::level;
+use crate::stores::registry::audit::{AUDIT_RECORDS, AuditRecord, Deed};
+use crate::stores::registry::rows::{RegistryKey, RegistryRow};
+use crate::values::effect::effects::Effects;
+use crate::values::json::JsonObject;
+use crate::values::timestamp::Timestamp;
+
+impl Broker {
+    /// Adds a record, and returns its number.
+    pub(crate) fn record(&mut self, deed: Deed, time: Timestamp, effects: &mut Effects) -> u64 {
+        let trail = &self.registry.audit;
+        let number = trail.newest() + 1;
+        if let Some((oldest, _)) = trail.0.first_key_value().filter(|_| trail.0.len() >= AUDIT_RECORDS) {
+            self.registry.delete(RegistryKey::Audit(*oldest));
+        }
+        self.keep_record(AuditRecord { number, time, deed, has_failed: false }, effects);
+        number
+    }
+
+    pub(crate) fn record_failure(&mut self, number: u64, effects: &mut Effects) {
+        if let Some(record) = self.registry.audit.0.get(&number) {
+            self.keep_record(AuditRecord { has_failed: true, ..AuditRecord::clone(record) }, effects);
+        }
+    }
+
+    fn keep_record(&mut self, record: AuditRecord, effects: &mut Effects) {
+        // Also while a disk is short: there are few of them, and none may be missing.
+        if self.cluster.settings.events {
+            let mut json = JsonObject::default();
+            json.text("event", "audit");
+            json.value("time", record.time.0);
+            json.value("number", record.number);
+            record.deed.fields().iter().for_each(|(name, text)| json.text(name, text));
+            json.value("failed", record.has_failed);
+            self.publish_event(json.message(&format!("$events/audit/{}", level(&record.deed.who))), effects);
+        }
+        self.registry.put(RegistryRow::Audit(Arc::new(record)));
+    }
+}

@@ -1,0 +1,144 @@
+//! Adds and changes tenants. A new tenant's names must be unused, or it would get what others have stored.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::format;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::num::NonZeroU32;
+use core::ops::Bound::{Included, Unbounded};
+
+use crate::broker::Broker;
+use crate::stores::registry::RegistryHead;
+use crate::stores::registry::answer::{NameUse, Obstacle, Unchanged};
+use crate::stores::registry::rows::RegistryRow;
+use crate::stores::registry::tenants::MAXIMUM_TENANTS;
+use crate::stores::registry::user_edit::Expects;
+use crate::values::capability::Capability;
+use crate::values::tenant::namespace::Namespace;
+use crate::values::tenant::{Quota, Tenant, TenantId, TenantState};
+use crate::values::timestamp::Timestamp;
+
+/// A change of one tenant. What it does not name stays.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct TenantEdit {
+    /// The tenant.
+    pub name: Box<str>,
+    /// Whether it has to exist.
+    pub expects: Expects,
+    /// Whether its clients are refused.
+    pub is_disabled: Option<bool>,
+    /// Quotas to set, or to lift. A lower one deletes nothing by itself.
+    pub quotas: Vec<(Quota, Option<u64>)>,
+    /// Its note.
+    pub note: Option<Box<str>>,
+}
+
+impl TenantEdit {
+    fn applied_to(self, mut tenant: Tenant) -> Tenant {
+        for (quota, most) in self.quotas {
+            tenant.quotas.remove(&quota);
+            tenant.quotas.extend(most.map(|most| (quota, most)));
+        }
+        let state = match self.is_disabled {
+            None => tenant.state,
+            Some(true) => TenantState::Disabled,
+            Some(false) => TenantState::Enabled,
+        };
+        Tenant { state, note: self.note.unwrap_or(tenant.note), ..tenant }
+    }
+}
+
+impl Broker {
+    /// The first use of a namespace that the indexes know. Wills and stored messages have no index by topic: the proposer searches those.
+    #[must_use]
+    pub fn name_use(&self, name: &str) -> Option<NameUse> {
+        let (prefix, share) = (format!("{name}/"), format!("$share/{name}:"));
+        let mut groups =
+            self.receivers.groups.filters().range::<[u8], _>((Included(share.as_bytes()), Unbounded));
+        let has_group = groups.next().is_some_and(|(filter, _)| filter.as_str().starts_with(&share));
+        let has_filter = self.receivers.subscriptions.has_first_level(name.as_bytes());
+        let session = self.receivers.sessions.first_with_prefix(&prefix);
+        session
+            .map(|(client_id, _)| NameUse::Session(client_id.as_str().into()))
+            .or_else(|| {
+                self.registry.users.owned_id_with_prefix(&prefix).map(|id| NameUse::OwnedClientId(id.into()))
+            })
+            .or_else(|| {
+                has_filter.then_some(prefix).or(has_group.then_some(share)).map(NameUse::Subscription)
+            })
+            .or_else(|| {
+                self.store
+                    .retained
+                    .first_of_tenant(name)
+                    .map(|topic| NameUse::Retained(topic.as_str().into()))
+            })
+    }
+
+    /// Makes all edits or none. Returns how many tenants are new.
+    pub(crate) fn edit_tenants(
+        &mut self,
+        edits: Vec<TenantEdit>,
+        asked_at: Timestamp,
+    ) -> Result<u32, Unchanged> {
+        let mut added = 0;
+        for (place, edit) in (0..).zip(&edits) {
+            added += u32::from(self.registry.tenants.named(&edit.name).is_none());
+            if let Some(why) = self.obstacle_to(edit, added) {
+                return Err(Unchanged { why, edit: place });
+            }
+        }
+        for edit in edits {
+            let before = self.registry.tenants.named(&edit.name).map(|tenant| Tenant::clone(tenant));
+            let before = before.unwrap_or_else(|| self.new_tenant(&edit.name, asked_at));
+            self.put_tenant(edit.applied_to(before));
+        }
+        Ok(added)
+    }
+
+    fn obstacle_to(&self, edit: &TenantEdit, added: u32) -> Option<Obstacle> {
+        let is_full = self.registry.head.tenants_added.checked_add(added).is_none()
+            || usize::try_from(added)
+                .is_ok_and(|added| self.registry.tenants.len() + added > MAXIMUM_TENANTS);
+        Some(match (self.registry.tenants.named(&edit.name), edit.expects) {
+            (Some(tenant), _) if tenant.state == TenantState::Removing => Obstacle::NoTenant,
+            (Some(_), Expects::Absent) => Obstacle::Exists,
+            (Some(_), _) => return None,
+            (None, Expects::Present) => Obstacle::Missing,
+            _ if !self.cluster.has(Capability::Tenants) || !Namespace(&edit.name).is_valid() => {
+                Obstacle::Missing
+            }
+            _ if self.cluster.proposal_cursors.short_of_disk() => Obstacle::ShortOfDisk,
+            _ if is_full => Obstacle::Full,
+            _ => self.name_use(&edit.name).map(|_| Obstacle::InUse)?,
+        })
+    }
+
+    fn new_tenant(&mut self, name: &str, added: Timestamp) -> Tenant {
+        let id = NonZeroU32::MIN.saturating_add(self.registry.head.tenants_added);
+        self.registry.set_head(RegistryHead { tenants_added: id.get(), ..self.registry.head });
+        Tenant {
+            id: TenantId(id),
+            name: name.into(),
+            state: TenantState::Enabled,
+            quotas: BTreeMap::new(),
+            note: "".into(),
+            added,
+        }
+    }
+
+    pub(crate) fn put_tenant(&mut self, tenant: Tenant) {
+        let counts = self.receivers.sessions.indexes().tenants().counts(tenant.id);
+        if tenant.state != TenantState::Enabled && counts.connections > 0 {
+            self.begin_sweep();
+        }
+        self.pass_on_quotas(&tenant);
+        self.registry.put(RegistryRow::Tenant(Arc::new(tenant)));
+    }
+
+    /// Gives the stores their copies of a tenant's quotas, since they cannot reach the registry.
+    pub(crate) fn pass_on_quotas(&mut self, tenant: &Tenant) {
+        self.store.tenant_quotas.insert(tenant.id, tenant.quota(Quota::StoredBytes));
+        self.store.retained.limit_tenant(tenant);
+    }
+}

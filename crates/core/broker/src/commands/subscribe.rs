@@ -1,0 +1,187 @@
+//! SUBSCRIBE: an entry of the same log as PUBLISH, so that no message published after its SUBACK is missed.
+//!
+//! Retained messages follow the SUBACK, as a replay of those that were set before this command (`receivers/session/replays.rs`). A shared filter gets
+//! none; it makes the session a consumer of the filter's group, which begins with its first consumer.
+
+mod collectors;
+
+use alloc::vec::Vec;
+use core::num::NonZeroU32;
+
+use quartet_packet::{PacketId, QoS, ReasonCode, RetainHandling, SubscriptionOptions, TopicFilter};
+
+use crate::broker::Broker;
+use crate::receivers::all::collector_filters::is_collecting;
+use crate::receivers::session::Session;
+use crate::receivers::session::filters::cost;
+use crate::values::capability::Capability;
+use crate::values::connection_id::ConnectionId;
+use crate::values::digest::length;
+use crate::values::effect::effects::Effects;
+use crate::values::effect::{Effect, RouteChange, ServerPacket, send};
+use crate::values::limit::Limit;
+use crate::values::mutants::Mutant;
+use crate::values::receiver::SessionSlot;
+use crate::values::subscription::Subscription;
+
+/// One filter of a SUBSCRIBE.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum FilterRequest {
+    /// Subscribe to this filter with these options.
+    Admit(TopicFilter, SubscriptionOptions),
+    /// Answer with this code, by the front end's own rules (malformed, not available, not allowed).
+    Refuse(ReasonCode),
+}
+
+/// Filters to add to a session.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Subscribe {
+    /// The client's connection.
+    pub connection: ConnectionId,
+    /// The client's session, from CONNACK.
+    pub session: SessionSlot,
+    /// The client's packet identifier, for the SUBACK.
+    pub packet_id: PacketId,
+    /// Subscription Identifier, 1 to 268,435,455.
+    pub subscription_identifier: Option<NonZeroU32>,
+    /// The filters in the packet's order. If one comes twice, the last one counts.
+    pub filters: Vec<FilterRequest>,
+}
+
+impl Subscribe {
+    pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
+        if !broker.admits(self.connection, self.session) {
+            return;
+        }
+        broker.receivers.pass_identifier(self.session, self.packet_id, false);
+        let mut codes = Vec::with_capacity(self.filters.len());
+        // As a new consumer of a group it may get messages that wait there.
+        let mut pulls = false;
+        let mut granted = Vec::new();
+        for request in self.filters {
+            codes.push(match request {
+                FilterRequest::Refuse(code) => code,
+                FilterRequest::Admit(filter, options) => {
+                    pulls |= filter.is_shared();
+                    let identifier = self.subscription_identifier;
+                    let subscription = Subscription { options, identifier };
+                    let code = subscribe(broker, self.session, &filter, subscription, effects);
+                    if !code.is_error() && broker.cluster.has_events() {
+                        granted.push(filter.as_utf8().clone());
+                    }
+                    code
+                }
+            });
+        }
+        let packet = ServerPacket::SubAck(self.packet_id, codes);
+        effects.push(send(self.connection, packet));
+        let session = broker.receivers.sessions.get(self.session);
+        if pulls || session.is_some_and(|session| !session.outbound.replays().is_empty()) {
+            broker.pump(self.session, effects);
+        }
+        broker.filters_event("subscribed", self.session, &granted, effects);
+    }
+}
+
+/// The limit that forbids another filter, if one does.
+fn limit(broker: &Broker, session: &Session, filter: &TopicFilter) -> Option<Limit> {
+    let (filters, settings) = (&session.filters, &broker.cluster.settings);
+    if filters.contains(filter) {
+        return None;
+    }
+    if length(filters.len()) >= u64::from(settings.maximum_subscriptions)
+        || filters.cost() + cost(filter) > settings.maximum_subscription_bytes
+    {
+        return Some(Limit::Subscriptions);
+    }
+    if filter.is_shared() && filters.shared_len() >= settings.maximum_shared_subscriptions {
+        return Some(Limit::SharedSubscriptions);
+    }
+    broker.cluster.proposal_cursors.short_of_disk().then_some(Limit::DiskReserve)
+}
+
+/// Adds one filter, if the ACL and the limits allow it.
+fn subscribe(
+    broker: &mut Broker,
+    slot: SessionSlot,
+    filter: &TopicFilter,
+    subscription: Subscription,
+    effects: &mut Effects,
+) -> ReasonCode {
+    if broker
+        .receivers
+        .sessions
+        .get(slot)
+        .is_some_and(|session| broker.rights().crosses_tenants(session.client(), filter))
+    {
+        return ReasonCode::NotAuthorized;
+    }
+    let mut collecting =
+        match broker.receivers.collecting(&broker.cluster, filter, subscription.options.qos).transpose() {
+            Ok(collecting) => collecting,
+            Err(refusal) => return refusal,
+        };
+
+    if let Some(refusal) = broker.refuses_filter(slot, filter) {
+        return refusal;
+    }
+    let older_form =
+        collecting.take_if(|_| filter.is_shared() && broker.cluster.has_fix_for(Mutant::ShareBesideQueue));
+    let (asked, filter) =
+        (filter, collecting.as_ref().map_or_else(|| filter.detach(), |collecting| collecting.filter.clone()));
+    let session = broker.receivers.sessions.get(slot);
+    if let Some(limit) = session.and_then(|session| limit(broker, session, &filter)) {
+        broker.counts.counters.reached.count(limit);
+        return ReasonCode::QuotaExceeded;
+    }
+    if let Some(older_form) = older_form {
+        broker.remove_subscription(slot, older_form.filter.as_bytes(), effects);
+    }
+    if let Some(collecting) = collecting {
+        // It was a member of the shared subscription before the queue was added.
+        if asked.is_shared() {
+            broker.remove_subscription(slot, asked.as_bytes(), effects);
+        }
+        broker.add_collecting(slot, collecting, subscription, effects);
+    } else {
+        broker.add_subscription(slot, filter, subscription, effects);
+    }
+    match subscription.options.qos {
+        QoS::AtMostOnce => ReasonCode::Success,
+        QoS::AtLeastOnce => ReasonCode::GrantedQos1,
+        QoS::ExactlyOnce => ReasonCode::GrantedQos2,
+    }
+}
+
+impl Broker {
+    /// Adds one filter, or replaces its options: no message is lost or doubled at the switch ([MQTT-3.8.4-3]).
+    pub(crate) fn add_subscription(
+        &mut self,
+        slot: SessionSlot,
+        filter: TopicFilter,
+        subscription: Subscription,
+        effects: &mut Effects,
+    ) {
+        let old = self.receivers.sessions.subscribe(slot, &filter, subscription);
+        // [MQTT-3.3.1-9], [MQTT-3.3.1-10], [MQTT-3.3.1-11]
+        let replays = match subscription.options.retain_handling {
+            RetainHandling::Send => true,
+            RetainHandling::SendIfNew => old.is_none(),
+            RetainHandling::DoNotSend => false,
+        };
+        let has_retained =
+            !(filter.is_shared() || self.cluster.has(Capability::Collectors) && is_collecting(&filter));
+        if replays && has_retained && self.store.retained.len() > 0 {
+            let below = self.store.retained.next_number();
+            self.receivers.sessions.change(slot, |session| session.outbound.replay(filter.clone(), below));
+        }
+        self.receivers.subscriptions.insert(&filter, slot, subscription);
+        if filter.is_shared() {
+            self.receivers.groups.begin(&filter, self.registry.tenants.of_share(&filter));
+            // If its QoS is now 0, it may have been the last consumer that messages could wait for.
+            self.shared_groups().settle_group(&filter);
+        }
+        let session = slot;
+        effects.push(Effect::Route(RouteChange::Subscribed { session, filter, subscription }));
+    }
+}

@@ -1,0 +1,104 @@
+//! When a session's will is kept, published or dropped.
+//!
+//! The will is part of the session, and `apply` publishes it in the same step that ends the connection or the session. So it is published
+//! exactly once, after everything that the client published and before anything of its next connection. No node has to propose it.
+//!
+//! Where many wills are due (the end of a node, mass expiry, delays that pass together), each counts with all its receivers in the bounded
+//! steps of `commands/background.rs`. Delays are exact to about a second, like replicated time.
+
+use alloc::boxed::Box;
+
+use crate::broker::Broker;
+use crate::commands::connect::Will;
+use crate::gate::inbound::{Content, Publisher};
+use crate::receivers::session::will::SessionWill;
+use crate::values::capability::Capability;
+use crate::values::effect::Effect;
+use crate::values::effect::effects::Effects;
+use crate::values::faults::FaultKind;
+use crate::values::message::stored::StoredMessage;
+use crate::values::receiver::SessionSlot;
+use crate::values::timestamp::Timestamp;
+
+impl Broker {
+    /// A connection gets the session: its will replaces the previous one, which is dropped.
+    pub(crate) fn replace_will(&mut self, slot: SessionSlot, will: Option<Will>, effects: &mut Effects) {
+        self.drop_will(slot, effects);
+        let Some(Will { mut message, delay_interval }) = will else {
+            return;
+        };
+        if !self.receivers.links.is_empty() && self.cluster.has(Capability::Relay) {
+            message.published_by = self.receivers.sessions.get(slot).map(|session| session.as_publisher());
+        }
+        let handle = self.store.messages.name();
+        let stored = StoredMessage::new(handle, &message);
+        self.store.messages.refer(handle, stored.size, 1);
+        message.id = self.cluster.message_id(handle);
+        effects.push(Effect::Store { handle, message });
+        self.receivers.sessions.change(slot, |session| {
+            session.will = Some(Box::new(SessionWill { message: stored, delay_interval, due_at: None }));
+        });
+    }
+
+    /// Drops the will ([MQTT-3.14.4-3], [MQTT-3.1.3-9]).
+    pub(crate) fn drop_will(&mut self, slot: SessionSlot, effects: &mut Effects) {
+        if let Some(will) = self.take_will(slot) {
+            self.store.messages.release(will.message.handle, effects);
+        }
+    }
+
+    /// The connection ended without DISCONNECT at the time `at`: the will is due after its delay, or when the session ends, if that is
+    /// earlier ([MQTT-3.1.2-8]). Call it after the session's expiry is set. Returns the work that publishing cost.
+    pub(crate) fn arm_will(&mut self, slot: SessionSlot, at: Timestamp, effects: &mut Effects) -> u32 {
+        if self.receivers.sessions.get(slot).is_none_or(|session| session.will.is_none()) {
+            return 0;
+        }
+        self.receivers.sessions.change(slot, |session| {
+            let ends = session.expires_at;
+            if let Some(will) = &mut session.will {
+                let due_at = at.plus_seconds(will.delay_interval);
+                will.due_at = Some(ends.map_or(due_at, |ends| due_at.min(ends)));
+            }
+        });
+        self.publish_due_will(slot, effects)
+    }
+
+    /// Publishes the will if it is due. Returns the work that this cost.
+    pub(crate) fn publish_due_will(&mut self, slot: SessionSlot, effects: &mut Effects) -> u32 {
+        let due = self.receivers.sessions.get(slot).and_then(|session| session.will.as_ref()?.due_at);
+        if due.is_some_and(|at| at <= self.cluster.time) { self.publish_will(slot, effects) } else { 0 }
+    }
+
+    /// Publishes the will, if there is one. Returns the work that this cost: one for each receiver.
+    pub(crate) fn publish_will(&mut self, slot: SessionSlot, effects: &mut Effects) -> u32 {
+        let Some(will) = self.take_will(slot) else {
+            return 0;
+        };
+        // The ACL may have changed since CONNECT, or was not asked then.
+        let handle = will.message.handle;
+        let Ok(work) = self.publish(Publisher::Will(slot), Content::Stored(will.message), effects) else {
+            self.counts.counters.wills_denied += 1;
+            self.store.messages.release(handle, effects);
+            return 0;
+        };
+        self.counts.counters.wills_published += 1;
+        work
+    }
+
+    /// Publishes delayed wills that are due, within the budget.
+    pub(crate) fn publish_due_wills(&mut self, budget: &mut u32, effects: &mut Effects) {
+        while let Some((at, slot)) = self.receivers.sessions.indexes().first_will() {
+            if at > self.cluster.time || *budget == 0 {
+                return;
+            }
+            let is_there = self.receivers.sessions.get(slot).is_some_and(|session| session.will.is_some());
+            self.counts.faults.require(is_there, FaultKind::Index);
+            *budget = budget.saturating_sub(1 + self.publish_will(slot, effects));
+        }
+    }
+
+    fn take_will(&mut self, slot: SessionSlot) -> Option<Box<SessionWill>> {
+        self.receivers.sessions.get(slot)?.will.as_ref()?;
+        self.receivers.sessions.change(slot, |session| session.will.take()).flatten()
+    }
+}

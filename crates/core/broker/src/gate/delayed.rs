@@ -1,0 +1,169 @@
+//! Delayed messages: a PUBLISH to `$delayed/SECONDS/TOPIC` is published once when it is due.
+//!
+//! The message waits in the store of backlogs, and the state has a row of some words for it. When it is due, the leader reads it and
+//! proposes it in a [`PublishDue`](crate::commands::publish_due::PublishDue).
+
+use alloc::sync::Arc;
+use core::net::IpAddr;
+
+use quartet_packet::Topic;
+
+use crate::broker::Broker;
+use crate::gate::fan_out::FanOut;
+use crate::gate::inbound::{Content, Publisher};
+use crate::mutant;
+use crate::receivers::queues::capacity::GIVING_WAY;
+use crate::stores::cluster::ClusterState;
+use crate::stores::cluster::value_dates::ValueName;
+use crate::stores::delayed::{DelayedBy, DelayedMessage, DelayedMessages, MAXIMUM_DELAYED};
+use crate::values::amount::ITEM_BYTES;
+use crate::values::capability::Capability;
+use crate::values::delay::Delay;
+use crate::values::effect::Effect;
+use crate::values::effect::effects::Effects;
+use crate::values::limit::Limit;
+use crate::values::message::{Message, MessageHandle};
+use crate::values::mutants::Mutant;
+
+impl Broker {
+    /// The delayed messages.
+    #[must_use]
+    pub fn delayed(&self) -> &DelayedMessages {
+        &self.store.delayed
+    }
+
+    /// Whose limits a user's delayed message to this topic counts for.
+    fn delayed_owner(&self, user: &str, topic: &Topic) -> DelayedBy {
+        let tenant = self.registry.tenants.of_topic(topic.as_str());
+        let user = tenant.map_or_else(|| user.into(), |tenant| [&tenant.name, user].join("/").into());
+        DelayedBy { user, tenant: tenant.map(|tenant| tenant.id), ..DelayedBy::default() }
+    }
+
+    /// Makes room for a user's delayed message of this size, if there can be any.
+    pub(crate) fn admit_delayed(
+        &mut self,
+        delay: &Delay,
+        user: &str,
+        size: u32,
+        effects: &mut Effects,
+    ) -> Result<(), Limit> {
+        if delay.due(self.cluster.time).is_none() {
+            return Ok(());
+        }
+        let replaced = delay
+            .key_hash(self.cluster.seed)
+            .and_then(|key| self.store.delayed.get(self.store.delayed.with_key(key)?));
+        if !self.cluster.has_fix_for(Mutant::DelayedUnowned) {
+            let has_row = replaced.is_some() || self.store.delayed.len() < MAXIMUM_DELAYED;
+            return (has_row && self.queues().make_room(u64::from(size) + ITEM_BYTES))
+                .then_some(())
+                .ok_or(Limit::BacklogBudget);
+        }
+        let owner = self.delayed_owner(user, &delay.topic);
+        // A message from before the upgrade has no user.
+        let replaced =
+            replaced.filter(|old| old.by.is_none() || *old.owner() == *owner.user).map(|old| old.size);
+        if replaced.is_none()
+            && let Some(limit) = FanOut::passed_limit(&delay.topic, self)
+        {
+            return Err(limit);
+        }
+        let own = self.store.delayed.of_user(&owner.user).weight();
+        let mut limit = Limit::BacklogBudget;
+        for _ in 0..GIVING_WAY {
+            let Some(excess) = self.ledger().delayed_excess(user, &owner, size, replaced) else {
+                return Ok(());
+            };
+            limit = excess.limit;
+            if !limit.is_shared_room() || !self.queues().larger_gives_way(owner.tenant, own, excess, effects)
+            {
+                break;
+            }
+        }
+        Err(limit)
+    }
+
+    /// Keeps a message until it is due, in place of the one with its key.
+    pub(crate) fn delay(
+        &mut self,
+        delay: &Delay,
+        mut message: Message,
+        address: Option<IpAddr>,
+        effects: &mut Effects,
+    ) -> Result<(), Limit> {
+        let (key, size) = (delay.key_hash(self.cluster.seed), message.size());
+        // An operator's request has no client id, and its name is no user's.
+        let by = message.published_by.as_ref().filter(|by| !by.client_id.is_empty());
+        let name = by.map_or("", |by| by.user.as_str());
+        self.admit_delayed(delay, name, size, effects)?;
+        let by = self.cluster.has(Capability::CommonGates).then(|| {
+            Arc::new(DelayedBy {
+                added: self.registry.users.get(name).map(|user| user.added),
+                address,
+                ..self.delayed_owner(name, &delay.topic)
+            })
+        });
+        key.and_then(|key| self.store.delayed.with_key(key))
+            .into_iter()
+            .for_each(|number| _ = self.forget_delayed(number));
+        let saved_at = message.saved_at();
+        if let Some(key) = key {
+            self.cluster
+                .date_value(ValueName::Timer(key), saved_at.or(delay.cancels().then(|| self.cluster.date())));
+        }
+        let since = saved_at.map_or(self.cluster.time, |date| self.cluster.calendar.due_time(date));
+        let Some(due) = delay.due(since) else { return Ok(()) };
+        if let Some((by, sent)) = message.published_by.as_mut().zip(saved_at) {
+            // A saved timer that is not due yet will be published on time.
+            Arc::make_mut(by).saved_at =
+                delay.due(sent).max(saved_at).filter(|due| *due < self.cluster.date());
+        }
+        let handle = self.store.messages.name().in_backlog();
+        self.store.room.add(u64::from(size) + ITEM_BYTES);
+        self.store.delayed.put(DelayedMessage {
+            number: handle.number(),
+            due,
+            is_date: delay.is_date() && self.cluster.has(Capability::Calendar),
+            size,
+            // A saved timer that is overdue has fired in the lost site, so the next one does not replace it.
+            key: key.filter(|_| message.saved_at().is_none()),
+            by,
+        });
+        effects.push(Effect::Store {
+            handle,
+            message: Message { id: message.id.or(self.cluster.message_id(handle)), ..message },
+        });
+        Ok(())
+    }
+
+    /// Publishes a delayed message, unless that has happened.
+    pub(crate) fn publish_delayed(&mut self, handle: MessageHandle, message: Message, effects: &mut Effects) {
+        if let Some(key) = self.store.delayed.get(handle.number()).and_then(|one| one.key) {
+            self.cluster.fire_timer(key, handle.number());
+        }
+        let by = self.store.delayed.get(handle.number()).and_then(|one| one.by.as_deref());
+        let (added, address) = by.map_or((None, None), |by| (by.added, by.address));
+        if (self.forget_delayed(handle.number()) || mutant!(self.cluster.mutants, DelayedRepeated))
+            && let Some(delay) = Delay::of(&message.topic)
+        {
+            let by = message.published_by.clone();
+            let content = Content::New(Message { topic: delay.topic.clone(), ..message });
+            if self.publish(Publisher::Delayed { added, address }, content, effects).is_err() {
+                self.queues().count_publisher_denied();
+                let client_id = by.map(|by| by.client_id.detach()).unwrap_or_default();
+                effects.push(Effect::DelayedDenied { client_id, topic: delay.topic.detach() });
+            }
+        }
+    }
+
+    pub(crate) fn forget_delayed(&mut self, number: u64) -> bool {
+        self.store.delayed.delete(number).inspect(|one| self.store.room.free(one.amount())).is_some()
+    }
+}
+
+impl ClusterState {
+    /// What a topic asks for, if it is that of a delayed message.
+    pub(crate) fn delay_of(&self, topic: &Topic) -> Option<Delay> {
+        Delay::of(topic).filter(|_| Capability::Collectors.is_in(self.cluster_version))
+    }
+}

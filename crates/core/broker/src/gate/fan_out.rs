@@ -1,0 +1,377 @@
+//! [`FanOut`]: delivers one message to every matching session, and to one consumer of every matching shared subscription.
+//!
+//! All messages reach sessions this way. The message of a PUBLISH is stored when the first session needs it. A message that the state
+//! has kept (a will) is stored already, and its reference passes to the fan-out.
+//!
+//! With RETAIN the message also replaces its topic's retained message ([MQTT-3.3.1-5]). Without a payload it deletes that one and is not
+//! kept ([MQTT-3.3.1-6], [MQTT-3.3.1-7]).
+//!
+//! Before anything changes, `fan_out/refusal.rs` can refuse the publisher because of a full queue.
+
+mod collecting;
+mod filtered_share;
+mod giving;
+mod matching;
+mod passed_over;
+pub(crate) mod refusal;
+mod sharing;
+mod spreading;
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use quartet_packet::{QoS, Topic, sparkplug};
+
+use crate::broker::Broker;
+use crate::gate::certificate::Certificate;
+use crate::gate::fan_out::collecting::CopyKind;
+use crate::gate::fan_out::matching::{Matched, matching};
+use crate::gate::fan_out::refusal::Admitted;
+use crate::gate::fan_out::sharing::Sharing;
+use crate::gate::inbound::Permit;
+use crate::receivers::routes::MessageCopy;
+use crate::receivers::session::Session;
+use crate::stores::cluster::value_dates::ValueName;
+use crate::stores::retained;
+use crate::stores::user_usage::ANONYMOUS;
+use crate::values::capability::Capability;
+use crate::values::effect::effects::Effects;
+use crate::values::mark::Mark;
+use crate::values::message::stored::StoredMessage;
+use crate::values::message::{Message, MessageHandle};
+use crate::values::receiver::SessionSlot;
+use crate::values::timestamp::Timestamp;
+use crate::values::undelivered::Undelivered;
+
+/// How many deliveries ahead memory is prefetched. That many take about as long as one memory access.
+const AHEAD: usize = 3;
+
+/// A message and its receivers. Created and run within one command: nothing may change the state in between.
+pub(crate) struct FanOut {
+    bytes: MessageBytes,
+    qos: QoS,
+    retain: bool,
+    message_expiry: Option<u32>,
+    size: u32,
+    retention: Retention,
+    matched: Matched,
+    /// The message is a value of `$SYS`, which is not queued for sessions that are away.
+    system: bool,
+    /// See `QueueLoad`.
+    takes_reserve: bool,
+    admitted: Option<Admitted>,
+    /// The time of publishing for a link, if that is not now.
+    link_time: Option<Timestamp>,
+    birth: Option<Box<Birth>>,
+}
+
+/// How safe a message is with its receivers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Custody {
+    /// No receiver will acknowledge it.
+    Nobody,
+    /// A receiver may acknowledge it. But it may also leave, be denied the message, or filter it out.
+    Uncertain,
+    /// A receiver keeps it beyond a connection.
+    Kept,
+}
+
+/// What a birth or a death of Sparkplug needs beyond other messages.
+struct Birth {
+    /// The topic of the birth.
+    topic: Topic,
+    certificate: Option<Certificate>,
+}
+
+impl Birth {
+    /// The birth that a message on this topic ends, if a link gets it.
+    fn ended_by(broker: &Broker, topic: &Topic, matched: &Matched) -> Option<Box<Self>> {
+        if !matched.has_link || !broker.cluster.has(Capability::LinkHistory) {
+            return None;
+        }
+        let death = broker.registry.tenants.sparkplug(topic).filter(|topic| topic.is_death())?;
+        Some(Box::new(Self { topic: death.birth().as_str().try_into().ok()?, certificate: None }))
+    }
+}
+
+/// The change to the topic's retained message.
+enum Retention {
+    Unchanged,
+    Deleted(Topic),
+    Set {
+        topic: Topic,
+        /// Hash of the publisher's client id.
+        publisher: u64,
+        /// Hash of the publisher's user, for the limits of one user.
+        user: u64,
+    },
+}
+
+impl Retention {
+    fn note_date(&self, message: Option<&Message>, Broker { cluster, .. }: &mut Broker) {
+        let (topic, ended) = match self {
+            Self::Unchanged => return,
+            Self::Deleted(topic) => (topic, Some(cluster.date())),
+            Self::Set { topic, .. } => (topic, None),
+        };
+        cluster.date_value(ValueName::Retained(topic), message.and_then(Message::saved_at).or(ended));
+    }
+
+    fn of(
+        broker: &Broker,
+        (retain, has_payload): (bool, bool),
+        topic: &Topic,
+        publisher: Option<SessionSlot>,
+    ) -> Self {
+        match (retain, has_payload) {
+            (false, _) => Self::Unchanged,
+            (true, false) => Self::Deleted(topic.detach()),
+            (true, true) => {
+                let session = publisher.and_then(|slot| broker.receivers.sessions.get(slot));
+                let client_id = session.map_or(&[][..], |session| session.client_id.as_bytes());
+                Self::Set {
+                    topic: topic.detach(),
+                    publisher: retained::publisher(broker.cluster.seed, client_id),
+                    user: session.map_or(ANONYMOUS, |session| session.user),
+                }
+            }
+        }
+    }
+}
+
+/// The place of the message's bytes.
+enum MessageBytes {
+    /// Not stored yet: the `Store` effect takes it when the first session needs it. A message without receivers is not stored.
+    Brought(Message),
+    /// In the store, with one reference that the fan-out gives up.
+    Stored(MessageHandle),
+}
+
+impl FanOut {
+    /// A message of a PUBLISH. `publisher` is its session, for No Local ([MQTT-3.8.3-3]).
+    pub(crate) fn of_message(broker: &Broker, mut message: Message, publisher: Option<SessionSlot>) -> Self {
+        let matched =
+            matching(broker, &message.topic, message.qos, (publisher, message.published_by.as_deref()));
+        if matched.has_link && broker.cluster.has(Capability::Relay) && message.published_by.is_none() {
+            message.published_by =
+                publisher.and_then(|slot| broker.receivers.sessions.get(slot)).map(Session::as_publisher);
+        }
+        let retention =
+            Retention::of(broker, (message.retain, !message.payload.is_empty()), &message.topic, publisher);
+        // Edge nodes are born again when they reach the new site, so a saved birth is never the one in force.
+        let is_aware = broker.cluster.settings.sparkplug_aware && message.saved_at().is_none();
+        let is_birth = || {
+            broker.registry.tenants.sparkplug(&message.topic).is_some_and(sparkplug::SparkplugTopic::is_birth)
+        };
+        let birth = ((is_aware || matched.has_link) && is_birth()).then(|| {
+            let user = publisher
+                .and_then(|slot| broker.receivers.sessions.get(slot))
+                .map_or(ANONYMOUS, |session| session.user);
+            Box::new(Birth {
+                topic: message.topic.clone(),
+                certificate: is_aware.then(|| Certificate::of(&message, user)).flatten(),
+            })
+        });
+        let birth = birth.or_else(|| Birth::ended_by(broker, &message.topic, &matched));
+        Self { birth, ..Self::new(message, matched, retention) }
+    }
+
+    /// A message for one link alone, whatever its filters. It was published at `time`.
+    pub(crate) fn for_link(broker: &Broker, message: Message, link: SessionSlot, time: Timestamp) -> Self {
+        let subscription =
+            broker.receivers.sessions.get(link).and_then(|session| session.filters.iter().next());
+        let qos = subscription.map_or(QoS::AtLeastOnce, |(_, subscription)| subscription.options.qos);
+        let copy = MessageCopy { qos, retain_as_published: true, subscription_identifiers: Vec::new() };
+        let matched = Matched { sessions: [(link, copy, CopyKind::Plain)].into(), ..Matched::default() };
+        let qos = message.qos.max(QoS::AtLeastOnce);
+        Self { qos, link_time: Some(time), ..Self::new(message, matched, Retention::Unchanged) }
+    }
+
+    /// A message that changes the retained value, and that nobody gets now.
+    pub(crate) fn only_retained(broker: &Broker, message: Message) -> Self {
+        let retention = Retention::of(broker, (true, !message.payload.is_empty()), &message.topic, None);
+        Self::new(message, Matched::default(), retention)
+    }
+
+    fn new(message: Message, matched: Matched, retention: Retention) -> Self {
+        Self {
+            matched,
+            qos: message.qos,
+            retain: message.retain,
+            message_expiry: message.message_expiry,
+            size: message.size(),
+            retention,
+            bytes: MessageBytes::Brought(message),
+            system: false,
+            takes_reserve: false,
+            admitted: None,
+            link_time: None,
+            birth: None,
+        }
+    }
+
+    /// A value of `$SYS`, which has no publisher.
+    pub(crate) fn of_system(broker: &Broker, message: Message) -> Self {
+        Self { system: true, ..Self::of_message(broker, message, None) }
+    }
+
+    /// A message that is stored already. Its expiry counts from now. It takes over the caller's reference.
+    pub(crate) fn of_stored(broker: &Broker, stored: StoredMessage, publisher: Option<SessionSlot>) -> Self {
+        let matched = matching(broker, &stored.topic, stored.qos, (publisher, None));
+        let birth = Birth::ended_by(broker, &stored.topic, &matched);
+        Self {
+            matched,
+            qos: stored.qos,
+            retain: stored.retain,
+            message_expiry: stored.message_expiry,
+            size: stored.size,
+            retention: Retention::of(broker, (stored.retain, stored.has_payload), &stored.topic, publisher),
+            bytes: MessageBytes::Stored(stored.handle),
+            system: false,
+            takes_reserve: false,
+            admitted: None,
+            link_time: None,
+            birth,
+        }
+    }
+
+    /// Counts the retained message towards the limits of this user.
+    pub(crate) fn retained_for(mut self, owner: u64) -> Self {
+        if let Retention::Set { user, .. } = &mut self.retention {
+            *user = owner;
+        }
+        if let Some(certificate) = self.birth.as_mut().and_then(|birth| birth.certificate.as_mut()) {
+            certificate.user = owner;
+        }
+        self
+    }
+
+    /// Whether any session receives the message. Run the fan-out even if none does.
+    pub(crate) fn is_wanted(&self) -> bool {
+        self.width() > 0 || self.matched.passed_over.is_some()
+    }
+
+    /// The number of copies: the work that running it costs.
+    pub(crate) fn width(&self) -> u32 {
+        let matched = &self.matched;
+        u32::try_from(matched.sessions.len() + matched.groups.len() + matched.streams.len())
+            .unwrap_or(u32::MAX)
+    }
+
+    /// Sends the message to connected receivers, queues it for the others, and retains it if requested.
+    pub(crate) fn run(mut self, _: Permit, broker: &mut Broker, effects: &mut Effects) -> Custody {
+        broker.counts.copies += u64::from(self.width());
+        let is_spread = self.is_spread(broker);
+        let expires_at = self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds));
+        let (handle, unstored, is_new) = match self.bytes {
+            MessageBytes::Brought(mut message) => {
+                let handle = broker.store.messages.next();
+                message.id = message.id.or(broker.cluster.message_id(handle));
+                (handle, Some(message), true)
+            }
+            MessageBytes::Stored(handle) => (handle, None, false),
+        };
+        self.retention.note_date(unstored.as_ref(), broker);
+        if !self.matched.faults.is_empty() {
+            broker.counts.faults.add(&self.matched.faults);
+        }
+        if let Some(passed_over) = self.matched.passed_over.filter(|_| !self.system) {
+            passed_over.count(self.qos, broker);
+        }
+        let mut run = FanOutRun {
+            broker: &mut *broker,
+            effects: &mut *effects,
+            handle,
+            qos: self.qos,
+            retain: self.retain,
+            expires_at,
+            message_expiry: self.message_expiry,
+            size: self.size,
+            system: self.system,
+            takes_reserve: self.takes_reserve,
+            admitted: self.admitted,
+            link_time: self.link_time,
+            birth: self.birth.as_ref().map(|birth| &birth.topic),
+            is_new,
+            unstored,
+            in_backlogs: None,
+            sharing: Sharing::default(),
+            references: 0,
+            holds_reference: !is_new,
+            custody: Custody::Nobody,
+        };
+        // Before any copy is given: to catch up may drop messages, whose references have to be counted by then.
+        if is_spread {
+            self.matched
+                .sessions
+                .retain(|(slot, copy, kind)| !(matches!(kind, CopyKind::Plain) && run.postpone(*slot, copy)));
+        }
+        if run.broker.is_broadcasting() {
+            self.matched.sessions.iter().for_each(|(slot, ..)| run.broker.catch_up(*slot, run.effects));
+        }
+        for receiver in self.matched.denied.into_iter().filter(|_| !self.system) {
+            run.broker.queues().count_matched(1);
+            run.drop_copy(receiver, Undelivered::ReceiverDenied);
+        }
+        for (slot, signature) in self.matched.streams {
+            run.append(slot, signature);
+        }
+        let mut receivers = self.matched.sessions.into_iter();
+        while let Some((slot, merged, kind)) = receivers.next() {
+            if let Some((near, ..)) = receivers.as_slice().get(AHEAD) {
+                run.broker.receivers.prefetch_window(*near);
+            }
+            if let Some((far, ..)) = receivers.as_slice().get(2 * AHEAD) {
+                run.broker.receivers.prefetch_session(*far);
+            }
+            match kind {
+                CopyKind::Plain => run.give(slot, merged, Mark::None),
+                CopyKind::Job(key) => run.give(slot, merged, key.map_or(Mark::None, Mark::Key)),
+                CopyKind::Read(stream) => run.give_to_reader(slot, merged, stream),
+            }
+        }
+        for group in self.matched.groups {
+            run.share(group);
+        }
+        run.take_sample();
+        let replaced = run.retain(self.retention);
+        let custody = run.custody;
+        run.finish();
+        if let Some(replaced) = replaced {
+            broker.store.messages.release(replaced, effects);
+        }
+        if let Some(certificate) = self.birth.and_then(|birth| birth.certificate) {
+            certificate.publish(broker, effects);
+        }
+        custody
+    }
+}
+
+/// A fan-out in progress.
+struct FanOutRun<'a> {
+    broker: &'a mut Broker,
+    effects: &'a mut Effects,
+    handle: MessageHandle,
+    qos: QoS,
+    retain: bool,
+    expires_at: Option<Timestamp>,
+    message_expiry: Option<u32>,
+    size: u32,
+    system: bool,
+    takes_reserve: bool,
+    admitted: Option<Admitted>,
+    link_time: Option<Timestamp>,
+    /// The topic of the birth of Sparkplug that the message is, or ends.
+    birth: Option<&'a Topic>,
+    /// Whether the message's handle is the next free one, and not used up yet.
+    is_new: bool,
+    unstored: Option<Message>,
+    /// The copy that backlogs share, once one needs it.
+    in_backlogs: Option<MessageHandle>,
+    sharing: Sharing,
+    /// New references to the message in the state.
+    references: u32,
+    /// Whether the fan-out holds a reference itself, which it gives up when it finishes.
+    holds_reference: bool,
+    custody: Custody,
+}

@@ -1,0 +1,205 @@
+//! The part of a fan-out that concerns collectors: a stream takes the message and its readers get it, a work queue notes its key.
+
+use alloc::vec::Vec;
+
+use quartet_packet::{QoS, Topic};
+
+use crate::broker::Broker;
+use crate::gate::fan_out::matching::Matched;
+use crate::gate::fan_out::{Custody, FanOutRun};
+use crate::receivers::collectors::Collector;
+use crate::receivers::routes::{MatchedSubscriptions, MessageCopy, merge};
+use crate::receivers::session::Session;
+use crate::receivers::session::cursors::{Cursor, Loss};
+use crate::values::backlog::BacklogId;
+use crate::values::capability::Capability;
+use crate::values::delivery::Delivery;
+use crate::values::effect::{Effect, RouteChange};
+use crate::values::limit::Limit;
+use crate::values::mark::{Label, Mark};
+use crate::values::message::PublishedBy;
+use crate::values::mutants::Mutant;
+use crate::values::receiver::{QueueName, SessionSlot};
+use crate::values::settings::WhenQueueFull;
+use crate::values::topic_signature::TopicSignature;
+use crate::values::undelivered::Undelivered;
+
+/// Why a session gets a copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CopyKind {
+    Plain,
+    /// The session is the link of a work queue. The job has this key, if any.
+    Job(Option<u64>),
+    /// The session reads the stream in this slot.
+    Read(SessionSlot),
+}
+
+impl Matched {
+    /// Replaces the links of streams by their readers, and gives jobs their keys.
+    pub(super) fn collect(
+        &mut self,
+        broker: &Broker,
+        topic: &Topic,
+        (publisher, by): (Option<SessionSlot>, Option<&PublishedBy>),
+    ) {
+        let client_id =
+            publisher.and_then(|slot| broker.receivers.sessions.get(slot)).map(|session| &session.client_id);
+        let client_id = by.map(|by| &by.client_id).or(client_id).map_or(&[][..], |id| id.as_bytes());
+        let mut readers = Vec::new();
+        self.sessions.retain(|(slot, _, kind)| match broker.receivers.collectors.get(*slot) {
+            Some(Collector::Queue(queue)) => {
+                *kind = CopyKind::Job(queue.rules.key.of(broker.cluster.seed, topic, client_id));
+                true
+            }
+            Some(Collector::Stream(stream)) => {
+                let (mut found, name) = (MatchedSubscriptions::new(), [b"$stream", stream.name.as_bytes()]);
+                let levels = name.into_iter().chain(topic.as_bytes().split(|byte| *byte == b'/'));
+                broker.receivers.subscriptions.matching_levels(
+                    levels,
+                    |reader, subscription| found.push((reader, *subscription)),
+                    |_, _| {},
+                );
+                merge(
+                    &mut found,
+                    publisher,
+                    broker.cluster.settings.copy_for_each_identifier,
+                    |reader, copy| readers.push((reader, copy, CopyKind::Read(*slot), &*stream.name)),
+                );
+                self.streams.push((*slot, TopicSignature::of(broker.cluster.seed, topic)));
+                false
+            }
+            None => true,
+        });
+        if readers.is_empty() {
+            return;
+        }
+        for (slot, copy, kind, stream) in readers {
+            let is_reader = |session: &&Session| {
+                !session.ending
+                    && !session.expired(broker.cluster.time)
+                    && broker.receivers.collectors.get(slot).is_none()
+            };
+            match broker.receivers.sessions.get(slot).filter(is_reader) {
+                Some(session)
+                    if broker.rights().receives(session.client(), topic)
+                        && broker.rights().reads(session.client(), stream) =>
+                {
+                    self.sessions.push((slot, copy, kind))
+                }
+                Some(_) => self.denied.push(QueueName::Session(slot)),
+                None => {}
+            }
+        }
+        self.sessions.sort_by_key(|(slot, ..)| *slot);
+    }
+}
+
+impl FanOutRun<'_> {
+    /// Whether streams take the message. A QoS 0 message cannot be refused, and would fill a disk that is short.
+    fn is_kept(&self) -> bool {
+        !self.system && (self.qos > QoS::AtMostOnce || !self.broker.cluster.proposal_cursors.short_of_disk())
+    }
+
+    pub(super) fn append(&mut self, slot: SessionSlot, signature: TopicSignature) {
+        if self.is_kept() {
+            let (handle, link_time) = (self.store_for_backlogs(), self.broker.cluster.time);
+            let item = Delivery { handle, link_time, mark: Mark::Topic(signature), ..self.as_published() };
+            self.custody = Custody::Kept;
+            let is_shared = self.share_bytes();
+            self.broker.queues().append(slot, item, is_shared, self.effects);
+            self.note_holder(QueueName::Session(slot));
+        } else if !self.system {
+            self.broker.queues().count_matched(1);
+            self.drop_qos0(QueueName::Session(slot), Undelivered::ShortOfDisk);
+        }
+    }
+
+    /// A reader gets the message at the QoS of its subscription, and in its order even at QoS 0.
+    pub(super) fn give_to_reader(&mut self, slot: SessionSlot, merged: MessageCopy, stream: SessionSlot) {
+        let stream = self.broker.receivers.collectors.stream(stream).filter(|_| self.is_kept());
+        let Some((stream, position)) = stream.map(|stream| (stream.items.id, stream.positions().end - 1))
+        else {
+            if self.broker.cluster.has(Capability::LinkHistory) {
+                self.note_drop(QueueName::Session(slot));
+            }
+            return;
+        };
+        let Some((mark, session)) = self
+            .make_room_for_reader(slot, merged.qos, (stream, position))
+            .zip(self.broker.receivers.sessions.get(slot))
+        else {
+            return;
+        };
+        let (to, outbound, maximum_packet_size) =
+            (self.broker.cluster.live(session), &session.outbound, session.maximum_packet_size());
+        let (qos, held_qos0) = (outbound.qos(QoS::ExactlyOnce, merged.qos), outbound.holds_qos0());
+        let is_first = outbound.queue().is_empty() && outbound.replays().is_empty();
+        self.broker.queues().count_matched(1);
+        if let Some(to) = to.filter(|_| qos == QoS::AtMostOnce && is_first) {
+            return self.send_once(to, merged, Label::Position(position, self.broker.cluster.time));
+        }
+        self.deliver(slot, to, (qos, mark), merged);
+        let holds_qos0 =
+            self.broker.receivers.sessions.get(slot).is_some_and(|session| session.outbound.holds_qos0());
+        if let Some(connection) = to.filter(|_| holds_qos0 && !held_qos0) {
+            self.effects.push(Effect::Route(RouteChange::Attached {
+                session: slot,
+                connection,
+                holds_qos0,
+                maximum_packet_size,
+            }));
+        }
+    }
+
+    /// The mark of a reader's copy; `None` if its queue has no room, so that it reads this position from the stream later.
+    fn make_room_for_reader(
+        &mut self,
+        slot: SessionSlot,
+        granted: QoS,
+        (stream, position): (BacklogId, u64),
+    ) -> Option<Mark> {
+        let (name, session) = (QueueName::Session(slot), self.broker.receivers.sessions.get(slot)?);
+        let outbound = Some(&session.outbound).filter(|outbound| !outbound.cursors.is_behind(stream))?;
+        let needs_no_place = outbound.qos(QoS::ExactlyOnce, granted) == QoS::AtMostOnce
+            && outbound.queue().is_empty()
+            && outbound.replays().is_empty();
+        let is_sent =
+            self.broker.cluster.live(session).is_some() && (outbound.sends_at_once() || needs_no_place);
+        if !self.broker.cluster.has_fix_for(Mutant::ReaderQueueDrops)
+            || is_sent && outbound.cursors.0.is_empty()
+        {
+            return Some(Mark::Position(position));
+        }
+        let ledger = self.broker.ledger();
+        // To drop its own messages would gain nothing.
+        let drops_own = |limit: Limit| {
+            ledger.limits(name).when_full == WhenQueueFull::DropOldest && ledger.loser(name, limit).is_none()
+        };
+        let is_full = !is_sent
+            && (ledger.excess(name, self.load(), 0).is_some_and(|excess| drops_own(excess.limit))
+                || self.limit(name).is_some());
+        let is_live = self
+            .broker
+            .receivers
+            .sessions
+            .get(slot)
+            .is_some_and(|session| self.broker.cluster.live(session).is_some());
+        let follow = |session: &mut Session| {
+            let place = session.outbound.next_place();
+            let is_sent = is_sent || is_live && session.outbound.sends_at_once();
+            let cursor = session.outbound.cursors.of(stream, position);
+            if is_full || cursor.loss.is_some() {
+                cursor.loss = cursor.loss.or(Some(Loss::Newest));
+                session.unpumped |= is_live;
+                return None;
+            }
+            if is_sent {
+                cursor.next = position + 1;
+            } else {
+                cursor.queue_end = place + 1;
+            }
+            Some(Mark::Live(position, Cursor::tag(stream)))
+        };
+        self.broker.receivers.sessions.change(slot, follow)?
+    }
+}

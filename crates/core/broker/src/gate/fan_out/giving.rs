@@ -1,0 +1,359 @@
+//! Gives a message to each of its receivers: it is sent, queued, or dropped and counted.
+
+use quartet_packet::QoS;
+
+use crate::gate::fan_out::{Custody, FanOutRun, Retention};
+use crate::receivers::groups::consumers::ConsumerChoice;
+use crate::receivers::ledger::limits::QueueLoad;
+use crate::receivers::queues::link_drops::DropNote;
+use crate::receivers::routes::MessageCopy;
+use crate::stores::retained::RetainedMessage;
+use crate::values::capability::Capability;
+use crate::values::connection_id::ConnectionId;
+use crate::values::delivery::Delivery;
+use crate::values::effect::{Effect, ServerPacket, send};
+use crate::values::faults::FaultKind;
+use crate::values::limit::Limit;
+use crate::values::mark::{Label, Mark};
+use crate::values::message::MessageHandle;
+use crate::values::receiver::{GroupId, QueueName, SessionSlot};
+use crate::values::settings::WhenQueueFull;
+use crate::values::undelivered::Undelivered;
+
+impl FanOutRun<'_> {
+    pub(super) fn give(&mut self, slot: SessionSlot, merged: MessageCopy, mark: Mark) {
+        let owner = self.broker.receivers.sessions.get(slot);
+        let to = owner.and_then(|session| self.broker.cluster.live(session));
+        let qos = owner.map_or(QoS::AtMostOnce, |session| session.outbound.qos(self.qos, merged.qos));
+        // It gets the retained value when it is resumed.
+        if to.is_none() && self.system {
+            return;
+        }
+
+        self.broker.queues().count_matched(1);
+        match (qos, to) {
+            // A QoS 0 message for a link cannot be refused, and would fill the disk.
+            _ if qos > self.qos && self.broker.cluster.proposal_cursors.short_of_disk() => {
+                self.drop_qos0(QueueName::Session(slot), Undelivered::ShortOfDisk)
+            }
+            (qos @ QoS::AtMostOnce, to) if self.keeps_qos0(slot, to) => {
+                self.deliver(slot, to, (qos, mark), merged)
+            }
+            (QoS::AtMostOnce, Some(to)) => self.send_once(to, merged, Label::None),
+            (QoS::AtMostOnce, None) => self.drop_qos0(QueueName::Session(slot), Undelivered::AwayAtQos0),
+            (qos @ (QoS::AtLeastOnce | QoS::ExactlyOnce), to) => self.deliver(slot, to, (qos, mark), merged),
+        }
+    }
+
+    pub(super) fn drop_copy(&mut self, receiver: QueueName, reason: Undelivered) {
+        self.broker.queues().count_undelivered(receiver, reason, 1, self.effects);
+        self.note_drop(receiver);
+    }
+
+    pub(super) fn note_drop(&mut self, receiver: QueueName) {
+        self.broker.queues().note_drop(receiver, DropNote::Arrivals);
+        if let Some(topic) = self.birth {
+            self.broker.queues().note_drop(receiver, DropNote::Birth(topic.as_str()));
+        }
+    }
+
+    pub(super) fn drop_qos0(&mut self, receiver: QueueName, reason: Undelivered) {
+        self.broker.counts.counters.unsent += 1;
+        self.drop_copy(receiver, reason);
+    }
+
+    fn overflow(&mut self, receiver: QueueName, limit: Limit) {
+        self.broker.queues().count_overflow(receiver, limit, 1);
+        self.drop_copy(receiver, Undelivered::QueueFull);
+    }
+
+    /// Whether a QoS 0 message goes into this session's queue: because its client is away and the settings say so, or because
+    /// others wait there, which it must not overtake.
+    fn keeps_qos0(&self, slot: SessionSlot, to: Option<ConnectionId>) -> bool {
+        self.broker.receivers.sessions.get(slot).is_some_and(|session| match to {
+            Some(_) => session.outbound.holds_qos0(),
+            None => {
+                let queues = self.broker.cluster.settings.queue_qos0_messages && session.session_expiry > 0;
+                queues && !self.broker.cluster.proposal_cursors.short_of_disk()
+            }
+        })
+    }
+
+    /// Sends the message at QoS 0 to a connected subscriber.
+    pub(super) fn send_once(&mut self, to: ConnectionId, merged: MessageCopy, label: Label) {
+        self.store();
+        self.broker.queues().count_delivered(1);
+        let packet = ServerPacket::Publish {
+            size: self.size,
+            handle: self.handle,
+            packet_id: None,
+            qos: QoS::AtMostOnce,
+            dup: false,
+            retain: self.retain && merged.retain_as_published,
+            message_expiry: self.message_expiry,
+            subscription_identifiers: merged.subscription_identifiers,
+            label,
+        };
+        self.effects.push(send(to, packet));
+    }
+
+    pub(super) fn deliver(
+        &mut self,
+        slot: SessionSlot,
+        to: Option<ConnectionId>,
+        (qos, mark): (QoS, Mark),
+        merged: MessageCopy,
+    ) {
+        let now = self.broker.cluster.time;
+        let broker = &mut *self.broker;
+        let Some(session) =
+            broker.counts.faults.expect(broker.receivers.sessions.get(slot), FaultKind::Session)
+        else {
+            return;
+        };
+        let link_time = if let Mark::Position(_) | Mark::Live(..) = mark {
+            now
+        } else {
+            session.outbound.link_time(self.link_time.unwrap_or(now))
+        };
+        let custody = match qos {
+            QoS::AtMostOnce => Custody::Nobody,
+            _ if session.surely_keeps(self.size) => Custody::Kept,
+            QoS::AtLeastOnce | QoS::ExactlyOnce => Custody::Uncertain,
+        };
+        let waits = to.is_none() || !session.outbound.sends_at_once();
+        if waits && self.broker.cluster.expires_at_once(self.expires_at) {
+            return self.broker.queues().count_expired(QueueName::Session(slot), 1, self.effects);
+        }
+        let name = QueueName::Session(slot);
+        // `give_to_reader` has made room for a live message.
+        if waits
+            && !matches!(mark, Mark::Live(..))
+            && let Some(limit) = self.limit(name)
+        {
+            return self.overflow(name, limit);
+        }
+        let delivery = Delivery {
+            qos,
+            retain: self.retain && merged.retain_as_published,
+            subscription_identifiers: merged.subscription_identifiers,
+            link_time,
+            mark,
+            ..self.as_published()
+        };
+        self.custody = self.custody.max(custody);
+        let in_memory = if waits { self.queue(name, delivery) } else { Some(self.refer(delivery)) };
+        if let Some(delivery) = in_memory {
+            self.broker.receivers.sessions.deliver(slot, delivery, to, now, self.effects);
+        }
+    }
+
+    /// The limit that keeps the message out of a queue.
+    pub(super) fn limit(&mut self, name: QueueName) -> Option<Limit> {
+        // A queue that gives way may drop a copy that it has just got, so the references must be counted by then.
+        if self.references > 0 {
+            let own = u32::from(!core::mem::replace(&mut self.holds_reference, true));
+            self.broker.store.messages.refer(
+                self.handle,
+                self.size,
+                core::mem::take(&mut self.references) + own,
+            );
+        }
+        if self.broker.ledger().limits(name).when_full != WhenQueueFull::Keep {
+            let load = self.load();
+            return self.broker.queues().queue_limit(name, load, 0, self.effects);
+        }
+        let was_asked =
+            self.admitted.is_some_and(|admitted| admitted.exempt.map(QueueName::Session) != Some(name));
+        // Wills and the like cannot be refused. They have the reserve.
+        let load = QueueLoad { takes_reserve: self.qos > QoS::AtMostOnce, ..self.load() };
+        (!was_asked).then(|| self.broker.queues().queue_limit(name, load, 0, self.effects)).flatten()
+    }
+
+    /// Lets a copy wait. It goes to the queue's backlog, or is returned to be queued in memory.
+    fn queue(&mut self, name: QueueName, delivery: Delivery) -> Option<Delivery> {
+        let delivery = match matches!(delivery.mark, Mark::Live(..))
+            && self.broker.cluster.has(Capability::AgelessReading)
+        {
+            true => delivery,
+            false => delivery.with_age_limit(self.broker.cluster.time, self.broker.ledger().limits(name).age),
+        };
+        let delivery = self.broker.receivers.as_waiting(&self.broker.cluster, name, delivery);
+        // A postponed copy has its message among the backlogs only.
+        if self.in_backlogs != Some(self.handle) && !self.broker.ledger().spills(name) {
+            return Some(self.refer(delivery));
+        }
+        let handle = self.store_for_backlogs();
+        let is_shared = self.share_bytes();
+        self.broker.queues().spill(name, Delivery { handle, ..delivery }, is_shared, self.effects);
+        self.note_holder(name);
+        None
+    }
+
+    /// Stores the message for a copy in memory.
+    fn refer(&mut self, delivery: Delivery) -> Delivery {
+        self.store();
+        self.references += 1;
+        delivery
+    }
+
+    /// Stores the message once for all backlogs.
+    pub(super) fn store_for_backlogs(&mut self) -> MessageHandle {
+        if let Some(handle) = self.in_backlogs {
+            return handle;
+        }
+        let handle = if self.is_new {
+            let handle = self.handle.in_backlog();
+            self.broker.store.room.add(self.size.into());
+            self.effects.push(match self.unstored.clone() {
+                Some(message) => Effect::Store { handle, message },
+                None => Effect::Copy { from: self.handle, to: handle },
+            });
+            handle
+        } else {
+            self.broker.queues().copy_for_backlogs(self.handle, self.size, self.effects)
+        };
+        *self.in_backlogs.insert(handle)
+    }
+
+    /// The queue space that the message needs.
+    pub(super) fn load(&self) -> QueueLoad {
+        QueueLoad {
+            count: 1,
+            size: self.size,
+            takes_reserve: self.takes_reserve,
+            is_stored: self.sharing.has_holder(),
+        }
+    }
+
+    /// Sends the message to one consumer of a shared subscription, or queues it until a consumer takes it.
+    pub(super) fn share(&mut self, id: GroupId) {
+        let name = QueueName::Group(id);
+        // Before cluster version 4 room was made also for a message that does not wait.
+        let early = (!self.broker.cluster.has(Capability::Backlogs)).then(|| self.limit(name));
+        let broker = &mut *self.broker;
+        let group = broker.counts.faults.expect(broker.receivers.groups.get(id), FaultKind::Group);
+        let Some(waits) = group.map(|group| group.waits()) else {
+            return;
+        };
+        broker.queues().count_matched(1);
+        match (broker.shared_groups().choose_consumer(id, self.qos), waits) {
+            (ConsumerChoice::Nobody, _) => self.drop_qos0(QueueName::Group(id), Undelivered::AwayAtQos0),
+            (ConsumerChoice::Once(slot), _) => {
+                let slot = broker.shared_groups().consumer_for_qos0(id, slot, self.size).unwrap_or(slot);
+                self.send_once_to_consumer(id, slot);
+            }
+            (ConsumerChoice::Begin(slot), false) => {
+                self.custody = self.custody.max(Custody::Uncertain);
+                let delivery = self.refer(self.as_published());
+                self.broker.shared_groups().begin_with_consumer(id, slot, delivery, self.effects);
+            }
+            (ConsumerChoice::Begin(_) | ConsumerChoice::Wait, _)
+                if broker.cluster.expires_at_once(self.expires_at) =>
+            {
+                broker.queues().count_expired(QueueName::Group(id), 1, self.effects);
+            }
+            (ConsumerChoice::Begin(_) | ConsumerChoice::Wait, _) => {
+                if let Some(limit) = early.unwrap_or_else(|| self.limit(name)) {
+                    return self.overflow(name, limit);
+                }
+                let is_kept = self.broker.receivers.has_absent_consumer(id);
+                self.custody = self.custody.max(if is_kept { Custody::Kept } else { Custody::Uncertain });
+                if let Some(delivery) = self.queue(name, self.as_published()) {
+                    self.broker.receivers.groups.change(id, |group| group.push(delivery));
+                }
+                // Making room may have taken away what a free consumer was waiting for.
+                if early.is_none()
+                    && matches!(
+                        self.broker.shared_groups().choose_consumer(id, self.qos),
+                        ConsumerChoice::Begin(_)
+                    )
+                {
+                    self.broker.receivers.groups.change(id, |group| group.unpumped = true);
+                }
+            }
+        }
+    }
+
+    /// The message as it waits in a group.
+    pub(super) fn as_published(&self) -> Delivery {
+        Delivery {
+            retain: self.retain,
+            expires_at: self.expires_at,
+            ..Delivery::new(self.handle, self.qos, self.size)
+        }
+    }
+
+    fn send_once_to_consumer(&mut self, id: GroupId, slot: SessionSlot) {
+        let filter = self.broker.receivers.groups.change(id, |group| {
+            group.cursor = slot;
+            group.filter.clone()
+        });
+        let session = self.broker.receivers.sessions.get(slot);
+        let to = session.and_then(|session| self.broker.cluster.live(session));
+        let subscription = session.zip(filter).and_then(|(session, filter)| session.filters.get(&filter));
+        let consumer = to.zip(subscription.copied());
+        if let Some((to, subscription)) = self.broker.counts.faults.expect(consumer, FaultKind::Group) {
+            let retain_as_published = subscription.options.retain_as_published;
+            let subscription_identifiers = subscription.identifier.iter().map(|id| id.get()).collect();
+            let qos = QoS::AtMostOnce;
+            self.send_once(
+                to,
+                MessageCopy { qos, retain_as_published, subscription_identifiers },
+                Label::None,
+            );
+        }
+    }
+
+    /// Changes the topic's retained message; returns the previous one.
+    pub(super) fn retain(&mut self, retention: Retention) -> Option<MessageHandle> {
+        let (topic, publisher, user) = match retention {
+            Retention::Unchanged => return None,
+            Retention::Deleted(topic) => return self.broker.store.retained.remove(&topic),
+            Retention::Set { topic, publisher, user } => (topic, publisher, user),
+        };
+        let short = self.broker.cluster.proposal_cursors.short_of_disk();
+        let limit = self.broker.queues().retained_limit(&topic, self.size, user, self.effects);
+        let grows = || short && self.broker.store.retained.grows_by(&topic, self.size);
+        if let Some(limit) = limit.or_else(|| grows().then_some(Limit::DiskReserve)) {
+            self.broker.counts.counters.retained_refused += 1;
+            self.broker.counts.counters.reached.count(limit);
+            // Subscribers have got the new value, so the old one is no longer current.
+            let is_outdated = self.broker.cluster.has(Capability::NoStaleRetained);
+            return is_outdated.then(|| self.broker.store.retained.remove(&topic)).flatten();
+        }
+        self.store();
+        self.references += 1;
+        let (handle, qos, expires_at, size) = (self.handle, self.qos, self.expires_at, self.size);
+        let number = self.broker.store.retained.number();
+        let retained = RetainedMessage { handle, qos, expires_at, size, number, publisher, user };
+        self.broker.store.retained.set(&topic, retained)
+    }
+
+    fn store(&mut self) {
+        if let Some(message) = self.unstored.take() {
+            let handle = self.handle;
+            self.effects.push(Effect::Store { handle, message });
+        }
+    }
+
+    /// Updates the references: a new message that was stored gets its handle, a kept one loses the reference that it had.
+    pub(super) fn finish(self) {
+        let (handle, size, is_new, messages) =
+            (self.handle, self.size, self.is_new, &mut self.broker.store.messages);
+        if is_new && (self.unstored.is_none() || self.in_backlogs.is_some()) {
+            messages.name();
+        }
+        if self.unstored.is_some() {
+            return;
+        }
+        if self.references > 0 {
+            messages.refer(handle, size, self.references);
+        }
+        if self.holds_reference {
+            messages.release(handle, self.effects);
+        } else if self.references == 0 {
+            self.effects.push(Effect::Release { handle });
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Finds the receivers of a message. It changes nothing.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use quartet_packet::{QoS, Topic};
+use smallvec::SmallVec;
+
+use crate::broker::Broker;
+use crate::gate::fan_out::collecting::CopyKind;
+use crate::gate::fan_out::filtered_share;
+use crate::gate::fan_out::filtered_share::ShareReceiver;
+use crate::gate::fan_out::passed_over::PassedOver;
+use crate::receivers::routes::{MatchedSubscriptions, MessageCopy, merge};
+use crate::values::faults::{FaultKind, Faults};
+use crate::values::message::PublishedBy;
+use crate::values::receiver::{GroupId, QueueName, SessionSlot};
+use crate::values::topic_signature::TopicSignature;
+
+/// The receivers of a message.
+#[derive(Default)]
+pub(super) struct Matched {
+    /// The copies for living sessions, in ascending slots.
+    pub(super) sessions: SmallVec<[(SessionSlot, MessageCopy, CopyKind); 1]>,
+    /// The shared subscriptions, in ascending ids.
+    pub(super) groups: Vec<GroupId>,
+    /// The receivers that may not read its topic.
+    pub(super) denied: Vec<QueueName>,
+    /// The streams, ascending. Their readers are among `sessions`.
+    pub(super) streams: Vec<(SessionSlot, TopicSignature)>,
+    pub(super) passed_over: Option<Box<PassedOver>>,
+    pub(super) has_link: bool,
+    pub(super) faults: Faults,
+}
+
+/// The receivers of a message on this topic. Consumers of shared subscriptions are checked when one is chosen.
+pub(super) fn matching(
+    broker: &Broker,
+    topic: &Topic,
+    qos: QoS,
+    (publisher, by): (Option<SessionSlot>, Option<&PublishedBy>),
+) -> Matched {
+    let (mut found, mut crowds) = (MatchedSubscriptions::new(), Vec::new());
+    let (mut matched, mut consumers) = (Matched::default(), Vec::new());
+    broker.receivers.subscriptions.matching(
+        topic,
+        |slot, subscription| found.push((slot, *subscription)),
+        |filter, share| match filtered_share::receiver(broker, filter, share, topic) {
+            ShareReceiver::WorkQueue => {}
+            // A share whose consumers have all ended is in the trie until they are removed, but has no group any more.
+            ShareReceiver::Group => matched.groups.extend(broker.receivers.groups.find(filter)),
+            ShareReceiver::Consumer(slot, copy) => consumers.push((slot, filter.clone(), copy)),
+            ShareReceiver::Nobody => {
+                matched.denied.extend(broker.receivers.groups.find(filter).map(QueueName::Group))
+            }
+        },
+        |id| crowds.push(id),
+    );
+    if !crowds.is_empty() {
+        matched.passed_over = PassedOver::of(broker, &crowds, qos, &mut found);
+    }
+    matched.groups.sort_unstable();
+    matched.denied.sort_unstable();
+    matched.sessions.reserve(found.len());
+    let copies = broker.cluster.settings.copy_for_each_identifier;
+    merge(&mut found, publisher, copies, |slot, merged| {
+        let session = matched.faults.expect(broker.receivers.sessions.get(slot), FaultKind::Subscription);
+        match session.filter(|session| !session.ending && !session.expired(broker.cluster.time)) {
+            Some(session) if broker.rights().receives(session.client(), topic) => {
+                matched.has_link |= session.link.is_some();
+                matched.sessions.push((slot, merged, CopyKind::Plain))
+            }
+            Some(_) => matched.denied.push(QueueName::Session(slot)),
+            None => {}
+        }
+    });
+    if !consumers.is_empty() {
+        // The order of the trie may differ between nodes.
+        consumers.sort_unstable_by(|one, other| one.1.cmp(&other.1));
+        matched.sessions.extend(consumers.into_iter().map(|(slot, _, copy)| (slot, copy, CopyKind::Plain)));
+        matched.sessions.sort_by_key(|(slot, ..)| *slot);
+    }
+    if broker.registry.tenants.is_hidden(topic) {
+        let has_no_tenant = |name| broker.ledger().tenant_of(name).is_none();
+        matched.sessions.retain(|(slot, ..)| has_no_tenant(QueueName::Session(*slot)));
+        matched.denied.retain(|name| has_no_tenant(*name));
+        matched.groups.retain(|id| has_no_tenant(QueueName::Group(*id)));
+    }
+    if matched.has_link && !broker.receivers.collectors.is_empty() {
+        matched.collect(broker, topic, (publisher, by));
+    }
+    matched
+}

@@ -1,0 +1,70 @@
+//! [`TenantUse`]: all that one tenant has.
+
+use crate::broker::Broker;
+use crate::values::digest::length;
+use crate::values::receiver::ReceiverKind;
+use crate::values::tenant::{Quota, Tenant};
+
+/// What a tenant has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TenantUse {
+    /// Connected clients.
+    pub connections: u64,
+    /// Sessions, connected or not.
+    pub sessions: u64,
+    /// Messages in its queues and streams, and delayed ones.
+    pub stored_messages: u64,
+    /// Their bytes, as [`Quota::StoredBytes`] counts them.
+    pub stored_bytes: u64,
+    /// The delayed ones among them.
+    pub delayed_messages: u64,
+    /// Retained messages.
+    pub retained_messages: u64,
+    /// Their bytes.
+    pub retained_bytes: u64,
+    /// Streams.
+    pub streams: u64,
+    /// Work queues.
+    pub queues: u64,
+    /// Users of the cluster.
+    pub users: u64,
+}
+
+impl TenantUse {
+    /// What counts towards a quota; `None` for the rate, which only the nodes know.
+    #[must_use]
+    pub fn of(&self, quota: Quota) -> Option<u64> {
+        match quota {
+            Quota::Connections => Some(self.connections),
+            Quota::Sessions => Some(self.sessions),
+            Quota::StoredBytes => Some(self.stored_bytes),
+            Quota::RetainedMessages => Some(self.retained_messages),
+            Quota::RetainedBytes => Some(self.retained_bytes),
+            Quota::PublishesPerSecond => None,
+        }
+    }
+}
+
+impl Broker {
+    /// What a tenant has. It reads sums, so its cost does not grow with the tenant.
+    #[must_use]
+    pub fn tenant_use(&self, tenant: &Tenant) -> TenantUse {
+        let (id, ledger) = (tenant.id, self.ledger());
+        let (stored, retained) = (ledger.tenant_size(id), self.store.retained.tenants.of(&tenant.name));
+        let sessions = self.receivers.sessions.indexes().tenants();
+        let collectors =
+            |kind| length(ledger.collectors_of(id).filter(|name| ledger.kind(*name) == kind).count());
+        TenantUse {
+            connections: sessions.counts(id).connections,
+            sessions: sessions.counts(id).sessions,
+            stored_messages: stored.messages,
+            stored_bytes: stored.weight(),
+            delayed_messages: self.store.delayed.tenants().of(id).messages,
+            retained_messages: retained.messages,
+            retained_bytes: retained.bytes,
+            streams: collectors(ReceiverKind::Stream),
+            queues: collectors(ReceiverKind::WorkQueue),
+            users: self.registry.users.count_in(id),
+        }
+    }
+}

@@ -1,0 +1,51 @@
+//! The clients of one user, for operators.
+
+use alloc::collections::BTreeSet;
+use alloc::string::String;
+
+use crate::receivers::inspector::Inspector;
+use crate::stores::registry::admission::Login;
+use crate::stores::user_usage::{in_tenant, user};
+
+/// A session of a user.
+#[derive(Clone, Copy, Debug)]
+pub struct UserClient<'a> {
+    /// The user.
+    pub user: &'a str,
+    /// The client id.
+    pub client_id: &'a str,
+    /// How the client last logged in.
+    pub login: Login,
+}
+
+impl<'a> Inspector<'a> {
+    /// The sessions of a user, and how many of them are connected.
+    #[must_use]
+    pub fn sessions_of(self, name: &str) -> (u64, u64) {
+        let all = self.hashes_of(name).map(|user| self.receivers.sessions.indexes().users().of(user));
+        all.fold((0, 0), |(sessions, connections), usage| {
+            (sessions + usage.sessions, connections + usage.connections)
+        })
+    }
+
+    /// The hashes that sessions with this user name may have: one without a tenant, and one for each tenant.
+    pub(crate) fn hashes_of(self, name: &str) -> impl Iterator<Item = u64> {
+        let hash = user(self.cluster.seed, name.as_bytes());
+        let tenants = self.receivers.sessions.indexes().tenants().with_user(hash);
+        tenants.map(move |tenant| in_tenant(hash, Some(tenant))).chain([hash])
+    }
+
+    /// The sessions of these users. If they have any, this passes all sessions once: there is no index of them by user.
+    pub fn clients_of(self, names: &[String]) -> impl Iterator<Item = UserClient<'a>> {
+        let with_sessions = names.iter().filter(|name| self.sessions_of(name).0 > 0);
+        let users = BTreeSet::from_iter(with_sessions.flat_map(|name| self.hashes_of(name)));
+        let all = self.receivers.sessions.iter().take(if users.is_empty() { 0 } else { usize::MAX });
+        all.filter(move |(_, session)| users.contains(&session.user) && !session.ending).map(
+            |(_, session)| UserClient {
+                user: session.principal.0.as_str(),
+                client_id: session.client_id.as_str(),
+                login: session.login,
+            },
+        )
+    }
+}

@@ -1,0 +1,231 @@
+//! A work queue for operators.
+
+pub(crate) mod warnings;
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use quartet_packet::{PacketId, TopicFilter, Utf8String};
+
+use crate::inspect::work_queues::warnings::QueueWarning;
+use crate::receivers::collectors::CollectorKind;
+use crate::receivers::disk_reads::refills::RefillRequest;
+use crate::receivers::inspector::Inspector;
+use crate::receivers::jobs::in_doubt::short_hash;
+use crate::receivers::work_queue::key_queue::{KeyQueue, Stage};
+use crate::receivers::work_queue::rules::WorkRules;
+use crate::receivers::work_queue::{JobList, WorkProgress, WorkQueue};
+use crate::values::backlog::Backlog;
+use crate::values::delivery::Delivery;
+use crate::values::digest::length;
+use crate::values::mark::Mark;
+use crate::values::receiver::QueueName;
+use crate::values::timestamp::Timestamp;
+use crate::values::undelivered::Undelivered;
+
+/// Most workers that a view names.
+const NAMED: usize = 100;
+
+/// Seconds after which a resumed job stalls a queue that has no time-out.
+const FORGOTTEN: u32 = 300;
+
+/// A work queue with its link and its workers.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WorkView {
+    /// The work queue's rules.
+    pub rules: WorkRules,
+    /// See [`WorkQueue::former_filters`].
+    pub former_filters: Vec<TopicFilter>,
+    /// The work queue's progress so far.
+    pub progress: WorkProgress,
+    /// Jobs that are not finished, open ones included.
+    pub waiting: u64,
+    /// The number of jobs that are at a worker.
+    pub open: u64,
+    /// The number of jobs that wait for their next attempt.
+    pub paused: u64,
+    /// When the oldest one came.
+    pub oldest: Option<Timestamp>,
+    /// Jobs whose last attempt has failed.
+    pub dead: u64,
+    /// The number of failed jobs that the queue still keeps.
+    pub kept: u64,
+    /// The number of jobs that are listed as in doubt.
+    pub in_doubt: u64,
+    /// Jobs that the work queue's limits have dropped.
+    pub dropped: u64,
+    /// Jobs that expired before a worker did them.
+    pub expired: u64,
+    /// The number of connected workers.
+    pub worker_count: u64,
+    /// The first connected workers, each with its numbers of open and of timed-out jobs.
+    pub workers: Vec<(Utf8String, u64, u64)>,
+    /// Why the work queue makes no progress, if so.
+    pub stall: Option<Stall>,
+    /// What cannot work as it was surely meant.
+    pub warnings: Vec<QueueWarning>,
+}
+
+/// The first job of a key queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct JobView {
+    /// The job's message.
+    pub job: Delivery,
+    /// Where the job is.
+    pub stage: Stage,
+    /// The number of failed attempts.
+    pub attempts: u32,
+    /// The worker that has the job, or that let it time out last, and whether that one is connected.
+    pub holder: Option<(Utf8String, bool)>,
+    /// The jobs of its key that are lined up behind it.
+    pub behind: u64,
+}
+
+/// Why a work queue makes no progress.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Stall {
+    /// The oldest job that is at an absent worker, or not done although workers have had the queue's time-out for it. With the number of
+    /// such jobs.
+    Job(JobView, u64),
+    /// Jobs have waited for longer than the time-out, and no worker is connected that may take them.
+    NoWorker,
+}
+
+impl Inspector<'_> {
+    /// The work queue with this name. It looks at each of its key queues and workers.
+    #[must_use]
+    pub fn work_view(self, name: &str) -> Option<WorkView> {
+        let (queue, link) = (self.receivers.work_queue(name)?, self.link(&CollectorKind::Queue.link(name))?);
+        let (workers, key_queues) =
+            (self.receivers.workers(self.cluster, self.rights, queue), || queue.key_queues.values());
+        let named = workers.iter().take(NAMED).filter_map(|worker| {
+            let open = queue.indexes.open.range((worker.slot, PacketId::MIN)..=(worker.slot, PacketId::MAX));
+            Some((
+                self.receivers.sessions.get(worker.slot)?.client_id.clone(),
+                length(open.count()),
+                worker.timed_out,
+            ))
+        });
+        let undelivered = self.receivers.sessions.get(link.slot)?.undelivered.as_deref();
+        let oldest = key_queues()
+            .filter_map(|key_queue| Some(key_queue.jobs.front()?.link_time))
+            .chain(self.oldest_of_link(&link))
+            .min();
+        Some(WorkView {
+            rules: queue.rules.clone(),
+            former_filters: queue.former_filters.clone(),
+            progress: queue.progress,
+            waiting: link.queued + queue.jobs(),
+            open: queue.open(),
+            paused: length(
+                key_queues().filter(|key_queue| matches!(key_queue.stage, Stage::Paused(_))).count(),
+            ),
+            oldest,
+            stall: self
+                .stalled_job(queue)
+                .or((workers.is_empty() && self.is_overdue(queue, oldest)).then_some(Stall::NoWorker)),
+            dead: undelivered.map_or(0, |counts| counts.of(Undelivered::DeadLetter)) + queue.ever_kept(),
+            kept: queue.kept(),
+            in_doubt: queue.list(JobList::InDoubt).map_or(0, Backlog::messages),
+            dropped: link.overflowed,
+            expired: link.expired,
+            worker_count: length(workers.len()),
+            workers: named.collect(),
+            warnings: self.receivers.warnings(queue, link.queued + queue.jobs()),
+        })
+    }
+
+    fn is_overdue(self, queue: &WorkQueue, since: Option<Timestamp>) -> bool {
+        since.and_then(|since| queue.rules.deadline(since)).is_some_and(|at| at <= self.cluster.time)
+    }
+
+    fn stalled_job(self, queue: &WorkQueue) -> Option<Stall> {
+        // A worker's later jobs only wait for its first one.
+        let (mut stalled, mut firsts) = (Vec::new(), BTreeMap::new());
+        for key_queue in queue.key_queues.values() {
+            match key_queue.stage {
+                Stage::Open(open) => {
+                    let session = self.receivers.sessions.get(open.worker)?;
+                    let sent = session.outbound.sequence_of(open.packet_id);
+                    // Without a time-out, nothing ends a job that its worker has forgotten.
+                    let is_forgotten = open.is_resumed
+                        && open.deadline.is_none()
+                        && key_queue
+                            .handling
+                            .since
+                            .is_none_or(|since| since.plus_seconds(FORGOTTEN) <= self.cluster.time);
+                    if self.cluster.live(session).is_none() || is_forgotten {
+                        stalled.push(key_queue);
+                    } else if open.is_resumed {
+                        continue;
+                    } else if firsts.get(&open.worker).is_none_or(|(first, _)| sent < *first) {
+                        firsts.insert(open.worker, (sent, key_queue));
+                    }
+                }
+                Stage::Paused(_) | Stage::Withheld(_) if self.is_overdue(queue, key_queue.handling.since) => {
+                    stalled.push(key_queue)
+                }
+                Stage::Ready | Stage::Paused(_) | Stage::Withheld(_) | Stage::Dead(_) => {}
+            }
+        }
+        stalled.extend(
+            firsts
+                .into_values()
+                .map(|(_, key_queue)| key_queue)
+                .filter(|key_queue| self.is_overdue(queue, key_queue.handling.since)),
+        );
+        let oldest = stalled.iter().min_by_key(|key_queue| key_queue.jobs.front().map(|job| job.handle))?;
+        Some(Stall::Job(self.job_view(oldest)?, length(stalled.len())))
+    }
+
+    fn job_view(self, key_queue: &KeyQueue) -> Option<JobView> {
+        let holder = if let Stage::Open(open) = key_queue.stage {
+            Some(open.worker)
+        } else {
+            key_queue.handling.late.last().map(|(worker, _)| *worker)
+        };
+        let holder = holder.and_then(|slot| self.receivers.sessions.get(slot));
+        Some(JobView {
+            job: key_queue.jobs.front()?.clone(),
+            stage: key_queue.stage,
+            attempts: key_queue.attempts,
+            holder: holder.map(|session| (session.client_id.clone(), self.cluster.live(session).is_some())),
+            behind: key_queue.in_memory().plus(key_queue.on_disk()).messages - 1,
+        })
+    }
+
+    /// Up to `most` first jobs of key queues whose message numbers are `wanted`, the oldest first.
+    pub fn current_jobs(self, name: &str, wanted: impl Fn(u64) -> bool, most: usize) -> Vec<JobView> {
+        let key_queues =
+            self.receivers.work_queue(name).into_iter().flat_map(|queue| queue.key_queues.values());
+        let numbered =
+            key_queues.filter_map(|key_queue| Some((key_queue.jobs.front()?.handle.number(), key_queue)));
+        let mut numbered = Vec::from_iter(numbered.filter(|(number, _)| wanted(*number)));
+        numbered.sort_unstable_by_key(|(number, _)| *number);
+        numbered.into_iter().take(most).filter_map(|(_, key_queue)| self.job_view(key_queue)).collect()
+    }
+
+    /// Where the next jobs of a list are on disk: up to `most`, from a place on.
+    #[must_use]
+    pub fn listed_jobs(self, name: &str, list: JobList, from: u64, most: u64) -> Option<RefillRequest> {
+        let slot = self.receivers.collector_slot(CollectorKind::Queue, name)?;
+        let listed = self.receivers.collectors.queue(slot)?.list(list)?;
+        let places = listed.runs().iter().map(|run| run.places()).find(|places| places.end > from)?;
+        let from = from.max(places.start);
+        Some(RefillRequest {
+            queue: QueueName::Session(slot),
+            backlog: listed.id,
+            from,
+            count: most.min(places.end - from),
+        })
+    }
+
+    /// The worker of a job in doubt while its session lasts, and whether it is connected.
+    #[must_use]
+    pub fn worker_in_doubt(self, job: &Delivery) -> Option<(Utf8String, bool)> {
+        let Mark::InDoubt(_, worker, check) = job.mark else { return None };
+        let session =
+            self.receivers.sessions.get(worker).filter(|session| short_hash(&session.client_id) == check)?;
+        Some((session.client_id.clone(), self.cluster.live(session).is_some()))
+    }
+}

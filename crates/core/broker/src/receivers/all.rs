@@ -1,0 +1,240 @@
+//! Receivers: all that has filters and a queue.
+//!
+//! Each rule that differs by kind is an exhaustive `match` on [`ReceiverKind`](crate::values::receiver::ReceiverKind), so a new kind does not compile until every rule has an
+//! answer for it. The kind is not stored. [`Receiver::of_link`] derives it once, when a receiver is added or loaded.
+
+pub(crate) mod collector_filters;
+
+use alloc::collections::BTreeMap;
+use alloc::string::ToString;
+
+use quartet_packet::{PacketId, Utf8String};
+
+use crate::receivers::broadcasts::Broadcasts;
+use crate::receivers::collectors::{Collector, CollectorKind, Collectors};
+use crate::receivers::groups::table::Groups;
+use crate::receivers::link::notes::LinkNotes;
+use crate::receivers::queue::Queue;
+use crate::receivers::queue::full::FullQueues;
+use crate::receivers::queue::rules::{QueueRule, QueueRules};
+use crate::receivers::session::Session;
+use crate::receivers::sessions::Sessions;
+use crate::receivers::sessions::ended::EndedSessions;
+use crate::receivers::stream::MessageStream;
+use crate::receivers::subscriptions::Subscriptions;
+use crate::receivers::work_queue::WorkQueue;
+use crate::stores::cluster::ClusterState;
+use crate::stores::samples::Samples;
+use crate::values::backlog::Backlog;
+use crate::values::collections::lazy_box::Empty;
+use crate::values::collections::prefetch::prefetch;
+use crate::values::receiver::{GroupId, QueueName, Receiver, RuleHolder, SessionSlot};
+
+/// All receivers, with their filters, queues and limits.
+#[derive(Clone, Debug)]
+pub struct Receivers {
+    pub(crate) sessions: Sessions,
+    /// Messages that wait for consumers of shared subscriptions.
+    pub(crate) groups: Groups,
+    pub(crate) collectors: Collectors,
+    pub(crate) ends: EndedSessions,
+    pub(crate) broadcasts: Broadcasts,
+    /// Full queues for which publishers are refused.
+    pub(crate) full_queues: FullQueues,
+    pub(crate) queue_rules: QueueRules,
+    /// Whether the queue rules still have to be written to their row.
+    pub(crate) queue_rules_changed: bool,
+    /// The sessions of links by name; derived from the sessions.
+    pub(crate) links: BTreeMap<Utf8String, SessionSlot>,
+    pub(crate) notes: LinkNotes,
+    /// Derived from the sessions' filters.
+    pub(crate) subscriptions: Subscriptions,
+}
+
+impl Receivers {
+    pub(crate) fn queue(&self, name: QueueName) -> Option<&Queue> {
+        match name {
+            QueueName::Session(slot) => self.sessions.get(slot).map(|session| session.outbound.queue()),
+            QueueName::Group(id) => self.groups.get(id).map(|group| group.queue()),
+        }
+    }
+
+    /// The backlog to which a receiver's new messages go: the items of a stream, or the backlog of a queue.
+    pub(crate) fn backlog(&self, name: QueueName) -> Option<&Backlog> {
+        if let QueueName::Session(slot) = name
+            && let Some(stream) = self.collectors.stream(slot)
+        {
+            return Some(&stream.items);
+        }
+        self.queue(name)?.backlog()
+    }
+
+    /// Changes that backlog, if there is one.
+    pub(crate) fn change_backlog<R>(
+        &mut self,
+        name: QueueName,
+        change: impl FnOnce(&mut Backlog) -> R,
+    ) -> Option<R> {
+        match name {
+            QueueName::Session(slot) if self.collectors.stream(slot).is_some() => {
+                Some(change(&mut self.collectors.stream_mut(slot)?.items))
+            }
+            QueueName::Session(_) | QueueName::Group(_) => {
+                self.change_queue(name, |queue| queue.change_backlog(change))?
+            }
+        }
+    }
+
+    /// Changes the backlog of a queue. Items in memory have rows, and must not be removed here.
+    pub(crate) fn change_queue<R>(
+        &mut self,
+        name: QueueName,
+        change: impl FnOnce(&mut Queue) -> R,
+    ) -> Option<R> {
+        match name {
+            QueueName::Session(slot) => {
+                self.sessions.change(slot, |session| change(session.outbound.queue_mut()))
+            }
+            QueueName::Group(id) => self.groups.change(id, |group| change(group.queue_mut())),
+        }
+    }
+}
+
+impl Receivers {
+    /// The number of living sessions.
+    #[must_use]
+    pub fn session_count(&self) -> usize {
+        self.sessions.len()
+    }
+
+    /// The rules that operators have set.
+    #[must_use]
+    pub fn queue_rules(&self) -> &QueueRules {
+        &self.queue_rules
+    }
+
+    pub(crate) fn set_queue_rule(&mut self, cluster: &ClusterState, holder: RuleHolder, rule: QueueRule) {
+        let others = self.queue_rules.iter().filter(|(other, _)| **other != holder);
+        let others = others.map(|(other, rule)| (other.clone(), *rule));
+        let new = (rule != QueueRule::default()).then(|| (holder.clone(), rule));
+        self.queue_rules = QueueRules::new(cluster.index, others.chain(new));
+        self.queue_rules_changed = true;
+    }
+
+    /// The number of links.
+    #[must_use]
+    pub fn link_count(&self) -> usize {
+        self.link_names().count()
+    }
+
+    pub(crate) fn link_names(&self) -> impl Iterator<Item = &str> {
+        self.linked()
+            .filter(|(_, session)| session.kind().has_runner())
+            .map(|(_, session)| session.name().as_str())
+    }
+
+    /// The receivers that operators have added, ordered by name.
+    pub(crate) fn linked(&self) -> impl Iterator<Item = (SessionSlot, &Session)> {
+        self.links.values().filter_map(|slot| Some((*slot, self.sessions.get(*slot)?)))
+    }
+
+    /// The receiver that is stored under this client id.
+    #[must_use]
+    pub fn receiver(&self, client_id: &str) -> Option<Receiver> {
+        self.sessions.get(self.sessions.find(client_id.as_bytes())?).map(Session::receiver)
+    }
+
+    /// The notes of all links.
+    #[must_use]
+    pub fn notes(&self) -> &LinkNotes {
+        &self.notes
+    }
+
+    /// Notes that a packet other than a QoS 2 PUBLISH uses this identifier.
+    pub(crate) fn pass_identifier(&mut self, slot: SessionSlot, packet_id: PacketId, dup: bool) {
+        let Some(session) = self.sessions.get(slot) else { return };
+        if session.inbound.repetitions.is_some() || session.inbound.deduplication.is_some() {
+            let connected = session.last_connect;
+            self.sessions.change_inbound(slot, |inbound| inbound.pass(packet_id, dup, connected));
+        }
+    }
+
+    /// Whether [`prefetch`](Self::prefetch) saves more than it costs.
+    #[must_use]
+    pub fn has_many_sessions(&self) -> bool {
+        self.sessions.len() >= MANY_SESSIONS
+    }
+
+    /// Requests the sessions that the next commands belong to, with their oldest messages in flight.
+    pub fn prefetch(&self, slots: &[SessionSlot]) {
+        let sessions = || slots.iter().filter_map(|slot| self.sessions.get(*slot));
+        sessions().for_each(|session| prefetch(session));
+        sessions().for_each(|session| prefetch(session.outbound.inflight()));
+        sessions().for_each(|session| session.outbound.inflight().prefetch_first());
+    }
+
+    /// Requests what a delivery to this session will write.
+    pub(crate) fn prefetch_window(&self, slot: SessionSlot) {
+        self.sessions.get(slot).inspect(|session| session.outbound.inflight().prefetch_next());
+    }
+
+    pub(crate) fn prefetch_session(&self, slot: SessionSlot) {
+        self.sessions.get(slot).inspect(|session| prefetch(*session));
+    }
+
+    /// The names of all collectors of one kind, ascending.
+    pub fn collector_names(&self, kind: CollectorKind) -> impl Iterator<Item = &str> {
+        self.linked()
+            .filter(move |(_, session)| session.kind() == kind.receiver())
+            .map(|(_, session)| session.name().as_str())
+    }
+
+    /// The collector with this name.
+    #[must_use]
+    pub fn collector(&self, kind: CollectorKind, name: &str) -> Option<&Collector> {
+        self.collectors.get(self.collector_slot(kind, name)?)
+    }
+
+    /// The stream with this name.
+    #[must_use]
+    pub fn stream(&self, name: &str) -> Option<&MessageStream> {
+        self.collectors.stream(self.collector_slot(CollectorKind::Stream, name)?)
+    }
+
+    /// The work queue with this name.
+    #[must_use]
+    pub fn work_queue(&self, name: &str) -> Option<&WorkQueue> {
+        self.collectors.queue(self.collector_slot(CollectorKind::Queue, name)?)
+    }
+
+    pub(crate) fn collector_slot(&self, kind: CollectorKind, name: &str) -> Option<SessionSlot> {
+        self.links.get(kind.link(name).as_bytes()).copied()
+    }
+
+    /// Whether a consumer of the group is away. Its session lasts, and so does the group.
+    pub(crate) fn has_absent_consumer(&self, id: GroupId) -> bool {
+        let consumers = self.groups.get(id).and_then(|group| self.sessions.consumers().of(&group.filter));
+        consumers.is_some_and(|consumers| consumers.away().next().is_some())
+    }
+
+    /// Whether a consumer of the group is connected.
+    pub(crate) fn has_attached_consumer(&self, cluster: &ClusterState, id: GroupId) -> bool {
+        let consumers = self.groups.get(id).and_then(|group| self.sessions.consumers().of(&group.filter));
+        consumers
+            .is_some_and(|consumers| consumers.are_attached(|origin| cluster.proposal_cursors.alive(origin)))
+    }
+}
+
+/// Fewer sessions than this stay in the cache.
+const MANY_SESSIONS: usize = 512;
+
+impl Samples {
+    pub(crate) fn of(receivers: &Receivers) -> Self {
+        let sessions = receivers.sessions.iter().map(|(slot, _)| QueueName::Session(slot));
+        let names = sessions.chain(receivers.groups.iter().map(|(id, _)| QueueName::Group(id)));
+        let runs = names.filter_map(|name| receivers.backlog(name)).flat_map(Backlog::runs);
+        let mut samples = Self::default();
+        runs.filter_map(|run| run.sample).for_each(|sample| samples.hold(sample));
+        samples
+    }
+}

@@ -1,0 +1,354 @@
+//! Collectors: streams and work queues. They take messages whether or not anybody reads.
+//!
+//! ```text
+//!   PUBLISH ─► the collector's link ─┬─► stream: a backlog whose places are positions ─► readers (history/)
+//!              has its filters       └─► work queue: the link's queue ─► a key queue for each key ─► workers (work_queue/)
+//! ```
+//! Each has a link without a runner, `NAME/stream` or `NAME/queue`. So it is matched, added, removed, limited and stored like a link, and
+//! QoS 0 messages for it take the log. This table has what a link lacks.
+
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::mem;
+
+use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
+
+use crate::receivers::reading::Reading;
+use crate::receivers::session::Session;
+use crate::receivers::session::cursors::Cursor;
+use crate::receivers::stream::used_positions::UsedPositions;
+use crate::receivers::stream::{MessageStream, StreamRules};
+use crate::receivers::work_queue::WorkQueue;
+use crate::receivers::work_queue::key_queue::KeyQueue;
+use crate::receivers::work_queue::roster::Rosters;
+use crate::receivers::work_queue::rules::WorkRules;
+use crate::stores::registry::tenants::Tenants;
+use crate::values::amount::Amount;
+use crate::values::backlog::{Backlog, BacklogId};
+use crate::values::delivery::Delivery;
+use crate::values::digest::{DigestHasher, DigestKind};
+use crate::values::receiver::{ReceiverKind, SessionSlot};
+use crate::values::stream_request::STREAM_PREFIX;
+use crate::values::tenant::namespace::Namespace;
+use crate::values::timestamp::Timestamp;
+
+/// The options of a collector's filters. It takes no retained messages: they were published before it began.
+pub(crate) const OPTIONS: SubscriptionOptions = SubscriptionOptions {
+    qos: QoS::ExactlyOnce,
+    no_local: false,
+    retain_as_published: true,
+    retain_handling: RetainHandling::DoNotSend,
+};
+
+/// A stream or a work queue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "there are few, and each is behind an Arc")]
+pub enum Collector {
+    /// A stream keeps messages for a time.
+    Stream(MessageStream),
+    /// A work queue hands each message to one worker.
+    Queue(WorkQueue),
+}
+
+/// What an operator says about a collector.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum CollectorRules {
+    /// The rules of a stream.
+    Stream(StreamRules),
+    /// The rules of a work queue.
+    Queue(WorkRules),
+}
+
+/// The two kinds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CollectorKind {
+    /// See [`MessageStream`].
+    Stream,
+    /// See [`WorkQueue`].
+    Queue,
+}
+
+/// All collectors, by the session of their link. A checkpoint shares them, and writes each changed one whole.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Collectors {
+    pub(crate) used_positions: UsedPositions,
+    pub(crate) rosters: Rosters,
+    pub(crate) by_slot: BTreeMap<SessionSlot, Arc<Collector>>,
+    pub(crate) changed: BTreeSet<SessionSlot>,
+}
+
+/// Collectors to write, or to delete.
+pub(crate) type CollectorChanges = Vec<(SessionSlot, Option<Arc<Collector>>)>;
+
+impl CollectorKind {
+    /// The kind's name for people.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Stream => "stream",
+            Self::Queue => "queue",
+        }
+    }
+
+    /// The name of the link of the collector `name`. No operator can give a link a name with a `/`.
+    #[must_use]
+    pub fn link(self, name: &str) -> String {
+        self.receiver().link(name)
+    }
+
+    /// The corresponding kind of receiver.
+    #[must_use]
+    pub fn receiver(self) -> ReceiverKind {
+        match self {
+            Self::Stream => ReceiverKind::Stream,
+            Self::Queue => ReceiverKind::WorkQueue,
+        }
+    }
+}
+
+impl Collector {
+    /// The collector's name.
+    #[must_use]
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Stream(stream) => &stream.name,
+            Self::Queue(queue) => &queue.name,
+        }
+    }
+
+    /// A copy of the collector's rules.
+    #[must_use]
+    pub fn rules(&self) -> CollectorRules {
+        match self {
+            Self::Stream(stream) => CollectorRules::Stream(stream.rules.clone()),
+            Self::Queue(queue) => CollectorRules::Queue(queue.rules.clone()),
+        }
+    }
+
+    /// The collector's backlogs on disk, apart from the queue of its link.
+    pub fn backlogs(&self) -> impl Iterator<Item = &Backlog> {
+        let items = match self {
+            Self::Stream(stream) => [Some(&stream.items), None],
+            Self::Queue(queue) => [queue.failed.as_deref(), queue.in_doubt.as_deref()],
+        };
+        items
+            .into_iter()
+            .flatten()
+            .chain(self.key_queues().filter_map(|key_queue| key_queue.backlog.as_deref()))
+    }
+
+    /// The jobs that the collector has in memory.
+    pub fn jobs(&self) -> impl Iterator<Item = &Delivery> {
+        self.key_queues().flat_map(|key_queue| &key_queue.jobs)
+    }
+
+    pub(crate) fn on_disk(&self) -> Amount {
+        match self {
+            Self::Stream(stream) => stream.size(),
+            Self::Queue(queue) => queue.on_disk(),
+        }
+    }
+
+    fn key_queues(&self) -> impl Iterator<Item = &KeyQueue> {
+        let queue = if let Self::Queue(queue) = self { Some(queue) } else { None };
+        queue.into_iter().flat_map(WorkQueue::key_queues).map(|(_, key_queue)| key_queue)
+    }
+}
+
+impl CollectorRules {
+    /// Whether the collector takes and publishes only topics of this tenant.
+    #[must_use]
+    pub fn stay_in(&self, namespace: Namespace<'_>) -> bool {
+        let dead_letters = match self {
+            Self::Stream(_) => None,
+            Self::Queue(rules) => rules.dead_letters.as_ref(),
+        };
+        self.filters().iter().all(|filter| namespace.seen_filter(filter).is_some())
+            && dead_letters.is_none_or(|topic| namespace.contains(topic))
+    }
+
+    /// A collector named `TENANT:NAME` needs that tenant, and has to stay in it.
+    pub(crate) fn fit_tenant_of(&self, name: &str, tenants: &Tenants) -> bool {
+        !name.contains(':')
+            || tenants
+                .of_name(name)
+                .is_some_and(|tenant| tenants.stays(tenant.id) && self.stay_in(tenant.namespace()))
+    }
+
+    /// The kind of collector that these rules are for.
+    #[must_use]
+    pub fn kind(&self) -> CollectorKind {
+        match self {
+            Self::Stream(_) => CollectorKind::Stream,
+            Self::Queue(_) => CollectorKind::Queue,
+        }
+    }
+
+    /// The filters of the messages that it takes.
+    #[must_use]
+    pub fn filters(&self) -> &[TopicFilter] {
+        match self {
+            Self::Stream(rules) => &rules.filters,
+            Self::Queue(rules) => core::slice::from_ref(&rules.filter),
+        }
+    }
+}
+
+impl Collectors {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.by_slot.is_empty()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.by_slot.len()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (SessionSlot, &Arc<Collector>)> {
+        self.by_slot.iter().map(|(slot, collector)| (*slot, collector))
+    }
+
+    pub(crate) fn get(&self, slot: SessionSlot) -> Option<&Collector> {
+        self.by_slot.get(&slot).map(|collector| &**collector)
+    }
+
+    pub(crate) fn streams(&self) -> impl Iterator<Item = (SessionSlot, &MessageStream)> {
+        self.iter().filter_map(|(slot, one)| {
+            if let Collector::Stream(stream) = &**one { Some((slot, stream)) } else { None }
+        })
+    }
+
+    pub(crate) fn queues(&self) -> impl Iterator<Item = (SessionSlot, &WorkQueue)> {
+        self.iter().filter_map(
+            |(slot, one)| if let Collector::Queue(queue) = &**one { Some((slot, queue)) } else { None },
+        )
+    }
+
+    pub(crate) fn stream(&self, slot: SessionSlot) -> Option<&MessageStream> {
+        if let Collector::Stream(stream) = self.get(slot)? { Some(stream) } else { None }
+    }
+
+    /// The stream that has these items.
+    pub(crate) fn stream_with(&self, items: BacklogId) -> Option<&MessageStream> {
+        self.streams().map(|(_, stream)| stream).find(|stream| stream.items.id == items)
+    }
+
+    pub(crate) fn queue(&self, slot: SessionSlot) -> Option<&WorkQueue> {
+        if let Collector::Queue(queue) = self.get(slot)? { Some(queue) } else { None }
+    }
+
+    pub(crate) fn stream_mut(&mut self, slot: SessionSlot) -> Option<&mut MessageStream> {
+        if let Collector::Stream(stream) = self.get_mut(slot)? { Some(stream) } else { None }
+    }
+
+    pub(crate) fn queue_mut(&mut self, slot: SessionSlot) -> Option<&mut WorkQueue> {
+        if let Collector::Queue(queue) = self.get_mut(slot)? { Some(queue) } else { None }
+    }
+
+    pub(crate) fn get_mut(&mut self, slot: SessionSlot) -> Option<&mut Collector> {
+        let collector = self.by_slot.get_mut(&slot)?;
+        self.changed.insert(slot);
+        Some(Arc::make_mut(collector))
+    }
+
+    /// Adds one that counts as written.
+    pub(crate) fn restore(&mut self, slot: SessionSlot, collector: Arc<Collector>) {
+        self.by_slot.insert(slot, collector);
+    }
+
+    pub(crate) fn changed(&self) -> usize {
+        self.changed.len()
+    }
+
+    /// The changed ones, which count as written from now on.
+    pub(crate) fn take_changed(&mut self) -> CollectorChanges {
+        mem::take(&mut self.changed)
+            .into_iter()
+            .map(|slot| (slot, self.by_slot.get(&slot).cloned()))
+            .collect()
+    }
+
+    /// What the collectors have on disk beside the queues of their links.
+    pub(crate) fn on_disk(&self) -> Amount {
+        self.iter().map(|(_, collector)| collector.on_disk()).fold(Amount::default(), Amount::plus)
+    }
+
+    /// The jobs that have left the queues of their links, and are not finished.
+    pub(crate) fn jobs(&self) -> u64 {
+        self.queues().map(|(_, queue)| queue.size().messages).sum()
+    }
+
+    pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
+        let streams = self.streams().filter_map(|(_, stream)| stream.next_deadline());
+        streams.chain(self.queues().filter_map(|(_, queue)| queue.next_deadline())).min()
+    }
+
+    /// 0 without any, so that older releases get the same digest. It is computed anew each time: what it visits is bounded.
+    pub(crate) fn digest(&self) -> u64 {
+        self.iter().fold(0, |digest, (slot, collector)| {
+            let mixer = DigestHasher::new(DigestKind::Collector).word(slot.0.into());
+            digest
+                ^ match &**collector {
+                    Collector::Stream(stream) => stream.mix(mixer.word(1)),
+                    Collector::Queue(queue) => queue.mix(mixer.word(2)),
+                }
+                .finish()
+        })
+    }
+}
+
+impl Session {
+    /// Ends the cursors that the queue has passed. One with a loss becomes a reading for each filter of its stream.
+    pub(crate) fn settle_cursors(&mut self, collectors: &Collectors) {
+        if self.outbound.cursors.0.is_empty() {
+            return;
+        }
+        let mut cursors = self.outbound.cursors.0.take();
+        let outbound = &self.outbound;
+        // A filter has one reading at a time.
+        let still_reads = |stream| {
+            outbound
+                .replays()
+                .iter()
+                .any(|(_, replay)| replay.reading.as_ref().is_some_and(|reading| reading.backlog == stream))
+        };
+        let is_passed = |cursor: &mut Cursor| {
+            outbound.reached() >= cursor.queue_end && !(cursor.loss.is_some() && still_reads(cursor.stream))
+        };
+        let behind = Vec::from_iter(cursors.extract_if(.., is_passed).filter(|cursor| cursor.loss.is_some()));
+        self.outbound.cursors.0 = cursors.into();
+        for cursor in behind {
+            let Some(stream) = collectors.stream_with(cursor.stream) else {
+                continue;
+            };
+            let prefix = format!("{STREAM_PREFIX}{}/", stream.name);
+            for (filter, _) in self
+                .filters
+                .beginning_with(&prefix)
+                .take_while(|(filter, _)| filter.as_str().starts_with(&prefix))
+            {
+                let joined = cursor
+                    .joined
+                    .iter()
+                    .find(|(other, _)| other == filter)
+                    .map_or(0, |(_, position)| *position);
+                let unread = cursor.next.max(joined)..stream.positions().end;
+                if !unread.is_empty() {
+                    let reading = Reading {
+                        backlog: cursor.stream,
+                        unread,
+                        since: Timestamp(0),
+                        last: 0,
+                        takes_oldest: false,
+                        notifies: false,
+                        ahead: VecDeque::new(),
+                    };
+                    self.outbound.read(filter.clone(), Box::new(reading));
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,276 @@
+//! A group: the messages of one shared subscription, `$share/{name}/{filter}`, that no consumer has begun.
+//!
+//! ```text
+//!   published ──► a consumer is free, and nothing waits ──► begun there: in flight in that consumer's session
+//!       │                                                    │            │ PUBACK, PUBCOMP, refused: done
+//!       ▼ else                                               │            │ QoS 2: stays until that session ends,
+//!     queue ───► a consumer is free again, and pulls ──────────┘            │   then is dropped [MQTT-4.8.2-4], -5
+//!       ▲                                                                 │
+//!       └──────── before everything else, in the old order ◄──────────────┘ QoS 1, and that session ended
+//! ```
+//!
+//! Consumers pull: only messages in flight belong to a consumer. So when a consumer vanishes, the messages that it had not begun are still
+//! in the group, and a slow consumer gets less because it pulls less. `passing_on.rs` takes messages in flight from a consumer that stays
+//! away, or cannot take them.
+//!
+//! The consumers are derived from the sessions' filters ([`Consumers`](crate::receivers::groups::consumers::Consumers)). A group whose last consumer
+//! has left is *abandoned*: it cannot be found any more, and its messages are dropped in bounded steps.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use quartet_packet::{QoS, TopicFilter};
+
+use crate::receivers::queue::{ExpiryChange, Queue, QueueItem};
+use crate::values::amount::Amount;
+use crate::values::delivery::Delivery;
+use crate::values::digest::{DigestHasher, DigestKind};
+use crate::values::message::MessageHandle;
+use crate::values::receiver::{GroupId, Receiver, ReceiverKind, SessionSlot};
+use crate::values::subscription::Subscription;
+use crate::values::timestamp::Timestamp;
+use crate::values::undelivered::{UndeliveredCounts, mix_counts};
+
+/// The group of a message in flight to a consumer, and how the message was published.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct GroupSource {
+    /// The group.
+    pub group: GroupId,
+    /// The QoS as published; the consumer's may be lower.
+    pub qos: QoS,
+    /// RETAIN as published.
+    pub retain: bool,
+}
+
+/// One group. Its queue has the limits of a session's queue; returned messages are bounded by the windows that they were in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Group {
+    pub(crate) filter: TopicFilter,
+    /// The group's last consumer has left.
+    pub(crate) abandoned: bool,
+    /// A message waits and a consumer may be free: left-over work.
+    pub(crate) unpumped: bool,
+    /// The consumer chosen last. Among equals the next one after it is chosen.
+    pub(crate) cursor: SessionSlot,
+    /// Messages that were not queued because of the limits.
+    pub(crate) overflowed: u64,
+    /// Messages that no consumer will ever get.
+    pub(crate) undelivered: Option<Box<UndeliveredCounts>>,
+    queue: Queue,
+    /// Messages that were in flight to sessions which ended, in publishing order.
+    returned: BTreeMap<MessageHandle, Delivery>,
+    returned_bytes: u64,
+    returned_digest: u64,
+    /// Expiry changes of returned messages since [`take_expiries`](Self::take_expiries).
+    returned_expiries: Vec<ExpiryChange<GroupPosition>>,
+    identity: u64,
+}
+
+/// The place where a message waits in a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum GroupPosition {
+    /// Among the returned messages.
+    Returned(MessageHandle),
+    /// At this place of the queue.
+    Queued(u64),
+}
+
+impl Group {
+    pub(crate) fn new(filter: TopicFilter) -> Self {
+        Self::restored(filter, Queue::default(), Vec::new())
+    }
+
+    pub(crate) fn restored(filter: TopicFilter, queue: Queue, returned: Vec<Delivery>) -> Self {
+        let mut group = Self {
+            abandoned: false,
+            unpumped: false,
+            cursor: SessionSlot(0),
+            overflowed: 0,
+            undelivered: None,
+            queue,
+            returned: BTreeMap::new(),
+            returned_bytes: 0,
+            returned_digest: 0,
+            returned_expiries: Vec::new(),
+            identity: identity(&filter),
+            filter,
+        };
+        for delivery in returned {
+            group.give_back(delivery);
+        }
+        group.returned_expiries.clear();
+        group
+    }
+
+    pub(crate) fn receiver(&self) -> Receiver {
+        Receiver { kind: ReceiverKind::SharedGroup, name: self.filter.as_utf8().clone() }
+    }
+
+    /// Whether the group's consumers will soon need items from disk.
+    pub(crate) fn needs_refill(&self) -> bool {
+        !self.abandoned && self.queue.is_pulled_dry()
+    }
+
+    /// A consumer asks for messages. Without that nothing is refilled, so that the groups of absent consumers stay on disk.
+    pub(crate) fn pull(&mut self) {
+        self.queue.change_backlog(|backlog| backlog.is_pulled = true);
+    }
+
+    /// Queues a message as published: QoS and RETAIN are the publisher's, and it has no subscription identifiers yet.
+    pub(crate) fn push(&mut self, delivery: Delivery) {
+        self.queue.push(0, QueueItem::Message(delivery));
+    }
+
+    /// Restores the next item of the queue from its row.
+    pub(crate) fn restore_queued(&mut self, place: u64, item: QueueItem) {
+        self.queue.restore(place, item);
+    }
+
+    /// A consumer's session ended before its PUBACK: the message waits again, in its old place. False if it was there already.
+    pub(crate) fn give_back(&mut self, delivery: Delivery) -> bool {
+        self.returned_digest ^= element(&delivery);
+        self.returned_bytes += u64::from(delivery.size);
+        self.expiry_changes(&delivery, true);
+        self.returned.insert(delivery.handle, delivery).is_none()
+    }
+
+    /// Updates the sums when a returned message is taken out.
+    fn left(&mut self, delivery: &Delivery) {
+        self.returned_digest ^= element(delivery);
+        self.returned_bytes -= u64::from(delivery.size);
+        self.expiry_changes(delivery, false);
+    }
+
+    fn expiry_changes(&mut self, delivery: &Delivery, waits: bool) {
+        let place = GroupPosition::Returned(delivery.handle);
+        self.returned_expiries.extend(delivery.expires_at.map(|at| ExpiryChange { at, place, waits }));
+    }
+
+    /// Expiry changes since the last call, for the index of expiries.
+    pub(crate) fn take_expiries(&mut self) -> Vec<ExpiryChange<GroupPosition>> {
+        let mut changes = core::mem::take(&mut self.returned_expiries);
+        let queued = self.queue.take_expiries().into_iter();
+        changes.extend(queued.map(|ExpiryChange { at, place, waits }| {
+            let place = GroupPosition::Queued(place);
+            ExpiryChange { at, place, waits }
+        }));
+        changes
+    }
+
+    /// The expiry and position of each message that can expire.
+    pub(crate) fn expiries(&self) -> impl Iterator<Item = (Timestamp, GroupPosition)> {
+        let queued = self.queue.expiries().map(|(at, place)| (at, GroupPosition::Queued(place)));
+        let returned = self.returned.values();
+        queued.chain(
+            returned.filter_map(|delivery| {
+                Some((delivery.expires_at?, GroupPosition::Returned(delivery.handle)))
+            }),
+        )
+    }
+
+    /// Drops an expired message.
+    pub(crate) fn expire(&mut self, position: GroupPosition) -> Option<MessageHandle> {
+        match position {
+            GroupPosition::Queued(place) => self.queue.remove(place).map(|item| item.handle()),
+            GroupPosition::Returned(handle) => {
+                let delivery = self.returned.remove(&handle)?;
+                self.left(&delivery);
+                Some(handle)
+            }
+        }
+    }
+
+    /// The message that has waited longest.
+    pub(crate) fn front(&self) -> Option<&Delivery> {
+        let returned = self.returned.first_key_value().map(|(_, delivery)| delivery);
+        returned.or_else(|| self.queue.front().and_then(QueueItem::delivery))
+    }
+
+    pub(crate) fn pop(&mut self) -> Option<Delivery> {
+        self.pull();
+        if let Some((_, delivery)) = self.returned.pop_first() {
+            self.left(&delivery);
+            return Some(delivery);
+        }
+        match self.queue.pop()? {
+            QueueItem::Message(delivery) => Some(delivery),
+        }
+    }
+
+    pub(crate) fn waits(&self) -> bool {
+        !self.queue.is_empty() || !self.returned.is_empty()
+    }
+
+    /// Number and bytes of the waiting messages.
+    pub(crate) fn waiting(&self) -> (u64, u64) {
+        let returned = crate::values::digest::length(self.returned.len());
+        (self.queue.len() + returned, self.queue.bytes() + self.returned_bytes)
+    }
+
+    pub(crate) fn size(&self) -> Amount {
+        let (messages, bytes) = self.waiting();
+        Amount { messages, bytes }
+    }
+
+    pub(crate) fn queue(&self) -> &Queue {
+        &self.queue
+    }
+
+    pub(crate) fn queue_mut(&mut self) -> &mut Queue {
+        &mut self.queue
+    }
+
+    pub(crate) fn returned(&self) -> impl DoubleEndedIterator<Item = &Delivery> {
+        self.returned.values()
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        self.seal(self.identity, self.queue.digest(), self.returned_digest)
+    }
+
+    pub(crate) fn recompute_digest(&self) -> u64 {
+        let returned = self.returned().fold(0, |digest, delivery| digest ^ element(delivery));
+        self.seal(identity(&self.filter), self.queue.recompute_digest(), returned)
+    }
+
+    fn seal(&self, identity: u64, queue: u64, returned: u64) -> u64 {
+        let mixer = DigestHasher::new(DigestKind::Group)
+            .word(identity)
+            .flag(self.abandoned)
+            .flag(self.unpumped)
+            .word(u64::from(self.cursor.0))
+            .word(self.overflowed)
+            .word(queue)
+            .word(self.queue.passed())
+            .word(returned);
+        mix_counts(self.undelivered.as_deref(), mixer).finish()
+    }
+}
+
+impl Delivery {
+    /// A group's message as one consumer receives it ([MQTT-4.8.2-3]).
+    pub(crate) fn for_consumer(self, subscription: &Subscription) -> Self {
+        let options = &subscription.options;
+        Self {
+            qos: self.qos.min(options.qos),
+            retain: self.retain && options.retain_as_published,
+            subscription_identifiers: subscription.identifier.iter().map(|id| id.get()).collect(),
+            ..self
+        }
+    }
+
+    /// Returns the message as it waits in its group.
+    pub(crate) fn for_group(self, from: GroupSource) -> Self {
+        let (qos, retain) = (from.qos, from.retain);
+        Self { qos, retain, subscription_identifiers: Vec::new(), ..self }
+    }
+}
+
+fn identity(filter: &TopicFilter) -> u64 {
+    DigestHasher::new(DigestKind::Identity).bytes(filter.as_bytes()).finish()
+}
+
+fn element(delivery: &Delivery) -> u64 {
+    delivery.mix(DigestHasher::new(DigestKind::Returned)).finish()
+}

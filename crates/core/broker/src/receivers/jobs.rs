@@ -1,0 +1,36 @@
+//! [`WorkQueues`]: gives the jobs of work queues to workers, and handles their answers, timeouts and failures.
+
+mod answers;
+mod barriers;
+mod begun;
+mod dispatch;
+mod expiry;
+mod failed;
+pub(crate) mod in_doubt;
+pub(crate) mod operator;
+mod roster;
+mod shares;
+mod timeouts;
+mod workers;
+
+use crate::receivers::all::Receivers;
+use crate::receivers::queues::Queues;
+use crate::stores::acl::Rights;
+use crate::stores::cluster::ClusterState;
+use crate::stores::counts::Counts;
+use crate::stores::store::Store;
+
+/// Moves jobs between their key queues and their workers.
+pub(crate) struct WorkQueues<'a> {
+    pub(crate) cluster: &'a ClusterState,
+    pub(crate) receivers: &'a mut Receivers,
+    pub(crate) store: &'a mut Store,
+    pub(crate) counts: &'a mut Counts,
+    pub(crate) rights: Rights<'a>,
+}
+
+impl WorkQueues<'_> {
+    pub(crate) fn queues(&mut self) -> Queues<'_> {
+        Queues { cluster: self.cluster, receivers: self.receivers, store: self.store, counts: self.counts }
+    }
+}

@@ -1,0 +1,261 @@
+//! Moves jobs from the link's queue into their key queues, and from there to workers. That happens at the end of each entry.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use quartet_packet::QoS;
+
+use crate::mutant;
+use crate::receivers::jobs::WorkQueues;
+use crate::receivers::queue::QueueItem;
+use crate::receivers::queues::Queues;
+use crate::receivers::work_queue::key_queue::{OpenJob, Stage};
+use crate::receivers::work_queue::rules::JobKey;
+use crate::receivers::work_queue::worker::Worker;
+use crate::values::amount::{Amount, ITEM_BYTES};
+use crate::values::backlog::{Backlog, BacklogId};
+use crate::values::capability::Capability;
+use crate::values::connection_id::ConnectionId;
+use crate::values::delivery::Delivery;
+use crate::values::digest::length;
+use crate::values::effect::Effect;
+use crate::values::effect::effects::Effects;
+use crate::values::mark::Mark;
+use crate::values::message::MessageHandle;
+use crate::values::mutants::Mutant;
+use crate::values::receiver::{QUEUE_PREFIX, QueueName, SessionSlot};
+use crate::values::timestamp::Timestamp;
+
+/// A run of a key queue's backlog is not closed below this.
+pub(crate) const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
+
+/// Most sets of denied workers whose jobs one entry offers to the others. Further jobs wait until all workers are asked again.
+const DENIED_SETS: usize = 64;
+
+/// The steps of a queue after one acknowledgement: enough to fill the usual window.
+const STEPS_BEFORE_BACKLOG: u32 = 40;
+
+impl WorkQueues<'_> {
+    /// Hands out jobs, or returns a stuck worker that has to be closed first.
+    pub(crate) fn dispatch(
+        &mut self,
+        slot: SessionSlot,
+        steps: &mut u32,
+        effects: &mut Effects,
+    ) -> Option<ConnectionId> {
+        let has_new = self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| !queue.is_empty());
+        let queue = self.receivers.collectors.queue(slot).filter(|queue| {
+            has_new || !queue.indexes.ready.is_empty() || !queue.indexes.withheld.is_empty()
+        })?;
+        let has_withheld = !queue.indexes.withheld.is_empty();
+        let roster = self.roster(slot)?;
+        if let Some(stuck) = roster.first_stuck() {
+            return Some(stuck.connection);
+        }
+        if has_withheld {
+            let workers = roster.workers();
+            self.offer_withheld(slot, &workers, steps, effects);
+        }
+        while *steps > 0
+            && let Some(worker) = self.next_worker(slot)
+        {
+            loop {
+                *steps -= 1;
+                match self
+                    .receivers
+                    .collectors
+                    .queue(slot)
+                    .and_then(|queue| queue.indexes.ready.first().copied())
+                {
+                    Some((_, key)) => break self.hand_out((slot, key), worker, effects),
+                    None if self.fill_key_queues(slot, effects) && *steps > 0 => {}
+                    None => return None,
+                }
+            }
+        }
+        None
+    }
+
+    /// A client has freed places. If it is a worker whose other messages wait, those would take all of them before the entry ends.
+    pub(crate) fn serve_before_backlog(&mut self, worker: SessionSlot, effects: &mut Effects) {
+        if self.receivers.collectors.is_empty() || !self.cluster.has(Capability::FairAttempts) {
+            return;
+        }
+        let Some(session) =
+            self.receivers.sessions.get(worker).filter(|session| !session.outbound.nothing_waits())
+        else {
+            return;
+        };
+        if session.filters.shared_len() == 0
+            && session
+                .filters
+                .beginning_with(QUEUE_PREFIX)
+                .next()
+                .is_none_or(|(filter, _)| !crate::values::receiver::makes_worker(filter))
+        {
+            return;
+        }
+        let mut queues = Vec::from_iter(
+            self.receivers.collectors.queues().map(|(slot, queue)| (queue.progress.served_at, slot)),
+        );
+        queues.sort_unstable();
+        for (_, slot) in queues {
+            let mut steps = STEPS_BEFORE_BACKLOG;
+            self.dispatch(slot, &mut steps, effects);
+        }
+    }
+
+    /// Hands the jobs that some workers may not get to the others.
+    fn offer_withheld(
+        &mut self,
+        slot: SessionSlot,
+        workers: &[Worker],
+        steps: &mut u32,
+        effects: &mut Effects,
+    ) {
+        let (mut from, mut sets) = Default::default();
+        while *steps > 0
+            && DENIED_SETS > sets
+            && let Some(queue) = self.receivers.collectors.queue(slot)
+            && let Some((denied, _, key)) = queue.indexes.withheld.range::<(_, _, _), _>(&from..).next()
+        {
+            let others = workers.iter().filter(|worker| denied.binary_search(&worker.connection).is_err());
+            if let Some(worker) = queue.choose_worker(others, &self.receivers.sessions) {
+                *steps -= 1;
+                self.hand_out((slot, *key), worker, effects);
+            } else {
+                (from, sets) = ((denied.clone(), MessageHandle(u64::MAX), u64::MAX), sets + 1);
+            }
+        }
+    }
+
+    /// Sends the first job of a key queue to a worker.
+    fn hand_out(&mut self, (slot, key): (SessionSlot, u64), worker: Worker, effects: &mut Effects) {
+        let served_at =
+            if self.cluster.has_fix_for(Mutant::SecondQueueStarves) { self.cluster.index.0 } else { 0 };
+        let retries_expire = self.cluster.has_fix_for(Mutant::JobExpiryUnseen);
+        let since = self.cluster.has(Capability::CommonGates).then_some(self.cluster.time);
+        let (now, Some(queue)) = (self.cluster.time, self.receivers.collectors.queue_mut(slot)) else {
+            return;
+        };
+        let Some((job, attempts)) = queue
+            .key_queues
+            .get(&key)
+            .and_then(|key_queue| Some((key_queue.jobs.front()?.clone(), key_queue.attempts)))
+        else {
+            return;
+        };
+        if (attempts == 0 || retries_expire) && job.expired(now) {
+            return self.expire_job((slot, key), effects);
+        }
+        let (Worker { connection, subscription, is_shared, .. }, mark) =
+            (worker, Mark::Attempt(attempts.saturating_add(1)));
+        // The standard lets no member of a shared subscription have a higher QoS than the publisher.
+        let qos = if is_shared { job.qos } else { QoS::ExactlyOnce };
+        let delivery = Delivery { qos, mark, link_time: Timestamp(0), ..job }.for_consumer(&subscription);
+        let (qos, deadline) =
+            (delivery.qos, queue.rules.deadline(now).filter(|_| delivery.qos == QoS::AtLeastOnce));
+        self.store.messages.refer(delivery.handle, delivery.size, 1);
+        let begun = self.receivers.sessions.change(worker.slot, |session| {
+            let packet_id = session.outbound.free_packet_id();
+            session.outbound.begin(delivery, None, connection, now, effects);
+            packet_id
+        });
+        if let Some(packet_id) = begun {
+            queue.progress.last_worker = worker.slot.0;
+            queue.progress.served_at = served_at;
+            queue.change(key, |key_queue| {
+                key_queue.handling.since = key_queue.handling.since.or(since);
+                key_queue.stage = Stage::Open(OpenJob {
+                    worker: worker.slot,
+                    packet_id,
+                    qos,
+                    is_shared,
+                    deadline,
+                    is_resumed: false,
+                })
+            });
+        }
+    }
+
+    /// Moves the next job of the link's queue to the end of its key queue. False if there is none in memory, or no room.
+    pub(crate) fn fill_key_queues(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
+        let is_there = self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| {
+            queue.front().is_some() || queue.backlog().is_some_and(|backlog| !backlog.is_pulled)
+        });
+        if !is_there || !self.receivers.admits_next_job(slot) {
+            return false;
+        }
+        self.pass_barriers(slot);
+        let popped = self.receivers.change_queue(QueueName::Session(slot), |queue| {
+            queue.change_backlog(|backlog| backlog.is_pulled = true);
+            queue.pop()
+        });
+        let Some(Some(QueueItem::Message(job))) = popped else { return false };
+        self.put_in_key_queue(slot, job.show_expiry(), effects);
+        true
+    }
+
+    pub(crate) fn put_in_key_queue(&mut self, slot: SessionSlot, job: Delivery, effects: &mut Effects) {
+        let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
+        let key = if let Mark::Key(key) = job.mark
+            && !mutant!(self.cluster.mutants, KeyIgnored)
+        {
+            key
+        } else if queue.rules.key == JobKey::All && self.cluster.has(Capability::CommonGates) {
+            JobKey::hash(self.cluster.seed, &[])
+        } else {
+            JobKey::own(job.handle)
+        };
+        let most = queue.key_queue_length().min(u64::from(self.cluster.settings.queued_in_memory).max(1));
+        if queue
+            .key_queues
+            .get(&key)
+            .is_some_and(|key_queue| key_queue.backlog.is_some() || length(key_queue.jobs.len()) >= most)
+        {
+            self.spill_job((slot, key), job, effects);
+        } else {
+            queue.change(key, |key_queue| key_queue.push(job));
+        }
+    }
+
+    /// Adds a job to the backlog of its key queue, and gives up its reference.
+    fn spill_job(&mut self, (slot, key): (SessionSlot, u64), job: Delivery, effects: &mut Effects) {
+        let (delivery, now, room) =
+            (self.queues().move_to_disk(job, effects), self.cluster.time, &mut self.store.room);
+        let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
+        let (backlog, place) = queue.change(key, |key_queue| {
+            let backlog =
+                key_queue.backlog.get_or_insert_with(|| Box::new(Backlog::new(room.name_backlog(), 0)));
+            (backlog.id, backlog.push(&delivery, now, SHORTEST_RUN))
+        });
+        room.add(ITEM_BYTES);
+        effects.push(Effect::Spill { backlog, place, delivery });
+    }
+
+    /// Moves the first items of a key queue's backlog into memory.
+    pub(crate) fn refill_key_queue(&mut self, slot: SessionSlot, id: BacklogId, items: Vec<Delivery>) {
+        let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
+        let Some(key) = queue.indexes.needing_refill.get(&id).copied() else { return };
+        queue.change(key, |key_queue| {
+            for item in items {
+                key_queue.backlog.iter_mut().for_each(|backlog| _ = backlog.take_first(&item));
+                key_queue.push(item);
+            }
+            key_queue.backlog.take_if(|backlog| backlog.messages() == 0);
+        });
+    }
+}
+
+impl Queues<'_> {
+    /// Returns the job in the form for a backlog, and gives up its reference to the message.
+    pub(crate) fn move_to_disk(&mut self, job: Delivery, effects: &mut Effects) -> Delivery {
+        let handle = if job.handle.is_in_backlog() {
+            job.handle
+        } else {
+            self.copy_for_backlogs(job.handle, job.size, effects)
+        };
+        self.store.messages.release(job.handle, effects);
+        Delivery { handle, ..job }
+    }
+}

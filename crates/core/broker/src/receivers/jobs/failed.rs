@@ -1,0 +1,93 @@
+//! A job that has failed for good becomes a dead letter. If nobody takes that, its queue keeps it on disk (invariant 29).
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use quartet_packet::PacketId;
+
+use crate::receivers::jobs::WorkQueues;
+use crate::receivers::jobs::dispatch::SHORTEST_RUN;
+use crate::receivers::work_queue::{FailedJob, WorkQueue};
+use crate::values::amount::ITEM_BYTES;
+use crate::values::backlog::Backlog;
+use crate::values::delivery::Delivery;
+use crate::values::effect::Effect;
+use crate::values::effect::effects::Effects;
+use crate::values::message::MessageHandle;
+use crate::values::receiver::{QueueName, SessionSlot};
+use crate::values::undelivered::Undelivered;
+
+impl WorkQueues<'_> {
+    /// `late` are its attempts that workers may still acknowledge.
+    pub(crate) fn keep_failed(
+        &mut self,
+        slot: SessionSlot,
+        job: Delivery,
+        late: Vec<(SessionSlot, PacketId)>,
+        effects: &mut Effects,
+    ) -> Option<FailedJob> {
+        let delivery = self.queues().move_to_disk(job, effects);
+        let queue = self.receivers.collectors.queue_mut(slot)?;
+        let failed =
+            queue.failed.get_or_insert_with(|| Box::new(Backlog::new(self.store.room.name_backlog(), 1)));
+        let place = failed.push(&delivery, self.cluster.time, SHORTEST_RUN);
+        let kept = Some(FailedJob { place, size: delivery.size });
+        queue.unanswered.extend(late.into_iter().map(|attempt| (attempt, kept)));
+        self.store.room.add(ITEM_BYTES);
+        effects.push(Effect::Spill { backlog: failed.id, place, delivery });
+        kept
+    }
+
+    /// A worker has done a failed job after all. An operator may have taken it meanwhile.
+    pub(crate) fn finish_failed(&mut self, slot: SessionSlot, FailedJob { place, size }: FailedJob) {
+        if let Some(queue) = self.receivers.collectors.queue_mut(slot)
+            && let Some(removed) = queue.failed.as_mut().and_then(|failed| failed.remove(place, size))
+        {
+            queue.progress.done += 1;
+            self.store.room.free(removed);
+            self.queues().count_delivered(1);
+        }
+    }
+
+    /// Drops the jobs of a queue that is removed.
+    pub(crate) fn drop_jobs(&mut self, slot: SessionSlot, queue: &WorkQueue, effects: &mut Effects) {
+        queue
+            .key_queues()
+            .flat_map(|(_, key_queue)| &key_queue.jobs)
+            .for_each(|job| self.store.messages.release(job.handle, effects));
+        self.store
+            .room
+            .free(queue.on_disk().plus(queue.in_doubt.as_deref().map(Backlog::size).unwrap_or_default()));
+        self.queues().count_undelivered(
+            QueueName::Session(slot),
+            Undelivered::Removed,
+            queue.size().messages,
+            effects,
+        );
+    }
+
+    /// A receiver has taken these messages. Those that are awaited dead letters end their failed jobs.
+    pub(crate) fn letters_taken(&mut self, taken: &[MessageHandle], effects: &mut Effects) {
+        let awaited = self.receivers.collectors.queues().flat_map(|(slot, queue)| {
+            taken
+                .iter()
+                .map(move |handle| (slot, handle.number()))
+                .filter(|(_, number)| queue.letters.jobs.contains_key(number))
+        });
+        for (slot, number) in Vec::from_iter(awaited) {
+            if let Some(queue) = self.receivers.collectors.queue_mut(slot)
+                && let Some(FailedJob { place, size }) = queue.letters.jobs.remove(&number)
+                && let Some(removed) = queue.failed.as_mut().and_then(|failed| failed.remove(place, size))
+            {
+                queue.letters.acknowledged += 1;
+                self.store.room.free(removed);
+                self.queues().count_undelivered(
+                    QueueName::Session(slot),
+                    Undelivered::DeadLetter,
+                    1,
+                    effects,
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! Keeps the [`Roster`] of each work queue up to date.
+
+use alloc::collections::BTreeMap;
+use core::mem;
+
+use crate::receivers::inspector::Inspector;
+use crate::receivers::jobs::WorkQueues;
+use crate::receivers::work_queue::WorkQueue;
+use crate::receivers::work_queue::roster::{Roster, Rosters, living_boots};
+use crate::receivers::work_queue::worker::Worker;
+use crate::values::mutants::Mutant;
+use crate::values::receiver::{SessionSlot, worker_filter};
+
+impl Roster {
+    fn of(queue: &WorkQueue, state: Inspector<'_>) -> Self {
+        let own = [false, true]
+            .into_iter()
+            .filter_map(|is_shared| Some((worker_filter(&queue.name, is_shared)?, is_shared)));
+        let shares = queue.shares().filter(|_| state.cluster.has_fix_for(Mutant::ShareBesideQueue));
+        let mut roster =
+            Self { filters: own.chain(shares.map(|share| (share, true))).collect(), ..Self::default() };
+        for worker in state.receivers.workers(state.cluster, state.rights, queue) {
+            if !roster.workers.contains_key(&worker.slot) {
+                roster.add(worker, queue, &state.receivers.sessions);
+            }
+        }
+        roster
+    }
+
+    fn refresh(&mut self, queue: &WorkQueue, Inspector { receivers, cluster, rights, .. }: Inspector<'_>) {
+        while let Some(slot) = self.stale.pop_first() {
+            if let Some((_, Some(rank))) = self.workers.remove(&slot) {
+                self.ranked.remove(&(rank, slot));
+            }
+            self.stuck.remove(&slot);
+            let mut filters = self.filters.iter();
+            if let Some(worker) = filters.find_map(|(filter, is_shared)| {
+                receivers.worker(cluster, rights, queue, slot, filter, *is_shared)
+            }) {
+                self.add(worker, queue, &receivers.sessions);
+            }
+        }
+    }
+}
+
+impl WorkQueues<'_> {
+    /// Tells the rosters what has changed.
+    pub(crate) fn outdate_rosters(&mut self) {
+        let rosters = &mut self.receivers.collectors.rosters;
+        if !rosters.hold_for(self.cluster, self.rights.version) {
+            let versions = (self.rights.version, self.cluster.cluster_version);
+            *rosters =
+                Rosters { by_queue: BTreeMap::new(), versions, boots: living_boots(self.cluster).collect() };
+        }
+        rosters.mark_stale(self.receivers.sessions.changed_workers());
+        self.receivers.sessions.forget_changed_workers();
+    }
+
+    /// The roster of a queue, brought up to date.
+    pub(crate) fn roster(&mut self, slot: SessionSlot) -> Option<&Roster> {
+        self.outdate_rosters();
+        let known = self.receivers.collectors.rosters.by_queue.get_mut(&slot).map(mem::take);
+        let state = Inspector {
+            cluster: self.cluster,
+            receivers: self.receivers,
+            store: self.store,
+            rights: self.rights,
+        };
+        let queue = self.receivers.collectors.queue(slot)?;
+        let mut roster = known.unwrap_or_else(|| Roster::of(queue, state));
+        roster.refresh(queue, state);
+        let place = self.receivers.collectors.rosters.by_queue.entry(slot).or_default();
+        *place = roster;
+        Some(place)
+    }
+
+    /// The worker for the next job of a queue.
+    pub(crate) fn next_worker(&mut self, slot: SessionSlot) -> Option<Worker> {
+        self.roster(slot)?;
+        let collectors = &self.receivers.collectors;
+        collectors.rosters.by_queue.get(&slot)?.choose(collectors.queue(slot)?, &self.receivers.sessions)
+    }
+}
+
+impl Inspector<'_> {
+    /// Whether each roster, brought up to date, equals a new one and chooses as a search of all workers does.
+    pub(crate) fn has_true_rosters(self) -> bool {
+        let (rosters, sessions) = (&self.receivers.collectors.rosters, &self.receivers.sessions);
+        let is_true = |(slot, roster): (&SessionSlot, &Roster)| {
+            self.receivers.collectors.queue(*slot).is_some_and(|queue| {
+                let mut roster = roster.clone();
+                roster.stale.extend(sessions.changed_workers());
+                roster.refresh(queue, self);
+                roster == Roster::of(queue, self)
+                    && roster.choose(queue, sessions) == queue.choose_worker(&roster.workers(), sessions)
+            })
+        };
+        !rosters.hold_for(self.cluster, self.rights.version) || rosters.by_queue.iter().all(is_true)
+    }
+}

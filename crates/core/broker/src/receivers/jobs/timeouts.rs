@@ -1,0 +1,171 @@
+//! When an attempt has had its time, and when a pause ends.
+//!
+//! A worker does its jobs one after the other, so a job's time does not run while the worker answers earlier ones. An answer restarts
+//! only the clock of the next job, which costs the same for every window. The jobs behind that one catch up when their deadline comes.
+
+use alloc::vec::Vec;
+
+use quartet_packet::{PacketId, QoS};
+
+use crate::receivers::jobs::WorkQueues;
+use crate::receivers::jobs::answers::Retry;
+use crate::receivers::jobs::begun::CurrentJob;
+use crate::receivers::work_queue::key_queue::{KeyQueue, OpenJob, Stage};
+use crate::receivers::work_queue::rules::WorkRules;
+use crate::receivers::work_queue::{ALL_IDS, KeyQueueName, WorkQueue};
+use crate::values::connection_id::ConnectionId;
+use crate::values::effect::effects::Effects;
+use crate::values::mark::JobFailure;
+use crate::values::mutants::Mutant;
+use crate::values::receiver::SessionSlot;
+use crate::values::timestamp::Timestamp;
+
+impl KeyQueue {
+    fn set_deadline(&mut self, at: Option<Timestamp>) {
+        if let Stage::Open(open @ OpenJob { deadline: Some(_), .. }) = &mut self.stage {
+            open.deadline = at;
+        }
+    }
+}
+
+impl WorkQueue {
+    /// A new time-out begins now for the jobs at workers, and a shorter pause holds for those that wait.
+    pub(crate) fn follow_new_times(&mut self, before: &WorkRules, now: Timestamp) {
+        let rules = self.rules.clone();
+        if (rules.timeout, rules.pause) == (before.timeout, before.pause) {
+            return;
+        }
+        for key in Vec::from_iter(self.key_queues.keys().copied()) {
+            self.change(key, |KeyQueue { stage, attempts, .. }| match stage {
+                Stage::Open(open) if open.qos == QoS::AtLeastOnce && rules.timeout != before.timeout => {
+                    open.deadline = rules.deadline(now)
+                }
+                Stage::Paused(until) => *until = rules.next_attempt(*attempts, now).min(*until),
+                Stage::Ready | Stage::Open(_) | Stage::Withheld(_) | Stage::Dead(_) => {}
+            });
+        }
+    }
+}
+
+impl WorkQueues<'_> {
+    /// A worker has answered the message with this identifier and this number among its first sends.
+    pub(crate) fn restart_next_clock(&mut self, worker: SessionSlot, (id, sequence): (PacketId, u64)) {
+        let (now, Some(session)) = (self.cluster.time, self.receivers.sessions.get(worker)) else { return };
+        // Jobs at QoS 2 have no deadline to hand on, so each QoS has its own next job.
+        let lanes = self.receivers.collectors.queues().flat_map(|(slot, queue)| {
+            let counts =
+                [QoS::AtLeastOnce, QoS::ExactlyOnce].into_iter().zip(queue.indexes.open_counts(worker));
+            counts.filter(|(_, count)| *count > 0).map(move |(qos, _)| (slot, queue, qos))
+        });
+        let next = lanes.filter_map(|(slot, queue, qos)| {
+            // Identifiers are chosen in a circle.
+            let mut jobs =
+                queue.open_at(worker, id..=PacketId::MAX).chain(queue.open_at(worker, PacketId::MIN..=id));
+            Some((
+                slot,
+                jobs.find(|(_, open)| {
+                    open.qos == qos
+                        && !open.is_resumed
+                        && session.outbound.sequence_of(open.packet_id) > Some(sequence)
+                })?
+                .0,
+            ))
+        });
+        for (slot, key) in Vec::from_iter(next) {
+            let Some(queue) = self.receivers.collectors.queue_mut(slot) else { continue };
+            let deadline = queue.rules.deadline(now);
+            queue.change(key, |key_queue| {
+                key_queue.set_deadline(deadline);
+                if key_queue.attempts == 0 {
+                    key_queue.handling.since = Some(now);
+                }
+            });
+        }
+    }
+
+    /// Ends pauses, and attempts without an answer. Returns the workers that have to be closed.
+    pub(crate) fn follow_job_deadlines(
+        &mut self,
+        slot: SessionSlot,
+        steps: &mut u32,
+        effects: &mut Effects,
+    ) -> Vec<ConnectionId> {
+        let mut stuck = Vec::new();
+        while *steps > 0
+            && let Some(queue) = self.receivers.collectors.queue(slot)
+            && let Some((_, key)) =
+                queue.indexes.deadlines.first().copied().filter(|(at, _)| *at <= self.cluster.time)
+        {
+            *steps -= 1;
+            match queue.key_queues.get(&key).map(|key_queue| key_queue.stage) {
+                Some(Stage::Open(open)) if self.cluster.has_fix_for(Mutant::TimeoutWhileAnswering) => {
+                    stuck.extend(self.judge_clocks(slot, open.worker, steps, effects))
+                }
+                Some(Stage::Open(open)) => self.time_out((slot, key), open, None, effects),
+                _ => {
+                    _ = self.change_key_queue((slot, key), |key_queue| {
+                        key_queue.stage = Stage::Ready;
+                        key_queue.handling.denied.clear();
+                    })
+                }
+            }
+        }
+        stuck
+    }
+
+    /// Gives each job of a worker at least the deadline of the one before it, and ends the attempts that are late even so. Returns
+    /// its connection if that has to be closed.
+    fn judge_clocks(
+        &mut self,
+        slot: SessionSlot,
+        worker: SessionSlot,
+        steps: &mut u32,
+        effects: &mut Effects,
+    ) -> Option<ConnectionId> {
+        let (queue, session) =
+            self.receivers.collectors.queue(slot).zip(self.receivers.sessions.get(worker))?;
+        let (connection, mut is_stuck) = (self.cluster.live(session), false);
+        let mut jobs =
+            Vec::from_iter(queue.open_at(worker, ALL_IDS).filter(|(_, open)| open.deadline.is_some()));
+        jobs.sort_by_key(|(_, open)| session.outbound.sequence_of(open.packet_id));
+        let (current, mut deadline) = (self.current_job(worker), None);
+        for (key, open) in jobs {
+            *steps = steps.saturating_sub(1);
+            deadline = deadline.max(open.deadline);
+            if deadline <= Some(self.cluster.time) {
+                self.time_out((slot, key), open, current, effects);
+                is_stuck |= !self.can_have_begun(worker, open.packet_id, current)
+                    && self.is_at_ended_job(worker, (slot, key), current);
+            } else if deadline != open.deadline {
+                self.change_key_queue((slot, key), |key_queue| key_queue.set_deadline(deadline));
+            }
+        }
+        connection.filter(|_| is_stuck)
+    }
+
+    /// The worker keeps such a job in its window, and may still acknowledge it.
+    fn time_out(
+        &mut self,
+        name: KeyQueueName,
+        open: OpenJob,
+        current: Option<CurrentJob>,
+        effects: &mut Effects,
+    ) {
+        self.receivers.collectors.rosters.mark_stale(&[open.worker]);
+        if open.is_resumed {
+            return self.finish_in_doubt(name, open.worker, effects);
+        }
+        if self.cluster.has_fix_for(Mutant::LateAnswerIgnored)
+            && let Some(queue) = self.receivers.collectors.queue_mut(name.0)
+        {
+            let attempt = (open.worker, open.packet_id);
+            queue.unanswered.insert(attempt, None);
+            queue.change(name.1, |key_queue| key_queue.handling.late.push(attempt));
+        }
+        if self.can_have_begun(open.worker, open.packet_id, current) {
+            self.fail(name, JobFailure::Timeout, Retry::AfterPause, effects);
+        } else {
+            self.end_attempt(name, Stage::Ready, effects);
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! [`LinkNotes`]: what the runners of a link have to remember across a failover, such as the ids of Kafka's topics and the births of
+//! Sparkplug. A note is bytes under a key, and one row of the stored state.
+
+use alloc::collections::BTreeMap;
+use alloc::string::{String, ToString};
+use core::mem;
+
+use bytes::Bytes;
+
+use crate::values::digest::{DigestHasher, DigestKind};
+use crate::values::receiver::SessionSlot;
+use crate::values::timestamp::Timestamp;
+
+/// The key of the date at which a link was added, as a decimal number of milliseconds.
+pub const ADDED_NOTE: &str = "added";
+/// The key of the date at which a link got its current definition, in the same format.
+pub const DEFINED_NOTE: &str = "defined";
+
+/// The key of the cluster version in which a link was added. Links from before cluster version 6 lack it, and keep their defaults.
+pub const VERSION_NOTE: &str = "version";
+
+/// One note of a link. Whoever writes a kind of notes bounds them.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct LinkNote {
+    /// A new note replaces the one with the same key.
+    pub key: String,
+    /// An empty value removes the note.
+    pub value: Bytes,
+}
+
+/// Values by the session of their link and their key.
+pub(crate) type NoteTable = BTreeMap<(SessionSlot, String), Bytes>;
+
+/// The notes of all links.
+#[derive(Clone, Debug, Default)]
+pub struct LinkNotes {
+    all: NoteTable,
+    /// 0 without notes, so that older releases get the same digest.
+    digest: u64,
+    /// Changes since the last checkpoint.
+    changed: NoteTable,
+}
+
+impl LinkNotes {
+    /// The value of a note.
+    #[must_use]
+    pub fn get(&self, link: SessionSlot, key: &str) -> Option<&Bytes> {
+        self.all.get(&(link, key.into()))
+    }
+
+    /// The notes of a link whose keys have this prefix, in the order of the keys.
+    pub fn with_prefix(&self, link: SessionSlot, prefix: &str) -> impl Iterator<Item = LinkNote> {
+        self.all
+            .range((link, prefix.into())..)
+            .take_while(move |((slot, key), _)| *slot == link && key.starts_with(prefix))
+            .map(|((_, key), value)| LinkNote { key: key.clone(), value: value.clone() })
+    }
+
+    pub(crate) fn set(&mut self, link: SessionSlot, note: LinkNote) {
+        self.changed.insert((link, note.key.clone()), note.value.clone());
+        self.restore(link, note);
+    }
+
+    pub(crate) fn set_date(&mut self, link: SessionSlot, key: &str, date: Timestamp) {
+        self.set(link, LinkNote { key: key.into(), value: date.0.to_string().into() });
+    }
+
+    /// Restores a note from its row.
+    pub(crate) fn restore(&mut self, link: SessionSlot, LinkNote { key, value }: LinkNote) {
+        let key = (link, key);
+        self.digest ^= self.all.remove(&key).map_or(0, |old| element(&key, &old));
+        if !value.is_empty() {
+            self.digest ^= element(&key, &value);
+            self.all.insert(key, value);
+        }
+    }
+
+    pub(crate) fn remove_link(&mut self, link: SessionSlot) {
+        for note in alloc::vec::Vec::from_iter(self.with_prefix(link, "")) {
+            self.set(link, LinkNote { value: Bytes::new(), ..note });
+        }
+    }
+
+    pub(crate) fn all(&self) -> &NoteTable {
+        &self.all
+    }
+
+    /// Number of notes with unwritten changes.
+    pub(crate) fn changed(&self) -> usize {
+        self.changed.len()
+    }
+
+    /// The unwritten changes, which count as written from now on.
+    pub(crate) fn take_changed(&mut self) -> NoteTable {
+        mem::take(&mut self.changed)
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    pub(crate) fn recompute_digest(&self) -> u64 {
+        self.all.iter().fold(0, |digest, (key, value)| digest ^ element(key, value))
+    }
+}
+
+fn element((link, key): &(SessionSlot, String), value: &[u8]) -> u64 {
+    DigestHasher::new(DigestKind::LinkNote).word(link.0.into()).bytes(key.as_bytes()).bytes(value).finish()
+}

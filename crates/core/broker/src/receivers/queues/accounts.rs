@@ -1,0 +1,127 @@
+//! What becomes of each copy of a message that passes the log.
+//!
+//! ```text
+//!   matched ──► waits: queued, or sent and not confirmed ──► delivered: PUBACK or PUBREC came, or it was sent at QoS 0
+//!      └────────────┴──► undelivered, for one reason
+//! ```
+//! So `matched = delivered + waiting + undelivered` holds after every command. Each undelivered copy is counted for the cluster and for
+//! its receiver, and is an [`Effect`], from which the nodes write their logs.
+
+use alloc::boxed::Box;
+
+use crate::receivers::all::Receivers;
+use crate::receivers::queues::Queues;
+use crate::receivers::queues::link_drops::DropNote;
+use crate::stores::counts::Accounts;
+use crate::values::capability::Capability;
+use crate::values::effect::Effect;
+use crate::values::effect::effects::Effects;
+use crate::values::receiver::{QueueName, SessionSlot};
+use crate::values::undelivered::{Undelivered, UndeliveredCounts};
+
+impl Receivers {
+    /// The QoS 0 messages that an offline session has missed beyond its own counts.
+    pub(crate) fn missed_in_crowds(&self, slot: SessionSlot) -> u64 {
+        let before = self.sessions.get(slot).map_or(0, |session| session.missed_before);
+        self.subscriptions.crowds.missed_by(slot).saturating_sub(before)
+    }
+
+    /// The copies that are neither delivered nor counted as undelivered.
+    pub(crate) fn waiting(&self) -> u64 {
+        self.sessions.indexes().totals().waiting + self.groups.waiting().0 + self.collectors.jobs()
+    }
+}
+
+impl Queues<'_> {
+    /// Begins the accounts of a state that has none.
+    pub(crate) fn open_accounts(&mut self) {
+        self.counts.counters.accounts = Accounts { matched: self.receivers.waiting(), ..Accounts::default() };
+    }
+
+    fn accounts(&mut self) -> Option<&mut Accounts> {
+        self.cluster.has(Capability::Accounts).then_some(&mut self.counts.counters.accounts)
+    }
+
+    pub(crate) fn count_matched(&mut self, count: u64) {
+        if let Some(accounts) = self.accounts() {
+            accounts.matched += count;
+        }
+    }
+
+    pub(crate) fn count_delivered(&mut self, count: u64) {
+        if let Some(accounts) = self.accounts() {
+            accounts.delivered += count;
+        }
+    }
+
+    /// A message was acknowledged to a publisher that may not publish it. It counts as one copy, of no receiver.
+    pub(crate) fn count_publisher_denied(&mut self) {
+        self.counts.counters.newer.publishes_denied += 1;
+        if let Some(accounts) = self.accounts() {
+            accounts.matched += 1;
+            accounts.undelivered.add(Undelivered::PublisherDenied, 1);
+        }
+    }
+
+    /// A receiver will never get so many copies.
+    pub(crate) fn count_undelivered(
+        &mut self,
+        receiver: QueueName,
+        reason: Undelivered,
+        count: u64,
+        effects: &mut Effects,
+    ) {
+        let Some(accounts) = self.accounts().filter(|_| count > 0) else { return };
+        accounts.undelivered.add(reason, count);
+        self.count_for_receiver(receiver, reason, count, effects);
+    }
+
+    /// A session's client has left or returned, or the session has ended. What its crowds have missed meanwhile becomes its own count.
+    pub(crate) fn follow_presence(&mut self, slot: SessionSlot, effects: &mut Effects) {
+        let Some(session) = self.receivers.sessions.get(slot) else { return };
+        let (missed, before) = (self.receivers.missed_in_crowds(slot), session.missed_before);
+        self.receivers.subscriptions.set_offline(slot, session.is_offline());
+        let now = self.receivers.subscriptions.crowds.missed_by(slot);
+        if now != before {
+            self.receivers.sessions.change(slot, |session| session.missed_before = now);
+        }
+        if missed > 0 {
+            self.count_for_receiver(QueueName::Session(slot), Undelivered::AwayAtQos0, missed, effects);
+        }
+    }
+
+    fn count_for_receiver(
+        &mut self,
+        receiver: QueueName,
+        reason: Undelivered,
+        count: u64,
+        effects: &mut Effects,
+    ) {
+        let add =
+            |counts: &mut Option<Box<UndeliveredCounts>>| counts.get_or_insert_default().add(reason, count);
+        let receiver = match receiver {
+            QueueName::Session(slot) => self.receivers.sessions.change(slot, |session| {
+                add(&mut session.undelivered);
+                session.receiver()
+            }),
+            QueueName::Group(id) => self.receivers.groups.change(id, |group| {
+                add(&mut group.undelivered);
+                group.receiver()
+            }),
+        };
+        if let Some(receiver) = receiver {
+            effects.push(Effect::Undelivered { receiver, reason, count });
+        }
+    }
+
+    /// Records that `count` copies have expired before they were sent.
+    pub(crate) fn count_expired(&mut self, receiver: QueueName, count: u64, effects: &mut Effects) {
+        self.counts.counters.expired += count;
+        // The queue of a session that has ended was counted then.
+        let has_ended = |slot| self.receivers.sessions.get(slot).is_none_or(|session| session.ending);
+        if count > 0 && !matches!(receiver, QueueName::Session(slot) if has_ended(slot)) {
+            self.note_drop(receiver, DropNote::Oldest);
+            self.count_undelivered(receiver, Undelivered::Expired, count, effects);
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Messages whose Message Expiry Interval has passed are removed from queues, from the retained messages, and from all limits and counts.
+//!
+//! An index finds them anywhere in a queue. A bounded number is removed at the end of each entry, in the order in which they expired.
+//! Before a queue is found full, its expired messages are removed. Expiry acts only before the first send: messages in flight stay.
+//! On disk a message is removed with its run, or when it is read.
+
+use quartet_packet::Topic;
+
+use crate::receivers::all::Receivers;
+use crate::receivers::queues::Queues;
+use crate::stores::cluster::ClusterState;
+use crate::values::backlog::Backlog;
+use crate::values::capability::Capability;
+use crate::values::effect::effects::Effects;
+use crate::values::effect::{Effect, RouteChange};
+use crate::values::limit::Limit;
+use crate::values::message::MessageHandle;
+use crate::values::receiver::{GroupId, QueueName, SessionSlot};
+use crate::values::timestamp::Timestamp;
+
+impl Receivers {
+    /// When the next queued message expires, if the cluster version in force removes it.
+    pub(crate) fn next_expiry(&self, cluster: &ClusterState) -> Option<Timestamp> {
+        let first = self.sessions.first_expiry().map(|(at, _)| at);
+        let first = first.into_iter().chain(self.groups.first_expiry().map(|(at, _)| at)).min();
+        first.filter(|_| cluster.has(Capability::EarlyExpiry))
+    }
+}
+
+impl Queues<'_> {
+    /// Removes expired messages from queues, one unit of the budget each.
+    pub(crate) fn expire_queued(&mut self, budget: &mut u32, effects: &mut Effects) {
+        while *budget > 0 && self.expire_next(effects) {
+            *budget -= 1;
+        }
+    }
+
+    /// Removes the queued message that expired first; false if none has expired.
+    pub(crate) fn expire_next(&mut self, effects: &mut Effects) -> bool {
+        if self.receivers.next_expiry(self.cluster).is_none_or(|at| at > self.cluster.time) {
+            return false;
+        }
+        match (self.receivers.sessions.first_expiry(), self.receivers.groups.first_expiry()) {
+            (Some((at, slot)), of_groups) if of_groups.is_none_or(|(other, _)| at <= other) => {
+                self.expire_of_session(slot, effects)
+            }
+            (_, Some((_, id))) => self.expire_of_group(id, effects),
+            (_, None) => false,
+        }
+    }
+
+    /// Removes the message of a session's queue that expired first; false if none has expired.
+    pub(crate) fn expire_of_session(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
+        if !self.cluster.has(Capability::EarlyExpiry) {
+            return false;
+        }
+        if self.receivers.sessions.backlog_has_expired(slot, self.cluster.time) {
+            return self.expire_run(QueueName::Session(slot), effects);
+        }
+        let holds_qos0 = |queues: &Self| {
+            let session = queues.receivers.sessions.get(slot);
+            session.is_some_and(|session| session.connection.is_some() && session.outbound.holds_qos0())
+        };
+        let held_qos0 = holds_qos0(self);
+        let expired = self.receivers.sessions.expire(slot, self.cluster.time);
+        if held_qos0 && !holds_qos0(self) {
+            effects.push(Effect::Route(RouteChange::Drained { session: slot }));
+        }
+        self.forget(QueueName::Session(slot), expired, effects)
+    }
+
+    /// Removes the message of a group that expired first; false if none has expired.
+    pub(crate) fn expire_of_group(&mut self, id: GroupId, effects: &mut Effects) -> bool {
+        if !self.cluster.has(Capability::EarlyExpiry) {
+            return false;
+        }
+        if self.receivers.groups.backlog_has_expired(id, self.cluster.time) {
+            return self.expire_run(QueueName::Group(id), effects);
+        }
+        let expired = self.receivers.groups.expire(id, self.cluster.time);
+        self.forget(QueueName::Group(id), expired, effects)
+    }
+
+    /// The limit that keeps a message from being retained, after expired ones were removed.
+    pub(crate) fn retained_limit(
+        &mut self,
+        topic: &Topic,
+        size: u32,
+        user: u64,
+        effects: &mut Effects,
+    ) -> Option<Limit> {
+        let limit = self.store.retained.limit(topic, size, user, &self.cluster.settings)?;
+        if !self.cluster.has(Capability::EarlyExpiry) {
+            return Some(limit);
+        }
+        // One expired message makes room for one of its size. A larger one may use this entry's spare work to remove more.
+        let mut budget = self.counts.spare.max(1);
+        self.expire_retained(&mut budget, effects);
+        self.counts.spare = self.counts.spare.min(budget);
+        self.store.retained.limit(topic, size, user, &self.cluster.settings)
+    }
+
+    /// Drops the run of a backlog that expired first.
+    fn expire_run(&mut self, queue: QueueName, effects: &mut Effects) -> bool {
+        let expire = |queues: &mut Self, _: &mut Effects| {
+            queues.drop_from_backlog(queue, |queue| queue.change_backlog(Backlog::expire))
+        };
+        let count = self.shorten(queue, effects, expire);
+        self.count_expired(queue, count, effects);
+        count > 0
+    }
+
+    fn forget(&mut self, queue: QueueName, expired: Option<MessageHandle>, effects: &mut Effects) -> bool {
+        let Some(handle) = expired else {
+            return false;
+        };
+        self.count_expired(queue, 1, effects);
+        self.store.messages.release(handle, effects);
+        true
+    }
+
+    pub(crate) fn expire_retained(&mut self, budget: &mut u32, effects: &mut Effects) {
+        while *budget > 0
+            && let Some(handle) = self.store.retained.expire(self.cluster.time)
+        {
+            *budget -= 1;
+            self.counts.counters.retained_expired += 1;
+            self.store.messages.release(handle, effects);
+        }
+    }
+}
+
+impl ClusterState {
+    /// Whether a message that has to wait has expired already.
+    pub(crate) fn expires_at_once(&self, expires_at: Option<Timestamp>) -> bool {
+        Capability::EarlyExpiry.is_in(self.cluster_version) && expires_at.is_some_and(|at| at <= self.time)
+    }
+}

@@ -1,0 +1,60 @@
+//! Releases the messages and subscriptions of sessions that have ended, in bounded steps.
+
+use crate::receivers::queues::Queues;
+use crate::receivers::session::outbound::acknowledgements::Released;
+use crate::values::effect::effects::Effects;
+use crate::values::effect::{Effect, RouteChange};
+use crate::values::faults::FaultKind;
+use crate::values::receiver::{QueueName, SessionSlot};
+use crate::values::undelivered::Undelivered;
+
+impl Queues<'_> {
+    pub(crate) fn release_ended(&mut self, budget: &mut u32, effects: &mut Effects) {
+        while let Some(slot) = self.receivers.sessions.indexes().first_ending() {
+            if *budget == 0 {
+                return;
+            }
+            self.release_content(slot, budget, effects);
+        }
+    }
+
+    /// Releases the content of an ended session, one unit of the budget each, and frees its slot at the end.
+    pub(crate) fn release_content(&mut self, slot: SessionSlot, budget: &mut u32, effects: &mut Effects) {
+        let (groups, messages, subscriptions) =
+            (&mut self.receivers.groups, &mut self.store.messages, &mut self.receivers.subscriptions);
+        let (faults, mut without_group) = (&mut self.counts.faults, 0);
+        let released = self.receivers.sessions.change(slot, |session| {
+            while *budget > 0 && !session.is_released() {
+                *budget -= 1;
+                // An ended session is no consumer of a group any more, so the index of consumers does not change.
+                if let Some(filter) = session.filters.first().cloned() {
+                    session.filters.remove(filter.as_bytes());
+                    faults.require(subscriptions.remove(&filter, slot), FaultKind::Subscription);
+                    let session = slot;
+                    effects.push(Effect::Route(RouteChange::Unsubscribed { session, filter }));
+                    continue;
+                }
+                match session.outbound.release_next() {
+                    Some(Released::Message(handle)) => messages.release(handle, effects),
+                    Some(Released::Back(id, delivery)) => {
+                        without_group += u64::from(!groups.give_back(id, delivery, messages, effects))
+                    }
+                    Some(Released::Nothing) | None => {}
+                }
+            }
+            session.is_released()
+        });
+        self.count_undelivered(QueueName::Session(slot), Undelivered::NoMember, without_group, effects);
+        if released == Some(true) {
+            self.receivers.sessions.remove(slot);
+            self.receivers.full_queues.forget(QueueName::Session(slot));
+        }
+    }
+
+    /// Releases the content of an ended session with this entry's spare work.
+    pub(crate) fn release_session(&mut self, slot: SessionSlot, effects: &mut Effects) {
+        let mut spare = self.counts.spare;
+        self.release_content(slot, &mut spare, effects);
+        self.counts.spare = spare;
+    }
+}

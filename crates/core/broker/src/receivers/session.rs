@@ -1,0 +1,349 @@
+//! A session: everything that MQTT calls Session State (section 4.1), and its current owner.
+//!
+//! ```text
+//!                   CONNECT                    connection or its boot ends
+//!   (none) ───────────────────► attached ◄──────────────────────────────────► detached, until expires_at
+//!                                  │                     CONNECT                      │
+//!                                  │ Clean Start by a new connection,                 │ it expires, or
+//!                                  │ or end of a connection with expiry 0,            │ Clean Start, or
+//!                                  │ or an operator                                   │ an operator
+//!                                  └───────────────► ending ◄─────────────────────────┘
+//!                                   content released in bounded steps, no longer matched or found
+//! ```
+
+pub(crate) mod cursors;
+pub(crate) mod deduplication;
+pub(crate) mod filters;
+pub(crate) mod inbound;
+pub(crate) mod inflight;
+pub(crate) mod outbound;
+pub(crate) mod pulls;
+pub(crate) mod pump_context;
+pub(crate) mod replays;
+pub(crate) mod will;
+
+use alloc::boxed::Box;
+use alloc::sync::Arc;
+use core::num::NonZeroU32;
+
+use quartet_packet::{PacketId, TopicFilter, Utf8String, Version};
+
+use crate::receivers::link::Link;
+use crate::receivers::reading::Reading;
+use crate::receivers::session::filters::Filters;
+use crate::receivers::session::inbound::Inbound;
+use crate::receivers::session::outbound::Outbound;
+use crate::receivers::session::will::SessionWill;
+use crate::stores::acl::ClientIdentity;
+use crate::stores::acl::client_rights::ClientRights;
+use crate::stores::acl::grants::Grants;
+use crate::stores::acl::stored_rights::{StoredRights, subject_of};
+use crate::stores::cluster::ClusterState;
+use crate::stores::registry::admission::Login;
+use crate::stores::user_usage::{ANONYMOUS, in_tenant, user};
+use crate::values::cluster_version::NEWEST_CLUSTER_VERSION;
+use crate::values::collections::lazy_box::LazyBox;
+use crate::values::connection_id::ConnectionId;
+use crate::values::digest::{DigestHasher, DigestKind, length};
+use crate::values::message::PublishedBy;
+use crate::values::principal::Principal;
+use crate::values::receiver::{Receiver, ReceiverKind, link_name};
+use crate::values::tenant::TenantId;
+use crate::values::timestamp::{LogIndex, Timestamp};
+use crate::values::undelivered::{UndeliveredCounts, mix_counts};
+
+/// The `last_connect` of an imported session whose user is not known. No entry with commands has this index.
+pub(crate) const UNCLAIMED: LogIndex = LogIndex(0);
+
+/// One client's session.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Session {
+    pub(crate) client_id: Utf8String,
+    pub(crate) principal: Principal,
+    pub(crate) version: Version,
+    /// The owner. Its boot may have ended already, until left-over work detaches the session.
+    pub(crate) connection: Option<ConnectionId>,
+    /// The entry that applied the last CONNECT of this client id.
+    pub(crate) last_connect: LogIndex,
+    /// Session Expiry Interval in force, in seconds.
+    pub(crate) session_expiry: u32,
+    /// When the session expires; `None` while attached, or if it never expires.
+    pub(crate) expires_at: Option<Timestamp>,
+    /// When the session's client left, if publishers wait for full queues, or it has messages to give back to a group.
+    pub(crate) left_at: Option<Timestamp>,
+    /// The session is deleted, and its content is being released.
+    pub(crate) ending: bool,
+    /// The work budget of an entry ran out before its window was filled.
+    pub(crate) unpumped: bool,
+    /// Messages that were not queued because of its limits.
+    pub(crate) overflowed: u64,
+    /// Messages that the session will never get; most sessions have none.
+    pub(crate) undelivered: Option<Box<UndeliveredCounts>>,
+    /// While it is offline: how much of the counts of its crowds it has not missed (`subscriptions/crowds.rs`).
+    pub(crate) missed_before: u64,
+    /// The session's last connection takes no packet above this size in bytes.
+    maximum_packet_size: Option<NonZeroU32>,
+    /// How the session's last connection logged in. A tenant's stream or work queue has only its tenant here.
+    pub(crate) login: Login,
+    /// What the owner's token allows, if it lists topics.
+    pub(crate) grants: Option<Box<Grants>>,
+    /// Whether its last connection had grants. The next one may then be denied what waits for it.
+    pub(crate) had_grants: bool,
+    /// The first PUBLISH of the session's connection that waits for room in a queue.
+    pub(crate) deferred: Option<PacketId>,
+    pub(crate) inbound: LazyBox<Inbound>,
+    pub(crate) outbound: Outbound,
+    pub(crate) filters: Filters,
+    /// Published when the connection ends without DISCONNECT; most sessions have none.
+    pub(crate) will: Option<Box<SessionWill>>,
+    /// Present if a node serves the session itself.
+    pub(crate) link: Option<Box<Link>>,
+    /// What a session with a link is to operators. Derived from its client id.
+    linked: Option<Box<Receiver>>,
+    /// Hash of the principal, for the limits of one user ([`Users`](crate::stores::user_usage::Users)).
+    pub(crate) user: u64,
+    /// Hash of client id and principal.
+    identity: u64,
+}
+
+impl Session {
+    /// Whether a message of this size waits here beyond a connection, and can then be sent. The token of a later connection may deny it,
+    /// and the runner of a link may filter it out.
+    pub(crate) fn surely_keeps(&self, size: u32) -> bool {
+        self.session_expiry > 0 && !self.had_grants && !self.kind().has_runner() && self.surely_takes(size)
+    }
+
+    /// Whether a message of this size is clearly below the client's Maximum Packet Size.
+    fn surely_takes(&self, size: u32) -> bool {
+        self.maximum_packet_size().is_none_or(|most| most / 2 > size)
+    }
+
+    pub(crate) fn maximum_packet_size(&self) -> Option<u32> {
+        self.maximum_packet_size.map(NonZeroU32::get)
+    }
+
+    /// No packet has 0 bytes, so that size is none. It saves every session a word.
+    pub(crate) fn set_maximum_packet_size(&mut self, size: Option<u32>) {
+        self.maximum_packet_size = size.and_then(NonZeroU32::new);
+    }
+
+    /// An empty session. `seed` is the state's.
+    pub(crate) fn new(
+        seed: u64,
+        client_id: Utf8String,
+        principal: Principal,
+        version: Version,
+        window: u16,
+    ) -> Self {
+        let identity = identity(&client_id, &principal);
+        Self {
+            user: user(seed, principal.0.as_bytes()),
+            client_id,
+            principal,
+            version,
+            connection: None,
+            last_connect: LogIndex(0),
+            session_expiry: 0,
+            expires_at: None,
+            left_at: None,
+            ending: false,
+            unpumped: false,
+            overflowed: 0,
+            undelivered: None,
+            missed_before: 0,
+            maximum_packet_size: None,
+            login: Login::default(),
+            grants: None,
+            had_grants: false,
+            deferred: None,
+            inbound: LazyBox::default(),
+            outbound: Outbound::new(window),
+            filters: Filters::default(),
+            will: None,
+            link: None,
+            linked: None,
+            identity,
+        }
+    }
+
+    /// Frees the tables that are empty. A connected session keeps them, since its next message would need them again.
+    pub(crate) fn shrink(&mut self) {
+        self.inbound.shrink();
+        self.outbound.shrink();
+    }
+
+    pub(crate) fn kind(&self) -> ReceiverKind {
+        self.linked.as_ref().map_or(ReceiverKind::Client, |receiver| receiver.kind)
+    }
+
+    /// The session's client id, or the name that an operator has given it.
+    pub(crate) fn name(&self) -> &Utf8String {
+        self.linked.as_ref().map_or(&self.client_id, |receiver| &receiver.name)
+    }
+
+    pub(crate) fn receiver(&self) -> Receiver {
+        Receiver { kind: self.kind(), name: self.name().clone() }
+    }
+
+    pub(crate) fn client(&self) -> ClientIdentity<'_> {
+        let grants = self.grants.as_deref();
+        ClientIdentity {
+            principal: &self.principal,
+            client_id: &self.client_id,
+            kind: self.kind(),
+            grants,
+            tenant: self.login.tenant,
+        }
+    }
+
+    pub(crate) fn as_publisher(&self) -> Arc<PublishedBy> {
+        let (client_id, user) = (self.client_id.clone(), self.principal.0.clone());
+        Arc::new(PublishedBy { client_id, user, is_republished: false, saved_at: None })
+    }
+
+    /// Whether a client of this user may have it.
+    pub(crate) fn admits(&self, principal: &Principal) -> bool {
+        let is_unclaimed = self.last_connect == UNCLAIMED && self.user == ANONYMOUS;
+        self.kind().is_of_clients() && (self.principal == *principal || is_unclaimed)
+    }
+
+    /// Gives the session to a user that it [`admits`](Self::admits).
+    pub(crate) fn claim(&mut self, seed: u64, principal: &Principal) {
+        if self.principal != *principal {
+            self.principal = Principal(principal.0.detach());
+            self.user = in_tenant(user(seed, principal.0.as_bytes()), self.login.tenant);
+            self.identity = identity(&self.client_id, principal);
+        }
+    }
+
+    /// Gives a new session to a tenant, for good.
+    pub(crate) fn set_tenant(&mut self, tenant: Option<TenantId>) {
+        self.login.tenant = tenant;
+        self.user = in_tenant(self.user, tenant);
+    }
+
+    /// Makes this the session of a link.
+    pub(crate) fn set_link(&mut self, link: Box<Link>) {
+        self.link = Some(link);
+        self.linked =
+            Some(Box::new(Receiver::of_link(link_name(self.client_id.as_str()).unwrap_or_default())));
+        self.outbound.is_link = true;
+    }
+
+    /// Whether the session waits for its client.
+    pub(crate) fn is_offline(&self) -> bool {
+        self.connection.is_none() && !self.ending && self.link.is_none()
+    }
+
+    /// Whether the session has expired.
+    pub(crate) fn expired(&self, now: Timestamp) -> bool {
+        self.expires_at.is_some_and(|at| at <= now)
+    }
+
+    /// The session's part of what is open in the [`Accounts`](crate::stores::counts::Accounts). At its end all is counted that cannot go back to a group.
+    pub(crate) fn waiting(&self) -> u64 {
+        let held = self.outbound.held();
+        if self.ending { held.returnable } else { self.outbound.queue().len() + held.messages }
+    }
+
+    /// Since when the session's client is away with messages that other consumers of a group could have.
+    pub(crate) fn consumer_away_since(&self) -> Option<Timestamp> {
+        let is_away = self.connection.is_none() && !self.ending && self.outbound.held().returnable > 0;
+        // Without a time it left before cluster version 4.
+        is_away.then(|| self.left_at.unwrap_or(Timestamp(0)))
+    }
+
+    /// The window of the session's connection; 0 if nobody reads its queue.
+    pub(crate) fn reader_window(&self) -> u16 {
+        self.connection.map_or(0, |_| self.outbound.window())
+    }
+
+    /// Whether the session's reader will soon need items from disk.
+    pub(crate) fn needs_refill(&self) -> bool {
+        let queue = self.outbound.queue();
+        queue.needs_refill(2 * u64::from(self.reader_window())) || queue.is_pulled_dry()
+    }
+
+    /// The reading that will soon need messages of its stream, with its filter.
+    pub(crate) fn reading_to_refill(&self) -> Option<(&TopicFilter, &Reading)> {
+        self.outbound.due_reading().filter(|(_, reading)| reading.needs_refill(self.reader_window()))
+    }
+
+    /// Whether all the session's content is released.
+    pub(crate) fn is_released(&self) -> bool {
+        self.filters.len() == 0
+            && self.outbound.queue().is_empty()
+            && self.outbound.replays().is_empty()
+            && self.outbound.inflight().is_empty()
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        self.seal(self.identity, self.inbound.digest(), self.outbound.digest(), self.filters.digest())
+    }
+
+    pub(crate) fn recompute_digest(&self) -> u64 {
+        self.seal(
+            identity(&self.client_id, &self.principal),
+            self.inbound.recompute_digest(),
+            self.outbound.recompute_digest(),
+            self.filters.recompute_digest(),
+        )
+    }
+
+    fn seal(&self, identity: u64, inbound: u64, outbound: u64, filters: u64) -> u64 {
+        let mixer = DigestHasher::new(DigestKind::Session)
+            .word(identity)
+            .word(u64::from(self.version.level()))
+            .word(self.last_connect.0)
+            .word(u64::from(self.session_expiry))
+            .optional(self.expires_at.map(|at| at.0))
+            .flag(self.ending)
+            .flag(self.unpumped)
+            .word(self.overflowed)
+            .word(inbound)
+            .word(outbound)
+            .word(filters)
+            .word(length(self.filters.len()))
+            .optional(self.will.as_ref().map(|will| will.element()));
+        // Left out where they are empty, so that older releases get the same digest.
+        let mixer = self.left_at.iter().fold(mixer, |mixer, at| mixer.word(at.0));
+        let mixer = self.link.iter().fold(mixer, |mixer, link| mixer.word(link.element()));
+        let mixer = self.maximum_packet_size().into_iter().map(u64::from).fold(mixer, DigestHasher::word);
+        let mixer = self.deferred.iter().fold(mixer, |mixer, first| mixer.word(first.get().into()));
+        let mixer = self.login.mix(mix_counts(self.undelivered.as_deref(), mixer));
+        let mixer = self.grants.iter().fold(mixer, |mixer, grants| mixer.word(grants.digest));
+        let mixer = if self.missed_before > 0 { mixer.word(self.missed_before) } else { mixer };
+        let mixer = if self.had_grants { mixer.flag(true) } else { mixer };
+        let mixer = if self.outbound.resumed_handshakes > 0 {
+            mixer.word(self.outbound.resumed_handshakes.into())
+        } else {
+            mixer
+        };
+        match self.connection {
+            Some(ConnectionId { node, boot, serial }) => {
+                mixer.word(1).word(node.0).word(boot.0).word(serial).finish()
+            }
+            None => mixer.word(0).finish(),
+        }
+    }
+
+    /// The session's shared subscriptions that its grants do not cover. An earlier connection with another token has made them.
+    pub(crate) fn shares_not_granted(&self) -> Box<[TopicFilter]> {
+        let Some(grants) = &self.grants else { return Box::default() };
+        let subject = subject_of(&self.principal.0, &self.client_id, self.login.tenant);
+        let rights = ClientRights { list: &grants.list, subject, cluster_version: NEWEST_CLUSTER_VERSION };
+        let shares = self.filters.shared().map(|(filter, _)| filter);
+        shares.filter(|filter| !StoredRights(rights).share(filter).allowed).cloned().collect()
+    }
+}
+
+fn identity(client_id: &Utf8String, principal: &Principal) -> u64 {
+    DigestHasher::new(DigestKind::Identity).bytes(client_id.as_bytes()).bytes(principal.0.as_bytes()).finish()
+}
+
+impl ClusterState {
+    /// The session's connection, if its boot is alive. Only such a connection can receive packets.
+    pub(crate) fn live(&self, session: &Session) -> Option<ConnectionId> {
+        session.connection.filter(|connection| self.proposal_cursors.alive(connection.origin()))
+    }
+}

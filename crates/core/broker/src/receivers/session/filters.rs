@@ -1,0 +1,124 @@
+//! The subscriptions of one session, from which the matching trie is built.
+
+use core::ops::Bound::{Excluded, Included, Unbounded};
+
+use quartet_packet::TopicFilter;
+
+use crate::values::collections::small_map::SmallMap;
+use crate::values::digest::{DigestHasher, DigestKind, length};
+use crate::values::subscription::Subscription;
+
+/// Filters and their options. Copies share the map: a session may have a hundred thousand filters, and most changes do not concern them.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Filters {
+    by_filter: SmallMap<TopicFilter, Subscription>,
+    /// Number of shared filters.
+    shared: u32,
+    /// Bytes that the filters take, see [`cost`].
+    cost: u64,
+    digest: u64,
+}
+
+/// Bytes that one level of a filter takes in the matching trie: about one node.
+const LEVEL: u64 = 128;
+
+/// Bytes that a filter counts towards the session's limit.
+pub(crate) fn cost(filter: &TopicFilter) -> u64 {
+    let levels = filter.as_bytes().split(|byte| *byte == b'/').count();
+    length(filter.as_bytes().len()) + LEVEL * length(levels)
+}
+
+impl Filters {
+    pub(crate) fn insert(&mut self, filter: TopicFilter, subscription: Subscription) -> Option<Subscription> {
+        self.digest ^= element(&filter, &subscription);
+        let old = self.by_filter.get(&filter).copied();
+        match &old {
+            Some(old) => self.digest ^= element(&filter, old),
+            None => {
+                self.shared += u32::from(filter.is_shared());
+                self.cost += cost(&filter);
+            }
+        }
+        self.by_filter.insert(filter, subscription);
+        old
+    }
+
+    /// Removes a filter by its bytes ([MQTT-3.10.4-1]).
+    pub(crate) fn remove(&mut self, filter: &[u8]) -> Option<(TopicFilter, Subscription)> {
+        let (filter, old) = self.by_filter.remove_entry(filter)?;
+        self.digest ^= element(&filter, &old);
+        self.shared -= u32::from(filter.is_shared());
+        self.cost -= cost(&filter);
+        Some((filter, old))
+    }
+
+    pub(crate) fn first(&self) -> Option<&TopicFilter> {
+        self.by_filter.iter().next().map(|(filter, _)| filter)
+    }
+
+    pub(crate) fn get(&self, filter: &TopicFilter) -> Option<&Subscription> {
+        self.by_filter.get(filter)
+    }
+
+    pub(crate) fn contains(&self, filter: &TopicFilter) -> bool {
+        self.by_filter.get(filter).is_some()
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.by_filter.len()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&TopicFilter, &Subscription)> {
+        self.by_filter.iter()
+    }
+
+    /// The filters from `first` on, ordered by their bytes.
+    pub(crate) fn beginning_with(&self, first: &str) -> impl Iterator<Item = (&TopicFilter, &Subscription)> {
+        self.by_filter.range::<[u8]>((Included(first.as_bytes()), Unbounded))
+    }
+
+    /// Bytes that all filters count towards the session's limit.
+    pub(crate) fn cost(&self) -> u64 {
+        self.cost
+    }
+
+    /// Number of shared filters.
+    pub(crate) fn shared_len(&self) -> u32 {
+        self.shared
+    }
+
+    /// The shared filters.
+    pub(crate) fn shared(&self) -> impl Iterator<Item = (&TopicFilter, &Subscription)> {
+        // They are neighbours: the byte after `/` is `0`.
+        let bounds = (Included(b"$share/".as_slice()), Excluded(b"$share0".as_slice()));
+        let range = (self.shared > 0).then(|| self.by_filter.range::<[u8]>(bounds));
+        range.into_iter().flatten()
+    }
+
+    /// The filters under `$SYS`, for which nothing is queued while the session is away.
+    pub(crate) fn of_system(&self) -> impl Iterator<Item = (&TopicFilter, &Subscription)> {
+        let bounds = (Included(b"$SYS/".as_slice()), Excluded(b"$SYS0".as_slice()));
+        self.by_filter.range::<[u8]>(bounds)
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    pub(crate) fn recompute_digest(&self) -> u64 {
+        let elements = self.iter();
+        elements.fold(0, |digest, (filter, subscription)| digest ^ element(filter, subscription))
+    }
+}
+
+fn element(filter: &TopicFilter, subscription: &Subscription) -> u64 {
+    let options = &subscription.options;
+    DigestHasher::new(DigestKind::Subscription)
+        .bytes(filter.as_bytes())
+        .word(u64::from(options.qos.value()))
+        .flag(options.no_local)
+        .flag(options.retain_as_published)
+        .word(u64::from(options.retain_handling.value()))
+        .optional(subscription.identifier.map(|id| u64::from(id.get())))
+        .finish()
+}

@@ -1,0 +1,156 @@
+//! Whether a client counts its packet identifiers up, as far as its packets show.
+//!
+//! ```text
+//!                 first                      top
+//!   … 4 5 6      [ 7  8  9  10  11  12  13  14 ]      20 …
+//!                     └ free, known to be: `idle`     └ in use when 7 was chosen: `open`
+//! ```
+//! A *run* is a series of ascending identifiers, each chosen once. Neighbours may arrive in the wrong order. It ends with the first
+//! identifier that does not fit: one that was chosen before, a lower one, or one that was in use when the run began.
+//!
+//! Within a run an identifier that is known to be free stays free. A client that passes it and chooses a higher one counts, and uses the
+//! free one before it uses the higher one again.
+
+use quartet_packet::PacketId;
+
+use crate::values::digest::DigestHasher;
+
+/// Largest distance between neighbours, the number of bits of [`PacketIdRun::seen`]. Identifiers are missing if packets were lost with
+/// their connection, and late if a program sends from several threads. A random identifier of 65,535 is that close to another once in five
+/// hundred times, and a run needs three.
+const NEAR: u16 = 64;
+
+/// This many ascending identifiers are not chance, even with gaps: one series of eight in 40,320 ascends. A shorter run must have no gaps.
+const MANY: u32 = 8;
+
+/// The current run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PacketIdRun {
+    /// The run's first identifier.
+    pub first: PacketId,
+    /// The run's highest identifier.
+    pub top: PacketId,
+    /// The identifier that was chosen last.
+    pub last: PacketId,
+    /// Which of the 64 identifiers up to the highest were chosen; the lowest bit stands for the highest identifier.
+    pub seen: u64,
+    /// When the run began.
+    pub since: u64,
+    /// The lowest identifier above the first one that was in use then.
+    pub open: Option<PacketId>,
+    /// An identifier that the client knows to be free, and since when.
+    pub idle: Option<(PacketId, u64)>,
+}
+
+impl PacketIdRun {
+    pub(crate) fn new(packet_id: PacketId, since: u64, open: Option<PacketId>) -> Self {
+        let (first, top, last) = (packet_id, packet_id, packet_id);
+        Self { first, top, last, seen: 1, since, open, idle: None }
+    }
+
+    /// The client chooses an identifier. False if that ends the run.
+    pub(super) fn choose(&mut self, packet_id: PacketId) -> bool {
+        // A lower one does not rise.
+        let rise = packet_id.get().saturating_sub(self.top.get());
+        let fits = match rise {
+            0 => packet_id > self.first && self.was_chosen(packet_id) == Some(false),
+            _ => rise < NEAR && self.open.is_none_or(|open| packet_id < open),
+        };
+        if fits {
+            self.top = self.top.max(packet_id);
+            self.seen = (self.seen << rise) | self.bit(packet_id);
+            self.last = packet_id;
+        }
+        fits
+    }
+
+    /// Whether this may be the repetition of an earlier packet, rather than a new choice.
+    pub(super) fn may_repeat(&self, packet_id: PacketId) -> bool {
+        self.was_chosen(packet_id) == Some(true) && self.idle.is_none_or(|(idle, _)| idle != packet_id)
+    }
+
+    /// The client knows that this identifier, which it chose at `begun`, is free.
+    pub(super) fn know_free(&mut self, packet_id: PacketId, begun: u64, now: u64) {
+        if begun >= self.since && self.idle.is_none() {
+            self.idle = Some((packet_id, now));
+        }
+    }
+
+    /// Whether the client passed a free identifier when it chose this one at `begun`, and would use the free one first.
+    pub(super) fn has_passed(&self, packet_id: PacketId, begun: u64) -> bool {
+        let passed = |(idle, since)| idle < packet_id && since < begun;
+        packet_id <= self.last && self.idle.is_some_and(passed) && self.is_sure()
+    }
+
+    fn is_sure(&self) -> bool {
+        let has_gaps = self.seen & self.seen.wrapping_add(1) != 0;
+        !has_gaps || self.seen.count_ones() >= MANY
+    }
+
+    /// `None` if that was too long ago, or the identifier is above the run.
+    fn was_chosen(&self, packet_id: PacketId) -> Option<bool> {
+        let bit = self.bit(packet_id);
+        (bit != 0).then_some(self.seen & bit != 0)
+    }
+
+    /// 0 for an identifier above the highest, or too far below it.
+    fn bit(&self, packet_id: PacketId) -> u64 {
+        let below = self.top.get().checked_sub(packet_id.get());
+        below.and_then(|below| 1_u64.checked_shl(u32::from(below))).unwrap_or(0)
+    }
+
+    pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+        let word = |packet_id: PacketId| u64::from(packet_id.get());
+        let mixer = mixer.word(word(self.first)).word(word(self.top)).word(word(self.last));
+        let mixer = mixer.word(self.seen).word(self.since).optional(self.open.map(word));
+        let mixer = mixer.optional(self.idle.map(|(packet_id, _)| word(packet_id)));
+        mixer.word(self.idle.map_or(0, |(_, since)| since))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(packet_id: u16) -> PacketId {
+        PacketId::new(packet_id).expect("not 0")
+    }
+
+    /// The run after these choices; `None` if one of them ended it.
+    fn run(open: Option<u16>, choices: &[u16]) -> Option<PacketIdRun> {
+        let mut counting = PacketIdRun::new(id(choices[0]), 1, open.map(id));
+        choices[1..].iter().all(|choice| counting.choose(id(*choice))).then_some(counting)
+    }
+
+    #[test]
+    fn a_run_goes_up_and_has_each_identifier_once() {
+        for goes_on in [&[7, 8, 9][..], &[7, 9, 8], &[7, 8, 12, 10, 11, 13], &[7, 70, 100, 160, 101]] {
+            assert!(run(None, goes_on).is_some(), "{goes_on:?}");
+        }
+        for ends in [&[7, 7][..], &[7, 6], &[7, 8, 9, 8], &[7, 9, 8, 8], &[7, 71], &[7, 70, 100, 160, 90]] {
+            assert!(run(None, ends).is_none(), "{ends:?}");
+        }
+        assert!(run(Some(9), &[7, 8]).is_some());
+        assert!(run(Some(9), &[7, 8, 9]).is_none(), "in use when it began");
+        assert!(run(Some(9), &[7, 8, 10]).is_none());
+    }
+
+    #[test]
+    fn only_later_choices_above_a_free_identifier_count() {
+        let mut counting = run(None, &[7, 8, 9]).expect("it rises");
+        assert!(!counting.has_passed(id(9), 5), "none is known to be free");
+        counting.know_free(id(8), 4, 10);
+        counting.know_free(id(7), 3, 11);
+        assert_eq!(counting.idle, Some((id(8), 10)), "the first stays");
+        assert!(!counting.has_passed(id(9), 5), "it was chosen before");
+        assert!(counting.choose(id(10)) && counting.has_passed(id(10), 12));
+        assert!(counting.choose(id(12)) && !counting.has_passed(id(12), 12), "few, and one was left out");
+        assert!(counting.choose(id(13)) && counting.choose(id(11)) && counting.has_passed(id(11), 13));
+        assert!(!counting.has_passed(id(13), 13), "it may be the next again");
+        assert!(counting.may_repeat(id(9)) && counting.may_repeat(id(12)));
+        assert!(!counting.may_repeat(id(8)) && !counting.may_repeat(id(14)), "free, and never chosen");
+        let mut later = PacketIdRun::new(id(7), 20, None);
+        later.know_free(id(3), 19, 21);
+        assert_eq!(later.idle, None, "chosen before the run");
+    }
+}

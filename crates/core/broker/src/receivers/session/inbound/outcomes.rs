@@ -1,0 +1,68 @@
+//! [`Outcomes`]: whether the last QoS 2 message under an identifier was accepted, after its handshake has ended.
+//!
+//! paho sends PUBREL also after a PUBREC that refuses, and tells its program only the code of PUBCOMP. So that code has to differ for an
+//! accepted message whose first PUBCOMP was lost.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+
+use quartet_packet::PacketId;
+
+use crate::values::digest::{DigestHasher, DigestKind};
+
+/// A bit for each identifier would cost every publisher 8 KiB. Refusals are rare, so only they are exact. An identifier that lies between
+/// accepted ones and was never used counts as accepted; no client sends a PUBREL for it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Outcomes {
+    /// The lowest and the highest identifier of an accepted message.
+    pub accepted: Option<(PacketId, PacketId)>,
+    /// The identifiers whose last message was refused: a word of bits for each 64 of them, unless it is 0.
+    /// Boxed, since few sessions have any.
+    pub refused: Option<Box<BTreeMap<u16, u64>>>,
+}
+
+impl Outcomes {
+    pub(super) const NONE: Self = Self { accepted: None, refused: None };
+
+    pub(crate) fn accept(&mut self, packet_id: PacketId) {
+        let (lowest, highest) = self.accepted.unwrap_or((packet_id, packet_id));
+        self.accepted = Some((lowest.min(packet_id), highest.max(packet_id)));
+        let (word, bit) = place(packet_id);
+        let Some(refused) = &mut self.refused else { return };
+        if let Some(bits) = refused.remove(&word).map(|bits| bits & !bit).filter(|bits| *bits != 0) {
+            refused.insert(word, bits);
+        }
+        self.refused.take_if(|refused| refused.is_empty());
+    }
+
+    /// The words of `refused`, each with its number.
+    pub fn refused_words(&self) -> impl Iterator<Item = (&u16, &u64)> {
+        self.refused.iter().flat_map(|refused| refused.iter())
+    }
+
+    pub(crate) fn refuse(&mut self, packet_id: PacketId) {
+        let (word, bit) = place(packet_id);
+        *self.refused.get_or_insert_default().entry(word).or_default() |= bit;
+    }
+
+    pub(crate) fn is_accepted(&self, packet_id: PacketId) -> bool {
+        let (word, bit) = place(packet_id);
+        self.accepted.is_some_and(|(lowest, highest)| (lowest..=highest).contains(&packet_id))
+            && self.refused.as_ref().and_then(|refused| refused.get(&word)).is_none_or(|bits| bits & bit == 0)
+    }
+
+    /// 0 while it is empty, so that older releases get the same digest.
+    pub(super) fn element(&self) -> u64 {
+        if *self == Self::NONE {
+            return 0;
+        }
+        let accepted =
+            self.accepted.iter().flat_map(|(lowest, highest)| [lowest.get().into(), highest.get().into()]);
+        let refused = self.refused_words().flat_map(|(word, bits)| [u64::from(*word), *bits]);
+        accepted.chain(refused).fold(DigestHasher::new(DigestKind::Unreleased), DigestHasher::word).finish()
+    }
+}
+
+fn place(packet_id: PacketId) -> (u16, u64) {
+    (packet_id.get() / 64, 1 << (packet_id.get() % 64))
+}

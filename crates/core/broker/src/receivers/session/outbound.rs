@@ -1,0 +1,597 @@
+//! The sending side of QoS 1 and 2: a queue, and the window of messages in flight.
+//!
+//! ```text
+//!               free place in the window: choose an identifier, first send
+//!   queue ──────────────────────┬──────────────────────────────────────┐
+//!     │ expired: dropped        ▼ QoS 1                                ▼ QoS 2
+//!     ▼                   AwaitingPubAck                         AwaitingPubRec ── PUBREC ≥ 0x80 ──► done
+//!    gone                       │ PUBACK                               │ PUBREC: PUBREL leaves
+//!                               ▼                                      ▼
+//!                              done                              AwaitingPubComp ◄─┐ PUBREC again: PUBREL again
+//!                                                                      │        └──┘
+//!                                                                      ▼ PUBCOMP
+//!                                                                     done
+//!   from any of the three: Discard (the front end could not deliver it), Withheld (the ACL denies it) ──► done
+//! ```
+//!
+//! Done frees the identifier and its place, and the next message is sent. An acknowledgement of the wrong type never counts. Identifiers
+//! are chosen here, inside `apply`, from 1 to 65,535 and again from 1, without those in use.
+//!
+//! After a reconnect unfinished messages are sent again: PUBLISH with DUP, the same identifier and the original order, and every PUBREL at
+//! once, which no window may delay ([MQTT-4.9.0-3]). If the new window is too small for all, the rest is *owed*: it follows as places
+//! become free, before any new message.
+//!
+//! `places.rs` says when the window has a free place.
+//!
+//! QoS 0 messages are queued only if the client is away, or behind others that were. They need no place in the window. At the front of the
+//! queue they are sent in batches (`qos0_batch.rs`) and removed.
+//!
+//! A free place goes to the message that has waited longest, in the session's own queue or in one of its groups ([`Pulls`]). Replays of
+//! retained messages have places between the items of the queue (`replays.rs`); `replaying.rs` continues them.
+
+pub(crate) mod acknowledgements;
+pub(crate) mod freeing;
+mod inherited;
+mod past;
+mod qos0_batch;
+mod replaying;
+pub(crate) mod window;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+use core::num::NonZeroU16;
+
+use quartet_packet::{PacketId, QoS, ReasonCode, TopicFilter};
+
+use crate::receivers::groups::group::GroupSource;
+use crate::receivers::link::{LINK_WINDOW_BYTES, SEARCH_WINDOW, SEARCH_WINDOW_BYTES};
+use crate::receivers::queue::{ExpiryChange, Queue, QueueItem};
+use crate::receivers::session::cursors::Cursors;
+use crate::receivers::session::inflight::{HeldMessages, Inflight, InflightMessage};
+use crate::receivers::session::outbound::freeing::FreeingAnswers;
+use crate::receivers::session::outbound::qos0_batch::Qos0Batch;
+use crate::receivers::session::outbound::replaying::ReplayPause;
+use crate::receivers::session::outbound::window::{Places, WindowTerms};
+use crate::receivers::session::pulls::{PullOutcome, Pulls};
+use crate::receivers::session::pump_context::{PumpContext, Subscriber};
+use crate::receivers::session::replays::{Replay, Replays};
+use crate::values::backlog::Backlog;
+use crate::values::collections::lazy_box::{Empty, LazyBox};
+use crate::values::collections::paged_map::PagedMap;
+use crate::values::connection_id::ConnectionId;
+use crate::values::delivery::{Delivery, LinkDelivery};
+use crate::values::digest::{DigestHasher, DigestKind};
+use crate::values::effect::effects::Effects;
+use crate::values::effect::{ServerPacket, send};
+use crate::values::faults::{FaultKind, Faults};
+use crate::values::timestamp::Timestamp;
+
+/// The sending half of a session.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Outbound {
+    /// Most unacknowledged messages towards the current connection.
+    window: u16,
+    pub(crate) places: Places,
+    /// QoS 2 handshakes that have ended on a later connection than their PUBREC came on.
+    pub(crate) resumed_handshakes: u32,
+    /// The identifier to try next.
+    next_packet_id: PacketId,
+    /// How many identifiers the client may hold from before a fork (`freeing.rs`).
+    unfreed: u16,
+    pub(crate) freeing_answers: FreeingAnswers,
+    next_sequence: u64,
+    queue: Queue,
+    replays: LazyBox<Replays>,
+    pub(crate) cursors: Cursors,
+    sent: LazyBox<SentMessages>,
+    /// Whether the session sends to the runner of a link.
+    pub(super) is_link: bool,
+    /// Faults since the last change of the session; `Sessions` collects them.
+    pub(crate) faults: Faults,
+}
+
+/// The messages whose handshakes are open.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct SentMessages {
+    inflight: PagedMap<PacketId, InflightMessage>,
+    /// Messages that wait to be sent again, in the original order; derived from `inflight`.
+    owed: BTreeMap<u64, PacketId>,
+    /// Derived from `inflight`.
+    held: HeldMessages,
+    /// The identifiers whose messages wait until the client has freed them.
+    freeing: LazyBox<BTreeSet<PacketId>>,
+    digest: u64,
+}
+
+impl Empty for SentMessages {
+    const EMPTY: &'static Self = &Self {
+        inflight: PagedMap::EMPTY,
+        owed: BTreeMap::new(),
+        held: HeldMessages::NONE,
+        freeing: LazyBox::UNUSED,
+        digest: 0,
+    };
+}
+
+impl Outbound {
+    pub(crate) fn new(window: u16) -> Self {
+        Self {
+            window,
+            places: Places::default(),
+            resumed_handshakes: 0,
+            next_packet_id: PacketId::MIN,
+            unfreed: 0,
+            freeing_answers: Default::default(),
+            next_sequence: 0,
+            queue: Queue::default(),
+            replays: LazyBox::default(),
+            cursors: Cursors::default(),
+            sent: LazyBox::default(),
+            is_link: false,
+            faults: Faults::default(),
+        }
+    }
+
+    pub(crate) fn restored(
+        window: u16,
+        next_packet_id: PacketId,
+        next_sequence: u64,
+        queue: Queue,
+        replays: Replays,
+        inflight: impl IntoIterator<Item = (PacketId, InflightMessage)>,
+    ) -> Self {
+        let mut outbound =
+            Self { next_packet_id, next_sequence, queue, replays: replays.into(), ..Self::new(window) };
+        for (packet_id, message) in inflight {
+            outbound.put(packet_id, message);
+        }
+        outbound
+    }
+
+    pub(super) fn shrink(&mut self) {
+        self.queue.shrink();
+        self.replays.shrink();
+        self.sent.shrink();
+    }
+
+    /// Sends the message if there is a free place and nothing waits; otherwise queues it. QoS 0 messages are always queued here.
+    pub(crate) fn deliver(
+        &mut self,
+        delivery: Delivery,
+        to: Option<ConnectionId>,
+        now: Timestamp,
+        effects: &mut Effects,
+    ) {
+        match to {
+            Some(to) if delivery.qos > QoS::AtMostOnce && self.sends_at_once() => {
+                self.begin(delivery, None, to, now, effects)
+            }
+            Some(_) | None => self.queue.push(self.next_place(), QueueItem::Message(delivery)),
+        }
+    }
+
+    /// The place of the next item: after the queue and all replays.
+    pub(crate) fn next_place(&self) -> u64 {
+        self.queue
+            .backlog()
+            .map_or(self.queue.places().end, |backlog| backlog.end)
+            .max(self.replays.last_place())
+    }
+
+    /// Whether the first replay is due: no queued item is before it.
+    pub(crate) fn replay_is_due(&self) -> bool {
+        self.replays.is_due(self.reached())
+    }
+
+    /// All items before this place have left the queue.
+    pub(crate) fn reached(&self) -> u64 {
+        self.queue.first_place().unwrap_or(u64::MAX)
+    }
+
+    /// Removes an expired message from the queue.
+    pub(crate) fn expire(&mut self, place: u64) -> Option<QueueItem> {
+        self.queue.remove(place)
+    }
+
+    /// See [`Queue::take_expiries`].
+    pub(crate) fn take_expiries(&mut self) -> Vec<ExpiryChange<u64>> {
+        self.queue.take_expiries()
+    }
+
+    /// The number of PUBRELs that a new connection gets at once.
+    pub(crate) fn releases(&self) -> u32 {
+        let received =
+            self.sent.inflight.values().filter(|message| message.step == Inflight::AwaitingPubComp);
+        received.fold(0, |count, _| count + 1)
+    }
+
+    /// Sends unfinished messages again on a new connection, as far as its window allows. The previous one must be detached.
+    pub(crate) fn resume(
+        &mut self,
+        terms: WindowTerms,
+        to: ConnectionId,
+        now: Timestamp,
+        effects: &mut Effects,
+    ) {
+        let mut order: Vec<(u64, PacketId)> = Vec::with_capacity(self.sent.inflight.len());
+        let mut released = 0_u64;
+        for (packet_id, message) in self.sent.inflight.iter() {
+            order.push((message.sequence, *packet_id));
+            released += u64::from(message.step == Inflight::AwaitingPubComp);
+        }
+        order.sort_unstable();
+        (self.window, self.places) = (terms.window, Places::new(terms, released));
+        // The window may be smaller than before. PUBRELs do not wait for it.
+        let mut places =
+            (u64::from(terms.window) + u64::from(self.places.for_resumed)).saturating_sub(released);
+        let mut at_qos2 = self.places.at_qos2.map_or(u16::MAX, NonZeroU16::get);
+        for (_, packet_id) in order {
+            let taken = self.take(packet_id);
+            let Some(mut message) = self.faults.expect(taken, FaultKind::Identifier) else {
+                continue;
+            };
+            match &message.step {
+                Inflight::AwaitingPubComp => {
+                    message.is_resumed = terms.notes_resumed;
+                    effects.push(send(to, ServerPacket::PubRel(packet_id, ReasonCode::Success)));
+                }
+                Inflight::AwaitingPubAck(delivery) | Inflight::AwaitingPubRec(delivery) => {
+                    if places > 0 && at_qos2 > 0 {
+                        places -= 1;
+                        at_qos2 -= u16::from(delivery.qos == QoS::ExactlyOnce);
+                        effects.send(to, || self.publish(packet_id, message.sequence, delivery, true, now));
+                    } else {
+                        message.owed = true;
+                    }
+                }
+            }
+            self.put(packet_id, message);
+        }
+    }
+
+    /// The connection has ended. The next one decides again which messages are owed.
+    pub(crate) fn detach(&mut self) {
+        while let Some((_, packet_id)) = self.sent.owed.first_key_value() {
+            let packet_id = *packet_id;
+            let Some(message) = self.take(packet_id) else {
+                self.faults.count(FaultKind::Identifier);
+                self.sent.owed.pop_first();
+                continue;
+            };
+            self.put(packet_id, InflightMessage { owed: false, ..message });
+        }
+        self.replays.set_writing(false);
+        self.places = Places::default();
+        self.freeing_answers.probe = None;
+    }
+
+    /// Adds a replay for a filter after the queued items, in place of its earlier one. It shows retained messages with numbers below
+    /// `below`.
+    pub(crate) fn replay(&mut self, filter: TopicFilter, below: u64) {
+        let place = self.next_place();
+        self.replays.put(filter, Replay { place, below, from: Vec::new(), reading: None }, &mut self.faults);
+    }
+
+    /// Removes the replay of an unsubscribed filter; false if there was none.
+    pub(crate) fn end_replay(&mut self, filter: &TopicFilter) -> bool {
+        self.cursors.leave(filter);
+        self.replays.remove(filter, &mut self.faults)
+    }
+
+    /// The connection has written the last batch of QoS 0 messages.
+    pub(crate) fn replayed(&mut self) {
+        self.replays.set_writing(false);
+    }
+
+    /// Fills the free places: first with owed messages, then from due replays, then with those that have waited longest. Returns true if
+    /// the work budget ran out before everything was done.
+    pub(crate) fn pump(
+        &mut self,
+        to: ConnectionId,
+        subscriber: &Subscriber<'_>,
+        pulls: &mut Pulls<'_>,
+        context: &mut PumpContext<'_>,
+    ) -> bool {
+        let mut step = Qos0Batch::default();
+        let more = self.fill(to, subscriber, pulls, context, &mut step);
+        if step.is_empty() {
+            return more;
+        }
+        context.effects.push(send(to, ServerPacket::Replaying));
+        self.replays.set_writing(true);
+        more && !self.awaits_writing()
+    }
+
+    /// Whether the next message waits until the connection has written the last batch.
+    pub(crate) fn awaits_writing(&self) -> bool {
+        let once = self.queue.front().is_some_and(QueueItem::is_qos0);
+        self.replays.is_writing() && (once || self.replay_is_due())
+    }
+
+    /// Whether QoS 0 messages are queued, so that later ones must go behind them.
+    pub(crate) fn holds_qos0(&self) -> bool {
+        self.queue.qos0() > 0 || self.queue.backlog().is_some_and(Backlog::holds_qos0)
+    }
+
+    fn fill(
+        &mut self,
+        to: ConnectionId,
+        subscriber: &Subscriber<'_>,
+        pulls: &mut Pulls<'_>,
+        context: &mut PumpContext<'_>,
+        step: &mut Qos0Batch,
+    ) -> bool {
+        loop {
+            if let Some((_, packet_id)) = self.sent.owed.first_key_value() {
+                let packet_id = *packet_id;
+                if !self.has_place() {
+                    return false;
+                }
+                let taken = self.take(packet_id);
+                let Some(message) = self.faults.expect(taken, FaultKind::Identifier) else {
+                    return false;
+                };
+                match &message.step {
+                    Inflight::AwaitingPubAck(delivery) | Inflight::AwaitingPubRec(delivery) => {
+                        context.effects.send(to, || {
+                            self.publish(packet_id, message.sequence, delivery, true, context.now)
+                        });
+                    }
+                    Inflight::AwaitingPubComp => {
+                        context.effects.push(send(to, ServerPacket::PubRel(packet_id, ReasonCode::Success)));
+                    }
+                }
+                let owed = false;
+                self.put(packet_id, InflightMessage { owed, ..message });
+                continue;
+            }
+            if self.replay_is_due() {
+                match self.go_on_replaying(to, subscriber, context, step) {
+                    ReplayPause::Over => continue,
+                    ReplayPause::Waits => return false,
+                    ReplayPause::OutOfWork => return true,
+                }
+            }
+            let once = self.queue.front().is_some_and(QueueItem::is_qos0);
+            if self.has_place() {
+                match pulls.next(self.queue.front().map(QueueItem::handle), context) {
+                    PullOutcome::Message(delivery, from) => {
+                        self.begin(delivery, Some(from), to, context.now, context.effects);
+                        continue;
+                    }
+                    PullOutcome::OutOfWork => return true,
+                    PullOutcome::Nothing => {}
+                }
+            } else if !once {
+                return false;
+            }
+            if self.queue.front().and_then(QueueItem::delivery).is_some_and(|front| self.cursors.skips(front))
+            {
+                let Some(left) = context.work.left.checked_sub(1) else { return true };
+                context.work.left = left;
+                context.work.skipped += 1;
+                self.queue
+                    .pop()
+                    .into_iter()
+                    .for_each(|item| context.messages.release(item.handle(), context.effects));
+                continue;
+            }
+            let (expired, size) = match self.queue.front() {
+                Some(QueueItem::Message(delivery)) => (delivery.expired(context.now), delivery.size),
+                // A backlog continues with its next refill.
+                None => return false,
+            };
+            if expired && context.work.left == 0 {
+                return true;
+            }
+            if once && !expired && (self.replays.is_writing() || !step.takes(size)) {
+                return false;
+            }
+            match self.queue.pop().inspect(|QueueItem::Message(delivery)| self.cursors.pass(delivery)) {
+                Some(QueueItem::Message(delivery)) if once && !expired => {
+                    let handle = delivery.handle;
+                    step.send(to, delivery, context);
+                    context.messages.release(handle, context.effects);
+                }
+                Some(QueueItem::Message(delivery)) if expired => {
+                    context.work.left -= 1;
+                    context.work.expired += 1;
+                    context.messages.release(delivery.handle, context.effects);
+                }
+                Some(QueueItem::Message(delivery)) => {
+                    self.begin(delivery, None, to, context.now, context.effects);
+                }
+                None => {
+                    self.faults.count(FaultKind::Queue);
+                    return false;
+                }
+            }
+        }
+    }
+
+    pub(crate) fn queue(&self) -> &Queue {
+        &self.queue
+    }
+
+    pub(crate) fn queue_mut(&mut self) -> &mut Queue {
+        &mut self.queue
+    }
+
+    /// Restores the next item of the queue from its row.
+    pub(crate) fn restore_queued(&mut self, place: u64, item: QueueItem) {
+        self.queue.restore(place, item);
+    }
+
+    pub(crate) fn replays(&self) -> &Replays {
+        &self.replays
+    }
+
+    pub(crate) fn inflight(&self) -> &PagedMap<PacketId, InflightMessage> {
+        &self.sent.inflight
+    }
+
+    /// The number of a message in flight among the first sends of this session.
+    pub(crate) fn sequence_of(&self, packet_id: PacketId) -> Option<u64> {
+        self.sent.inflight.get(&packet_id).map(|message| message.sequence)
+    }
+
+    pub(crate) fn owed(&self) -> &BTreeMap<u64, PacketId> {
+        &self.sent.owed
+    }
+
+    pub(crate) fn window(&self) -> u16 {
+        self.window
+    }
+
+    pub(crate) fn next_packet_id(&self) -> PacketId {
+        self.next_packet_id
+    }
+
+    pub(crate) fn next_sequence(&self) -> u64 {
+        self.next_sequence
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        self.seal(self.sent.digest, self.queue.digest(), self.replays.digest())
+    }
+
+    pub(crate) fn recompute_digest(&self) -> u64 {
+        let elements = self.sent.inflight.iter();
+        let inflight = elements.fold(0, |digest, (id, message)| digest ^ message.element(*id));
+        self.seal(inflight, self.queue.recompute_digest(), self.replays.recompute_digest())
+    }
+
+    fn seal(&self, inflight: u64, queue: u64, replays: u64) -> u64 {
+        self.cursors
+            .mix(self.places.mix(self.mix_unfreed(DigestHasher::new(DigestKind::Inflight))))
+            .word(u64::from(self.window))
+            .word(u64::from(self.next_packet_id.get()))
+            .word(self.next_sequence)
+            .word(inflight)
+            .word(queue)
+            .word(replays)
+            .finish()
+    }
+
+    /// Whether a link's runner holds all the bytes that it may.
+    pub(crate) fn is_full_of_bytes(&self) -> bool {
+        self.is_link
+            && self.sent.held.bytes >= LINK_WINDOW_BYTES
+            && self.sent.owed.is_empty()
+            && (self.window != SEARCH_WINDOW
+                || (self.sent.held.bytes >= SEARCH_WINDOW_BYTES && self.sent.inflight.len() > 1))
+    }
+
+    pub(crate) fn held(&self) -> HeldMessages {
+        self.sent.held
+    }
+
+    /// The QoS of a delivery. A link acknowledges every message.
+    pub(crate) fn qos(&self, published: QoS, granted: QoS) -> QoS {
+        published.min(granted).max(if self.is_link { QoS::AtLeastOnce } else { QoS::AtMostOnce })
+    }
+
+    /// The [`Delivery::link_time`] of a message that comes now.
+    pub(crate) fn link_time(&self, now: Timestamp) -> Timestamp {
+        if self.is_link { now } else { Timestamp(0) }
+    }
+
+    /// Sends a message for the first time: chooses an identifier, sends PUBLISH with DUP 0.
+    pub(crate) fn begin(
+        &mut self,
+        delivery: Delivery,
+        from: Option<GroupSource>,
+        to: ConnectionId,
+        now: Timestamp,
+        effects: &mut Effects,
+    ) {
+        let packet_id = self.free_packet_id();
+        self.next_packet_id = following(packet_id);
+        self.free_first(packet_id, delivery.qos);
+        effects.send(to, || self.publish(packet_id, self.next_sequence, &delivery, false, now));
+        let message = InflightMessage {
+            sequence: self.next_sequence,
+            owed: false,
+            is_resumed: false,
+            from,
+            step: match delivery.qos {
+                QoS::ExactlyOnce => Inflight::AwaitingPubRec(delivery),
+                QoS::AtMostOnce | QoS::AtLeastOnce => Inflight::AwaitingPubAck(delivery),
+            },
+        };
+        self.next_sequence += 1;
+        self.put(packet_id, message);
+    }
+
+    /// The next identifier that is not in use. There always is one: the window is smaller than their number, and no new message is begun
+    /// while others are owed.
+    pub(crate) fn free_packet_id(&self) -> PacketId {
+        let mut chosen = self.next_packet_id;
+        while self.sent.inflight.contains_key(&chosen) {
+            chosen = following(chosen);
+        }
+        chosen
+    }
+
+    fn publish(
+        &self,
+        packet_id: PacketId,
+        sequence: u64,
+        delivery: &Delivery,
+        dup: bool,
+        now: Timestamp,
+    ) -> ServerPacket {
+        if self.is_freeing(packet_id) && self.freeing_answers.probe != Some(packet_id) {
+            return ServerPacket::FreeId(packet_id);
+        }
+        let (handle, message_expiry) = (delivery.handle, delivery.remaining(now));
+        if self.is_link {
+            let (position, time) = (sequence + 1, delivery.link_time);
+            return ServerPacket::Linked(LinkDelivery {
+                handle,
+                packet_id,
+                position,
+                time,
+                dup,
+                message_expiry,
+            });
+        }
+        ServerPacket::Publish {
+            size: delivery.size,
+            handle,
+            packet_id: Some(packet_id),
+            qos: delivery.qos,
+            dup,
+            retain: delivery.retain,
+            message_expiry,
+            subscription_identifiers: delivery.subscription_identifiers.clone(),
+            label: delivery.label(),
+        }
+    }
+
+    fn put(&mut self, packet_id: PacketId, message: InflightMessage) {
+        self.sent.digest ^= message.element(packet_id);
+        if message.owed {
+            self.sent.owed.insert(message.sequence, packet_id);
+        }
+        self.sent.held.add(&message);
+        let other = self.sent.inflight.insert(packet_id, message);
+        self.faults.require(other.is_none(), FaultKind::Identifier);
+    }
+
+    fn take(&mut self, packet_id: PacketId) -> Option<InflightMessage> {
+        let message = self.sent.inflight.remove(&packet_id)?;
+        self.sent.held.remove(&message);
+        self.sent.digest ^= message.element(packet_id);
+        if message.owed {
+            self.faults.expect(self.sent.owed.remove(&message.sequence), FaultKind::Identifier);
+        }
+        Some(message)
+    }
+}
+
+/// The identifier after this one; 1 after 65,535.
+fn following(packet_id: PacketId) -> PacketId {
+    let next = packet_id.get().checked_add(1).and_then(PacketId::new);
+    next.unwrap_or(PacketId::MIN)
+}

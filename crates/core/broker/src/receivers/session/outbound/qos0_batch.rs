@@ -1,0 +1,53 @@
+//! Batches of QoS 0 messages from a queue or a replay. They have no window; instead the connection confirms when it has written a batch
+//! ([`ServerPacket::Replaying`]), and the next one follows. So a slow client only slows itself, and its mailbox never holds more than one
+//! batch. Live QoS 0 messages that bypass the log may overtake a replay.
+
+use quartet_packet::QoS;
+
+use crate::receivers::session::pump_context::PumpContext;
+use crate::values::connection_id::ConnectionId;
+use crate::values::delivery::Delivery;
+use crate::values::effect::{ServerPacket, send};
+
+/// Most messages of one batch: well below the size of a mailbox, and enough that the confirmation through the log costs little.
+const STEP_MESSAGES: u32 = 256;
+
+/// Most bytes of one batch, for the same reason; one message always fits.
+const STEP_BYTES: u64 = 1 << 20;
+
+/// The QoS 0 messages that one call has sent.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Qos0Batch {
+    messages: u32,
+    bytes: u64,
+}
+
+impl Qos0Batch {
+    pub(super) fn is_empty(self) -> bool {
+        self.messages == 0
+    }
+
+    pub(super) fn takes(self, size: u32) -> bool {
+        let fits = self.bytes.saturating_add(u64::from(size)) <= STEP_BYTES;
+        self.is_empty() || (self.messages < STEP_MESSAGES && fits)
+    }
+
+    /// Sends one message. The caller keeps the reference to it.
+    pub(super) fn send(&mut self, to: ConnectionId, delivery: Delivery, context: &mut PumpContext<'_>) {
+        context.work.sent_once += 1;
+        self.messages += 1;
+        self.bytes += u64::from(delivery.size);
+        let packet = ServerPacket::Publish {
+            size: delivery.size,
+            handle: delivery.handle,
+            packet_id: None,
+            qos: QoS::AtMostOnce,
+            dup: false,
+            retain: delivery.retain,
+            message_expiry: delivery.remaining(context.now),
+            label: delivery.label(),
+            subscription_identifiers: delivery.subscription_identifiers,
+        };
+        context.effects.push(send(to, packet));
+    }
+}

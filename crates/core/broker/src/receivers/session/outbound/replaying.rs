@@ -1,0 +1,138 @@
+//! Continues a replay: moves retained messages into the window (QoS 1 and 2), or sends them in batches (QoS 0).
+
+use quartet_packet::{QoS, TopicFilter};
+
+use crate::receivers::session::outbound::Outbound;
+use crate::receivers::session::outbound::qos0_batch::Qos0Batch;
+use crate::receivers::session::pump_context::{PumpContext, Subscriber};
+use crate::receivers::session::replays::Replay;
+use crate::stores::retained::RetainedMessage;
+use crate::stores::retained::lookup::LookupStep;
+use crate::values::connection_id::ConnectionId;
+use crate::values::delivery::Delivery;
+use crate::values::faults::FaultKind;
+use crate::values::mark::Mark;
+use crate::values::subscription::Subscription;
+
+/// Why a replay stops in this call.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ReplayPause {
+    /// The replay is complete.
+    Over,
+    /// The replay waits for a free place in the window, or until the connection has written the last batch.
+    Waits,
+    /// The work budget of this entry is used up.
+    OutOfWork,
+}
+
+impl Outbound {
+    /// Continues the first replay, which is due.
+    pub(super) fn go_on_replaying(
+        &mut self,
+        to: ConnectionId,
+        subscriber: &Subscriber<'_>,
+        context: &mut PumpContext<'_>,
+        step: &mut Qos0Batch,
+    ) -> ReplayPause {
+        if self.replays.is_writing() {
+            return ReplayPause::Waits;
+        }
+        let reached = self.reached();
+        let Some((filter, mut replay)) = self.replays.take_due(reached, &mut self.faults) else {
+            return ReplayPause::Over;
+        };
+        let replayed = self.walk(to, &filter, &mut replay, subscriber, context, step);
+        if replayed != ReplayPause::Over {
+            self.replays.put(filter, replay, &mut self.faults);
+        }
+        replayed
+    }
+
+    fn walk(
+        &mut self,
+        to: ConnectionId,
+        filter: &TopicFilter,
+        replay: &mut Replay,
+        subscriber: &Subscriber<'_>,
+        context: &mut PumpContext<'_>,
+        step: &mut Qos0Batch,
+    ) -> ReplayPause {
+        // A replay ends with its subscription.
+        let subscription = subscriber.filters.get(filter);
+        let Some(subscription) = self.faults.expect(subscription, FaultKind::Subscription) else {
+            return ReplayPause::Over;
+        };
+        if let Some(reading) = &mut replay.reading {
+            return self.walk_past(
+                to,
+                (filter, subscription),
+                (reading, subscriber.client.namespace()),
+                context,
+                step,
+            );
+        }
+        let stock = context.retained;
+        loop {
+            if context.work.left == 0 {
+                return ReplayPause::OutOfWork;
+            }
+            match (context.search)(stock, filter.as_bytes(), &replay.from) {
+                LookupStep::Over => return ReplayPause::Over,
+                LookupStep::Leap(to) => replay.from = to,
+                LookupStep::Match { retained, next } => {
+                    let due = retained.number < replay.below
+                        && !retained.expired(context.now)
+                        && !subscriber.refuses(subscription, retained)
+                        && subscriber.may_receive(&next);
+                    if due && !self.show(to, retained, subscription, context, step) {
+                        return ReplayPause::Waits;
+                    }
+                    replay.from = next;
+                }
+            }
+            context.work.left -= 1;
+        }
+    }
+
+    /// Sends one retained message, if there is room. RETAIN is always 1 here, whatever the subscription's options say (MQTT 5.0 section
+    /// 3.3.1.3).
+    fn show(
+        &mut self,
+        to: ConnectionId,
+        retained: &RetainedMessage,
+        subscription: &Subscription,
+        context: &mut PumpContext<'_>,
+        step: &mut Qos0Batch,
+    ) -> bool {
+        let identifiers = subscription.identifier.iter().map(|id| id.get());
+        let delivery = Delivery {
+            handle: retained.handle,
+            qos: self.qos(retained.qos, subscription.options.qos),
+            retain: true,
+            expires_at: retained.expires_at,
+            size: retained.size,
+            subscription_identifiers: identifiers.collect(),
+            link_time: self.link_time(context.now),
+            passed_on: false,
+            outlives: 0,
+            mark: Mark::None,
+        };
+        match delivery.qos {
+            QoS::AtMostOnce => {
+                if !step.takes(retained.size) {
+                    return false;
+                }
+                step.send(to, delivery, context);
+            }
+            QoS::AtLeastOnce | QoS::ExactlyOnce => {
+                if !self.has_place() {
+                    return false;
+                }
+                context.messages.refer(delivery.handle, delivery.size, 1);
+                self.begin(delivery, None, to, context.now, context.effects);
+            }
+        }
+        context.work.replayed += 1;
+        true
+    }
+}

@@ -1,0 +1,47 @@
+//! A session's will: the message that is published when its connection ends without DISCONNECT (MQTT 5.0, 3.1.2.5).
+//!
+//! ```text
+//!             CONNECT with a will             ends so, with delay or expiry 0; or the session ends
+//!   (none) ────────────────────────► armed ──────────────────────────────────────────────────────► published
+//!     ▲                               │ │                                                             ▲
+//!     │ DISCONNECT 0x00               │ │ ends so                               due_at, or the        │
+//!     ├───────────────────────────────┘ └──────────────► delayed ─────────────────────────────────────┘
+//!     │                       CONNECT resumes before due_at │                      session's end
+//!     └─────────────────────────────────────────────────────┘
+//! ```
+//!
+//! Each arrow is one step of `apply`, and all but the first remove the will from the session. So it is published at most once, whichever
+//! nodes fail.
+
+use crate::values::digest::{DigestHasher, DigestKind};
+use crate::values::message::stored::StoredMessage;
+use crate::values::timestamp::Timestamp;
+
+/// The will of a session.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct SessionWill {
+    /// The message.
+    pub message: StoredMessage,
+    /// Will Delay Interval, in seconds.
+    pub delay_interval: u32,
+    /// When the will is published; `None` while the session is attached. It is the end of the delay or of the session, whichever is earlier
+    /// ([MQTT-3.1.3-9]; MQTT 5.0, 3.1.3.2.2).
+    pub due_at: Option<Timestamp>,
+}
+
+impl SessionWill {
+    pub(crate) fn element(&self) -> u64 {
+        let Self { message, delay_interval, due_at } = self;
+        DigestHasher::new(DigestKind::Will)
+            .word(message.handle.0)
+            .bytes(message.topic.as_bytes())
+            .word(u64::from(message.qos.value()))
+            .flag(message.retain)
+            .optional(message.message_expiry.map(u64::from))
+            .word(u64::from(message.size))
+            .flag(message.has_payload)
+            .word(u64::from(*delay_interval))
+            .optional(due_at.map(|at| at.0))
+            .finish()
+    }
+}

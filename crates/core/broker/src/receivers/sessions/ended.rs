@@ -1,0 +1,131 @@
+//! Clients whose session has ended, and the index of their last CONNECT: to refuse CONNECTs that were delayed in a slow node.
+//!
+//! The memory is bounded. Clients that connected longest ago are forgotten first, and raise the *horizon*: a CONNECT of an unknown
+//! client is accepted only if it was read at or after the horizon.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use core::mem;
+
+use quartet_packet::Utf8String;
+
+use crate::values::digest::{DigestHasher, DigestKind, length};
+use crate::values::faults::{FaultKind, Faults};
+use crate::values::timestamp::LogIndex;
+
+/// Ended sessions by client and by index.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct EndedSessions {
+    last_connect: BTreeMap<Utf8String, LogIndex>,
+    by_index: BTreeSet<(LogIndex, Utf8String)>,
+    horizon: LogIndex,
+    digest: u64,
+    /// Changes since the last checkpoint: what is remembered of each client now.
+    changed: BTreeMap<Utf8String, Option<LogIndex>>,
+    pub(crate) faults: Faults,
+}
+
+/// Changes that are not written yet do not matter.
+impl PartialEq for EndedSessions {
+    fn eq(&self, other: &Self) -> bool {
+        self.last_connect == other.last_connect && self.horizon == other.horizon
+    }
+}
+
+impl Eq for EndedSessions {}
+
+impl EndedSessions {
+    pub(crate) fn with_horizon(horizon: LogIndex) -> Self {
+        Self { horizon, ..Self::default() }
+    }
+
+    /// Whether a CONNECT that was read at `read_at` is too late, for a client without a session.
+    pub(crate) fn supersedes(&self, client_id: &[u8], read_at: LogIndex) -> bool {
+        match self.last_connect.get(client_id) {
+            Some(last_connect) => *last_connect > read_at,
+            None => read_at < self.horizon,
+        }
+    }
+
+    /// The client's session ended.
+    pub(crate) fn remember(&mut self, client_id: Utf8String, last_connect: LogIndex) {
+        self.remove(client_id.as_bytes());
+        self.digest ^= element(&client_id, last_connect);
+        self.by_index.insert((last_connect, client_id.clone()));
+        self.changed.insert(client_id.clone(), Some(last_connect));
+        self.last_connect.insert(client_id, last_connect);
+    }
+
+    /// Restores a client from its row.
+    pub(crate) fn restore(&mut self, client_id: Utf8String, last_connect: LogIndex) {
+        self.remember(client_id, last_connect);
+        self.changed.clear();
+    }
+
+    /// Number of clients with unwritten changes.
+    pub(crate) fn changed(&self) -> usize {
+        self.changed.len()
+    }
+
+    /// The unwritten changes, which count as written from now on.
+    pub(crate) fn take_changed(&mut self) -> BTreeMap<Utf8String, Option<LogIndex>> {
+        mem::take(&mut self.changed)
+    }
+
+    /// The client has a new session, which knows its last CONNECT.
+    pub(crate) fn remove(&mut self, client_id: &[u8]) {
+        if let Some((client_id, last_connect)) = self.last_connect.remove_entry(client_id) {
+            self.digest ^= element(&client_id, last_connect);
+            self.changed.insert(client_id.clone(), None);
+            let indexed = self.by_index.remove(&(last_connect, client_id));
+            self.faults.require(indexed, FaultKind::Index);
+        }
+    }
+
+    /// Forgets one client if there are more than `most`; false if there are not.
+    pub(crate) fn forget_beyond(&mut self, most: u32) -> bool {
+        if length(self.last_connect.len()) <= u64::from(most) {
+            return false;
+        }
+        if let Some((last_connect, client_id)) =
+            self.faults.expect(self.by_index.pop_first(), FaultKind::Index)
+        {
+            self.horizon = self.horizon.max(last_connect);
+            self.digest ^= element(&client_id, last_connect);
+            self.faults.expect(self.last_connect.remove(&client_id), FaultKind::Index);
+            self.changed.insert(client_id, None);
+        }
+        true
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.last_connect.len()
+    }
+
+    pub(crate) fn horizon(&self) -> LogIndex {
+        self.horizon
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Utf8String, LogIndex)> {
+        self.last_connect.iter().map(|(client_id, last_connect)| (client_id, *last_connect))
+    }
+
+    /// Whether both orders hold the same clients at the same indexes.
+    pub(crate) fn is_indexed(&self) -> bool {
+        let indexed =
+            |(client_id, at): (&Utf8String, LogIndex)| self.by_index.contains(&(at, client_id.clone()));
+        self.by_index.len() == self.last_connect.len() && self.iter().all(indexed)
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    pub(crate) fn recompute_digest(&self) -> u64 {
+        let elements = self.iter();
+        elements.fold(0, |digest, (client_id, last_connect)| digest ^ element(client_id, last_connect))
+    }
+}
+
+fn element(client_id: &Utf8String, last_connect: LogIndex) -> u64 {
+    DigestHasher::new(DigestKind::EndedSession).bytes(client_id.as_bytes()).word(last_connect.0).finish()
+}

@@ -1,0 +1,344 @@
+//! Indexes and sums over all sessions. They follow from a few properties of each session, compared before and after a change.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+
+use crate::receivers::groups::consumers::ConsumerState;
+use crate::receivers::queue::size_class;
+use crate::receivers::session::Session;
+use crate::receivers::sessions::consumer_state;
+use crate::receivers::sessions::tenants::{Contribution, SessionCounts, TenantSessions};
+use crate::stores::user_usage::{ANONYMOUS, UserUsage, Users};
+use crate::values::amount::{Amount, weight_class};
+use crate::values::collections::index::{replace, reschedule};
+use crate::values::connection_id::{ConnectionId, Origin};
+use crate::values::digest::length;
+use crate::values::faults::{FaultKind, Faults};
+use crate::values::receiver::SessionSlot;
+use crate::values::tenant::TenantId;
+use crate::values::timestamp::{LogIndex, Timestamp};
+
+/// Sums over all sessions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Totals {
+    pub(crate) queued: u64,
+    pub(crate) queued_bytes: u64,
+    /// The part of `queued_bytes` in sessions that are deleted but not yet released.
+    pub(crate) ended_bytes: u64,
+    pub(crate) on_disk: Amount,
+    pub(crate) waiting: u64,
+    pub(crate) inflight: u64,
+    pub(crate) unreleased: u64,
+    pub(crate) subscriptions: u64,
+    pub(crate) shared: u64,
+    pub(crate) wills: u64,
+    pub(crate) replays: u64,
+    /// Messages of streams that were read for their readers, and are not sent yet.
+    pub(crate) found: u64,
+}
+
+/// The properties that indexes and sums depend on. The default is that of no session.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Facets {
+    connection: Option<ConnectionId>,
+    expires_at: Option<Timestamp>,
+    pub(super) ending: bool,
+    unpumped: bool,
+    needs_refill: bool,
+    is_reading: bool,
+    is_stuck: bool,
+    size_class: u32,
+    will_due_at: Option<Timestamp>,
+    consumer_away_since: Option<Timestamp>,
+    /// `None` if the session has ended and is no consumer of a group.
+    pub(super) consumer_state: Option<ConsumerState>,
+    user: u64,
+    tenant: Option<TenantId>,
+    is_link: bool,
+    totals: Totals,
+}
+
+impl Facets {
+    #[inline]
+    pub(super) fn of(session: &Session) -> Self {
+        let outbound = &session.outbound;
+        Self {
+            connection: session.connection,
+            expires_at: session.expires_at,
+            ending: session.ending,
+            unpumped: session.unpumped,
+            needs_refill: session.needs_refill(),
+            is_stuck: session.connection.is_some() && outbound.is_stuck(),
+            is_reading: session.reading_to_refill().is_some(),
+            size_class: if session.ending {
+                0
+            } else {
+                size_class(outbound.queue(), session.reader_window() > 0)
+            },
+            will_due_at: session.will.as_ref().and_then(|will| will.due_at),
+            consumer_away_since: session.consumer_away_since(),
+            consumer_state: (!session.ending).then(|| consumer_state(session)),
+            user: session.user,
+            tenant: session.login.tenant,
+            is_link: session.link.is_some(),
+            totals: Totals {
+                queued: outbound.queue().len(),
+                queued_bytes: outbound.queue().bytes(),
+                ended_bytes: if session.ending { outbound.queue().bytes() } else { 0 },
+                on_disk: outbound.queue().on_disk(),
+                waiting: session.waiting(),
+                inflight: length(outbound.inflight().len()),
+                unreleased: u64::from(session.inbound.len()),
+                subscriptions: length(session.filters.len()),
+                shared: u64::from(session.filters.shared_len()),
+                wills: u64::from(session.will.is_some()),
+                replays: length(outbound.replays().len()),
+                found: outbound.found(),
+            },
+        }
+    }
+
+    /// What the session counts towards its user's limits. Ended sessions count nothing.
+    fn usage(&self) -> UserUsage {
+        if self.consumer_state.is_none() {
+            return UserUsage::default();
+        }
+        let queued = Amount { messages: self.totals.queued, bytes: self.totals.queued_bytes };
+        UserUsage::of_session(queued, self.connection.is_some())
+    }
+
+    /// What the session adds to its tenant. The ledger measures streams and work queues itself.
+    fn contribution(&self) -> Contribution {
+        let usage = if self.is_link { UserUsage::default() } else { self.usage() };
+        let UserUsage { sessions, connections, queued, .. } = usage;
+        Contribution {
+            counts: SessionCounts { slots: self.tenant.is_some().into(), sessions, connections },
+            // Short queues that are read count too. Else a tenant with many stalled readers would never give way.
+            queue: (queued, weight_class(queued.weight())),
+            is_collector: self.is_link && !self.ending,
+        }
+    }
+
+    /// The session's key in the index of sizes by user, if it is there.
+    fn user_size(&self, slot: SessionSlot) -> Option<(u64, bool, u32, SessionSlot)> {
+        (self.size_class > 0 && self.user != ANONYMOUS).then_some((
+            self.user,
+            self.connection.is_some(),
+            self.size_class,
+            slot,
+        ))
+    }
+}
+
+/// Sessions by owner, by deadline and by the work that waits for them.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Indexes {
+    attached: BTreeMap<ConnectionId, SessionSlot>,
+    /// The attached sessions of each user.
+    connected: BTreeSet<(u64, SessionSlot)>,
+    pub(crate) deadlines: BTreeSet<(Timestamp, SessionSlot)>,
+    wills: BTreeSet<(Timestamp, SessionSlot)>,
+    consumers_away: BTreeSet<(Timestamp, SessionSlot)>,
+    ending: BTreeSet<SessionSlot>,
+    unpumped: BTreeSet<SessionSlot>,
+    pub(crate) needing_refill: BTreeSet<SessionSlot>,
+    reading: BTreeSet<SessionSlot>,
+    stuck: BTreeSet<SessionSlot>,
+    by_size: BTreeSet<(u32, SessionSlot)>,
+    /// Sessions ordered by user, by whether they are connected, and by size.
+    by_user_and_size: BTreeSet<(u64, bool, u32, SessionSlot)>,
+    users: Users,
+    tenants: TenantSessions,
+    pub(super) totals: Totals,
+}
+
+impl Indexes {
+    /// The slot that a connection owns.
+    pub(crate) fn owned_by(&self, connection: ConnectionId) -> Option<SessionSlot> {
+        self.attached.get(&connection).copied()
+    }
+
+    /// The first session that is owned by a connection of this boot.
+    pub(crate) fn first_of_boot(&self, origin: Origin) -> Option<SessionSlot> {
+        let of = |serial| ConnectionId { node: origin.node, boot: origin.boot, serial };
+        let mut owned = self.attached.range(of(0)..=of(u64::MAX));
+        owned.next().map(|(_, slot)| *slot)
+    }
+
+    /// The first attached session of a user, from this slot on.
+    pub(crate) fn connected_of(&self, user: u64, from: SessionSlot) -> Option<SessionSlot> {
+        self.connected.range((user, from)..=(user, SessionSlot(u32::MAX))).next().map(|(_, slot)| *slot)
+    }
+
+    /// The session that expires first.
+    pub(crate) fn first_deadline(&self) -> Option<(Timestamp, SessionSlot)> {
+        self.deadlines.first().copied()
+    }
+
+    /// The session whose delayed will is due first.
+    pub(crate) fn first_will(&self) -> Option<(Timestamp, SessionSlot)> {
+        self.wills.first().copied()
+    }
+
+    /// The consumer that has been away longest with messages of a group, and since when.
+    pub(crate) fn first_consumer_away(&self) -> Option<(Timestamp, SessionSlot)> {
+        self.consumers_away.first().copied()
+    }
+
+    pub(crate) fn first_ending(&self) -> Option<SessionSlot> {
+        self.ending.first().copied()
+    }
+
+    pub(crate) fn first_unpumped(&self) -> Option<SessionSlot> {
+        self.unpumped.first().copied()
+    }
+
+    /// The unpumped session whose turn it is in this entry. Multiples of the golden ratio spread evenly, and need no cursor in the state.
+    pub(crate) fn unpumped_at(&self, index: LogIndex) -> Option<SessionSlot> {
+        let (first, last) = (self.unpumped.first()?.0, self.unpumped.last()?.0);
+        let fraction = index.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+        // The first one has no slots before it, so it gets as many as the others have on average.
+        let span = u64::from(last - first);
+        let circle = span + span / (length(self.unpumped.len()) - 1).max(1);
+        let from =
+            first.saturating_add(u32::try_from(fraction.saturating_mul(circle) >> 32).unwrap_or(u32::MAX));
+        self.unpumped.range(SessionSlot(from)..).next().copied().or(Some(SessionSlot(first)))
+    }
+
+    /// The sessions whose readers need items from disk.
+    pub(crate) fn needing_refill(&self) -> &BTreeSet<SessionSlot> {
+        &self.needing_refill
+    }
+
+    /// The sessions that need messages of a stream's past.
+    pub(crate) fn reading(&self) -> &BTreeSet<SessionSlot> {
+        &self.reading
+    }
+
+    /// The attached sessions whose windows are full of resumed handshakes.
+    pub(crate) fn stuck(&self) -> &BTreeSet<SessionSlot> {
+        &self.stuck
+    }
+
+    /// The sessions by the size class of their queues.
+    pub(crate) fn by_size(&self) -> &BTreeSet<(u32, SessionSlot)> {
+        &self.by_size
+    }
+
+    /// The connected or the absent sessions of a user, the longest queue first.
+    pub(crate) fn of_user_by_size(&self, user: u64, is_connected: bool) -> impl Iterator<Item = SessionSlot> {
+        let all =
+            (user, is_connected, 0, SessionSlot(0))..=(user, is_connected, u32::MAX, SessionSlot(u32::MAX));
+        self.by_user_and_size.range(all).rev().map(|(.., slot)| *slot)
+    }
+
+    /// The number of sessions with an owner.
+    pub(crate) fn attached(&self) -> usize {
+        self.attached.len()
+    }
+
+    /// The number of ended sessions whose content is not released yet.
+    pub(crate) fn ending(&self) -> usize {
+        self.ending.len()
+    }
+
+    /// The usage of each user.
+    pub(crate) fn users(&self) -> &Users {
+        &self.users
+    }
+
+    pub(crate) fn tenants(&self) -> &TenantSessions {
+        &self.tenants
+    }
+
+    pub(crate) fn totals(&self) -> Totals {
+        self.totals
+    }
+
+    pub(crate) fn owners(&self) -> &BTreeMap<ConnectionId, SessionSlot> {
+        &self.attached
+    }
+
+    pub(crate) fn deadlines(&self) -> &BTreeSet<(Timestamp, SessionSlot)> {
+        &self.deadlines
+    }
+
+    pub(crate) fn wills(&self) -> &BTreeSet<(Timestamp, SessionSlot)> {
+        &self.wills
+    }
+
+    /// The sessions that are ending, and those that are unpumped.
+    pub(crate) fn marked(&self) -> (&BTreeSet<SessionSlot>, &BTreeSet<SessionSlot>) {
+        (&self.ending, &self.unpumped)
+    }
+
+    /// Follows the change of one session.
+    pub(super) fn follow(&mut self, slot: SessionSlot, before: Facets, after: Facets, faults: &mut Faults) {
+        if before.connection != after.connection {
+            if let Some(connection) = before.connection {
+                faults.expect(self.attached.remove(&connection), FaultKind::Index);
+            }
+            if let Some(connection) = after.connection {
+                let other = self.attached.insert(connection, slot);
+                faults.require(other.is_none(), FaultKind::Index);
+            }
+        }
+        let is_connected = |facets: &Facets| facets.connection.is_some() && facets.user != ANONYMOUS;
+        replace(
+            &mut self.connected,
+            [before, after].map(|facets| is_connected(&facets).then_some((facets.user, slot))),
+        );
+        let ends = reschedule(&mut self.deadlines, slot, before.expires_at, after.expires_at);
+        let wills = reschedule(&mut self.wills, slot, before.will_due_at, after.will_due_at);
+        let away =
+            reschedule(&mut self.consumers_away, slot, before.consumer_away_since, after.consumer_away_since);
+        faults.require(ends && wills && away, FaultKind::Index);
+        consumer(&mut self.ending, slot, after.ending);
+        consumer(&mut self.unpumped, slot, after.unpumped);
+        consumer(&mut self.needing_refill, slot, after.needs_refill);
+        consumer(&mut self.stuck, slot, after.is_stuck);
+        consumer(&mut self.reading, slot, after.is_reading);
+        let sizes =
+            [before, after].map(|facets| (facets.size_class > 0).then_some((facets.size_class, slot)));
+        replace(&mut self.by_size, sizes);
+        replace(&mut self.by_user_and_size, [before.user_size(slot), after.user_size(slot)]);
+        if before.user == after.user {
+            self.users.follow(after.user, before.usage(), after.usage());
+        } else {
+            // The session was added, removed or claimed.
+            self.users.follow(before.user, before.usage(), UserUsage::default());
+            self.users.follow(after.user, UserUsage::default(), after.usage());
+        }
+        // A session never changes its tenant.
+        if let Some(tenant) = before.tenant.or(after.tenant) {
+            let both = [before.contribution(), after.contribution()];
+            self.tenants.follow(tenant, slot, both);
+            if both[0].counts != both[1].counts || before.user != after.user {
+                for user in [before.user, after.user] {
+                    self.tenants.follow_user(tenant, user, self.users.of(user).sessions > 0);
+                }
+            }
+        }
+        let totals = &mut self.totals;
+        totals.queued = totals.queued + after.totals.queued - before.totals.queued;
+        totals.queued_bytes = totals.queued_bytes + after.totals.queued_bytes - before.totals.queued_bytes;
+        totals.ended_bytes = totals.ended_bytes + after.totals.ended_bytes - before.totals.ended_bytes;
+        totals.on_disk.follow(before.totals.on_disk, after.totals.on_disk);
+        totals.waiting = totals.waiting + after.totals.waiting - before.totals.waiting;
+        totals.inflight = totals.inflight + after.totals.inflight - before.totals.inflight;
+        totals.unreleased = totals.unreleased + after.totals.unreleased - before.totals.unreleased;
+        totals.subscriptions =
+            totals.subscriptions + after.totals.subscriptions - before.totals.subscriptions;
+        totals.shared = totals.shared + after.totals.shared - before.totals.shared;
+        totals.replays = totals.replays + after.totals.replays - before.totals.replays;
+        totals.found = totals.found + after.totals.found - before.totals.found;
+        totals.wills = totals.wills + after.totals.wills - before.totals.wills;
+    }
+}
+
+fn consumer(set: &mut BTreeSet<SessionSlot>, slot: SessionSlot, consumer: bool) {
+    if consumer {
+        set.insert(slot);
+    } else if !set.is_empty() {
+        set.remove(&slot);
+    }
+}

@@ -1,0 +1,75 @@
+//! Indexes and sums over the sessions of each tenant. They are empty in a cluster without tenants.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use core::num::NonZeroU32;
+
+use crate::stores::user_usage::in_tenant;
+use crate::values::amount::Amount;
+use crate::values::collections::index::replace;
+use crate::values::receiver::SessionSlot;
+use crate::values::tenant::TenantId;
+use crate::values::tenant::sums::TenantSums;
+
+/// Numbers of sessions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SessionCounts {
+    /// All, also ended ones and those of streams and work queues.
+    pub(crate) slots: u64,
+    /// The living sessions of clients.
+    pub(crate) sessions: u64,
+    pub(crate) connections: u64,
+}
+
+/// What one session adds to its tenant.
+#[derive(Clone, Copy)]
+pub(super) struct Contribution {
+    pub(super) counts: SessionCounts,
+    /// The size and the size class of a client's queue.
+    pub(super) queue: (Amount, u32),
+    pub(super) is_collector: bool,
+}
+
+/// The sessions by tenant.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct TenantSessions {
+    counts: BTreeMap<TenantId, SessionCounts>,
+    pub(crate) queues: TenantSums<SessionSlot>,
+    /// The sessions of streams and work queues.
+    pub(crate) collectors: BTreeSet<(TenantId, SessionSlot)>,
+    /// The hash of each user name with the tenants in which it has sessions.
+    users: BTreeSet<(u64, TenantId)>,
+}
+
+impl TenantSessions {
+    pub(crate) fn counts(&self, tenant: TenantId) -> SessionCounts {
+        self.counts.get(&tenant).copied().unwrap_or_default()
+    }
+
+    /// The tenants in which the user name with this hash has sessions.
+    pub(crate) fn with_user(&self, name: u64) -> impl Iterator<Item = TenantId> {
+        let all = (name, TenantId(NonZeroU32::MIN))..=(name, TenantId(NonZeroU32::MAX));
+        self.users.range(all).map(|(_, tenant)| *tenant)
+    }
+
+    /// Follows the change of one session.
+    pub(super) fn follow(&mut self, tenant: TenantId, slot: SessionSlot, both: [Contribution; 2]) {
+        self.queues.follow(tenant, slot, both.map(|one| one.queue));
+        replace(&mut self.collectors, both.map(|one| one.is_collector.then_some((tenant, slot))));
+        let [before, after] = both.map(|one| one.counts);
+        if before != after {
+            let all = self.counts.entry(tenant).or_default();
+            all.slots = all.slots + after.slots - before.slots;
+            all.sessions = all.sessions + after.sessions - before.sessions;
+            all.connections = all.connections + after.connections - before.connections;
+            if all.slots == 0 {
+                self.counts.remove(&tenant);
+            }
+        }
+    }
+
+    /// Notes whether a user has sessions in a tenant. `user` is the hash that they have.
+    pub(super) fn follow_user(&mut self, tenant: TenantId, user: u64, has_sessions: bool) {
+        let key = (in_tenant(user, Some(tenant)), tenant);
+        replace(&mut self.users, [!has_sessions, has_sessions].map(|is_there| is_there.then_some(key)));
+    }
+}

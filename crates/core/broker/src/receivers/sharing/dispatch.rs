@@ -1,0 +1,184 @@
+//! Work on groups: choosing a consumer, beginning a message with it, and left-over work.
+
+use alloc::vec::Vec;
+use core::cell::RefCell;
+
+use quartet_packet::{QoS, TopicFilter};
+
+use crate::receivers::all::Receivers;
+use crate::receivers::groups::consumers::ConsumerChoice;
+use crate::receivers::groups::group::GroupSource;
+use crate::receivers::queue::Queue;
+use crate::receivers::sharing::SharedGroups;
+use crate::stores::acl::Rights;
+use crate::stores::cluster::ClusterState;
+use crate::values::delivery::Delivery;
+use crate::values::effect::effects::Effects;
+use crate::values::faults::FaultKind;
+use crate::values::receiver::{GroupId, QueueName, SessionSlot};
+use crate::values::undelivered::Undelivered;
+
+impl SharedGroups<'_> {
+    /// The consumer that gets the next message of this QoS. The group must have consumers.
+    pub(crate) fn choose_consumer(&mut self, id: GroupId, qos: QoS) -> ConsumerChoice {
+        let found = self.receivers.find_consumer(self.cluster, self.rights, id, qos);
+        let choice = found.map(|(choice, denied)| {
+            for slot in denied {
+                if let Some(group) = self.receivers.groups.get(id) {
+                    self.receivers.sessions.deny_consumer(&group.filter, slot, self.rights.version);
+                }
+            }
+            choice
+        });
+        self.counts.faults.expect(choice, FaultKind::Group).unwrap_or(ConsumerChoice::Nobody)
+    }
+
+    /// Begins a group's message with a consumer that is free. Its reference to the message moves along.
+    pub(crate) fn begin_with_consumer(
+        &mut self,
+        id: GroupId,
+        slot: SessionSlot,
+        delivery: Delivery,
+        effects: &mut Effects,
+    ) {
+        let filter = self.receivers.groups.change(id, |group| {
+            group.cursor = slot;
+            group.filter.clone()
+        });
+        let to = self.receivers.sessions.get(slot).and_then(|session| self.cluster.live(session));
+        let Some((filter, to)) = self.counts.faults.expect(filter.zip(to), FaultKind::Group) else {
+            return;
+        };
+        let now = self.cluster.time;
+        let begun = self.receivers.sessions.change(slot, |session| {
+            let subscription = session.filters.get(&filter)?;
+            let from = GroupSource { group: id, qos: delivery.qos, retain: delivery.retain };
+            let delivery = delivery.for_consumer(subscription);
+            session.outbound.begin(delivery, Some(from), to, now, effects);
+            Some(())
+        });
+        self.counts.faults.expect(begun.flatten(), FaultKind::Subscription);
+    }
+
+    /// Removes an ended session from its groups.
+    pub(crate) fn leave_groups(&mut self, slot: SessionSlot) {
+        let session = self.receivers.sessions.get(slot);
+        let filters = session.into_iter().flat_map(|session| session.filters.shared());
+        let filters: Vec<TopicFilter> = filters.map(|(filter, _)| filter.clone()).collect();
+        for filter in filters {
+            self.settle_group(&filter);
+        }
+    }
+
+    /// After a consumer left or lowered its QoS: abandons the group, with its messages, if no consumer is left that they can wait for.
+    pub(crate) fn settle_group(&mut self, filter: &TopicFilter) {
+        let consumers = self.receivers.sessions.consumers().of(filter);
+        let (consumers, keeping) = consumers.map_or((0, 0), |consumers| consumers.counts());
+        let Some(id) = self.counts.faults.expect(self.receivers.groups.find(filter), FaultKind::Group) else {
+            return;
+        };
+        let waits = self.receivers.groups.get(id).is_some_and(|group| group.waits());
+        if keeping > 0 || (consumers > 0 && !waits) {
+            return;
+        }
+        self.receivers.groups.change(id, |group| {
+            group.abandoned = true;
+            group.unpumped = false;
+        });
+        if !waits {
+            self.remove_group(id);
+        }
+        if consumers > 0 {
+            self.receivers.groups.begin(filter, self.rights.tenants.of_share(filter));
+        }
+    }
+
+    fn remove_group(&mut self, id: GroupId) {
+        self.receivers.groups.remove(id);
+        self.receivers.full_queues.forget(QueueName::Group(id));
+    }
+
+    /// Begins messages that were returned to groups, one unit of the budget each.
+    pub(crate) fn pump_groups(&mut self, budget: &mut u32, effects: &mut Effects) {
+        while let Some(id) = self.receivers.groups.first_unpumped() {
+            loop {
+                let now = self.cluster.time;
+                let front = self.receivers.groups.get(id).and_then(|group| group.front());
+                // Consumers have taken all messages that are in memory.
+                let Some(expired) = front.map(|front| front.expired(now)) else {
+                    self.receivers.groups.pull(id);
+                    break;
+                };
+                let choice = self.choose_consumer(id, QoS::AtLeastOnce);
+                let slot = match choice {
+                    ConsumerChoice::Begin(slot) => slot,
+                    ConsumerChoice::Wait | ConsumerChoice::Once(_) | ConsumerChoice::Nobody => break,
+                };
+                if *budget == 0 {
+                    return;
+                }
+                *budget -= 1;
+                let popped = self.receivers.groups.change(id, |group| group.pop()).flatten();
+                let Some(delivery) = self.counts.faults.expect(popped, FaultKind::Queue) else {
+                    break;
+                };
+                if expired {
+                    self.queues().count_expired(QueueName::Group(id), 1, effects);
+                    self.store.messages.release(delivery.handle, effects);
+                } else {
+                    self.begin_with_consumer(id, slot, delivery, effects);
+                }
+            }
+            self.receivers.groups.change(id, |group| group.unpumped = false);
+        }
+    }
+
+    /// Drops the messages of groups without consumers, one unit of the budget each.
+    pub(crate) fn release_abandoned(&mut self, budget: &mut u32, effects: &mut Effects) {
+        while let Some(id) = self.receivers.groups.first_abandoned() {
+            let on_disk = self.queues().drop_from_backlog(QueueName::Group(id), Queue::drop_backlog);
+            self.counts.counters.abandoned += on_disk;
+            self.queues().count_undelivered(QueueName::Group(id), Undelivered::NoMember, on_disk, effects);
+            while let Some(delivery) = {
+                if *budget == 0 {
+                    return;
+                }
+                self.receivers.groups.change(id, |group| group.pop()).flatten()
+            } {
+                *budget -= 1;
+                self.counts.counters.abandoned += 1;
+                self.queues().count_undelivered(QueueName::Group(id), Undelivered::NoMember, 1, effects);
+                self.store.messages.release(delivery.handle, effects);
+            }
+            self.remove_group(id);
+        }
+    }
+}
+
+impl Receivers {
+    /// The next consumer, and those that were found denied. `None` if the group does not exist or has no consumers.
+    pub(crate) fn find_consumer(
+        &self,
+        cluster: &ClusterState,
+        rights: Rights<'_>,
+        id: GroupId,
+        qos: QoS,
+    ) -> Option<(ConsumerChoice, Vec<SessionSlot>)> {
+        let group = self.groups.get(id)?;
+        let consumers = self.sessions.consumers().of(&group.filter)?.candidates(rights.version);
+        let (alive, denied) = (|origin| cluster.proposal_cursors.alive(origin), RefCell::new(Vec::new()));
+        let may = |slot| {
+            let may =
+                self.sessions.get(slot).is_some_and(|session| rights.shares(session.client(), &group.filter));
+            denied.borrow_mut().extend((!may).then_some(slot));
+            may
+        };
+        let choice = match qos {
+            QoS::AtMostOnce => consumers.choose_once(group.cursor, alive, may),
+            QoS::AtLeastOnce | QoS::ExactlyOnce => {
+                consumers.choose(group.cursor, alive, may, |slot| self.sessions.load(slot))
+            }
+        };
+        Some((choice, denied.into_inner()))
+    }
+}

@@ -1,0 +1,149 @@
+//! Messages of a shared subscription that go to another consumer than the one that they were sent to.
+//!
+//! - A consumer that stays away gives back its QoS 1 messages. It may have received them, so they can arrive twice. QoS 2 messages stay
+//!   with it ([MQTT-4.8.2-4]).
+//! - A message that is too large for its consumer goes to one that takes it. It does not go back into the group: at the front of that queue
+//!   it would hold up the consumers that cannot take it.
+
+use quartet_packet::TopicFilter;
+
+use crate::receivers::all::Receivers;
+use crate::receivers::groups::consumers::ConsumerChoice;
+use crate::receivers::ledger::limits::QueueLoad;
+use crate::receivers::sharing::SharedGroups;
+use crate::receivers::subscriptions::share::large_enough;
+use crate::stores::cluster::ClusterState;
+use crate::values::capability::Capability;
+use crate::values::delivery::Delivery;
+use crate::values::effect::effects::Effects;
+use crate::values::receiver::{GroupId, QueueName, SessionSlot};
+use crate::values::timestamp::{NEVER, Timestamp};
+use crate::values::undelivered::Undelivered;
+
+impl Receivers {
+    /// The consumer that has to give back its messages first, and when.
+    pub(crate) fn next_return(&self, cluster: &ClusterState) -> Option<(Timestamp, SessionSlot)> {
+        let (left_at, slot) = self.sessions.indexes().first_consumer_away()?;
+        let seconds = cluster.settings.return_shared_messages_after;
+        (seconds != NEVER && cluster.has(Capability::PassingOn))
+            .then(|| (left_at.plus_seconds(seconds), slot))
+    }
+}
+
+impl SharedGroups<'_> {
+    /// Gives the messages of consumers that stay away back to their groups, one unit of the budget each.
+    pub(crate) fn return_shared_messages(&mut self, budget: &mut u32) {
+        while *budget > 0
+            && let Some((at, slot)) = self.receivers.next_return(self.cluster)
+            && at <= self.cluster.time
+        {
+            let groups = &mut self.receivers.groups;
+            let taken = self
+                .receivers
+                .sessions
+                .change(slot, |session| session.outbound.return_to_groups(*budget, groups));
+            *budget = budget.saturating_sub(taken.unwrap_or(0).max(1));
+        }
+    }
+
+    /// Finds another consumer for a message that was too large for the one in `slot`. Its reference moves along.
+    pub(crate) fn pass_on(
+        &mut self,
+        slot: SessionSlot,
+        id: GroupId,
+        delivery: Delivery,
+        effects: &mut Effects,
+    ) {
+        let size = delivery.size;
+        // So no consumer gets it twice, whatever its CONNECT said.
+        self.receivers.sessions.change(slot, |session| {
+            session.set_maximum_packet_size(Some(
+                session.maximum_packet_size().map_or(size, |most| most.min(size)),
+            ));
+        });
+        let (receiver, reason) = match large_enough(size, |size| self.consumer_above(id, size)) {
+            Some((other, true)) => return self.begin_with_consumer(id, other, delivery, effects),
+            Some((other, false)) if self.queue_for_consumer(id, other, &delivery, effects) => return,
+            Some((other, false)) => (other, Undelivered::QueueFull),
+            None => (slot, Undelivered::TooLarge),
+        };
+        self.queues().count_undelivered(QueueName::Session(receiver), reason, 1, effects);
+        self.store.messages.release(delivery.handle, effects);
+    }
+
+    /// A consumer that takes packets above this size, and whether it has a free place.
+    fn consumer_above(&self, id: GroupId, size: u32) -> Option<(SessionSlot, bool)> {
+        let group = self.receivers.groups.get(id).filter(|group| !group.abandoned)?;
+        let consumers = self.receivers.sessions.consumers().of(&group.filter)?;
+        let alive = |origin| self.cluster.proposal_cursors.alive(origin);
+        let may = |slot| self.takes_share(slot, &group.filter, size);
+        match consumers.choose(group.cursor, alive, may, |slot| self.receivers.sessions.load(slot)) {
+            ConsumerChoice::Begin(slot) => Some((slot, true)),
+            ConsumerChoice::Wait | ConsumerChoice::Once(_) | ConsumerChoice::Nobody => {
+                consumers.choose_to_queue(group.cursor, alive, may).map(|slot| (slot, false))
+            }
+        }
+    }
+
+    /// Whether a consumer may read a shared subscription, and takes packets above this size.
+    pub(crate) fn takes_share(&self, slot: SessionSlot, filter: &TopicFilter, size: u32) -> bool {
+        self.receivers.sessions.get(slot).is_some_and(|session| {
+            session.maximum_packet_size().is_none_or(|most| most > size)
+                && self.rights.shares(session.client(), filter)
+        })
+    }
+
+    /// The connected consumer that gets a message at QoS 0 in place of `chosen`, if it is too large for that one. It cannot come back.
+    pub(crate) fn consumer_for_qos0(
+        &self,
+        id: GroupId,
+        chosen: SessionSlot,
+        size: u32,
+    ) -> Option<SessionSlot> {
+        let group = self.receivers.groups.get(id)?;
+        let consumers = self.receivers.sessions.consumers().of(&group.filter)?;
+        large_enough(size, |size| {
+            let may = |slot| self.takes_share(slot, &group.filter, size);
+            if may(chosen) {
+                return Some(chosen);
+            }
+            match consumers.choose_once(chosen, |origin| self.cluster.proposal_cursors.alive(origin), may) {
+                ConsumerChoice::Once(other) => Some(other),
+                ConsumerChoice::Begin(_) | ConsumerChoice::Wait | ConsumerChoice::Nobody => None,
+            }
+        })
+    }
+
+    /// Puts a group's message into a consumer's own queue; false if that is full.
+    fn queue_for_consumer(
+        &mut self,
+        id: GroupId,
+        slot: SessionSlot,
+        delivery: &Delivery,
+        effects: &mut Effects,
+    ) -> bool {
+        let load = QueueLoad::new(1, delivery.size);
+        if let Some(limit) = self.queues().queue_limit(QueueName::Session(slot), load, 0, effects) {
+            self.queues().count_overflow(QueueName::Session(slot), limit, 1);
+            return false;
+        }
+        let filter = self.receivers.groups.change(id, |group| {
+            group.cursor = slot;
+            group.filter.clone()
+        });
+        let Some((session, filter)) = self.receivers.sessions.get(slot).zip(filter) else { return false };
+        let Some(subscription) = session.filters.get(&filter) else { return false };
+        let delivery = Delivery { passed_on: true, ..delivery.clone().for_consumer(subscription) };
+        let to = self.cluster.live(session);
+        if (to.is_none() || !session.outbound.sends_at_once())
+            && self.ledger().spills(QueueName::Session(slot))
+        {
+            let handle = self.queues().copy_for_backlogs(delivery.handle, delivery.size, effects);
+            self.store.messages.release(delivery.handle, effects);
+            self.queues().spill(QueueName::Session(slot), Delivery { handle, ..delivery }, false, effects);
+        } else {
+            self.receivers.sessions.deliver(slot, delivery, to, self.cluster.time, effects);
+        }
+        true
+    }
+}

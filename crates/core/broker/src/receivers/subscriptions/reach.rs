@@ -1,0 +1,64 @@
+//! A bound for the subscriptions that one message can match.
+//!
+//! Filters have the same *shape* if they have as many levels, and wildcards in the same places. A topic matches one filter of each shape at
+//! most. So a million devices that each subscribe to `devices/ID/#` add one to the bound, not a million.
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+
+use quartet_packet::TopicFilter;
+
+use crate::values::digest::{DigestHasher, DigestKind};
+use crate::values::receiver::MAXIMUM_COLLECTORS;
+use crate::values::stream_request::STREAM_PREFIX;
+
+/// The subscribers of the most popular filter of each shape, added up. It guides how work is divided, and never changes the state.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Reach {
+    /// By shape and number of subscribers: how many filters have them.
+    filters: BTreeMap<(u64, usize), usize>,
+    sum: usize,
+    /// The number of readers of each stream.
+    readers: BTreeMap<Box<str>, usize>,
+}
+
+impl Reach {
+    pub(super) fn get(&self) -> usize {
+        self.sum
+    }
+
+    pub(super) fn streams(&self) -> impl Iterator<Item = &[u8]> {
+        self.readers.keys().take(MAXIMUM_COLLECTORS).map(|name| name.as_bytes())
+    }
+
+    /// The number of a filter's subscribers has changed.
+    pub(super) fn changed(&mut self, filter: &TopicFilter, before: usize, now: usize) {
+        if let Some(name) =
+            filter.as_str().strip_prefix(STREAM_PREFIX).and_then(|rest| rest.split('/').next())
+        {
+            let readers = self.readers.remove(name).unwrap_or(0) + now - before;
+            self.readers.extend((readers > 0).then(|| (name.into(), readers)));
+        }
+        let shape = shape(filter);
+        self.sum -= self.most(shape);
+        if let Some(count) = self.filters.get_mut(&(shape, before)) {
+            *count -= 1;
+            if *count == 0 {
+                self.filters.remove(&(shape, before));
+            }
+        }
+        if now > 0 {
+            *self.filters.entry((shape, now)).or_default() += 1;
+        }
+        self.sum += self.most(shape);
+    }
+
+    fn most(&self, shape: u64) -> usize {
+        self.filters.range((shape, 0)..=(shape, usize::MAX)).next_back().map_or(0, |((_, most), _)| *most)
+    }
+}
+
+fn shape(filter: &TopicFilter) -> u64 {
+    let kinds = filter.levels().map(|level| u64::from(level == "+") + 2 * u64::from(level == "#"));
+    kinds.fold(DigestHasher::new(DigestKind::Collector), DigestHasher::word).finish()
+}

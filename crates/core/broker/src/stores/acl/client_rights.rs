@@ -1,0 +1,123 @@
+//! [`ClientRights`]: what one list allows one client. The list is the ACL, or the grants of the client's token.
+//!
+//! `$delayed/…`, `$stream/…` and `$queue/…` stand for other topics, and these real topics decide. A rule that denies the name itself
+//! denies too; a rule that allows it opens nothing.
+
+use alloc::format;
+
+use quartet_acl::{AccessList, Action, Decision, Subject};
+use quartet_packet::{Topic, TopicFilter, sparkplug};
+
+use crate::values::capability::Capability;
+use crate::values::delay::Delay;
+use crate::values::receiver::QUEUE_PREFIX;
+use crate::values::stream_request::{SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest};
+
+/// A list and the client that it is asked about.
+#[derive(Clone, Copy, Debug)]
+pub struct ClientRights<'a> {
+    /// The ACL, or the client's grants.
+    pub list: &'a AccessList,
+    /// The client, with the groups of its user.
+    pub subject: Subject<'a>,
+    /// The cluster version in force.
+    pub cluster_version: u16,
+}
+
+/// The name of the work queue that a filter asks for, if a queue has that name.
+#[must_use]
+pub fn queue_named_by(filter: &TopicFilter) -> Option<&str> {
+    filter
+        .share()
+        .map(|(name, _)| name)
+        .or_else(|| filter.as_str().strip_prefix(QUEUE_PREFIX)?.split('/').next())
+}
+
+impl ClientRights<'_> {
+    /// Whether the client may publish to a topic.
+    #[must_use]
+    pub fn publish(self, topic: &Topic) -> Decision {
+        let decide = |topic| self.list.decide(self.subject, Action::Publish, topic);
+        match &Delay::of(topic).filter(|_| Capability::Collectors.is_in(self.cluster_version)) {
+            Some(delay) => self.denying_rule(Action::Publish, topic).unwrap_or_else(|| decide(&delay.topic)),
+            None => decide(topic),
+        }
+    }
+
+    /// Whether the client may receive a message with this topic, in whatever way.
+    #[must_use]
+    pub fn receive(self, topic: &Topic) -> Decision {
+        self.list.decide(self.subject, Action::Receive, topic)
+    }
+
+    /// Whether the client may receive all topics that a filter matches.
+    pub(crate) fn receive_all(self, filter: &TopicFilter) -> Decision {
+        self.list.decide_whole_filter(self.subject, filter)
+    }
+
+    /// Whether the client may subscribe. `jobs` is the filter of the work queue that `filter` asks for, if it asks for one.
+    #[must_use]
+    pub fn subscribe(self, filter: &TopicFilter, jobs: Option<&TopicFilter>) -> Decision {
+        let mut steps = usize::MAX;
+        self.subscribe_within(filter, jobs, &mut steps)
+    }
+
+    /// Decides whether the client may subscribe, within a budget of steps, like [`AccessList::decide_filter_within`].
+    pub(crate) fn subscribe_within(
+        self,
+        filter: &TopicFilter,
+        jobs: Option<&TopicFilter>,
+        steps: &mut usize,
+    ) -> Decision {
+        if let Some((name, jobs)) = queue_named_by(filter).zip(jobs) {
+            return self.work(name, jobs);
+        }
+        // A connection rewrites this spelling, but an operator may ask about it.
+        let respelt = filter
+            .as_str()
+            .strip_prefix(SHARED_STREAM_PREFIX)
+            .filter(|_| Capability::CommonGates.is_in(self.cluster_version))
+            .map(|rest| format!("{STREAM_PREFIX}{rest}"));
+        let stream =
+            StreamRequest::parse_with(respelt.as_deref().unwrap_or(filter.as_str()), |_| Some(Start::Latest))
+                .filter(|_| Capability::Collectors.is_in(self.cluster_version));
+        let topics = stream.as_ref().and_then(|stream| TopicFilter::try_from(stream.filter).ok());
+        let denial = stream.and_then(|stream| self.rule_against_stream(stream.name));
+        denial.unwrap_or_else(|| {
+            self.list.decide_filter_within(self.subject, topics.as_ref().unwrap_or(filter), steps)
+        })
+    }
+
+    /// Whether the client may take the messages of a shared subscription.
+    pub(crate) fn share(self, filter: &TopicFilter) -> Decision {
+        self.list.decide_filter(self.subject, filter)
+    }
+
+    /// What denies the client a birth behind the Sparkplug certificates that a filter matches.
+    #[must_use]
+    pub fn denied_birth(self, certificates: &TopicFilter) -> Option<Decision> {
+        let mut decisions = sparkplug::births_behind(certificates).map(|births| self.receive_all(&births));
+        decisions.find(|decision| !decision.allowed)
+    }
+
+    /// Whether the client may be a worker. It takes jobs in place of others, so it needs all topics of the queue.
+    pub(crate) fn work(self, queue: &str, jobs: &TopicFilter) -> Decision {
+        self.rule_against(QUEUE_PREFIX, queue).unwrap_or_else(|| self.receive_all(jobs))
+    }
+
+    pub(crate) fn rule_against_stream(self, name: &str) -> Option<Decision> {
+        self.rule_against(STREAM_PREFIX, name)
+    }
+
+    fn rule_against(self, prefix: &str, name: &str) -> Option<Decision> {
+        self.denying_rule(Action::Receive, &format!("{prefix}{name}").as_str().try_into().ok()?)
+    }
+
+    /// The default of a list does not count here. It would close these features to all lists that name only real topics.
+    fn denying_rule(self, action: Action, topic: &Topic) -> Option<Decision> {
+        let decision = Capability::CommonGates
+            .is_in(self.cluster_version)
+            .then(|| self.list.decide(self.subject, action, topic))?;
+        (!decision.allowed && decision.rule.is_some()).then_some(decision)
+    }
+}

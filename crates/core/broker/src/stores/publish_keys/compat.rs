@@ -1,0 +1,120 @@
+//! The idempotency keys of HTTP before cluster version 6. After the upgrade they are still recognised until they expire.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use core::num::NonZeroU64;
+
+use crate::stores::publish_keys::{KeyChanges, PROMISED, REMEMBERED, UsedKey};
+use crate::values::message::key::PublishKey;
+use crate::values::timestamp::Timestamp;
+
+/// Most keys of operators, and most keys of users. Each costs about a hundred bytes of memory on every node.
+const MAXIMUM_KEYS: usize = 1_000_000;
+
+const OF_OPERATORS: usize = 0;
+const OF_USERS: usize = 1;
+
+/// The remembered keys.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct EarlierKeys {
+    by_key: BTreeMap<PublishKey, UsedKey>,
+    /// Two indexes by age: the keys of operators, and the keys of users.
+    by_age: [BTreeSet<(Timestamp, PublishKey)>; 2],
+    count_by_user: BTreeMap<NonZeroU64, usize>,
+    digest: u64,
+    /// Changes since the last checkpoint.
+    pub(crate) changed: KeyChanges,
+}
+
+impl EarlierKeys {
+    pub(crate) fn get(&self, key: PublishKey) -> Option<UsedKey> {
+        self.by_key.get(&key).copied()
+    }
+
+    /// Makes room for a key of this user; false if there is none. A user may have as many keys as are still free, so none takes all.
+    pub(crate) fn make_room(&mut self, user: NonZeroU64, now: Timestamp) -> bool {
+        self.count_by_user.get(&user).unwrap_or(&0) + self.by_age[OF_USERS].len() < MAXIMUM_KEYS
+            || self.forget_older(OF_USERS, PROMISED, now)
+    }
+
+    /// Remembers a new key.
+    pub(crate) fn insert(&mut self, key: PublishKey, used: UsedKey) {
+        if used.user.is_none() && self.by_age[OF_OPERATORS].len() >= MAXIMUM_KEYS {
+            self.forget_older(OF_OPERATORS, 0, used.at);
+        }
+        self.restore(key, used);
+        self.changed.push((key, Some(used)));
+    }
+
+    /// Restores a key from its row.
+    pub(crate) fn restore(&mut self, key: PublishKey, used: UsedKey) {
+        self.digest ^= used.element(key, None);
+        self.by_key.insert(key, used);
+        self.by_age[used.user.map_or(OF_OPERATORS, |_| OF_USERS)].insert((used.at, key));
+        if let Some(user) = used.user {
+            *self.count_by_user.entry(user).or_default() += 1;
+        }
+    }
+
+    /// Forgets keys that are too old, one unit of the budget each.
+    pub(crate) fn expire(&mut self, now: Timestamp, budget: &mut u32) {
+        while *budget > 0
+            && [OF_OPERATORS, OF_USERS].into_iter().any(|whose| self.forget_older(whose, REMEMBERED, now))
+        {
+            *budget -= 1;
+        }
+    }
+
+    /// Forgets the oldest key, if it is so many seconds old.
+    fn forget_older(&mut self, whose: usize, seconds: u32, now: Timestamp) -> bool {
+        let oldest = self.by_age[whose].first().filter(|(at, _)| at.plus_seconds(seconds) <= now);
+        let Some((key, used)) = oldest.and_then(|(_, key)| self.by_key.remove_entry(key)) else {
+            return false;
+        };
+        self.by_age[whose].pop_first();
+        self.digest ^= used.element(key, None);
+        self.changed.push((key, None));
+        if let Some(user) = used.user
+            && let Some(count @ 2..) = self.count_by_user.remove(&user)
+        {
+            self.count_by_user.insert(user, count - 1);
+        }
+        true
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (PublishKey, UsedKey)> {
+        self.by_key.iter().map(|(key, used)| (*key, *used))
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.by_key.len()
+    }
+
+    /// 0 without keys, so that older releases get the same digest.
+    pub(crate) fn digest(&self) -> u64 {
+        self.digest
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_at_its_bound_is_refused_and_others_are_not() {
+        let (mut keys, busy, start) = (EarlierKeys::default(), NonZeroU64::MIN, Timestamp(0));
+        let mut count = 0_u128;
+        while keys.make_room(busy, start.plus_seconds(PROMISED - 1)) {
+            keys.restore(
+                PublishKey(count.to_be_bytes()),
+                UsedKey { content: 0, at: start, user: Some(busy) },
+            );
+            count += 1;
+        }
+        assert_eq!(count, 500_000);
+        assert!(keys.make_room(NonZeroU64::MAX, start) && keys.get(PublishKey([0; 16])).is_some());
+        assert!(
+            keys.make_room(busy, start.plus_seconds(PROMISED)) && keys.get(PublishKey([0; 16])).is_none()
+        );
+        assert_eq!(keys.count_by_user[&busy], 499_999);
+    }
+}

@@ -1,0 +1,121 @@
+//! The promises of the table, with a room of some thousand keys.
+
+use super::*;
+use crate::values::digest::{DigestHasher, DigestKind};
+
+/// 300 MB for 10,000 keys a second, in a thousandth of the size.
+const ROOM: u64 = 300_000;
+
+/// A user and its client.
+type Client = (u64, u64);
+const BUSY: Client = (1, 1);
+const QUIET: Client = (2, 2);
+
+fn key(client: Client, number: u64) -> PublishKey {
+    let half =
+        |salt| DigestHasher::new(DigestKind::PublishKey).word(salt).word(client.1).word(number).finish();
+    PublishKey((u128::from(half(1)) << 64 | u128::from(half(2))).to_le_bytes())
+}
+
+/// Whether the key was taken.
+fn publish(table: &mut KeyTable, client: Client, number: u64, milliseconds: u64) -> bool {
+    let (user, holder, at) =
+        (NonZeroU64::new(client.0), NonZeroU64::new(client.1).expect("not 0"), Timestamp(milliseconds));
+    table.expire(ROOM, at, &mut 256);
+    let has_room = table.make_room(user, holder, ROOM, at);
+    if has_room {
+        table.insert(key(client, number), UsedKey { content: number, at, user }, holder);
+    }
+    assert!(table.bytes() <= ROOM);
+    has_room
+}
+
+fn knows(table: &KeyTable, client: Client, number: u64) -> bool {
+    table.content(key(client, number)) == Some(number)
+}
+
+#[test]
+fn a_steady_rate_goes_on_for_ever_and_each_key_has_its_ten_minutes() {
+    let mut table = KeyTable::default();
+    for number in 0..40_000 {
+        assert!(publish(&mut table, BUSY, number, number * 100), "key {number}");
+        assert!(knows(&table, BUSY, number.saturating_sub(6000)));
+    }
+    assert!(!knows(&table, BUSY, 30_000));
+    assert_matches_ten_minutes(table.last_eviction);
+}
+
+fn assert_matches_ten_minutes(eviction: Option<(Timestamp, u64)>) {
+    assert!(eviction.is_some_and(|(_, age)| (600_000..660_000).contains(&age)), "{eviction:?}");
+}
+
+#[test]
+fn a_publisher_that_is_too_fast_is_refused_and_others_are_not() {
+    let mut table = KeyTable::default();
+    let taken = (0..10_000).take_while(|number| publish(&mut table, BUSY, *number, *number)).count();
+    assert!((6000..6500).contains(&taken), "{taken}");
+    assert!(publish(&mut table, QUIET, 0, 10_000) && knows(&table, BUSY, 0));
+    assert!(!publish(&mut table, BUSY, 20_000, 599_999) && publish(&mut table, BUSY, 20_000, 600_010));
+}
+
+#[test]
+fn a_publisher_that_was_down_for_an_hour_is_recognised_beside_busy_ones() {
+    // The last ones want more than there is room for.
+    for (clients, pause) in [(1, 100), (5, 100), (1, 20), (5, 20)] {
+        let mut table = KeyTable::default();
+        (0..20).for_each(|number| assert!(publish(&mut table, QUIET, number, number)));
+        for number in 1..3_600_000 / pause {
+            publish(&mut table, (1, 10 + number % clients), number, number * pause);
+        }
+        assert!((0..20).all(|number| knows(&table, QUIET, number)), "{clients} clients, {pause} ms");
+    }
+}
+
+#[test]
+fn many_small_holders_give_way_to_a_busy_one() {
+    let mut table = KeyTable::default();
+    (0..1500).for_each(|device| assert!(publish(&mut table, (2, 100 + device), 0, device)));
+    (0..5000).for_each(|number| assert!(publish(&mut table, BUSY, number, 700_000 + number), "key {number}"));
+}
+
+#[test]
+fn keys_end_after_a_day_and_made_up_ones_after_a_minute() {
+    let (mut table, unkeyed) = (KeyTable::default(), (0, UNKEYED.get()));
+    assert!(publish(&mut table, QUIET, 1, 0));
+    (0..50_000).for_each(|number| assert!(publish(&mut table, unkeyed, number, 0)));
+    let mut known_at = |milliseconds| {
+        table.expire(ROOM, Timestamp(milliseconds), &mut 256);
+        [knows(&table, QUIET, 1), knows(&table, unkeyed, 49_999)]
+    };
+    assert_eq!(
+        [60_000, 60_001, 86_400_000].map(&mut known_at),
+        [[true, true], [true, false], [false, false]]
+    );
+    assert_eq!((table.bytes(), table.digest(), table.iter().count()), (0, 0, 0));
+}
+
+#[test]
+fn a_table_from_its_rows_decides_as_the_one_that_wrote_them() {
+    let step = |table: &mut KeyTable, number: u64| {
+        let random = key(BUSY, number).0;
+        let client = u64::from(random[0]).pow(3) >> 19;
+        publish(table, (1 + client % 3, 1 + client), number, number / 7 * 500)
+    };
+    let (mut table, mut restored, mut rows) = (KeyTable::default(), KeyTable::default(), BTreeMap::new());
+    for number in 0..40_000 {
+        assert_eq!(
+            (step(&mut table, number), table.digest()),
+            (step(&mut restored, number), restored.digest())
+        );
+        // Most checkpoints and restarts fall between two keys of one millisecond.
+        let now = Timestamp(number / 7 * 500);
+        if number % 100 == 0 {
+            rows.extend(restored.changed.take(now).0);
+        }
+        if number % 2000 == 0 {
+            restored = KeyTable::default();
+            rows.values().flatten().for_each(|batch| restored.restore(batch.clone(), now));
+        }
+    }
+    assert!(table.iter().eq(restored.iter()));
+}

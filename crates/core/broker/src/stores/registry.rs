@@ -1,0 +1,153 @@
+//! The registry: who may connect, who may operate the cluster, and what operators have done.
+//!
+//! ```text
+//!   ChangeRegistry ─► users, bans, tokens, sign-outs ─► a record in the audit trail, and its event
+//!                          │
+//!                          ├─► admission.rs    a CONNECT is judged again when it is applied
+//!                          └─► withdrawal.rs   connections that are no longer admitted are closed
+//! ```
+//! The core never sees a secret. Nodes hash and check them, and a CONNECT names the hash that it has matched ([`Login`](crate::stores::registry::admission::Login)).
+
+pub(crate) mod admission;
+pub(crate) mod annotation;
+pub(crate) mod answer;
+pub(crate) mod audit;
+pub(crate) mod ban;
+mod former_members;
+pub(crate) mod network;
+pub(crate) mod rows;
+mod scope;
+pub(crate) mod tenants;
+pub(crate) mod token;
+pub(crate) mod used_names;
+pub(crate) mod user;
+pub(crate) mod user_edit;
+pub(crate) mod user_table;
+
+use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
+
+use crate::stores::registry::annotation::AnnotationKey;
+use crate::stores::registry::answer::Answer;
+use crate::stores::registry::audit::AuditTrail;
+use crate::stores::registry::ban::Bans;
+use crate::stores::registry::rows::{Expiring, Journal};
+use crate::stores::registry::tenants::Tenants;
+use crate::stores::registry::token::{ApiToken, CookieId};
+use crate::stores::registry::user_table::UserTable;
+use crate::values::connection_id::ConnectionId;
+use crate::values::digest::DigestHasher;
+use crate::values::timestamp::{LogIndex, Timestamp};
+
+/// Users, tenants, bans, tokens of the API, and the audit trail. It changes only through its rows (`rows.rs`).
+#[derive(Clone, Debug, Default)]
+pub struct Registry {
+    pub(crate) head: RegistryHead,
+    pub(crate) users: UserTable,
+    pub(crate) bans: Bans,
+    pub(crate) tenants: Tenants,
+    /// The hashes of the names of removed users that had a tenant, by the date of their removal.
+    former_members: Expiring<u64, ()>,
+    pub(crate) tokens: BTreeMap<Box<str>, ApiToken>,
+    /// Cookies that were signed out, until they would have expired.
+    pub(crate) sign_outs: Expiring<CookieId, ()>,
+    /// The answers to recent requests, as long as a copy of one could still count.
+    answers: Expiring<u64, Answer>,
+    pub(crate) audit: AuditTrail,
+    annotations: BTreeMap<AnnotationKey, Box<str>>,
+    /// By their hash.
+    used_names: Expiring<u64, ()>,
+    journal: Journal,
+}
+
+/// The small parts of the registry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct RegistryHead {
+    /// Whether there ever was a user. From then on user names are checked, so that removing the last user opens nothing.
+    pub has_had_users: bool,
+    /// The last entry that changed the groups of a user with sessions.
+    pub regrouped_at: LogIndex,
+    /// The search for connections that are no longer admitted.
+    pub sweep: Option<Sweep>,
+    /// How many tenants were ever added.
+    pub tenants_added: u32,
+}
+
+impl Registry {
+    /// The users.
+    #[must_use]
+    pub fn users(&self) -> &UserTable {
+        &self.users
+    }
+
+    /// The tenants.
+    #[must_use]
+    pub fn tenants(&self) -> &Tenants {
+        &self.tenants
+    }
+
+    /// The bans.
+    #[must_use]
+    pub fn bans(&self) -> &Bans {
+        &self.bans
+    }
+
+    /// The tokens of the API, by name.
+    pub fn tokens(&self) -> impl ExactSizeIterator<Item = &ApiToken> {
+        self.tokens.values()
+    }
+
+    /// Whether this cookie was signed out.
+    #[must_use]
+    pub fn is_signed_out(&self, cookie: CookieId) -> bool {
+        self.sign_outs.get(cookie).is_some()
+    }
+
+    /// The answer to a recent request.
+    #[must_use]
+    pub fn answer(&self, request: u64) -> Option<Answer> {
+        self.answers.get(request).map(|(_, answer)| *answer)
+    }
+
+    /// What operators have done.
+    #[must_use]
+    pub fn audit(&self) -> &AuditTrail {
+        &self.audit
+    }
+
+    /// The small parts.
+    #[must_use]
+    pub fn head(&self) -> RegistryHead {
+        self.head
+    }
+
+    /// When the next user, secret or ban expires. Other rows wait for any later entry: nothing depends on when they are deleted.
+    pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
+        let user = self.users.first_deadline().map(|(at, _)| at);
+        user.into_iter().chain(self.bans.first_deadline().map(|(at, _)| at)).min()
+    }
+}
+
+impl PartialEq for Registry {
+    fn eq(&self, other: &Self) -> bool {
+        self.rows().eq(other.rows())
+    }
+}
+
+/// A pass over all connections.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Sweep {
+    /// The first connection that is not judged yet.
+    pub next: ConnectionId,
+    /// The first entry that the sweep is for.
+    pub since: LogIndex,
+    /// The first entry that came during the pass, and needs another.
+    pub again: Option<LogIndex>,
+}
+
+impl Sweep {
+    pub(crate) fn mix(self, mixer: DigestHasher) -> DigestHasher {
+        let mixer = mixer.word(self.next.node.0).word(self.next.boot.0).word(self.next.serial);
+        mixer.word(self.since.0).optional(self.again.map(|index| index.0))
+    }
+}

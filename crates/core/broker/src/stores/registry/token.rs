@@ -1,0 +1,109 @@
+//! Tokens of the API and the console.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+use core::fmt;
+
+use crate::stores::registry::user::User;
+use crate::values::digest::DigestHasher;
+use crate::values::tenant::TenantId;
+use crate::values::timestamp::Timestamp;
+
+/// Most tokens. Each request is compared with all of them.
+pub const MAXIMUM_TOKENS: usize = 1000;
+
+/// Most cookies that are remembered as signed out: far more than people use while a cookie holds.
+pub const MAXIMUM_SIGN_OUTS: usize = 65_536;
+
+/// What a token may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum TokenRole {
+    /// Everything that changes nothing.
+    Read,
+    /// Everything.
+    Write,
+    /// Manage users, and nothing else.
+    Users,
+}
+
+/// A token, without its secret.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct ApiToken {
+    /// The name of the token's operator.
+    pub name: Box<str>,
+    /// What the token may do.
+    pub role: TokenRole,
+    /// Checks the secret.
+    pub digest: TokenDigest,
+    /// Checks the part of a cookie that only the secret gives, so that the state is not enough to make a cookie.
+    pub cookie_digest: TokenDigest,
+    /// When the token was made.
+    pub since: Timestamp,
+    /// When the token expires.
+    pub until: Option<Timestamp>,
+    /// With the role `users`: it manages only users that have no other groups. Empty: all users.
+    pub groups: Vec<Box<str>>,
+    /// With groups or a tenant: the names and client ids that it hands out begin with this.
+    pub prefix: Box<str>,
+    /// With the role `users`: it manages only the users of this tenant.
+    pub tenant: Option<TenantId>,
+}
+
+/// A SHA-256 that is never shown.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct TokenDigest(pub [u8; 32]);
+
+/// The hash of a cookie.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct CookieId(pub [u8; 16]);
+
+impl TokenRole {
+    /// All roles, in the order of their numbers on disk.
+    pub const ALL: [Self; 3] = [Self::Read, Self::Write, Self::Users];
+
+    /// The role's name for operators.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Read => "read",
+            Self::Write => "write",
+            Self::Users => "users",
+        }
+    }
+}
+
+impl ApiToken {
+    /// Whether the token manages only some users.
+    #[must_use]
+    pub fn is_scoped(&self) -> bool {
+        !self.groups.is_empty() || self.tenant.is_some()
+    }
+
+    /// Whether a token that [is scoped](Self::is_scoped) manages this user.
+    #[must_use]
+    pub fn manages(&self, user: &User) -> bool {
+        user.tenant == self.tenant
+            && (self.groups.is_empty() || Self::covers(&self.groups, user.groups.names()))
+    }
+
+    /// Whether a token for the groups `scope` manages a user with these groups.
+    #[must_use]
+    pub fn covers(scope: &[Box<str>], groups: &[Box<str>]) -> bool {
+        !groups.is_empty() && groups.iter().all(|group| scope.contains(group))
+    }
+
+    pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
+        let mixer = mixer.bytes(self.name.as_bytes()).bytes(self.role.name().as_bytes());
+        let mixer = mixer.bytes(&self.digest.0).bytes(&self.cookie_digest.0);
+        let mixer = self.groups.iter().fold(mixer, |mixer, group| mixer.bytes(group.as_bytes()));
+        let mixer =
+            if self.prefix.is_empty() { mixer } else { mixer.flag(true).bytes(self.prefix.as_bytes()) };
+        TenantId::mix(self.tenant, mixer).word(self.since.0).optional(self.until.map(|at| at.0))
+    }
+}
+
+impl fmt::Debug for TokenDigest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TokenDigest(…)")
+    }
+}

@@ -1,0 +1,98 @@
+//! A change of one user. It names only what changes, so that two operators do not undo each other's changes.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use crate::stores::registry::user::{SecretHash, User, UserGroups, sorted};
+use crate::values::tenant::TenantId;
+use crate::values::timestamp::Timestamp;
+
+/// A change of one user. What is `None` stays.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct UserEdit {
+    /// The user.
+    pub name: Box<str>,
+    /// What has to be true before.
+    pub expects: Expects,
+    /// What happens to the user's secrets.
+    pub secret: Option<SecretEdit>,
+    /// All the user's groups.
+    pub groups: Option<UserGroups>,
+    /// Whether the user is disabled.
+    pub is_disabled: Option<bool>,
+    /// When the user expires; `Some(None)` means never.
+    pub until: Option<Option<Timestamp>>,
+    /// All client ids that only the user may use.
+    pub client_ids: Option<Vec<Box<str>>>,
+    /// Whether the user may use only its own client ids.
+    pub only_own_client_ids: Option<bool>,
+    /// The user's note.
+    pub note: Option<Box<str>>,
+    /// The user's tenant; `Some(None)` means none.
+    pub tenant: Option<Option<TenantId>>,
+}
+
+/// Whether the user or the tenant has to exist.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Expects {
+    /// It is added or changed.
+    #[default]
+    Either,
+    /// It is added.
+    Absent,
+    /// It is changed.
+    Present,
+}
+
+/// A change of a user's secrets.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum SecretEdit {
+    /// This secret replaces all others.
+    Replace(SecretHash),
+    /// Sets a new secret. The current one stays valid, until the given time if there is one. An older one is revoked.
+    Rotate(SecretHash, Option<Timestamp>),
+    /// Sets this secret, unless the user has one.
+    IfNone(SecretHash),
+    /// Revokes the old secret.
+    EndOld,
+    /// Revokes all of the user's secrets.
+    EndAll,
+}
+
+impl UserEdit {
+    /// Whether the edit makes a difference to this user at this date.
+    #[must_use]
+    pub fn changes(&self, user: &User, now: Timestamp) -> bool {
+        self.clone().applied_to(Some(user), now).at(now) != *user
+    }
+
+    /// The user after the change. A new one counts as added at the time `now`.
+    #[must_use]
+    pub fn applied_to(self, user: Option<&User>, now: Timestamp) -> User {
+        let added = u32::try_from(now.0 / 1000).unwrap_or(u32::MAX);
+        let mut user = user.cloned().unwrap_or(User { name: self.name, added, ..User::default() });
+        let mut details = user.details.take().map(|details| *details).unwrap_or_default();
+        match self.secret {
+            Some(SecretEdit::Replace(secret)) => (user.secret, details.old_secret) = (Some(secret), None),
+            // A request that is made twice must not push out the secret that the fleet still uses.
+            Some(SecretEdit::Rotate(secret, until)) if user.secret.as_ref() != Some(&secret) => {
+                details.old_secret = user.secret.replace(secret).map(|old| Box::new((old, until)));
+            }
+            Some(SecretEdit::IfNone(secret)) => user.secret = user.secret.or(Some(secret)),
+            Some(SecretEdit::EndOld) => details.old_secret = None,
+            Some(SecretEdit::EndAll) => (user.secret, details.old_secret) = (None, None),
+            Some(SecretEdit::Rotate(..)) | None => {}
+        }
+        user.tenant = self.tenant.unwrap_or(user.tenant);
+        user.groups = self.groups.unwrap_or(user.groups);
+        user.is_disabled = self.is_disabled.unwrap_or(user.is_disabled);
+        details.until = self.until.unwrap_or(details.until);
+        if let Some(ids) = self.client_ids.map(sorted) {
+            user.owns_its_name = ids == core::slice::from_ref(&user.name);
+            details.client_ids = if user.owns_its_name { Box::default() } else { ids.into() };
+        }
+        user.only_own_client_ids = self.only_own_client_ids.unwrap_or(user.only_own_client_ids);
+        details.note = self.note.unwrap_or(details.note);
+        User { details: Some(Box::new(details)), ..user }
+    }
+}

@@ -1,0 +1,198 @@
+//! All users, with the indexes that follow from them.
+
+use alloc::borrow::Cow;
+use alloc::boxed::Box;
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::borrow::Borrow;
+use core::cmp::Ordering;
+use core::ops::Bound;
+
+use crate::stores::registry::user::{User, UserGroups};
+use crate::values::digest::length;
+use crate::values::tenant::TenantId;
+use crate::values::timestamp::Timestamp;
+
+/// The users by name.
+#[derive(Clone, Debug, Default)]
+pub struct UserTable {
+    by_name: BTreeSet<ByName>,
+    /// The owners of client ids. An id that is its owner's name is left out: most fleets have those, and `by_name` finds them.
+    by_client_id: BTreeMap<Box<str>, Arc<User>>,
+    deadlines: BTreeSet<(Timestamp, ByName)>,
+    /// How many users have each set of groups, by tenant.
+    groups: BTreeMap<UserGroups, BTreeMap<Option<TenantId>, u64>>,
+    by_tenant: BTreeMap<TenantId, BTreeSet<ByName>>,
+}
+
+/// A user as its own key, so that its name is stored once.
+#[derive(Clone, Debug)]
+struct ByName(Arc<User>);
+
+impl UserTable {
+    /// The user with this name.
+    #[must_use]
+    pub fn get(&self, name: &str) -> Option<&Arc<User>> {
+        self.by_name.get(name).map(|user| &user.0)
+    }
+
+    /// The number of users.
+    #[must_use]
+    pub fn len(&self) -> usize {
+        self.by_name.len()
+    }
+
+    /// Whether there are none.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.by_name.is_empty()
+    }
+
+    /// The users whose names come after this one, ascending.
+    pub fn after(&self, name: &str) -> impl Iterator<Item = &Arc<User>> + use<'_> {
+        self.by_name.range::<str, _>((Bound::Excluded(name), Bound::Unbounded)).map(|user| &user.0)
+    }
+
+    /// The user that alone may use this client id, as the clients of `tenant` see it.
+    #[must_use]
+    pub fn owner_of(&self, tenant: Option<TenantId>, client_id: &str) -> Option<&Arc<User>> {
+        let named = || {
+            self.get(client_id).filter(|user| user.tenant == tenant && user.client_ids().contains(&user.name))
+        };
+        self.by_client_id.get(&*id_key(tenant, client_id)).or_else(named)
+    }
+
+    /// A client id with this prefix that a user without a tenant owns.
+    pub(crate) fn owned_id_with_prefix(&self, prefix: &str) -> Option<&str> {
+        let mut named = self.after(prefix).take_while(|user| user.name.starts_with(prefix));
+        let named = named.find(|user| self.owner_of(None, &user.name).is_some()).map(|user| &*user.name);
+        let mut others = self.by_client_id.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+        named.or_else(|| others.next().map(|(id, _)| &**id).filter(|id| id.starts_with(prefix)))
+    }
+
+    /// The users of a tenant whose names come after this one, ascending.
+    pub fn of_tenant(&self, tenant: TenantId, after: &str) -> impl Iterator<Item = &Arc<User>> + use<'_> {
+        let users = self
+            .by_tenant
+            .get(&tenant)
+            .map(|all| all.range::<str, _>((Bound::Excluded(after), Bound::Unbounded)));
+        users.into_iter().flatten().map(|user| &user.0)
+    }
+
+    /// The number of a tenant's users.
+    #[must_use]
+    pub fn count_in(&self, tenant: TenantId) -> u64 {
+        length(self.by_tenant.get(&tenant).map_or(0, BTreeSet::len))
+    }
+
+    /// The groups of a user; none if it is unknown.
+    #[must_use]
+    pub fn groups_of(&self, name: &str) -> &[Box<str>] {
+        let user = if self.groups.is_empty() { None } else { self.get(name) };
+        user.map_or(&[], |user| user.groups.names())
+    }
+
+    /// Each set of groups that some user has.
+    #[must_use]
+    pub fn groups_in_use(&self) -> Vec<UserGroups> {
+        self.groups.keys().cloned().collect()
+    }
+
+    /// The number of a tenant's users whose groups pass the test. A test that passes the empty list has to pass every list.
+    pub fn count_where(&self, tenant: Option<TenantId>, test: impl Fn(&[Box<str>]) -> bool) -> u64 {
+        if let Some(tenant) = tenant.filter(|_| test(&[])) {
+            return self.count_in(tenant);
+        }
+        let passing = self.groups.iter().filter(|(groups, _)| test(groups.names()));
+        passing.filter_map(|(_, by_tenant)| by_tenant.get(&tenant)).sum()
+    }
+
+    pub(crate) fn first_deadline(&self) -> Option<(Timestamp, &Arc<User>)> {
+        self.deadlines.first().map(|(at, user)| (*at, &user.0))
+    }
+
+    /// Whether the indexes are those that the users give. For tests: it copies all of them.
+    pub(crate) fn is_indexed(&self) -> bool {
+        let mut fresh = Self::default();
+        self.by_name.iter().for_each(|user| drop(fresh.insert(Arc::clone(&user.0))));
+        (&fresh.by_client_id, &fresh.deadlines, &fresh.groups, &fresh.by_tenant)
+            == (&self.by_client_id, &self.deadlines, &self.groups, &self.by_tenant)
+    }
+
+    /// Adds a user whose name is free. Returns it as it is kept.
+    pub(super) fn insert(&mut self, mut user: Arc<User>) -> Arc<User> {
+        if !user.groups.names().is_empty() {
+            if let Some((shared, _)) = self.groups.get_key_value(&user.groups) {
+                Arc::make_mut(&mut user).groups = shared.clone();
+            }
+            *self.groups.entry(user.groups.clone()).or_default().entry(user.tenant).or_default() += 1;
+        }
+        for client_id in user.client_ids().iter().filter(|id| **id != user.name) {
+            self.by_client_id.insert(id_key(user.tenant, client_id).into(), Arc::clone(&user));
+        }
+        if let Some(tenant) = user.tenant {
+            self.by_tenant.entry(tenant).or_default().insert(ByName(Arc::clone(&user)));
+        }
+        self.deadlines.extend(user.deadline().map(|at| (at, ByName(Arc::clone(&user)))));
+        self.by_name.insert(ByName(Arc::clone(&user)));
+        user
+    }
+
+    pub(super) fn remove(&mut self, name: &str) -> Option<Arc<User>> {
+        let ByName(user) = self.by_name.take(name)?;
+        if let Some(counts) = self.groups.get_mut(&user.groups) {
+            let left = counts.remove(&user.tenant).map_or(0, |count| count - 1);
+            counts.extend((left > 0).then_some((user.tenant, left)));
+            if counts.is_empty() {
+                self.groups.remove(&user.groups);
+            }
+        }
+        for client_id in user.client_ids().iter().filter(|id| **id != user.name) {
+            self.by_client_id.remove(&*id_key(user.tenant, client_id));
+        }
+        if let Some(tenant) = user.tenant
+            && let Some(all) = self.by_tenant.get_mut(&tenant)
+            && all.remove(name)
+            && all.is_empty()
+        {
+            self.by_tenant.remove(&tenant);
+        }
+        if let Some(at) = user.deadline() {
+            self.deadlines.remove(&(at, ByName(Arc::clone(&user))));
+        }
+        Some(user)
+    }
+}
+
+/// The key of a client id. No client id has a NUL, so those of different tenants never meet.
+fn id_key(tenant: Option<TenantId>, client_id: &str) -> Cow<'_, str> {
+    tenant.map_or(client_id.into(), |tenant| format!("\0{}\0{client_id}", tenant.0).into())
+}
+
+impl Borrow<str> for ByName {
+    fn borrow(&self) -> &str {
+        &self.0.name
+    }
+}
+
+impl Ord for ByName {
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.0.name.cmp(&other.0.name)
+    }
+}
+
+impl PartialOrd for ByName {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for ByName {
+    fn eq(&self, other: &Self) -> bool {
+        self.0.name == other.0.name
+    }
+}
+
+impl Eq for ByName {}

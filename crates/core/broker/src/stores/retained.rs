@@ -1,0 +1,406 @@
+//! Retained messages: the newest message of each topic that was published with RETAIN (MQTT 5.0 section 3.3.1.3).
+//!
+//! They are in one ordered map whose keys sort level by level, so that everything below a level is one range. `lookup.rs` matches filters
+//! against it. A value is a [handle](MessageHandle), which counts as one reference, and the properties that are needed without the payload.
+//!
+//! ```text
+//!   PUBLISH, RETAIN, payload        PUBLISH, RETAIN, payload           expiry, or PUBLISH, RETAIN, no payload
+//!   (none) ──────────────► set, no. n ──────────────► set, no. m > n ──────────────────────────────────────► (none)
+//! ```
+//!
+//! An operator can remove one too ([`RemoveRetained`](crate::commands::cluster::RemoveRetained)).
+//!
+//! Every retained message gets the next number. A SUBSCRIBE notes the number that comes next, and its replay shows only lower numbers:
+//! later messages come through the subscription itself, so each comes once. (The entry's index would not do, since one entry holds many
+//! commands; nor would the handle, since a will gets its handle long before it is published.)
+//!
+//! Over the limits a message is refused at QoS 1 and 2 with 0x97 and published to nobody. Before 5.0 the only refusal is a close, so there,
+//! and at QoS 0 and for wills, it is published but not retained, and the topic loses its old value.
+//! A message that replaces a larger one is always kept.
+
+pub(crate) mod lookup;
+mod tenants;
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::hash::Hasher;
+use core::mem;
+
+use bytes::Bytes;
+use quartet_packet::{QoS, Topic};
+use siphasher::sip::SipHasher13;
+
+use crate::stores::retained::tenants::{Account, TenantRetained};
+use crate::stores::user_usage::{ANONYMOUS, UserUsage, Users};
+use crate::values::amount::Amount;
+use crate::values::digest::{DigestHasher, DigestKind, length};
+use crate::values::faults::{FaultKind, Faults};
+use crate::values::limit::Limit;
+use crate::values::message::MessageHandle;
+use crate::values::settings::Settings;
+use crate::values::timestamp::Timestamp;
+
+/// Replaces `/` in keys. It is below every byte of a topic and in none of them ([MQTT-1.5.4-2]), so a level sorts before longer levels that
+/// begin with it.
+const SEPARATOR: u8 = 0;
+
+/// A topic in the map's order.
+type Key = Arc<[u8]>;
+
+/// One retained message.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct RetainedMessage {
+    /// The stored message; it counts as one reference.
+    pub handle: MessageHandle,
+    /// The QoS as published.
+    pub qos: QoS,
+    /// When the message's Message Expiry Interval ends and it is removed ([MQTT-3.3.2-5]).
+    pub expires_at: Option<Timestamp>,
+    /// Topic, properties and payload, in bytes.
+    pub size: u32,
+    /// The message's number, counted over all retained messages of the cluster.
+    pub number: u64,
+    /// Hash of the publisher's client id under the state's seed, for No Local ([MQTT-3.8.3-3]).
+    pub publisher: u64,
+    /// Hash of the publisher's user, for the limits of one user; 0 without a user.
+    pub user: u64,
+}
+
+impl RetainedMessage {
+    /// Whether the message has expired, though it may not be removed yet.
+    pub(crate) fn expired(&self, now: Timestamp) -> bool {
+        self.expires_at.is_some_and(|at| at <= now)
+    }
+
+    fn element(&self, key: &[u8]) -> u64 {
+        DigestHasher::new(DigestKind::Retained)
+            .bytes(key)
+            .word(self.handle.0)
+            .word(u64::from(self.qos.value()))
+            .optional(self.expires_at.map(|at| at.0))
+            .word(u64::from(self.size))
+            .word(self.number)
+            .word(self.publisher)
+            .word(self.user)
+            .finish()
+    }
+
+    fn amount(&self) -> Amount {
+        Amount { messages: 1, bytes: self.size.into() }
+    }
+
+    /// What the message counts towards its user's limits.
+    fn usage(&self) -> UserUsage {
+        UserUsage { retained: 1, retained_bytes: u64::from(self.size), ..UserUsage::default() }
+    }
+}
+
+/// All retained messages. Bounded by `Settings::maximum_retained_messages` and `maximum_retained_bytes`; those of `$SYS` by the number of
+/// its values.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct RetainedMessages {
+    by_topic: BTreeMap<Key, RetainedMessage>,
+    /// The keys by the hash of their last level, for filters such as `devices/+/command`.
+    by_ending: BTreeSet<(u64, Key)>,
+    deadlines: BTreeSet<(Timestamp, Key)>,
+    /// Bytes of the messages that count towards the limits.
+    bytes: u64,
+    /// Number of `$SYS` messages, which count towards no limit.
+    system: usize,
+    system_bytes: u64,
+    users: Users,
+    pub(crate) tenants: TenantRetained,
+    next_number: u64,
+    digest: u64,
+    /// Changes since the last checkpoint: what each topic retains now.
+    changed: BTreeMap<Key, Option<RetainedMessage>>,
+    pub(crate) faults: Faults,
+}
+
+/// Changes that are not written yet do not matter.
+impl PartialEq for RetainedMessages {
+    fn eq(&self, other: &Self) -> bool {
+        self.by_topic == other.by_topic && self.next_number == other.next_number
+    }
+}
+
+impl Eq for RetainedMessages {}
+
+impl RetainedMessages {
+    pub(crate) fn with_next_number(next_number: u64) -> Self {
+        Self { next_number, ..Self::default() }
+    }
+
+    /// The number that the next retained message gets.
+    pub(crate) fn next_number(&self) -> u64 {
+        self.next_number
+    }
+
+    /// Takes the next number.
+    pub(crate) fn number(&mut self) -> u64 {
+        let number = self.next_number;
+        self.next_number += 1;
+        number
+    }
+
+    /// The limit that forbids to retain a message of this size and user, if one does. A message no larger than the one that it replaces is
+    /// always allowed.
+    pub(crate) fn limit(&self, topic: &Topic, size: u32, user: u64, settings: &Settings) -> Option<Limit> {
+        if is_system(topic.as_bytes(), b'/') {
+            return None;
+        }
+        let size = u64::from(size);
+        let fits = |replaced: Option<&RetainedMessage>,
+                    (count, bytes): (u64, u64),
+                    (most, most_bytes): (u32, u64)| {
+            let replaced = replaced.map(|old| u64::from(old.size));
+            let few = replaced.is_some() || count < u64::from(most);
+            let small = bytes - replaced.unwrap_or(0) + size <= most_bytes;
+            few && (small || replaced.is_some_and(|replaced| size <= replaced))
+        };
+        let old = self.get(topic);
+        if let Some(Account { used, quota }) = self.tenants.account_of(topic)
+            && !fits(
+                old,
+                (used.messages, used.bytes),
+                (quota.messages.try_into().unwrap_or(u32::MAX), quota.bytes),
+            )
+        {
+            return Some(Limit::TenantRetained);
+        }
+        let most = (settings.maximum_retained_messages, settings.maximum_retained_bytes);
+        if !fits(old, (length(self.len() - self.system), self.bytes), most) {
+            return Some(Limit::Retained);
+        }
+        if user == ANONYMOUS {
+            return None;
+        }
+        let usage = self.users.of(user);
+        let most = (settings.maximum_user_retained_messages, settings.maximum_user_retained_bytes);
+        let own = old.filter(|old| old.user == user);
+        (!fits(own, (usage.retained, usage.retained_bytes), most)).then_some(Limit::UserRetained)
+    }
+
+    /// Whether a message of this size takes more space than the topic's current one.
+    pub(crate) fn grows_by(&self, topic: &Topic, size: u32) -> bool {
+        !is_system(topic.as_bytes(), b'/') && self.get(topic).is_none_or(|old| size > old.size)
+    }
+
+    /// Sets a topic's message; returns the previous one.
+    pub(crate) fn set(&mut self, topic: &Topic, retained: RetainedMessage) -> Option<MessageHandle> {
+        let wanted = key(topic);
+        let (key, replaced) = match self.take(&wanted) {
+            Some((key, handle)) => (key, Some(handle)),
+            None => {
+                let key = Key::from(wanted);
+                self.by_ending.insert((ending(&key, SEPARATOR), Arc::clone(&key)));
+                (key, None)
+            }
+        };
+        self.digest ^= retained.element(&key);
+        match is_system(&key, SEPARATOR) {
+            true => {
+                self.system += 1;
+                self.system_bytes += u64::from(retained.size);
+            }
+            false => self.bytes += u64::from(retained.size),
+        }
+        self.users.follow(retained.user, UserUsage::default(), retained.usage());
+        self.tenants.follow(&key, Amount::default(), retained.amount());
+        if let Some(at) = retained.expires_at {
+            self.deadlines.insert((at, Arc::clone(&key)));
+        }
+        self.changed.insert(Arc::clone(&key), Some(retained.clone()));
+        self.by_topic.insert(key, retained);
+        replaced
+    }
+
+    /// Restores a message from its row; false if the topic has one already.
+    pub(crate) fn restore(&mut self, topic: &Topic, retained: RetainedMessage) -> bool {
+        let replaced = self.set(topic, retained);
+        self.changed.clear();
+        replaced.is_none()
+    }
+
+    /// Number of topics with unwritten changes.
+    pub(crate) fn changed(&self) -> usize {
+        self.changed.len()
+    }
+
+    /// The unwritten changes, which count as written from now on.
+    pub(crate) fn take_changed(&mut self) -> ChangedTopics {
+        ChangedTopics(mem::take(&mut self.changed))
+    }
+
+    /// All messages as changes to an empty store.
+    pub(crate) fn all(&self) -> ChangedTopics {
+        let all = self.by_topic.iter();
+        ChangedTopics(all.map(|(key, retained)| (Arc::clone(key), Some(retained.clone()))).collect())
+    }
+
+    /// Removes a topic's message and returns it.
+    pub(crate) fn remove(&mut self, topic: &Topic) -> Option<MessageHandle> {
+        self.remove_key(&key(topic))
+    }
+
+    /// Removes and returns a topic's message if it still has this number. Messages of `$SYS` stay.
+    pub(crate) fn remove_numbered(&mut self, topic: &Topic, number: u64) -> Option<MessageHandle> {
+        let same = self.get(topic).is_some_and(|retained| retained.number == number);
+        (same && !is_system(topic.as_bytes(), b'/')).then(|| self.remove(topic)).flatten()
+    }
+
+    /// Removes one expired message and returns it.
+    pub(crate) fn expire(&mut self, now: Timestamp) -> Option<MessageHandle> {
+        let (at, key) = self.deadlines.first()?;
+        if *at > now {
+            return None;
+        }
+        let key = Arc::clone(key);
+        let expired = self.remove_key(&key);
+        self.faults.expect(expired, FaultKind::Index)
+    }
+
+    fn remove_key(&mut self, key: &[u8]) -> Option<MessageHandle> {
+        let (key, handle) = self.take(key)?;
+        let indexed = self.by_ending.remove(&(ending(&key, SEPARATOR), key));
+        self.faults.require(indexed, FaultKind::Index);
+        Some(handle)
+    }
+
+    /// Takes a message out of everything but `by_ending`, which a new value of the topic does not change.
+    fn take(&mut self, key: &[u8]) -> Option<(Key, MessageHandle)> {
+        let (key, old) = self.by_topic.remove_entry(key)?;
+        self.digest ^= old.element(&key);
+        match is_system(&key, SEPARATOR) {
+            true => {
+                self.system -= 1;
+                self.system_bytes -= u64::from(old.size);
+            }
+            false => self.bytes -= u64::from(old.size),
+        }
+        self.users.follow(old.user, old.usage(), UserUsage::default());
+        self.tenants.follow(&key, old.amount(), Amount::default());
+        self.changed.insert(Arc::clone(&key), None);
+        if let Some(at) = old.expires_at {
+            let indexed = self.deadlines.remove(&(at, Arc::clone(&key)));
+            self.faults.require(indexed, FaultKind::Index);
+        }
+        Some((key, old.handle))
+    }
+
+    pub(crate) fn get(&self, topic: &Topic) -> Option<&RetainedMessage> {
+        self.by_topic.get(key(topic).as_slice())
+    }
+
+    /// When the first message expires.
+    pub(crate) fn first_deadline(&self) -> Option<Timestamp> {
+        self.deadlines.first().map(|(at, _)| *at)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.by_topic.len()
+    }
+
+    /// The number of `$SYS` messages.
+    pub(crate) fn system(&self) -> usize {
+        self.system
+    }
+
+    /// Bytes of topics, properties and payloads, without `$SYS`.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// The usage of each user.
+    pub(crate) fn users(&self) -> &Users {
+        &self.users
+    }
+
+    /// Bytes of `$SYS` messages.
+    pub(crate) fn system_bytes(&self) -> u64 {
+        self.system_bytes
+    }
+
+    /// All messages in the order of the map.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (Topic, &RetainedMessage)> {
+        self.by_topic.iter().map(|(key, retained)| (topic(key), retained))
+    }
+
+    pub(crate) fn deadlines(&self) -> impl Iterator<Item = (Timestamp, Topic)> {
+        self.deadlines.iter().map(|(at, key)| (*at, topic(key)))
+    }
+
+    pub(crate) fn digest(&self) -> u64 {
+        self.digest
+    }
+
+    pub(crate) fn recompute_digest(&self) -> u64 {
+        let entries = self.by_topic.iter();
+        entries.fold(0, |digest, (key, retained)| digest ^ retained.element(key))
+    }
+
+    /// The sums of the sizes, computed from scratch: of messages that count towards the limits, and of `$SYS`.
+    pub(crate) fn recompute_bytes(&self) -> (u64, u64) {
+        self.by_topic.iter().fold((0, 0), |(bytes, system), (key, retained)| {
+            let size = u64::from(retained.size);
+            if is_system(key, SEPARATOR) { (bytes, system + size) } else { (bytes + size, system) }
+        })
+    }
+}
+
+/// Topics that changed, and what they retain now.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct ChangedTopics(BTreeMap<Key, Option<RetainedMessage>>);
+
+impl ChangedTopics {
+    /// Returns all changes and forgets them.
+    pub(crate) fn drain(&mut self) -> impl Iterator<Item = (Topic, Option<RetainedMessage>)> {
+        mem::take(&mut self.0).into_iter().map(|(key, retained)| (topic(&key), retained))
+    }
+}
+
+/// A client id as in [`RetainedMessage::publisher`].
+pub(crate) fn publisher(seed: u64, client_id: &[u8]) -> u64 {
+    let mut hasher = SipHasher13::new_with_keys(seed, length(client_id.len()));
+    hasher.write(client_id);
+    hasher.finish()
+}
+
+/// Whether a topic belongs to `$SYS`; `separator` stands between its levels.
+fn is_system(topic: &[u8], separator: u8) -> bool {
+    topic.strip_prefix(b"$SYS").is_some_and(|below| below.first() == Some(&separator))
+}
+
+/// The hash of the last level of a key or a filter. Levels with one hash only cost a search some steps.
+fn ending(text: &[u8], separator: u8) -> u64 {
+    let level = text.rsplit(|byte| *byte == separator).next().unwrap_or(text);
+    DigestHasher::new(DigestKind::Retained).bytes(level).finish()
+}
+
+fn key(topic: &Topic) -> Vec<u8> {
+    let bytes = topic.as_bytes().iter();
+    bytes.map(|byte| if *byte == b'/' { SEPARATOR } else { *byte }).collect()
+}
+
+fn topic(key: &[u8]) -> Topic {
+    let bytes: Vec<u8> = key.iter().map(|byte| if *byte == SEPARATOR { b'/' } else { *byte }).collect();
+    Topic::from_bytes(Bytes::from(bytes)).expect("keys are made of topics")
+}
+
+/// A position of a walk as text, from which [`position`] continues it.
+pub(crate) fn position_text(position: &[u8]) -> String {
+    // Positions consist of whole levels, so of whole characters.
+    String::from_utf8_lossy(position).replace(char::from(SEPARATOR), "/")
+}
+
+/// The position that a text describes; any text is valid.
+pub(crate) fn position(text: &str) -> Vec<u8> {
+    text.bytes().map(|byte| if byte == b'/' { SEPARATOR } else { byte }).collect()
+}
+
+/// The topic of a match; `next` is the position after it.
+pub(crate) fn topic_before(next: &[u8]) -> Topic {
+    topic(next.strip_suffix(&[SEPARATOR]).unwrap_or(next))
+}

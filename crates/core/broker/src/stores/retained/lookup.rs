@@ -1,0 +1,350 @@
+//! Matches a filter against the retained topics, from one match to the next by leaps.
+//!
+//! ```text
+//!   filter  a/+/x      topics  a/1/w  a/1/x  a/1/y/1 … a/1/y/900000  a/2/x  b
+//!                              └────►▲match └──── one leap ─────────►▲match └► over
+//! ```
+//!
+//! One step looks at the first topic at or after a position. The topic matches, or shows where the next possible match begins. So a walk
+//! costs a few steps for each match, and one or two for each level at the place of a `+`; other topics cost nothing. A position is a few
+//! bytes, which stay valid whatever is set or deleted.
+
+use alloc::vec::Vec;
+use core::ops::Bound::{Included, Unbounded};
+
+use crate::stores::retained::{RetainedMessage, RetainedMessages, SEPARATOR, ending};
+
+/// The byte after [`SEPARATOR`], not above any other byte of a key. A level followed by it is the position after all keys below that level.
+const AFTER: u8 = SEPARATOR + 1;
+
+/// The position after all topics that begin with `$`, which no filter that begins with a wildcard matches ([MQTT-4.7.2-1]).
+const AFTER_DOLLAR: u8 = b'$' + 1;
+
+/// The topics that one stride passes in a row. A leap costs about as much as ten of them.
+const STRIDE: usize = 128;
+
+/// The result of one step.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum LookupStep<'a> {
+    /// A match. The walk continues at `next`.
+    Match {
+        /// The message.
+        retained: &'a RetainedMessage,
+        /// The position after the match.
+        next: Vec<u8>,
+    },
+    /// No match. The next one is at or after this position.
+    Leap(Vec<u8>),
+    /// There are no more matches.
+    Over,
+}
+
+impl RetainedMessages {
+    /// Looks at the first topic at or after `from` (empty: the beginning) for a filter, which must not be shared.
+    pub(crate) fn step(&self, filter: &[u8], from: &[u8]) -> LookupStep<'_> {
+        use core::ops::Bound::{Included, Unbounded};
+        if from.is_empty() {
+            // The first leap needs no look: it goes to the beginning of the filter's own levels.
+            let start = literal_beginning(filter);
+            if !start.is_empty() {
+                return LookupStep::Leap(start);
+            }
+        }
+        let mut after = self.by_topic.range::<[u8], _>((Included(from), Unbounded));
+        let Some((key, retained)) = after.next() else {
+            return LookupStep::Over;
+        };
+        match compare(filter, key) {
+            Compared::Matches => {
+                // The position right after a key is the key with one more, empty, level.
+                let mut next = Vec::with_capacity(key.len() + 1);
+                next.extend_from_slice(key);
+                next.push(SEPARATOR);
+                LookupStep::Match { retained, next }
+            }
+            Compared::Leap(to) => LookupStep::Leap(to),
+            Compared::Over => LookupStep::Over,
+        }
+    }
+
+    /// Like [`step`](Self::step), but it passes up to [`STRIDE`] topics that do not match. Where a `+` stands for many devices, leaps are
+    /// too short to pay.
+    pub(crate) fn stride(&self, filter: &[u8], from: &[u8]) -> LookupStep<'_> {
+        let from = match self.step(filter, from) {
+            LookupStep::Leap(to) if !from.is_empty() => to,
+            other @ (LookupStep::Match { .. } | LookupStep::Leap(_) | LookupStep::Over) => return other,
+        };
+        let mut last = &from[..];
+        for (key, _) in self.by_topic.range::<[u8], _>((Included(last), Unbounded)).take(STRIDE) {
+            last = key;
+            if may_match(filter, key) {
+                break;
+            }
+        }
+        self.step(filter, last)
+    }
+
+    /// Like [`stride`](Self::stride), but where the filter names its last level, it looks only at the topics that end with that.
+    pub(crate) fn seek(&self, filter: &[u8], from: &[u8]) -> LookupStep<'_> {
+        if matches!(filter.last(), Some(b'+' | b'#')) {
+            return self.stride(filter, from);
+        }
+        let from = match self.step(filter, from) {
+            LookupStep::Leap(to) if !from.is_empty() => to,
+            other @ (LookupStep::Match { .. } | LookupStep::Leap(_) | LookupStep::Over) => return other,
+        };
+        let wanted = ending(filter, b'/');
+        let keys = self.by_ending.range((wanted, from.into())..).take_while(|(ending, _)| *ending == wanted);
+        let found = keys.enumerate().find(|(passed, (_, key))| *passed == STRIDE || may_match(filter, key));
+        found.map_or(LookupStep::Over, |(_, (_, key))| self.step(filter, key))
+    }
+}
+
+/// The levels before the first wildcard, as a key.
+fn literal_beginning(filter: &[u8]) -> Vec<u8> {
+    let mut start = Vec::new();
+    for (depth, level) in filter.split(|byte| *byte == b'/').enumerate() {
+        if matches!(level, b"+" | b"#") {
+            break;
+        }
+        if depth > 0 {
+            start.push(SEPARATOR);
+        }
+        start.extend_from_slice(level);
+    }
+    start
+}
+
+/// True for each key that matches. It leaves the end of the key, and `$`, to [`compare`].
+fn may_match(filter: &[u8], key: &[u8]) -> bool {
+    let mut key = key.iter().copied().peekable();
+    for wanted in filter {
+        match wanted {
+            b'#' => return true,
+            b'+' => while key.next_if(|byte| *byte != SEPARATOR).is_some() {},
+            b'/' if key.next().is_none_or(|byte| byte == SEPARATOR) => {}
+            b'/' => return false,
+            byte if key.next() == Some(*byte) => {}
+            _ => return false,
+        }
+    }
+    key.next().is_none()
+}
+
+enum Compared {
+    Matches,
+    Leap(Vec<u8>),
+    Over,
+}
+
+/// Compares a filter with a key, level by level. A leap always goes beyond the key.
+fn compare(filter: &[u8], key: &[u8]) -> Compared {
+    let dollar = key.first() == Some(&b'$');
+    let mut levels = filter.split(|byte| *byte == b'/').enumerate();
+    // How many bytes of the key are compared, and where the level at the last `+` ends.
+    let mut at = 0_usize;
+    let mut last_plus: Option<usize> = None;
+    let mut ended = false;
+    for (depth, wanted) in levels.by_ref() {
+        if depth == 0 && dollar && matches!(wanted, b"+" | b"#") {
+            return Compared::Leap(Vec::from([AFTER_DOLLAR]));
+        }
+        if wanted == b"#" {
+            // The parent level itself matches too.
+            return Compared::Matches;
+        }
+        if ended {
+            // The key is a parent of possible matches.
+            let mut to = Vec::from(key);
+            to.push(SEPARATOR);
+            if wanted != b"+" {
+                to.extend_from_slice(wanted);
+            }
+            return Compared::Leap(to);
+        }
+        let rest = &key[at..];
+        let end = rest.iter().position(|byte| *byte == SEPARATOR).map_or(key.len(), |length| at + length);
+        let level = &key[at..end];
+        if wanted == b"+" {
+            last_plus = Some(end);
+        } else if level < wanted {
+            let mut to = Vec::from(&key[..at]);
+            to.extend_from_slice(wanted);
+            return Compared::Leap(to);
+        } else if level > wanted {
+            return beyond(key, last_plus);
+        }
+        ended = end == key.len();
+        at = end + 1;
+    }
+    if ended { Compared::Matches } else { beyond(key, last_plus) }
+}
+
+/// Nothing more can match within the level at the last `+`: leaps to the next level there.
+fn beyond(key: &[u8], last_plus: Option<usize>) -> Compared {
+    match last_plus {
+        Some(end) => {
+            let mut to = Vec::from(&key[..end]);
+            to.push(AFTER);
+            Compared::Leap(to)
+        }
+        None => Compared::Over,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::String;
+
+    use proptest::prelude::*;
+    use quartet_packet::{QoS, Topic, TopicFilter, matches};
+
+    use super::*;
+    use crate::values::message::MessageHandle;
+    use crate::values::timestamp::Timestamp;
+
+    fn level(wild: bool) -> impl Strategy<Value = String> {
+        // Levels that are beginnings of each other, that sort around `/` and `$`, and an empty one.
+        let levels = ["", "a", "a!", "ab", "b", "$x", "!", "\u{1}", "~", "+"];
+        let most: usize = if wild { 10 } else { 9 };
+        (0..most).prop_map(move |choice| levels[choice].into())
+    }
+
+    prop_compose! {
+        fn topic()(levels in prop::collection::vec(level(false), 1..5)) -> String {
+            levels.join("/")
+        }
+    }
+
+    prop_compose! {
+        fn filter()(levels in prop::collection::vec(level(true), 1..5), multi: bool) -> String {
+            let path = levels.join("/");
+            if multi && levels.len() == 1 { "#".into() }
+            else if multi { path + "/#" }
+            else { path }
+        }
+    }
+
+    fn retained(handle: u64, expires_at: Option<u64>) -> RetainedMessage {
+        let expires_at = expires_at.map(Timestamp);
+        let qos = QoS::AtLeastOnce;
+        RetainedMessage {
+            handle: MessageHandle(handle),
+            qos,
+            expires_at,
+            size: 3,
+            number: handle,
+            publisher: 0,
+            user: 0,
+        }
+    }
+
+    /// The matches of a walk, and its number of steps. Strides find the same.
+    fn walk(messages: &RetainedMessages, filter: &str) -> (Vec<u64>, usize) {
+        let by_steps = walk_by(|from| messages.step(filter.as_bytes(), from));
+        assert_eq!(walk_by(|from| messages.stride(filter.as_bytes(), from)).0, by_steps.0);
+        assert_eq!(walk_by(|from| messages.seek(filter.as_bytes(), from)).0, by_steps.0);
+        by_steps
+    }
+
+    #[test]
+    fn a_stride_passes_many_devices() {
+        let mut messages = RetainedMessages::default();
+        let topics =
+            (0..1000).map(|device| alloc::format!("dev/{device}/state")).chain(["dev/500/to/me".into()]);
+        for (handle, topic) in (0..).zip(topics) {
+            messages.set(&topic.as_str().try_into().expect("a topic"), retained(handle, None));
+        }
+        assert!(walk_by(|from| messages.seek(b"dev/+/to/nobody", from)).1 <= 2);
+        let (found, strides) = walk_by(|from| messages.stride(b"dev/+/to/me", from));
+        assert!(found == [1000] && strides < 12, "{found:?} in {strides}");
+    }
+
+    fn walk_by<'a>(step: impl Fn(&[u8]) -> LookupStep<'a>) -> (Vec<u64>, usize) {
+        let (mut found, mut steps, mut from) = (Vec::new(), 0, Vec::new());
+        loop {
+            steps += 1;
+            match step(&from) {
+                LookupStep::Match { retained, next } => {
+                    found.push(retained.handle.0);
+                    assert!(next > from, "a walk goes forward");
+                    from = next;
+                }
+                LookupStep::Leap(to) => {
+                    assert!(to > from, "a walk goes forward");
+                    from = to;
+                }
+                LookupStep::Over => return (found, steps),
+            }
+        }
+    }
+
+    proptest! {
+        /// After setting and deleting in any order, a walk finds the same as the plain matcher of section 4.7, each message once.
+        #[test]
+        fn a_walk_finds_what_the_plain_matcher_finds(
+            changes in prop::collection::vec((topic(), 0_u8..4), 1..80),
+            filters in prop::collection::vec(filter(), 1..20),
+        ) {
+            let mut messages = RetainedMessages::default();
+            let mut plain = alloc::collections::BTreeMap::new();
+            for (handle, (topic, change)) in (1..).zip(changes) {
+                let Ok(topic) = Topic::try_from(topic.as_str()) else { continue };
+                if change == 0 {
+                    prop_assert_eq!(messages.remove(&topic).map(|handle| handle.0), plain.remove(&topic));
+                } else {
+                    let replaced = messages.set(&topic, retained(handle, (change == 1).then_some(handle)));
+                    prop_assert_eq!(replaced.map(|handle| handle.0), plain.insert(topic, handle));
+                }
+            }
+            prop_assert_eq!(messages.len(), plain.len());
+            prop_assert_eq!(messages.digest(), messages.recompute_digest());
+            prop_assert_eq!((messages.bytes(), messages.system_bytes()), messages.recompute_bytes());
+            for filter in filters {
+                let Ok(parsed) = TopicFilter::try_from(filter.as_str()) else { continue };
+                let (mut found, _) = walk(&messages, &filter);
+                found.sort_unstable();
+                let expected = plain.iter().filter(|(topic, _)| matches(&parsed, topic));
+                let mut expected: Vec<u64> = expected.map(|(_, handle)| *handle).collect();
+                expected.sort_unstable();
+                prop_assert_eq!(found, expected, "{}", filter);
+            }
+            while messages.expire(Timestamp(1_000)).is_some() {}
+            prop_assert!(messages.first_deadline().is_none());
+            for (topic, handle) in messages.iter() {
+                prop_assert!(handle.expires_at.is_none(), "{}", topic);
+            }
+        }
+    }
+
+    #[test]
+    fn other_topics_cost_no_steps() {
+        let mut messages = RetainedMessages::default();
+        let mut handle = 0;
+        let mut set = |topic: &str| {
+            handle += 1;
+            messages.set(&Topic::try_from(topic).expect("a topic"), retained(handle, None));
+        };
+        for building in 0..10 {
+            for sensor in 0..1000 {
+                set(&alloc::format!("{building}/{sensor}/value"));
+            }
+        }
+        set("5/last");
+        for (filter, matches, most_steps) in [
+            ("5/17/value", 1, 4),
+            ("5/+", 1, 2004),
+            ("+/17/value", 10, 40),
+            ("5/#", 1001, 1004),
+            ("+/last", 1, 40),
+            ("6/17/#", 1, 4),
+            ("nothing/#", 0, 3),
+            ("+/nothing/+", 0, 40),
+            ("#", 10_001, 10_003),
+        ] {
+            let (found, steps) = walk(&messages, filter);
+            assert_eq!(found.len(), matches, "{filter}");
+            assert!(steps <= most_steps, "{filter}: {steps} steps");
+        }
+    }
+}

@@ -1,0 +1,24 @@
+//! [`Store`]: the messages that the state knows, apart from their places in queues.
+
+use alloc::collections::BTreeMap;
+
+use crate::stores::budget::Room;
+use crate::stores::delayed::DelayedMessages;
+use crate::stores::publish_keys::PublishKeys;
+use crate::stores::references::Messages;
+use crate::stores::retained::RetainedMessages;
+use crate::stores::samples::Samples;
+use crate::values::tenant::TenantId;
+
+/// Which messages are stored, and how much room they take. Their bytes are with the node.
+#[derive(Clone, Debug)]
+pub(crate) struct Store {
+    pub(crate) messages: Messages,
+    pub(crate) retained: RetainedMessages,
+    pub(crate) delayed: DelayedMessages,
+    pub(crate) room: Room,
+    pub(crate) samples: Samples,
+    pub(crate) publish_keys: PublishKeys,
+    /// Each tenant's quota of stored bytes; derived from the registry.
+    pub(crate) tenant_quotas: BTreeMap<TenantId, Option<u64>>,
+}

@@ -1,0 +1,215 @@
+//! `$SYS`: values about the cluster, as retained messages that `apply` publishes from its own state.
+//!
+//! ```text
+//!   each node, at intervals        ReportNode: its counts since its process began ─► totals, its own branch
+//!   the leader, at intervals       PublishSystem ─► the current tree ─► changed values are due
+//!   a boot ends or first reports   the same at once
+//!   the end of each entry          a bounded step of what is due: set, retained, fanned out (work.rs)
+//! ```
+//!
+//! The log carries reports, not values. Values are derived from the state, so they are the same on every node, survive a change of leader,
+//! and follow all rules of subscriptions. Only changed values are published: about twenty an interval for an idle cluster of three.
+//!
+//! Totals over all nodes grow by the difference between two reports of one process, so they neither fall when a node restarts nor count
+//! anything twice. What a process counted after its last report is lost with it.
+//!
+//! `$SYS` values are not queued for a session that is away: a forgotten dashboard would fill its queue with old values. When the session is
+//! resumed it gets the current ones, as after a SUBSCRIBE. They count towards no limit of retained messages. The front end decides who
+//! may read them.
+
+pub(crate) mod load;
+
+use alloc::collections::BTreeMap;
+
+use bytes::Bytes;
+use quartet_packet::{Topic, Utf8String};
+
+use crate::stores::system::load::LoadAverages;
+use crate::values::connection_id::{Boot, NodeId};
+use crate::values::digest::{DigestHasher, DigestKind, length};
+use crate::values::timestamp::Timestamp;
+
+/// Counters of a node's process. Packets are control packets of all types, bytes are those of sockets, payloads those of PUBLISH packets.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct NodeCounts {
+    /// Packets received from clients.
+    pub packets_received: u64,
+    /// Packets sent to clients.
+    pub packets_sent: u64,
+    /// Bytes received from clients.
+    pub bytes_received: u64,
+    /// Bytes sent to clients.
+    pub bytes_sent: u64,
+    /// PUBLISH packets received.
+    pub publishes_received: u64,
+    /// PUBLISH packets sent.
+    pub publishes_sent: u64,
+    /// Bytes of the payloads received.
+    pub payload_received: u64,
+    /// Bytes of the payloads sent.
+    pub payload_sent: u64,
+    /// PUBLISH packets that were dropped because a receiver was too slow.
+    pub publishes_dropped: u64,
+    /// Sockets accepted.
+    pub sockets: u64,
+    /// CONNECT packets received.
+    pub connects: u64,
+}
+
+impl NodeCounts {
+    /// The counters in the order of the fields.
+    #[must_use]
+    pub fn values(&self) -> [u64; 11] {
+        [
+            self.packets_received,
+            self.packets_sent,
+            self.bytes_received,
+            self.bytes_sent,
+            self.publishes_received,
+            self.publishes_sent,
+            self.payload_received,
+            self.payload_sent,
+            self.publishes_dropped,
+            self.sockets,
+            self.connects,
+        ]
+    }
+
+    /// The inverse of [`values`](Self::values).
+    #[must_use]
+    pub fn from_values(values: [u64; 11]) -> Self {
+        let [
+            packets_received,
+            packets_sent,
+            bytes_received,
+            bytes_sent,
+            publishes_received,
+            publishes_sent,
+            payload_received,
+            payload_sent,
+            publishes_dropped,
+            sockets,
+            connects,
+        ] = values;
+        Self {
+            packets_received,
+            packets_sent,
+            bytes_received,
+            bytes_sent,
+            publishes_received,
+            publishes_sent,
+            payload_received,
+            payload_sent,
+            publishes_dropped,
+            sockets,
+            connects,
+        }
+    }
+
+    /// Adds the difference between two reports of one process. Counters that went backwards add nothing.
+    pub(crate) fn plus(&self, before: &Self, after: &Self) -> Self {
+        let mut sums = self.values();
+        for ((sum, before), after) in sums.iter_mut().zip(before.values()).zip(after.values()) {
+            *sum = sum.saturating_add(after.saturating_sub(before));
+        }
+        Self::from_values(sums)
+    }
+}
+
+/// Current values of a node at the time of its report.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct NodeGauges {
+    /// Seconds since the node's process began.
+    pub uptime: u64,
+    /// Clients connected to the node.
+    pub clients: u64,
+    /// Memory that the node holds, in bytes.
+    pub heap: u64,
+    /// The most memory that the node ever held, in bytes.
+    pub heap_maximum: u64,
+}
+
+/// The newest report of a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NodeReport {
+    /// The boot that sent the report.
+    pub boot: Boot,
+    /// The first boot of the node's process.
+    pub since: Boot,
+    /// The report's number within that process.
+    pub number: u64,
+    /// The node's name.
+    pub name: Utf8String,
+    /// The version of the node's software.
+    pub version: Utf8String,
+    /// Sums since `since`.
+    pub counts: NodeCounts,
+    /// The node's gauges at the time of the report.
+    pub gauges: NodeGauges,
+}
+
+/// The source of `$SYS` besides the rest of the state. Grows by one report for each node id.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SysState {
+    /// The highest term in which a leader has updated the tree.
+    pub term: u64,
+    /// The leader of `term`.
+    pub leader: NodeId,
+    /// Milliseconds until the leader updates the tree again; 0: the tree is turned off.
+    pub interval: u32,
+    /// Since when the cluster has been up.
+    pub online_since: Timestamp,
+    /// The most clients that were ever connected at the same time.
+    pub clients_maximum: u64,
+    /// Sums over all nodes that ever existed.
+    pub totals: NodeCounts,
+    /// The newest report of each node.
+    pub nodes: BTreeMap<NodeId, NodeReport>,
+    /// Events per minute.
+    pub loads: LoadAverages,
+    /// The published values.
+    pub published: BTreeMap<Topic, Bytes>,
+    /// Values that are still to be published; those without a payload are to be deleted.
+    pub due: BTreeMap<Topic, Bytes>,
+}
+
+impl SysState {
+    pub(crate) fn element(&self) -> u64 {
+        let mut mixer = DigestHasher::new(DigestKind::System)
+            .word(self.term)
+            .word(self.leader.0)
+            .word(u64::from(self.interval))
+            .word(self.online_since.0)
+            .word(self.clients_maximum);
+        mixer = self.totals.values().into_iter().fold(mixer, DigestHasher::word);
+        mixer = self.loads.mix(mixer.word(length(self.nodes.len())));
+        for (node, newest) in &self.nodes {
+            let NodeGauges { uptime, clients, heap, heap_maximum } = newest.gauges;
+            let words =
+                [node.0, newest.boot.0, newest.since.0, newest.number, uptime, clients, heap, heap_maximum];
+            mixer = words.into_iter().chain(newest.counts.values()).fold(mixer, DigestHasher::word);
+            mixer = mixer.bytes(newest.name.as_bytes()).bytes(newest.version.as_bytes());
+        }
+        for values in [&self.published, &self.due] {
+            mixer = mixer.word(length(values.len()));
+            for (topic, payload) in values {
+                mixer = mixer.bytes(topic.as_bytes()).bytes(payload);
+            }
+        }
+        mixer.finish()
+    }
+}
+
+impl SysState {
+    /// Marks exactly those values as due that differ from the published ones.
+    pub(crate) fn owe(&mut self, tree: BTreeMap<Topic, Bytes>) {
+        self.due = self
+            .published
+            .keys()
+            .filter(|topic| !tree.contains_key(*topic))
+            .map(|topic| (topic.clone(), Bytes::new()))
+            .collect();
+        let changed = tree.into_iter().filter(|(topic, payload)| self.published.get(topic) != Some(payload));
+        self.due.extend(changed);
+    }
+}

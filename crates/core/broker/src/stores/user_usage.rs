@@ -1,0 +1,83 @@
+//! Usage of each user, for the limits of one user: sums over its sessions and over the retained messages that it published.
+//!
+//! A user is a [`Principal`](crate::values::principal::Principal), identified by a keyed hash, so that retained messages need not keep its name. Anonymous
+//! clients have no limits as a user. All of it is derived from sessions and retained messages, so it is not stored.
+
+use alloc::collections::BTreeMap;
+use core::hash::Hasher;
+
+use siphasher::sip::SipHasher13;
+
+use crate::values::amount::Amount;
+use crate::values::digest::length;
+use crate::values::tenant::TenantId;
+
+/// The hash of clients without a user name.
+pub(crate) const ANONYMOUS: u64 = 0;
+
+/// The usage of one user.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct UserUsage {
+    /// Living sessions.
+    pub(crate) sessions: u64,
+    /// Living sessions with an owner.
+    pub(crate) connections: u64,
+    /// Messages in the queues of its sessions.
+    pub(crate) queued: Amount,
+    /// The queued messages of sessions that have a connection.
+    pub(crate) queued_connected: Amount,
+    pub(crate) retained: u64,
+    pub(crate) retained_bytes: u64,
+}
+
+impl UserUsage {
+    /// The usage of one live session.
+    pub(crate) fn of_session(queued: Amount, is_connected: bool) -> Self {
+        let queued_connected = if is_connected { queued } else { Amount::default() };
+        Self { sessions: 1, connections: is_connected.into(), queued, queued_connected, ..Self::default() }
+    }
+}
+
+/// Usage by user; users without any are left out.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Users {
+    by_user: BTreeMap<u64, UserUsage>,
+}
+
+impl Users {
+    pub(crate) fn of(&self, user: u64) -> UserUsage {
+        self.by_user.get(&user).copied().unwrap_or_default()
+    }
+
+    /// Replaces a part of a user's usage.
+    pub(crate) fn follow(&mut self, user: u64, before: UserUsage, after: UserUsage) {
+        if user == ANONYMOUS || before == after {
+            return;
+        }
+        let usage = self.by_user.entry(user).or_default();
+        usage.sessions = usage.sessions + after.sessions - before.sessions;
+        usage.connections = usage.connections + after.connections - before.connections;
+        usage.queued.follow(before.queued, after.queued);
+        usage.queued_connected.follow(before.queued_connected, after.queued_connected);
+        usage.retained = usage.retained + after.retained - before.retained;
+        usage.retained_bytes = usage.retained_bytes + after.retained_bytes - before.retained_bytes;
+        if *usage == UserUsage::default() {
+            self.by_user.remove(&user);
+        }
+    }
+}
+
+/// The hash of a user's name.
+pub(crate) fn user(seed: u64, name: &[u8]) -> u64 {
+    if name.is_empty() {
+        return ANONYMOUS;
+    }
+    let mut hasher = SipHasher13::new_with_keys(seed, length(name.len()));
+    hasher.write(name);
+    hasher.finish().max(ANONYMOUS + 1)
+}
+
+/// The hash of a user within a tenant. Two tenants' tokens may name the same user, who must not share limits. A second call undoes the first.
+pub(crate) fn in_tenant(user: u64, tenant: Option<TenantId>) -> u64 {
+    tenant.filter(|_| user != ANONYMOUS).map_or(user, |tenant| user ^ u64::from(tenant.0.get()))
+}

@@ -1,0 +1,30 @@
+//! Floor 1: plain values. They are names, numbers, messages and effects, and know nothing of the state that holds them.
+
+pub(crate) mod ack;
+pub(crate) mod amount;
+pub(crate) mod backlog;
+pub(crate) mod calendar;
+pub(crate) mod capability;
+pub(crate) mod cluster_version;
+pub(crate) mod collections;
+pub(crate) mod connection_id;
+pub(crate) mod delay;
+pub(crate) mod delivery;
+pub(crate) mod digest;
+pub(crate) mod effect;
+pub(crate) mod faults;
+pub(crate) mod json;
+pub(crate) mod limit;
+pub(crate) mod mark;
+pub(crate) mod message;
+pub(crate) mod mutants;
+pub(crate) mod principal;
+pub(crate) mod publish;
+pub(crate) mod receiver;
+pub(crate) mod settings;
+pub(crate) mod stream_request;
+pub(crate) mod subscription;
+pub(crate) mod tenant;
+pub(crate) mod timestamp;
+pub(crate) mod topic_signature;
+pub(crate) mod undelivered;

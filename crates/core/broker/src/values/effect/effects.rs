@@ -1,0 +1,115 @@
+//! [`Effects`]: the effects of commands, collected for one node or for the whole cluster.
+
+use alloc::vec::{IntoIter, Vec};
+use core::ops::Deref;
+use core::slice::Iter;
+
+use crate::values::connection_id::{ConnectionId, Origin};
+use crate::values::effect::{Effect, ServerPacket};
+
+/// The effects of commands, in order.
+///
+/// A node collects only those that it performs: a message to ten thousand subscribers of another node costs it nothing. The state never
+/// depends on this selection, since `apply` cannot read it.
+#[derive(Clone, Debug)]
+pub struct Effects {
+    wanted: Wanted,
+    list: Vec<Effect>,
+}
+
+/// The connections whose effects are collected. Effects for every node are always collected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Wanted {
+    Everybody,
+    Boot(Origin),
+    Nobody,
+}
+
+impl Effects {
+    /// Collects all effects, to follow a whole cluster.
+    #[must_use]
+    pub const fn all() -> Self {
+        Self { wanted: Wanted::Everybody, list: Vec::new() }
+    }
+
+    /// Collects the effects of a node whose connections belong to the boot `own`; `None`: it has no connections.
+    #[must_use]
+    pub const fn of(own: Option<Origin>) -> Self {
+        let wanted = match own {
+            Some(boot) => Wanted::Boot(boot),
+            None => Wanted::Nobody,
+        };
+        Self { wanted, list: Vec::new() }
+    }
+
+    /// Adds an effect, unless it is for a connection of another node.
+    pub(crate) fn push(&mut self, effect: Effect) {
+        let wanted = match &effect {
+            Effect::Send { to, .. } => self.wants(*to),
+            Effect::Close { connection, .. } => self.wants(*connection),
+            Effect::Store { .. }
+            | Effect::Release { .. }
+            | Effect::Copy { .. }
+            | Effect::Spill { .. }
+            | Effect::Route(_)
+            | Effect::BootEnded(_)
+            | Effect::EndedByOperator { .. }
+            | Effect::DelayedDenied { .. }
+            | Effect::Undelivered { .. } => true,
+        };
+        if wanted {
+            self.list.push(effect);
+        }
+    }
+
+    /// Adds a packet, which is created only if it is needed.
+    pub(crate) fn send(&mut self, to: ConnectionId, packet: impl FnOnce() -> ServerPacket) {
+        if self.wants(to) {
+            self.list.push(Effect::Send { to, packet: packet() });
+        }
+    }
+
+    /// Removes all effects and returns them. Their memory is used again.
+    pub fn drain(&mut self) -> impl Iterator<Item = Effect> {
+        self.list.drain(..)
+    }
+
+    /// Removes all effects.
+    pub fn clear(&mut self) {
+        self.list.clear();
+    }
+
+    fn wants(&self, connection: ConnectionId) -> bool {
+        match self.wanted {
+            Wanted::Everybody => true,
+            Wanted::Boot(own) => own == connection.origin(),
+            Wanted::Nobody => false,
+        }
+    }
+}
+
+impl Deref for Effects {
+    type Target = [Effect];
+
+    fn deref(&self) -> &[Effect] {
+        &self.list
+    }
+}
+
+impl<'a> IntoIterator for &'a Effects {
+    type Item = &'a Effect;
+    type IntoIter = Iter<'a, Effect>;
+
+    fn into_iter(self) -> Iter<'a, Effect> {
+        self.list.iter()
+    }
+}
+
+impl IntoIterator for Effects {
+    type Item = Effect;
+    type IntoIter = IntoIter<Effect>;
+
+    fn into_iter(self) -> IntoIter<Effect> {
+        self.list.into_iter()
+    }
+}

@@ -1,0 +1,142 @@
+//! The limits that `apply` enforces, by name, and how often each was reached.
+
+/// A limit that `apply` enforces. The numbers are in [`Settings`](crate::values::settings::Settings).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Limit {
+    /// Sessions of the cluster.
+    Sessions,
+    /// Sessions of one user.
+    UserSessions,
+    /// Connections of one user.
+    UserConnections,
+    /// Subscriptions of one session, or their bytes.
+    Subscriptions,
+    /// Shared subscriptions of one session.
+    SharedSubscriptions,
+    /// The queue of one session.
+    SessionQueue,
+    /// The queue of one shared subscription.
+    SharedQueue,
+    /// The queues of all sessions of one user.
+    UserQueue,
+    /// Retained messages of the cluster.
+    Retained,
+    /// Retained messages that one user has published.
+    UserRetained,
+    /// A node is short of disk: commands that make the state grow are refused.
+    DiskReserve,
+    /// The budget of all queues.
+    BacklogBudget,
+    /// Sessions of one tenant.
+    TenantSessions,
+    /// Connections of one tenant.
+    TenantConnections,
+    /// The queues, streams and delayed messages of one tenant.
+    TenantStorage,
+    /// Retained messages of one tenant.
+    TenantRetained,
+}
+
+/// The number of limits.
+const COUNT: usize = 16;
+
+/// The number of limits that cluster version 3 has.
+const OLD_COUNT: usize = 11;
+
+impl Limit {
+    /// All limits, in the order in which their counts are stored.
+    pub const ALL: [Self; COUNT] = [
+        Self::Sessions,
+        Self::UserSessions,
+        Self::UserConnections,
+        Self::Subscriptions,
+        Self::SharedSubscriptions,
+        Self::SessionQueue,
+        Self::SharedQueue,
+        Self::UserQueue,
+        Self::Retained,
+        Self::UserRetained,
+        Self::DiskReserve,
+        Self::BacklogBudget,
+        Self::TenantSessions,
+        Self::TenantConnections,
+        Self::TenantStorage,
+        Self::TenantRetained,
+    ];
+
+    /// Whether receivers of all kinds share this room, so that the largest gives way.
+    pub(crate) fn is_shared_room(self) -> bool {
+        matches!(self, Self::BacklogBudget | Self::TenantStorage)
+    }
+
+    /// The limit's label in the metrics.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Sessions => "sessions",
+            Self::UserSessions => "user_sessions",
+            Self::UserConnections => "user_connections",
+            Self::Subscriptions => "subscriptions",
+            Self::SharedSubscriptions => "shared_subscriptions",
+            Self::SessionQueue => "session_queue",
+            Self::SharedQueue => "shared_queue",
+            Self::UserQueue => "user_queue",
+            Self::Retained => "retained",
+            Self::UserRetained => "user_retained",
+            Self::DiskReserve => "disk_reserve",
+            Self::BacklogBudget => "backlog_budget",
+            Self::TenantSessions => "tenant_sessions",
+            Self::TenantConnections => "tenant_connections",
+            Self::TenantStorage => "tenant_storage",
+            Self::TenantRetained => "tenant_retained",
+        }
+    }
+}
+
+/// How often each limit was reached since the cluster began.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct LimitCounts([u64; COUNT]);
+
+impl LimitCounts {
+    /// Each limit with its count.
+    pub fn iter(self) -> impl Iterator<Item = (Limit, u64)> {
+        Limit::ALL.into_iter().zip(self.0)
+    }
+
+    /// The counts that cluster version 3 has, in the order of [`Limit::ALL`].
+    #[must_use]
+    pub fn values(self) -> [u64; OLD_COUNT] {
+        core::array::from_fn(|at| self.0[at])
+    }
+
+    /// The count of [`Limit::BacklogBudget`], which is stored apart.
+    #[must_use]
+    pub fn of_budget(self) -> u64 {
+        self.0[OLD_COUNT]
+    }
+
+    /// The inverse of [`values`](Self::values) and [`of_budget`](Self::of_budget).
+    #[must_use]
+    pub fn from_values(values: [u64; OLD_COUNT], of_budget: u64) -> Self {
+        let mut all = values.into_iter().chain([of_budget]);
+        Self(core::array::from_fn(|_| all.next().unwrap_or(0)))
+    }
+
+    /// The counts of the quotas of tenants, which are stored apart too.
+    #[must_use]
+    pub fn of_tenants(&self) -> &[u64] {
+        &self.0[OLD_COUNT + 1..]
+    }
+
+    /// The same counts, to restore them.
+    pub fn of_tenants_mut(&mut self) -> &mut [u64] {
+        &mut self.0[OLD_COUNT + 1..]
+    }
+
+    pub(crate) fn count(&mut self, limit: Limit) {
+        let counts = Limit::ALL.iter().zip(&mut self.0);
+        for (_, count) in counts.filter(|(one, _)| **one == limit) {
+            *count += 1;
+        }
+    }
+}

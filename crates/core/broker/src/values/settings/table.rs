@@ -1,0 +1,177 @@
+//! What follows from the table of settings: the struct, its defaults, and each value as a number.
+
+use crate::values::settings::Settings;
+
+/// One entry of [`SETTINGS`](crate::values::settings::SETTINGS).
+#[derive(Debug)]
+pub struct Setting {
+    /// The setting's number in the log and on disk.
+    pub number: u16,
+    /// The setting's field, and its key in the configuration.
+    pub key: &'static str,
+    /// What the setting is for.
+    pub text: &'static str,
+    /// What users may write.
+    pub kind: SettingKind,
+    /// The highest number that the setting's field holds.
+    pub most: u64,
+    /// The first cluster version that has the setting.
+    pub since: u16,
+    /// The setting's value as a number.
+    pub get: fn(&Settings) -> u64,
+    /// Changes the setting; `None` if no value has this number.
+    pub set: fn(&mut Settings, u64) -> Option<()>,
+}
+
+/// The unit and range of a setting.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SettingKind {
+    /// A `bool`.
+    Flag,
+    /// A whole number.
+    Count,
+    /// A whole number, at least 1.
+    CountAboveZero,
+    /// A size, as `u64`.
+    Bytes,
+    /// A size in bytes, at least 1.
+    BytesAboveZero,
+    /// Seconds as `u32`, at least 1; `u32::MAX`: never.
+    Expiry,
+    /// One of these names, each with its number.
+    Choice(&'static [(&'static str, u64)]),
+}
+
+/// The type of a setting's field.
+pub(super) trait SettingValue: Sized {
+    const MOST: u64;
+
+    fn from_number(number: u64) -> Option<Self>;
+}
+
+macro_rules! integers {
+    ($($type:ty),+) => {$(
+        impl SettingValue for $type {
+            const MOST: u64 = u64::MAX >> (u64::BITS - Self::BITS);
+
+            fn from_number(number: u64) -> Option<Self> {
+                number.try_into().ok()
+            }
+        }
+    )+};
+}
+
+integers!(u16, u32, u64);
+
+impl SettingValue for bool {
+    const MOST: u64 = 1;
+
+    fn from_number(number: u64) -> Option<Self> {
+        (number <= 1).then_some(number == 1)
+    }
+}
+
+/// An enum for a setting: each variant with its number on disk, counted from 0, and its names for users. The first is shown.
+macro_rules! choice {
+    ($(#[$doc:meta])+ $type:ident { $($(#[$variant_doc:meta])+ $number:literal $variant:ident $($name:literal)+,)+ }) => {
+        $(#[$doc])+
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+        pub enum $type {
+            $($(#[$variant_doc])+ $variant,)+
+        }
+
+        impl $type {
+            const NAMES: &[(&str, u64)] = &[$($(($name, $number)),+),+];
+        }
+
+        impl From<$type> for u64 {
+            fn from(value: $type) -> Self {
+                match value { $($type::$variant => $number,)+ }
+            }
+        }
+
+        impl SettingValue for $type {
+            #[expect(clippy::as_conversions, reason = "`try_from` is not const")]
+            const MOST: u64 = [$($number),+].len() as u64 - 1;
+
+            fn from_number(number: u64) -> Option<Self> {
+                [$(Self::$variant),+].into_iter().find(|value| u64::from(*value) == number)
+            }
+        }
+    };
+}
+
+macro_rules! settings {
+    ($(
+        $(#[doc = $text:literal])+
+        $number:literal $key:ident: $type:ty = $old:expr $(=> $new:expr)?, $kind:ident $(($names:expr))?, since $since:literal;
+    )+) => {
+        /// Replicated settings, set when the cluster is formed and changed by [`Configure`](crate::commands::cluster::Configure). The default has the old
+        /// value of each.
+        #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        pub struct Settings {
+            $($(#[doc = $text])+ pub $key: $type,)+
+        }
+
+        impl Default for Settings {
+            fn default() -> Self {
+                Self { $($key: $old,)+ }
+            }
+        }
+
+        impl Settings {
+            /// The settings of a new cluster, unless its configuration says otherwise.
+            #[must_use]
+            pub fn of_new_clusters() -> Self {
+                Self { $($($key: $new,)?)+ ..Self::default() }
+            }
+        }
+
+        /// All settings, ascending by number.
+        pub const SETTINGS: &[Setting] = &[$(Setting {
+            number: $number,
+            key: stringify!($key),
+            text: concat!($($text),+).trim_ascii_start(),
+            kind: SettingKind::$kind $(($names))?,
+            most: <$type>::MOST,
+            since: $since,
+            get: |settings| settings.$key.into(),
+            set: |settings, number| <$type>::from_number(number).map(|value| settings.$key = value),
+        },)+];
+    };
+}
+
+pub(super) use {choice, settings};
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::values::cluster_version::NEWEST_CLUSTER_VERSION;
+    use crate::values::settings::SETTINGS;
+
+    /// Keys are fields, so the compiler refuses one that is there twice.
+    #[test]
+    fn numbers_are_unique_and_follow_the_cluster_versions() {
+        for [one, next] in SETTINGS.array_windows() {
+            assert!(one.number < next.number && one.since <= next.since, "{} before {}", one.key, next.key);
+            assert!(next.since <= NEWEST_CLUSTER_VERSION, "no release can set {}", next.key);
+        }
+    }
+
+    #[test]
+    fn each_kind_fits_its_field() {
+        for Setting { key, kind, most, get, set, .. } in SETTINGS {
+            let fits = match kind {
+                SettingKind::Flag => *most == 1,
+                SettingKind::Count | SettingKind::CountAboveZero => *most >= u16::MAX.into(),
+                SettingKind::Bytes | SettingKind::BytesAboveZero => *most == u64::MAX,
+                SettingKind::Expiry => *most == u64::from(u32::MAX),
+                SettingKind::Choice(names) => (0..=*most).all(|n| names.iter().any(|name| name.1 == n)),
+            };
+            assert!(fits, "{key} is no {kind:?}");
+            let mut settings = Settings::default();
+            assert_eq!((set(&mut settings, *most), get(&settings)), (Some(()), *most), "{key}");
+            assert!(most.checked_add(1).is_none_or(|beyond| set(&mut settings, beyond).is_none()), "{key}");
+        }
+    }
+}

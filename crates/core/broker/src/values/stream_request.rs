@@ -1,0 +1,189 @@
+//! How a filter asks for a stream: `$stream/NAME[@START][;notify][/FILTER]`.
+
+use alloc::format;
+use alloc::string::String;
+
+use quartet_packet::TopicFilter;
+
+use crate::values::timestamp::Timestamp;
+
+/// The beginning of such filters.
+pub const STREAM_PREFIX: &str = "$stream/";
+
+/// Another spelling of `$stream/`. Libraries that match topics against the filter themselves take off `$share/` and the next level.
+pub const SHARED_STREAM_PREFIX: &str = "$share/$stream:";
+
+/// The ways to write a start, for people.
+pub const STARTS: &str =
+    "earliest, latest, position:N, last:N, a span such as 1h, or a time such as 2027-03-31T18:00:00Z";
+
+/// Seconds of the units of a start that is some time ago.
+const UNITS: [(&str, u64); 5] = [("s", 1), ("m", 60), ("min", 60), ("h", 3600), ("d", 86_400)];
+
+/// A smaller number is no time in microseconds, but one in another unit, or a position. This is March 1973.
+const EARLIEST_MICROSECONDS: u64 = 100_000_000_000_000;
+
+/// Where a reader begins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Start {
+    /// With the next message.
+    #[default]
+    Latest,
+    /// With the oldest one that is kept.
+    Earliest,
+    /// At this position.
+    Position(u64),
+    /// At this time.
+    Time(Timestamp),
+    /// The reader starts this many seconds in the past.
+    Ago(u64),
+    /// With the last so many of each topic.
+    Last(u32),
+}
+
+/// A subscription to a stream.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StreamRequest<'a> {
+    /// The stream.
+    pub name: &'a str,
+    /// `None` if the filter names no start.
+    pub start: Option<Start>,
+    /// Whether the reader wants a message when it has caught up.
+    pub notifies: bool,
+    /// The topics that the reader wants.
+    pub filter: &'a str,
+}
+
+impl Start {
+    /// Reads `earliest`, `latest`, `position:N`, `last:N`, a span such as `1h`, or microseconds since 1970.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let number = |digits: &str| {
+            digits.parse::<u64>().ok().filter(|_| digits.bytes().all(|byte| byte.is_ascii_digit()))
+        };
+        let ago = || {
+            UNITS.iter().find_map(|(unit, seconds)| number(text.strip_suffix(*unit)?)?.checked_mul(*seconds))
+        };
+        Some(match text.split_once(':') {
+            Some(("position", digits)) => Self::Position(number(digits).filter(|position| *position > 0)?),
+            Some(("last", digits)) => Self::Last(number(digits)?.try_into().ok().filter(|count| *count > 0)?),
+            _ if text == "earliest" || text == "0" => Self::Earliest,
+            _ if text == "latest" => Self::Latest,
+            _ if let Some(seconds) = ago() => Self::Ago(seconds),
+            _ => Self::Time(Timestamp(
+                number(text).filter(|time| *time >= EARLIEST_MICROSECONDS)?.div_ceil(1000),
+            )),
+        })
+    }
+}
+
+impl core::fmt::Display for Start {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        match self {
+            Self::Latest => f.write_str("latest"),
+            Self::Earliest => f.write_str("earliest"),
+            Self::Position(position) => write!(f, "position:{position}"),
+            Self::Time(time) => write!(f, "{}", time.0.saturating_mul(1000).max(EARLIEST_MICROSECONDS)),
+            Self::Ago(seconds) => write!(f, "{seconds}s"),
+            Self::Last(count) => write!(f, "last:{count}"),
+        }
+    }
+}
+
+impl<'a> StreamRequest<'a> {
+    /// Reads a filter that begins with [`STREAM_PREFIX`]; `None` if it is malformed. `start` reads the start.
+    pub fn parse_with(text: &'a str, start: impl FnOnce(&str) -> Option<Start>) -> Option<Self> {
+        let rest = text.strip_prefix(STREAM_PREFIX)?;
+        let (head, filter) = rest.split_once('/').unwrap_or((rest, "#"));
+        let (head, notifies) = head.strip_suffix(";notify").map_or((head, false), |head| (head, true));
+        let (name, start) = match head.split_once('@') {
+            Some((name, text)) => (name, Some(start(text)?)),
+            None => (head, None),
+        };
+        let is_name = !name.is_empty() && !name.contains(['+', '#', ';']);
+        (is_name && !filter.is_empty() && !filter.starts_with("$share/")).then_some(Self {
+            name,
+            start,
+            notifies,
+            filter,
+        })
+    }
+
+    /// Parses a request, and reads its start with [`Start::parse`].
+    #[must_use]
+    pub fn parse(text: &'a str) -> Option<Self> {
+        Self::parse_with(text, Start::parse)
+    }
+
+    /// The inverse of [`parse`](Self::parse).
+    #[must_use]
+    pub fn text(&self) -> String {
+        let start = self.start.map(|start| format!("@{start}")).unwrap_or_default();
+        format!(
+            "{STREAM_PREFIX}{}{start}{}/{}",
+            self.name,
+            if self.notifies { ";notify" } else { "" },
+            self.filter
+        )
+    }
+
+    /// The filter under which a session has it, whatever its start.
+    pub(crate) fn in_session(&self) -> Option<TopicFilter> {
+        Self { start: None, notifies: false, ..*self }.text().as_str().try_into().ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_start_is_read_and_written() {
+        for (text, start) in [
+            ("earliest", Start::Earliest),
+            ("latest", Start::Latest),
+            ("position:7", Start::Position(7)),
+            ("last:3", Start::Last(3)),
+            ("90m", Start::Ago(5400)),
+            ("1800000000000001", Start::Time(Timestamp(1_800_000_000_001))),
+        ] {
+            let filter = format!("$stream/plant@{text};notify/a/+");
+            let request = StreamRequest { name: "plant", start: Some(start), notifies: true, filter: "a/+" };
+            assert_eq!(
+                (StreamRequest::parse(&filter), StreamRequest::parse(&request.text())),
+                (Some(request.clone()), Some(request))
+            );
+        }
+        assert_eq!(StreamRequest::parse("$stream/plant").map(|request| request.filter), Some("#"));
+    }
+
+    #[test]
+    fn a_doubtful_start_is_refused() {
+        for start in [
+            "",
+            "7",
+            "1800000000",
+            "position:0",
+            "position:+1",
+            "last:0",
+            "last:",
+            "-1h",
+            "1y",
+            "yesterday",
+            "99999999999999999999d",
+        ] {
+            assert_eq!(Start::parse(start), None, "{start}");
+        }
+        for filter in [
+            "$stream/",
+            "$stream/+/a",
+            "$stream/#",
+            "$stream/@1h",
+            "$stream/a;b",
+            "$stream/a/",
+            "$stream/a/$share/g/b",
+        ] {
+            assert_eq!(StreamRequest::parse(filter), None, "{filter}");
+        }
+    }
+}

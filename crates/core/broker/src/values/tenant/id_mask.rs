@@ -1,0 +1,27 @@
+//! [`IdMask`]: hides the counter in a message id. From two plain ids a tenant could tell how busy all others were in between.
+
+use alloc::format;
+use alloc::string::String;
+
+use siphasher::sip128::SipHasher13;
+
+use crate::values::tenant::TenantId;
+
+/// The secret key of one tenant's message ids. It is the same on all nodes, and after a restore.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct IdMask(pub(crate) u64, pub(crate) TenantId);
+
+impl IdMask {
+    /// The id that the tenant's clients get in place of this one.
+    #[must_use]
+    pub fn hide(self, id: &str) -> String {
+        let hash = SipHasher13::new_with_keys(self.0, self.1.0.get().into()).hash(id.as_bytes());
+        format!("{:032x}", hash.as_u128())
+    }
+}
+
+impl core::fmt::Debug for IdMask {
+    fn fmt(&self, f: &mut core::fmt::Formatter<'_>) -> core::fmt::Result {
+        f.write_str("IdMask(…)")
+    }
+}

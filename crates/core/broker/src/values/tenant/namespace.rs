@@ -1,0 +1,236 @@
+//! [`Namespace`]: the one translation between the names that a tenant's client uses (*seen*) and those in the state (*stored*).
+//!
+//! | seen | stored, for the tenant `acme` |
+//! | --- | --- |
+//! | the client id `plc` | `acme/plc` |
+//! | `hall/1` | `acme/hall/1` |
+//! | `$aws/things` | `$aws/acme/things`, which `acme/#` does not match |
+//! | `$delayed/60/hall/1` | `$delayed/60/acme/hall/1` |
+//! | `$share/team/hall/#` | `$share/acme:team/acme/hall/#`, and the same for `$queue` and `$stream` |
+
+use alloc::borrow::Cow;
+use alloc::string::String;
+
+use quartet_packet::{Topic, TopicFilter, Utf8String, is_reserved};
+
+use crate::values::delay::PREFIX as DELAYED_PREFIX;
+use crate::values::receiver::QUEUE_PREFIX;
+use crate::values::stream_request::STREAM_PREFIX;
+
+/// The name is a part of each stored message. This is enough for a UUID or a domain.
+const LONGEST_NAME: usize = 64;
+
+/// What a tenant's name may be, for people.
+pub const TENANT_NAMES: &str = "1 to 64 ASCII letters, digits, '-', '_' and '.', beginning with a letter or a digit, and neither spBv1.0 nor certificates";
+
+/// The names of the tenant with this name. Each method returns `None` for a name that has no counterpart, or that would be too long.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Namespace<'a>(pub &'a str);
+
+impl<'a> Namespace<'a> {
+    /// Whether a tenant may have this name. Two names would own the topics of Sparkplug.
+    #[must_use]
+    pub fn is_valid(self) -> bool {
+        self.0.len() <= LONGEST_NAME
+            && self.0.starts_with(|first: char| first.is_ascii_alphanumeric())
+            && self.0.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
+            && !["spBv1.0", "certificates"].contains(&self.0)
+    }
+
+    /// Splits a stored client id. The tenant need not exist.
+    #[must_use]
+    pub fn split_client_id(stored: &'a str) -> Option<(Self, &'a str)> {
+        stored.split_once('/').map(|(name, seen)| (Self(name), seen))
+    }
+
+    /// Splits the stored name of a stream, a work queue or a shared subscription. The tenant need not exist.
+    #[must_use]
+    pub fn split_name(stored: &'a str) -> Option<(Self, &'a str)> {
+        stored.split_once(':').map(|(name, seen)| (Self(name), seen))
+    }
+
+    /// The namespace that would have a stored topic or pattern. The tenant need not exist.
+    #[must_use]
+    pub fn of_topic(stored: &'a str) -> Option<Self> {
+        let (_, stored) = split_delay(stored);
+        let (first, rest) = stored.split_once('/').filter(|_| !is_reserved(stored.bytes()))?;
+        if first.starts_with('$') { rest.split('/').next().map(Self) } else { Some(Self(first)) }
+    }
+
+    /// The bytes that a stored topic has more than the seen one.
+    #[must_use]
+    pub fn added_bytes(self) -> u32 {
+        u32::try_from(self.0.len() + 1).unwrap_or(u32::MAX)
+    }
+
+    /// The stored form of a client id.
+    #[must_use]
+    pub fn stored_client_id(self, seen: &str) -> Option<Utf8String> {
+        [self.0, "/", seen].concat().try_into().ok()
+    }
+
+    /// The stored form of a topic.
+    #[must_use]
+    pub fn stored_topic(self, seen: &Topic) -> Option<Topic> {
+        let (delay, real) = split_delay(seen.as_str());
+        Topic::from_bytes(self.stored_text(delay, real).into()).ok()
+    }
+
+    /// The stored form of a filter. The broker's own topics, such as `$SYS`, have none.
+    #[must_use]
+    pub fn stored_filter(self, seen: &TopicFilter) -> Option<TopicFilter> {
+        let stored = |head: &str, pattern: &str| {
+            (!is_reserved(pattern.bytes())).then(|| self.stored_text(head, pattern))
+        };
+        let text = match split_named(seen.as_str()) {
+            None => stored("", seen.as_str())?,
+            Some((QUEUE_PREFIX, name, None)) => [QUEUE_PREFIX, self.0, ":", name].concat(),
+            Some((prefix, name, pattern)) => {
+                stored(&[prefix, self.0, ":", name, "/"].concat(), pattern.unwrap_or("#"))?
+            }
+        };
+        TopicFilter::from_bytes(text.into()).ok()
+    }
+
+    /// The name of a stream, a work queue or a shared subscription as the tenant sees it.
+    #[must_use]
+    pub fn seen_name(self, stored: &str) -> Option<&str> {
+        stored.strip_prefix(self.0)?.strip_prefix(':')
+    }
+
+    /// A topic as the tenant sees it. `acme/#` also matches `acme`, `acme/` and `acme/$x`, which no topic of the tenant becomes.
+    #[must_use]
+    pub fn seen_topic(self, stored: &Topic) -> Option<Topic> {
+        let text = stored.as_str();
+        let bytes = match (split_delay(text), text.strip_prefix(STREAM_PREFIX)) {
+            (_, Some(notice)) => [STREAM_PREFIX, self.seen_name(notice)?].concat().into(),
+            ((delay, real), None) => match self.seen_text(real)? {
+                Cow::Borrowed(seen) if delay.is_empty() => {
+                    stored.as_utf8().bytes().slice_ref(seen.as_bytes())
+                }
+                seen @ (Cow::Borrowed(_) | Cow::Owned(_)) => [delay, &seen].concat().into(),
+            },
+        };
+        Topic::from_bytes(bytes).ok()
+    }
+
+    /// Whether the tenant sees this stored topic.
+    #[must_use]
+    pub fn contains(self, stored: &Topic) -> bool {
+        self.seen_text(split_delay(stored.as_str()).1).is_some()
+    }
+
+    /// A filter as the tenant sees it.
+    #[must_use]
+    pub fn seen_filter(self, stored: &TopicFilter) -> Option<TopicFilter> {
+        let seen = |pattern| self.seen_text(pattern).filter(|seen| !is_reserved(seen.bytes()));
+        let text = match split_named(stored.as_str()) {
+            None => seen(stored.as_str())?.into_owned(),
+            Some((prefix, name, None)) => [prefix, self.seen_name(name)?].concat(),
+            Some((prefix, name, Some(pattern))) => {
+                [prefix, self.seen_name(name)?, "/", &seen(pattern)?].concat()
+            }
+        };
+        TopicFilter::from_bytes(text.into()).ok()
+    }
+
+    fn stored_text(self, head: &str, seen: &str) -> String {
+        if !seen.starts_with('$') {
+            return [head, self.0, "/", seen].concat();
+        }
+        let (first, rest) = seen.split_at(seen.find('/').unwrap_or(seen.len()));
+        [head, first, "/", self.0, rest].concat()
+    }
+
+    fn seen_text(self, stored: &str) -> Option<Cow<'_, str>> {
+        if !stored.starts_with('$') {
+            let seen = stored.strip_prefix(self.0)?.strip_prefix('/')?;
+            return (!seen.is_empty() && !seen.starts_with('$')).then_some(seen.into());
+        }
+        let (first, rest) = stored.split_once('/')?;
+        let rest = rest.strip_prefix(self.0).filter(|rest| rest.is_empty() || rest.starts_with('/'))?;
+        Some([first, rest].concat().into())
+    }
+}
+
+/// `$delayed/WHEN/` or nothing, and the real topic.
+fn split_delay(topic: &str) -> (&str, &str) {
+    let real = topic.strip_prefix(DELAYED_PREFIX).and_then(|rest| rest.split_once('/'));
+    topic.split_at(real.map_or(0, |(_, real)| topic.len() - real.len()))
+}
+
+/// The prefix, the name and the pattern of a filter that names a group, a work queue or a stream.
+fn split_named(filter: &str) -> Option<(&'static str, &str, Option<&str>)> {
+    ["$share/", QUEUE_PREFIX, STREAM_PREFIX].into_iter().find_map(|prefix| {
+        let mut parts = filter.strip_prefix(prefix)?.splitn(2, '/');
+        Some((prefix, parts.next()?, parts.next()))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use quartet_packet::matches;
+
+    use super::*;
+
+    const A: Namespace<'_> = Namespace("a");
+
+    /// All names of up to three of these levels.
+    fn names<T: for<'a> TryFrom<&'a str>>() -> Vec<T> {
+        let levels = ["", "a", "aa", "$x", "+", "#"];
+        let two = levels.iter().flat_map(|one| levels.map(|other| [one, other].join("/")));
+        let three = two.clone().flat_map(|two| levels.map(|last| [&two, last].join("/")));
+        let all = levels.map(String::from).into_iter().chain(two).chain(three);
+        all.filter_map(|text| T::try_from(&text).ok()).collect()
+    }
+
+    #[test]
+    fn a_filter_matches_the_same_topics_of_its_tenant_and_none_of_another() {
+        let topics = names::<Topic>();
+        for filter in names::<TopicFilter>() {
+            let stored = A.stored_filter(&filter).expect("valid");
+            assert_eq!(A.seen_filter(&stored).as_ref(), Some(&filter));
+            for topic in &topics {
+                let [own, other] = [A, Namespace("aa")].map(|one| one.stored_topic(topic).expect("valid"));
+                assert_eq!(matches(&stored, &own), matches(&filter, topic), "{filter} {topic}");
+                assert!(!matches(&stored, &other), "{filter} {topic}");
+            }
+        }
+    }
+
+    #[test]
+    fn each_seen_topic_has_exactly_one_stored_form() {
+        let delayed = ["$delayed/5/a", "$delayed/5:k/$x/a", "$delayed/5/a/a"]
+            .map(|text| text.try_into().expect("valid"));
+        for topic in names::<Topic>().into_iter().chain(delayed) {
+            let stored = A.stored_topic(&topic).expect("valid");
+            assert_eq!(A.seen_topic(&stored).as_ref(), Some(&topic));
+            assert_eq!(Namespace::of_topic(stored.as_str()), Some(A));
+            let seen = A.seen_topic(&topic);
+            assert_eq!(A.contains(&topic), seen.is_some());
+            assert!(seen.is_none_or(|seen| A.stored_topic(&seen) == Some(topic)));
+        }
+    }
+
+    #[test]
+    fn groups_queues_and_streams_get_the_prefix_in_name_and_pattern() {
+        for (seen, stored) in [
+            ("$share/g/t/#", Some("$share/a:g/a/t/#")),
+            ("$queue/q", Some("$queue/a:q")),
+            ("$queue/q/$x/t", Some("$queue/a:q/$x/a/t")),
+            ("$stream/s@last:1;notify", Some("$stream/a:s@last:1;notify/a/#")),
+            // These would name the operator's queue or stream `a`.
+            ("$queue", None),
+            ("$stream", None),
+            ("$share/g/$SYS/#", None),
+            ("$events/#", None),
+        ] {
+            assert_eq!(
+                A.stored_filter(&seen.try_into().expect("valid")).as_ref().map(TopicFilter::as_str),
+                stored
+            );
+        }
+    }
+}
