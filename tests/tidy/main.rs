@@ -460,7 +460,7 @@ fn a_crate_has_one_integration_test_program() -> Result<()> {
 fn make_test_all_runs_what_cargo_test_leaves_out() -> Result<()> {
     let script = fs::read_to_string(root().join("scripts/test-all.sh"))?;
     let named: BTreeSet<&str> =
-        script.split("--test ").skip(1).filter_map(|rest| words(rest).next()).collect();
+        script.split("--test ").skip(1).filter_map(|rest| modules::words(rest).next()).collect();
     let mut left_out = Vec::new();
     for (_, text) in sources("Cargo.toml")? {
         let manifest: toml::Table = text.parse()?;

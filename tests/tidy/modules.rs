@@ -37,7 +37,8 @@ const BROKER: &str = "crates/core/broker/src/";
 const WITH_DIRECT_IMPORTS: &[&str] = &[BROKER];
 
 /// The expressions that stand for the broker or for one of its parts. Their types have methods in many modules.
-const PARTS_OF_THE_BROKER: [&str; 7] = ["self", "broker", "receivers", "cluster", "queues()", "ledger()", "inspect()"];
+const PARTS_OF_THE_BROKER: [&str; 7] =
+    ["self", "broker", "receivers", "cluster", "queues()", "ledger()", "inspect()"];
 
 /// A file in one of the ordered modules of a directory.
 struct File<'a> {
@@ -74,8 +75,10 @@ fn a_module_imports_only_from_lower_modules() -> Result<()> {
             let relative = "super::".repeat(path[directory.len()..].split('/').count());
             let product = code.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
             // Each unit test may check the invariants of the whole state.
-            let of_tests = names_after(&code[product.len()..], &absolute).filter(|name| *name != "invariants");
-            for name in names_after(product, &absolute).chain(names_after(product, &relative)).chain(of_tests) {
+            let of_tests =
+                names_after(&code[product.len()..], &absolute).filter(|name| *name != "invariants");
+            for name in names_after(product, &absolute).chain(names_after(product, &relative)).chain(of_tests)
+            {
                 let used = module_of(name, lib);
                 if order[rank + 1..].contains(&used) {
                     faults.push(format!("{path}: {} may not use {used}, which is above it", order[rank]));
@@ -147,7 +150,7 @@ fn names_after<'a>(code: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a s
     items.filter_map(|path| words(path).next())
 }
 
-fn words(text: &str) -> impl Iterator<Item = &str> {
+pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter: char| !letter.is_alphanumeric() && letter != '_').filter(|word| !word.is_empty())
 }
 
@@ -158,6 +161,7 @@ fn exports(lib: &str) -> impl Iterator<Item = &str> {
 
 /// The module of a type that `lib.rs` exports. Any other name is returned as it is.
 fn module_of<'a>(name: &'a str, lib: &'a str) -> &'a str {
-    let export = exports(lib).find(|export| name.starts_with(char::is_uppercase) && words(export).any(|word| word == name));
+    let export = exports(lib)
+        .find(|export| name.starts_with(char::is_uppercase) && words(export).any(|word| word == name));
     export.and_then(|export| words(export).next()).unwrap_or(name)
 }
