@@ -8,6 +8,7 @@ use quartet_packet::{PublishProperties, PublishProperty, QoS, Utf8String};
 use crate::broker::Broker;
 use crate::gate::fan_out::Custody;
 use crate::gate::inbound::{Content, Publisher};
+use crate::mutant;
 use crate::receivers::work_queue::key_queue::{KeyQueue, Stage};
 use crate::receivers::work_queue::{KeyQueueName, WorkQueue};
 use crate::values::capability::Capability;
@@ -15,7 +16,6 @@ use crate::values::delivery::Delivery;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::{JobFailure, Mark};
 use crate::values::message::{Message, MessageHandle};
-use crate::values::mutants::Mutant;
 use crate::values::receiver::QueueName;
 use crate::values::tenant::namespace::Namespace;
 use crate::values::undelivered::Undelivered;
@@ -76,7 +76,10 @@ impl Broker {
                 ),
             }
         };
-        if failure == JobFailure::Expired || !self.cluster.has_fix_for(Mutant::FailedJobDropped) {
+        if failure == JobFailure::Expired
+            || !self.cluster.has(Capability::FailedJobsKept)
+            || mutant!(self.cluster.mutants, FailedJobDropped)
+        {
             end(self, effects);
             publish(self, effects);
             return;

@@ -11,6 +11,7 @@ use core::num::NonZeroU32;
 use quartet_packet::{PacketId, QoS, ReasonCode, RetainHandling, SubscriptionOptions, TopicFilter};
 
 use crate::broker::Broker;
+use crate::mutant;
 use crate::receivers::all::collector_filters::is_collecting;
 use crate::receivers::session::Session;
 use crate::receivers::session::filters::cost;
@@ -20,7 +21,6 @@ use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{Effect, RouteChange, ServerPacket, send};
 use crate::values::limit::Limit;
-use crate::values::mutants::Mutant;
 use crate::values::receiver::SessionSlot;
 use crate::values::subscription::Subscription;
 
@@ -125,8 +125,11 @@ fn subscribe(
     if let Some(refusal) = broker.refuses_filter(slot, filter) {
         return refusal;
     }
-    let older_form =
-        collecting.take_if(|_| filter.is_shared() && broker.cluster.has_fix_for(Mutant::ShareBesideQueue));
+    let older_form = collecting.take_if(|_| {
+        filter.is_shared()
+            && broker.cluster.has(Capability::QueueReplacesShare)
+            && !mutant!(broker.cluster.mutants, ShareBesideQueue)
+    });
     let (asked, filter) =
         (filter, collecting.as_ref().map_or_else(|| filter.detach(), |collecting| collecting.filter.clone()));
     let session = broker.receivers.sessions.get(slot);

@@ -4,11 +4,11 @@ use quartet_acl::AccessList;
 use quartet_packet::{QoS, ReasonCode, TopicFilter};
 
 use crate::broker::Broker;
+use crate::mutant;
 use crate::stores::acl::history::EarlierAccess;
 use crate::stores::acl::{AccessState, Rights, substitution_in};
 use crate::values::capability::Capability;
 use crate::values::digest::text_digest;
-use crate::values::mutants::Mutant;
 use crate::values::receiver::{GroupId, QUEUE_PREFIX, SessionSlot};
 use crate::values::settings::WhenSubscriptionDenied;
 
@@ -80,7 +80,12 @@ impl Broker {
             return Some(ReasonCode::NotAuthorized);
         }
         let (filter, jobs) = match &jobs {
-            Some(jobs) if !self.cluster.has_fix_for(Mutant::WorkerRightsPartial) => (jobs, None),
+            Some(jobs)
+                if (!self.cluster.has(Capability::WorkerRights)
+                    || mutant!(self.cluster.mutants, WorkerRightsPartial)) =>
+            {
+                (jobs, None)
+            }
             jobs => (filter, jobs.as_ref()),
         };
         let decision =

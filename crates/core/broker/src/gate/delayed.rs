@@ -23,7 +23,6 @@ use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
 use crate::values::message::{Message, MessageHandle};
-use crate::values::mutants::Mutant;
 
 impl Broker {
     /// The delayed messages.
@@ -53,7 +52,7 @@ impl Broker {
         let replaced = delay
             .key_hash(self.cluster.seed)
             .and_then(|key| self.store.delayed.get(self.store.delayed.with_key(key)?));
-        if !self.cluster.has_fix_for(Mutant::DelayedUnowned) {
+        if !self.cluster.has(Capability::DelayedCharged) || mutant!(self.cluster.mutants, DelayedUnowned) {
             let has_row = replaced.is_some() || self.store.delayed.len() < MAXIMUM_DELAYED;
             return (has_row && self.queues().make_room(u64::from(size) + ITEM_BYTES))
                 .then_some(())

@@ -8,6 +8,7 @@ use quartet_packet::{QoS, Topic, sparkplug};
 use crate::broker::Broker;
 use crate::gate::fan_out::refusal::QueueAdmission;
 use crate::gate::fan_out::{Custody, FanOut};
+use crate::mutant;
 use crate::receivers::session::Session;
 use crate::stores::acl::ClientIdentity;
 use crate::stores::registry::admission::Login;
@@ -18,7 +19,6 @@ use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
 use crate::values::message::stored::StoredMessage;
 use crate::values::message::{Message, PublishedBy};
-use crate::values::mutants::Mutant;
 use crate::values::principal::{Principal, Withdrawal};
 use crate::values::receiver::{ReceiverKind, SessionSlot};
 use crate::values::tenant::TenantId;
@@ -196,7 +196,9 @@ impl Broker {
             Content::Stored(_) | Content::New(_) => return Err(Refusal::Denied),
         };
         let mut is_throttled = false;
-        match publisher.at_full_queue(self.cluster.has_fix_for(Mutant::FailedJobDropped)) {
+        match publisher.at_full_queue(
+            self.cluster.has(Capability::FailedJobsKept) && !mutant!(self.cluster.mutants, FailedJobDropped),
+        ) {
             AtFullQueue::Refuse => match fan_out.queue_admission(
                 publisher.session().filter(|slot| publisher == Publisher::Client(*slot)),
                 self,
@@ -304,7 +306,11 @@ impl Broker {
 
     /// The client of a message that comes without a session. An operator's request has none.
     fn named_client<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
-        by.filter(|by| !by.client_id.is_empty() && self.cluster.has_fix_for(Mutant::DelayedUnjudged))
+        by.filter(|by| {
+            !by.client_id.is_empty()
+                && self.cluster.has(Capability::DelayedRechecked)
+                && !mutant!(self.cluster.mutants, DelayedUnjudged)
+        })
     }
 
     /// The tenant of a client that has published earlier. A client id may have had the prefix before there was such a tenant.

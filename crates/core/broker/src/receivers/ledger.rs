@@ -11,6 +11,7 @@ pub(crate) mod listing;
 mod slices;
 mod tenants;
 
+use crate::mutant;
 use crate::receivers::all::Receivers;
 use crate::receivers::groups::group::Group;
 use crate::receivers::ledger::budget::BacklogUse;
@@ -22,7 +23,7 @@ use crate::stores::budget::basis::BudgetBasis;
 use crate::stores::cluster::ClusterState;
 use crate::stores::store::Store;
 use crate::values::amount::Amount;
-use crate::values::mutants::Mutant;
+use crate::values::capability::Capability;
 use crate::values::receiver::{QueueName, ReceiverKind};
 use crate::values::settings::Settings;
 
@@ -63,11 +64,10 @@ impl<'a> Ledger<'a> {
         let slot = match name {
             QueueName::Session(slot) => slot,
             QueueName::Group(id) => {
-                let group = self
-                    .receivers
-                    .groups
-                    .get(id)
-                    .filter(|_| self.cluster.has_fix_for(Mutant::ReturnedUnowned));
+                let group = self.receivers.groups.get(id).filter(|_| {
+                    self.cluster.has(Capability::ReturnedCharged)
+                        && !mutant!(self.cluster.mutants, ReturnedUnowned)
+                });
                 return group.map_or(queued, Group::size);
             }
         };
@@ -81,7 +81,10 @@ impl<'a> Ledger<'a> {
                 .receivers
                 .collectors
                 .queue(slot)
-                .filter(|_| self.cluster.has_fix_for(Mutant::KeyQueuesUncounted))
+                .filter(|_| {
+                    self.cluster.has(Capability::KeyQueuesCharged)
+                        && !mutant!(self.cluster.mutants, KeyQueuesUncounted)
+                })
                 .map(WorkQueue::size),
         };
         queued.plus(beside.unwrap_or_default())
@@ -111,18 +114,18 @@ impl<'a> Ledger<'a> {
     }
 
     fn key_queues_in_memory(&self) -> Amount {
-        let queues = self
-            .receivers
-            .collectors
-            .queues()
-            .filter(|_| self.cluster.has_fix_for(Mutant::KeyQueuesUncounted));
+        let queues = self.receivers.collectors.queues().filter(|_| {
+            self.cluster.has(Capability::KeyQueuesCharged)
+                && !mutant!(self.cluster.mutants, KeyQueuesUncounted)
+        });
         queues.map(|(_, queue)| queue.in_memory()).fold(Amount::default(), Amount::plus)
     }
 
     /// What ended sessions and groups still have in memory. It is released in steps, and nobody has to give way for it meanwhile.
     fn ended_bytes(&self) -> u64 {
         let Receivers { sessions, groups, .. } = self.receivers;
-        if self.cluster.has_fix_for(Mutant::EndedQueuesCounted) {
+        if self.cluster.has(Capability::EndedQueuesFree) && !mutant!(self.cluster.mutants, EndedQueuesCounted)
+        {
             sessions.indexes().totals().ended_bytes + groups.abandoned_bytes()
         } else {
             0
@@ -132,7 +135,7 @@ impl<'a> Ledger<'a> {
     /// The basis of the budget; `None` until it is found.
     #[must_use]
     pub fn budget_basis(&self) -> Option<BudgetBasis> {
-        if self.cluster.has_fix_for(Mutant::DiskLowersBudget) {
+        if self.cluster.has(Capability::BudgetBasis) && !mutant!(self.cluster.mutants, DiskLowersBudget) {
             self.store.room.basis
         } else {
             self.store.room.smallest_report()

@@ -10,7 +10,6 @@ use crate::mutant;
 use crate::stores::cluster::sites::{Resolve, SiteState, Standing};
 use crate::stores::cluster::value_dates::ValueDates;
 use crate::values::capability::Capability;
-use crate::values::mutants::Mutant;
 use crate::values::timestamp::Timestamp;
 
 /// The old cluster may serve on until it is fenced. Streams leave room for a day of that at full speed, in milliseconds.
@@ -98,8 +97,9 @@ impl Broker {
         if self.cluster.has(Capability::LastingIds) {
             self.receivers.collectors.used_positions.leave_gap(milliseconds);
         }
-        let streams =
-            self.receivers.collectors.streams().filter(|_| self.cluster.has_fix_for(Mutant::PositionsReused));
+        let streams = self.receivers.collectors.streams().filter(|_| {
+            self.cluster.has(Capability::PositionGaps) && !mutant!(self.cluster.mutants, PositionsReused)
+        });
         for slot in Vec::from_iter(streams.map(|(slot, _)| slot)) {
             self.receivers
                 .collectors

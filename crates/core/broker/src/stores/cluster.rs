@@ -17,7 +17,7 @@ use crate::values::connection_id::Origin;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::message::MessageHandle;
 use crate::values::message::id::{Era, MessageId};
-use crate::values::mutants::{Mutant, Mutants};
+use crate::values::mutants::Mutants;
 use crate::values::settings::Settings;
 use crate::values::timestamp::{LogIndex, Timestamp};
 
@@ -48,11 +48,6 @@ impl ClusterState {
 
     pub(crate) fn has(&self, capability: Capability) -> bool {
         capability.is_in(self.cluster_version)
-    }
-
-    /// Whether a bug of 0.4.0 is fixed. Older cluster versions must repeat it, and a test can plant it again.
-    pub(crate) fn has_fix_for(&self, bug: Mutant) -> bool {
-        self.has(Capability::CommonGates) && !self.mutants.has(bug)
     }
 
     /// The id of a message that is first stored under this handle.

@@ -1,6 +1,6 @@
-//! What older clusters and logs need. To read today's rules, take every `has(Capability::…)`, `is_in` and `has_fix_for` as true.
+//! What older clusters and logs need. To read today's rules, take every `has(Capability::…)` and `is_in` as true.
 //!
-//! A new command, a new effect of `apply`, or a new field of a command or row is a [`Capability`]. It is used only when its cluster version
+//! A new command, a new effect of `apply`, the fix of a released bug, or a new field of a command or row is a [`Capability`]. It is used only when its cluster version
 //! is in force, because all nodes must apply an entry in the same way. Code that only older cluster versions run is in modules named
 //! `compat`.
 
@@ -59,8 +59,40 @@ capabilities! {
     4 PayloadFiles,
     /// The basis of the budget is stored. Before, it is the smallest of the nodes' last reports.
     5 BudgetBasis,
-    /// Every kind of receiver has the same gates and the same ledger, and work queues keep failed jobs.
+    /// Every kind of receiver has the same gates and the same ledger.
     5 CommonGates,
+    /// When the disk budget is used up, the largest receiver loses messages. Before, streams lose theirs first.
+    5 EvictionBySize,
+    /// Jobs in the per-key queues of a work queue count towards its limits.
+    5 KeyQueuesCharged,
+    /// Messages that consumers return to a shared subscription count towards its limits.
+    5 ReturnedCharged,
+    /// The queue of an ended session stops using the disk budget at once. Before, it uses the budget until it is released.
+    5 EndedQueuesFree,
+    /// Delayed messages count towards the limits of their user.
+    5 DelayedCharged,
+    /// The rights of its publisher are checked again when a delayed message is due.
+    5 DelayedRechecked,
+    /// A work queue serves the members of the shared subscription with the same name and filter.
+    5 QueueReplacesShare,
+    /// A job that the ACL denies to its worker loses no attempt.
+    5 DeniedJobsKept,
+    /// The timeout of a job starts again when its worker acknowledges an earlier job.
+    5 TimeoutFollowsAnswers,
+    /// An acknowledgement that comes after the timeout still completes its job.
+    5 LateAnswers,
+    /// A work queue keeps a failed job if no receiver takes its dead letter.
+    5 FailedJobsKept,
+    /// A worker of several work queues has a separate window in each.
+    5 WindowPerQueue,
+    /// A worker whose window is full of timed-out jobs is disconnected.
+    5 StuckWorkersClosed,
+    /// An expired job gets a dead letter, and is not tried again.
+    5 JobExpiry,
+    /// A reader of a stream whose queue is full gets the missed messages from the stream later.
+    5 ReaderCatchesUp,
+    /// A restored stream skips the positions that its lost cluster may have used.
+    5 PositionGaps,
     /// Left-over work takes turns, and one step of a search passes many retained topics.
     5 Turns,
     /// The cluster has a date. Before, the date is replicated time.

@@ -4,13 +4,13 @@ use alloc::sync::Arc;
 use core::mem;
 
 use crate::broker::Broker;
+use crate::mutant;
 use crate::receivers::collectors::{Collector, CollectorRules};
 use crate::receivers::stream::MessageStream;
 use crate::receivers::work_queue::WorkQueue;
 use crate::values::backlog::Removed;
 use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
-use crate::values::mutants::Mutant;
 use crate::values::receiver::SessionSlot;
 
 impl Broker {
@@ -22,7 +22,8 @@ impl Broker {
         rules: CollectorRules,
         effects: &mut Effects,
     ) {
-        let knows_shares = self.cluster.has_fix_for(Mutant::ShareBesideQueue);
+        let knows_shares = self.cluster.has(Capability::QueueReplacesShare)
+            && !mutant!(self.cluster.mutants, ShareBesideQueue);
         match (self.receivers.collectors.get_mut(slot), rules) {
             (Some(Collector::Stream(stream)), CollectorRules::Stream(rules)) => stream.rules = rules,
             (Some(Collector::Queue(queue)), CollectorRules::Queue(rules)) => {
@@ -77,7 +78,9 @@ impl Broker {
             }
             Collector::Queue(queue) => {
                 self.work_queues().drop_jobs(slot, queue, effects);
-                if self.cluster.has_fix_for(Mutant::ShareBesideQueue) {
+                if self.cluster.has(Capability::QueueReplacesShare)
+                    && !mutant!(self.cluster.mutants, ShareBesideQueue)
+                {
                     self.restore_members(queue, effects);
                 }
             }

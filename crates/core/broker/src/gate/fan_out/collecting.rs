@@ -7,6 +7,7 @@ use quartet_packet::{QoS, Topic};
 use crate::broker::Broker;
 use crate::gate::fan_out::matching::Matched;
 use crate::gate::fan_out::{Custody, FanOutRun};
+use crate::mutant;
 use crate::receivers::collectors::Collector;
 use crate::receivers::routes::{MatchedSubscriptions, MessageCopy, merge};
 use crate::receivers::session::Session;
@@ -18,7 +19,6 @@ use crate::values::effect::{Effect, RouteChange};
 use crate::values::limit::Limit;
 use crate::values::mark::{Label, Mark};
 use crate::values::message::PublishedBy;
-use crate::values::mutants::Mutant;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 use crate::values::topic_signature::TopicSignature;
@@ -165,7 +165,8 @@ impl FanOutRun<'_> {
             && outbound.replays().is_empty();
         let is_sent =
             self.broker.cluster.live(session).is_some() && (outbound.sends_at_once() || needs_no_place);
-        if !self.broker.cluster.has_fix_for(Mutant::ReaderQueueDrops)
+        if !self.broker.cluster.has(Capability::ReaderCatchesUp)
+            || mutant!(self.broker.cluster.mutants, ReaderQueueDrops)
             || is_sent && outbound.cursors.0.is_empty()
         {
             return Some(Mark::Position(position));

@@ -13,11 +13,11 @@ use alloc::vec::Vec;
 
 use quartet_packet::{QoS, ReasonCode, Topic, TopicFilter, matches};
 
+use crate::mutant;
 use crate::receivers::all::Receivers;
 use crate::receivers::reading::Reading;
 use crate::stores::cluster::ClusterState;
 use crate::values::capability::Capability;
-use crate::values::mutants::Mutant;
 use crate::values::receiver::{QUEUE_PREFIX, SessionSlot, worker_filter};
 use crate::values::stream_request::{STREAM_PREFIX, Start, StreamRequest};
 
@@ -121,7 +121,8 @@ impl Receivers {
         share: &TopicFilter,
         topic: &Topic,
     ) -> bool {
-        cluster.has_fix_for(Mutant::ShareBesideQueue)
+        cluster.has(Capability::QueueReplacesShare)
+            && !mutant!(cluster.mutants, ShareBesideQueue)
             && self
                 .collectors
                 .queues()

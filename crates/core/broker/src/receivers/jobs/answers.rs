@@ -22,7 +22,6 @@ use crate::values::ack::{Ack, AckKind};
 use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::JobFailure;
-use crate::values::mutants::Mutant;
 use crate::values::receiver::SessionSlot;
 use crate::values::undelivered::Undelivered;
 
@@ -92,7 +91,8 @@ impl WorkQueues<'_> {
                     self.fail(name, JobFailure::NotSent, Retry::Never, effects)
                 }
                 (_, Some(Undelivered::ReceiverDenied))
-                    if self.cluster.has_fix_for(Mutant::DeniedJobFails) =>
+                    if self.cluster.has(Capability::DeniedJobsKept)
+                        && !mutant!(self.cluster.mutants, DeniedJobFails) =>
                 {
                     self.withhold(name, worker, effects)
                 }
@@ -105,7 +105,10 @@ impl WorkQueues<'_> {
                 _ => {}
             }
         }
-        if let Some(earliest) = earliest.filter(|_| self.cluster.has_fix_for(Mutant::TimeoutWhileAnswering)) {
+        if let Some(earliest) = earliest.filter(|_| {
+            self.cluster.has(Capability::TimeoutFollowsAnswers)
+                && !mutant!(self.cluster.mutants, TimeoutWhileAnswering)
+        }) {
             self.restart_next_clock(worker, earliest);
         }
     }
@@ -125,9 +128,11 @@ impl WorkQueues<'_> {
             let Some(queue) = self.receivers.collectors.queue_mut(slot) else { continue };
             let (failed, key) =
                 (queue.unanswered.remove(&attempt).flatten(), queue.indexes.late.get(&attempt).copied());
-            if let Some(job) =
-                failed.filter(|_| is_done && self.cluster.has_fix_for(Mutant::DoneJobStaysFailed))
-            {
+            if let Some(job) = failed.filter(|_| {
+                is_done
+                    && self.cluster.has(Capability::LateAnswers)
+                    && !mutant!(self.cluster.mutants, DoneJobStaysFailed)
+            }) {
                 self.finish_failed(slot, job);
             }
             let Some(name) = key.map(|key| (slot, key)) else { continue };

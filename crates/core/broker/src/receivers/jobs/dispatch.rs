@@ -22,7 +22,6 @@ use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::Mark;
 use crate::values::message::MessageHandle;
-use crate::values::mutants::Mutant;
 use crate::values::receiver::{QUEUE_PREFIX, QueueName, SessionSlot};
 use crate::values::timestamp::Timestamp;
 
@@ -131,9 +130,15 @@ impl WorkQueues<'_> {
 
     /// Sends the first job of a key queue to a worker.
     fn hand_out(&mut self, (slot, key): (SessionSlot, u64), worker: Worker, effects: &mut Effects) {
-        let served_at =
-            if self.cluster.has_fix_for(Mutant::SecondQueueStarves) { self.cluster.index.0 } else { 0 };
-        let retries_expire = self.cluster.has_fix_for(Mutant::JobExpiryUnseen);
+        let served_at = if self.cluster.has(Capability::WindowPerQueue)
+            && !mutant!(self.cluster.mutants, SecondQueueStarves)
+        {
+            self.cluster.index.0
+        } else {
+            0
+        };
+        let retries_expire =
+            self.cluster.has(Capability::JobExpiry) && !mutant!(self.cluster.mutants, JobExpiryUnseen);
         let since = self.cluster.has(Capability::CommonGates).then_some(self.cluster.time);
         let (now, Some(queue)) = (self.cluster.time, self.receivers.collectors.queue_mut(slot)) else {
             return;

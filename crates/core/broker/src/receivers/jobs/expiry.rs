@@ -1,16 +1,17 @@
 //! A job expires while no worker has it. In a queue with dead letters that happens when it is the first of its key queue, since the leader
 //! has to read its message.
 
+use crate::mutant;
 use crate::receivers::all::Receivers;
 use crate::receivers::jobs::WorkQueues;
 use crate::receivers::work_queue::KeyQueueName;
 use crate::receivers::work_queue::key_queue::{KeyQueue, Stage};
 use crate::receivers::work_queue::rules::JobKey;
 use crate::stores::cluster::ClusterState;
+use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::{JobFailure, Mark};
-use crate::values::mutants::Mutant;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::timestamp::Timestamp;
 
@@ -49,7 +50,8 @@ impl Receivers {
 
     fn buries_expired(&self, cluster: &ClusterState, slot: SessionSlot) -> bool {
         self.collectors.queue(slot).is_some_and(|queue| queue.rules.dead_letters.is_some())
-            && cluster.has_fix_for(Mutant::JobExpiryUnseen)
+            && cluster.has(Capability::JobExpiry)
+            && !mutant!(cluster.mutants, JobExpiryUnseen)
     }
 
     /// When `expire_jobs` has work next.
@@ -63,7 +65,10 @@ impl Receivers {
 
     /// The time, with the key of a key queue. Without a key it is the first job that is in no key queue yet.
     fn first_to_expire(&self, cluster: &ClusterState, slot: SessionSlot) -> Option<(Timestamp, Option<u64>)> {
-        let queue = self.collectors.queue(slot).filter(|_| cluster.has_fix_for(Mutant::JobExpiryUnseen))?;
+        let queue = self
+            .collectors
+            .queue(slot)
+            .filter(|_| cluster.has(Capability::JobExpiry) && !mutant!(cluster.mutants, JobExpiryUnseen))?;
         let front = self.queue(QueueName::Session(slot))?.front().filter(|_| self.admits_next_job(slot));
         let front = front.and_then(|item| Some((item.delivery()?.hidden_expiry()?, None)));
         queue.indexes.expiries.first().map(|(at, key)| (*at, Some(*key))).into_iter().chain(front).min()

@@ -3,12 +3,13 @@
 use alloc::collections::BTreeMap;
 use core::mem;
 
+use crate::mutant;
 use crate::receivers::inspector::Inspector;
 use crate::receivers::jobs::WorkQueues;
 use crate::receivers::work_queue::WorkQueue;
 use crate::receivers::work_queue::roster::{Roster, Rosters, living_boots};
 use crate::receivers::work_queue::worker::Worker;
-use crate::values::mutants::Mutant;
+use crate::values::capability::Capability;
 use crate::values::receiver::{SessionSlot, worker_filter};
 
 impl Roster {
@@ -16,7 +17,10 @@ impl Roster {
         let own = [false, true]
             .into_iter()
             .filter_map(|is_shared| Some((worker_filter(&queue.name, is_shared)?, is_shared)));
-        let shares = queue.shares().filter(|_| state.cluster.has_fix_for(Mutant::ShareBesideQueue));
+        let shares = queue.shares().filter(|_| {
+            state.cluster.has(Capability::QueueReplacesShare)
+                && !mutant!(state.cluster.mutants, ShareBesideQueue)
+        });
         let mut roster =
             Self { filters: own.chain(shares.map(|share| (share, true))).collect(), ..Self::default() };
         for worker in state.receivers.workers(state.cluster, state.rights, queue) {

@@ -7,16 +7,17 @@ use alloc::vec::Vec;
 
 use quartet_packet::{PacketId, QoS};
 
+use crate::mutant;
 use crate::receivers::jobs::WorkQueues;
 use crate::receivers::jobs::answers::Retry;
 use crate::receivers::jobs::begun::CurrentJob;
 use crate::receivers::work_queue::key_queue::{KeyQueue, OpenJob, Stage};
 use crate::receivers::work_queue::rules::WorkRules;
 use crate::receivers::work_queue::{ALL_IDS, KeyQueueName, WorkQueue};
+use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::JobFailure;
-use crate::values::mutants::Mutant;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 
@@ -98,7 +99,10 @@ impl WorkQueues<'_> {
         {
             *steps -= 1;
             match queue.key_queues.get(&key).map(|key_queue| key_queue.stage) {
-                Some(Stage::Open(open)) if self.cluster.has_fix_for(Mutant::TimeoutWhileAnswering) => {
+                Some(Stage::Open(open))
+                    if self.cluster.has(Capability::TimeoutFollowsAnswers)
+                        && !mutant!(self.cluster.mutants, TimeoutWhileAnswering) =>
+                {
                     stuck.extend(self.judge_clocks(slot, open.worker, steps, effects))
                 }
                 Some(Stage::Open(open)) => self.time_out((slot, key), open, None, effects),
@@ -155,7 +159,8 @@ impl WorkQueues<'_> {
         if open.is_resumed {
             return self.finish_in_doubt(name, open.worker, effects);
         }
-        if self.cluster.has_fix_for(Mutant::LateAnswerIgnored)
+        if self.cluster.has(Capability::LateAnswers)
+            && !mutant!(self.cluster.mutants, LateAnswerIgnored)
             && let Some(queue) = self.receivers.collectors.queue_mut(name.0)
         {
             let attempt = (open.worker, open.packet_id);

@@ -4,6 +4,7 @@ use alloc::vec::Vec;
 
 use quartet_packet::{QoS, TopicFilter};
 
+use crate::mutant;
 use crate::receivers::all::Receivers;
 use crate::receivers::work_queue::worker::Worker;
 use crate::receivers::work_queue::{ALL_IDS, WorkQueue};
@@ -11,7 +12,6 @@ use crate::stores::acl::Rights;
 use crate::stores::cluster::ClusterState;
 use crate::values::capability::Capability;
 use crate::values::digest::length;
-use crate::values::mutants::Mutant;
 use crate::values::receiver::{SessionSlot, worker_filter};
 use crate::values::subscription::Subscription;
 
@@ -31,7 +31,10 @@ impl Receivers {
             };
             self.subscriptions.matching_levels(filter.as_bytes().split(|byte| *byte == b'/'), add, |_, _| {});
         }
-        if self.groups.len() > 0 && cluster.has_fix_for(Mutant::ShareBesideQueue) {
+        if self.groups.len() > 0
+            && cluster.has(Capability::QueueReplacesShare)
+            && !mutant!(cluster.mutants, ShareBesideQueue)
+        {
             for share in queue.shares() {
                 let members =
                     self.sessions.consumers().of(&share).into_iter().flat_map(|members| members.attached());
@@ -62,7 +65,7 @@ impl Receivers {
                 session.client(),
                 &queue.name,
                 &queue.rules.filter,
-                cluster.has_fix_for(Mutant::WorkerRightsPartial),
+                cluster.has(Capability::WorkerRights) && !mutant!(cluster.mutants, WorkerRightsPartial),
             )
         })?;
         let mut worker = Worker {
@@ -85,13 +88,16 @@ impl Receivers {
                 session.outbound.held().jobs_at_qos1.saturating_sub(here_at_qos1),
                 at_qos2 - here_at_qos2,
             ]));
-            if cluster.has_fix_for(Mutant::SecondQueueStarves) {
+            if cluster.has(Capability::WindowPerQueue) && !mutant!(cluster.mutants, SecondQueueStarves) {
                 worker.elsewhere = at_qos1 + at_qos2 - here;
             }
-            if cluster.has_fix_for(Mutant::StuckWorkerKept) {
+            if cluster.has(Capability::StuckWorkersClosed) && !mutant!(cluster.mutants, StuckWorkerKept) {
                 worker.timed_out = session.outbound.held().jobs_at_qos1.saturating_sub(at_qos1);
             }
-            if worker.timed_out > 0 && cluster.has_fix_for(Mutant::TimeoutsOfOtherQueues) {
+            if worker.timed_out > 0
+                && cluster.has(Capability::WindowPerQueue)
+                && !mutant!(cluster.mutants, TimeoutsOfOtherQueues)
+            {
                 let others = self.collectors.queues().filter(|(_, other)| other.name != queue.name);
                 worker.timed_out_elsewhere =
                     length(others.flat_map(|(_, other)| other.unanswered_at(slot, ALL_IDS)).count());

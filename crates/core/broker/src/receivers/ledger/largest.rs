@@ -1,11 +1,12 @@
 //! Which owner gives way when there is no room: the largest, whatever its kind. So a forgotten subscriber costs nobody else a message.
 
+use crate::mutant;
 use crate::receivers::ledger::Ledger;
 use crate::receivers::ledger::freeing::Claim;
 use crate::receivers::queue::Queue;
 use crate::receivers::work_queue::WorkQueue;
+use crate::values::capability::Capability;
 use crate::values::limit::Limit;
-use crate::values::mutants::Mutant;
 use crate::values::receiver::{GroupId, QueueName, ReceiverKind, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 use crate::values::tenant::TenantId;
@@ -101,8 +102,10 @@ impl Ledger<'_> {
         let weight = |name: &QueueName| self.size(*name).weight();
         let may_lose = |name: &QueueName| self.tenant_of(*name).is_none() && self.may_lose(*name);
         let queue = self.longest().take(ASKED).take_while(|name| weight(name) > least).find(may_lose);
-        let others =
-            self.beyond_queues(1).filter(|_| self.cluster.has_fix_for(Mutant::SmallerStreamGivesWay));
+        let others = self.beyond_queues(1).filter(|_| {
+            self.cluster.has(Capability::EvictionBySize)
+                && !mutant!(self.cluster.mutants, SmallerStreamGivesWay)
+        });
         others.filter(|name| weight(name) > least && may_lose(name)).chain(queue).max_by_key(weight)
     }
 

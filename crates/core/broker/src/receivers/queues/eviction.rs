@@ -12,7 +12,6 @@ use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{Effect, RouteChange};
 use crate::values::limit::Limit;
-use crate::values::mutants::Mutant;
 use crate::values::receiver::{GroupId, QueueName, ReceiverKind, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 use crate::values::tenant::TenantId;
@@ -22,7 +21,8 @@ impl Queues<'_> {
     /// Drops some messages to make room in the queue `name`; false if no queue gives way.
     pub(crate) fn give_way(&mut self, name: QueueName, excess: Excess, effects: &mut Effects) -> bool {
         if excess.limit == Limit::BacklogBudget
-            && !self.cluster.has_fix_for(Mutant::SmallerStreamGivesWay)
+            && (!self.cluster.has(Capability::EvictionBySize)
+                || mutant!(self.cluster.mutants, SmallerStreamGivesWay))
             && self.stream_gives_way(None, excess.by.bytes, self.stream_to_beat(name))
         {
             return true;
@@ -101,7 +101,8 @@ impl Queues<'_> {
         wanted: Amount,
         effects: &mut Effects,
     ) -> Option<u64> {
-        if !self.cluster.has_fix_for(Mutant::KeyQueuesUncounted)
+        if !self.cluster.has(Capability::KeyQueuesCharged)
+            || mutant!(self.cluster.mutants, KeyQueuesUncounted)
             || !(is_oldest || self.receivers.queue(QueueName::Session(slot))?.is_empty())
         {
             return None;
@@ -114,7 +115,7 @@ impl Queues<'_> {
 
     /// Drops a message that a consumer has returned to its group, unless it is the turn of the group's queue.
     fn shed_returned(&mut self, id: GroupId, is_oldest: bool, effects: &mut Effects) -> Option<u64> {
-        if !self.cluster.has_fix_for(Mutant::ReturnedUnowned) {
+        if !self.cluster.has(Capability::ReturnedCharged) || mutant!(self.cluster.mutants, ReturnedUnowned) {
             return None;
         }
         self.store.messages.release(self.receivers.groups.remove_returned(id, is_oldest)?, effects);

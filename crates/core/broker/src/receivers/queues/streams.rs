@@ -1,14 +1,15 @@
 //! Appends messages to streams, and deletes the oldest ones at the limits.
 
+use crate::mutant;
 use crate::receivers::ledger::limits::{Excess, QueueLoad};
 use crate::receivers::queues::Queues;
 use crate::receivers::stream::MessageStream;
 use crate::values::amount::{Amount, ITEM_BYTES};
+use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
 use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
-use crate::values::mutants::Mutant;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::tenant::TenantId;
 
@@ -34,7 +35,9 @@ impl Queues<'_> {
         }
         self.store.room.add(ITEM_BYTES);
         effects.push(Effect::Spill { backlog, place, delivery: item });
-        if self.cluster.has_fix_for(Mutant::SmallerStreamGivesWay) {
+        if self.cluster.has(Capability::EvictionBySize)
+            && !mutant!(self.cluster.mutants, SmallerStreamGivesWay)
+        {
             self.let_larger_give_way(slot, effects);
         } else {
             self.make_room(0);
