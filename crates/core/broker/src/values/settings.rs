@@ -23,11 +23,9 @@ settings! {
     /// Maximum QoS 1 and 2 messages in flight to one client, even if the client accepts more.
     // Bounds the mailbox of a connection and the work of resuming a session.
     1 maximum_inflight: u16 = 1024, CountAboveZero, since 1;
-    /// Maximum messages queued for one session, and for one shared subscription. Beyond it, `when_queue_full` decides. Clusters formed before
-    /// 0.4.0 have 100,000.
+    /// Maximum messages queued for one session, and for one shared subscription. Beyond it, `when_queue_full` decides.
     2 maximum_queued_messages: u32 = 100_000 => u32::MAX, CountAboveZero, since 1;
-    /// Maximum bytes of topics, properties and payloads queued for one session, and for one shared subscription. Clusters formed before 0.4.0
-    /// have 256 MiB.
+    /// Maximum bytes of topics, properties and payloads queued for one session, and for one shared subscription.
     3 maximum_queued_bytes: u64 = 256 << 20 => u64::MAX, BytesAboveZero, since 1;
     /// Whether QoS 0 messages are queued for a session whose client is away.
     // Such messages go through the log: one absent client that subscribes to `#` makes all QoS 0 of the cluster take it.
@@ -42,13 +40,11 @@ settings! {
     /// Maximum sessions of one user. Limits for users do not apply to anonymous clients.
     // Half of the maximum, so that others have room.
     8 maximum_user_sessions: u32 = 500_000, CountAboveZero, since 1;
-    /// Maximum connections of one user in the whole cluster. Without it the limits of the nodes count. Clusters formed before 0.4.0 have
-    /// 10,000.
+    /// Maximum connections of one user in the whole cluster. Without it the limits of the nodes count.
     9 maximum_user_connections: u32 = 10_000 => u32::MAX, CountAboveZero, since 1;
-    /// Maximum messages queued for all sessions of one user. Beyond it, the user's longest queue gives way. Clusters formed before 0.4.0
-    /// have 10,000,000.
+    /// Maximum messages queued for all sessions of one user. Beyond it, the user's longest queue drops messages.
     10 maximum_user_queued_messages: u32 = 10_000_000 => u32::MAX, CountAboveZero, since 1;
-    /// Maximum bytes queued for all sessions of one user. Clusters formed before 0.4.0 have 16 GiB.
+    /// Maximum bytes queued for all sessions of one user.
     11 maximum_user_queued_bytes: u64 = 16 << 30 => u64::MAX, BytesAboveZero, since 1;
     /// Maximum subscriptions of one session.
     12 maximum_subscriptions: u32 = 100_000, CountAboveZero, since 1;
@@ -92,8 +88,7 @@ settings! {
     /// Whether a repeated QoS 2 message is also recognised without DUP, as paho for Python sends it after a failed reconnect. Use it only
     /// if payloads never repeat: a program that restarts can lose a message that equals one of its last.
     27 recognise_repetitions_without_dup: bool = false, Flag, since 4;
-    /// How long a member of a shared subscription may stay away before its unacknowledged QoS 1 messages go to the other members. Clusters
-    /// formed before 0.4.0 have `never`.
+    /// How long a member of a shared subscription may stay away before its unacknowledged QoS 1 messages go to the other members.
     // A lost node is noticed within ten seconds, and its clients need some more to reconnect.
     28 return_shared_messages_after: u32 = u32::MAX => 30, Expiry, since 4;
     /// What happens when a client connects with a will that it may not publish: `refuse` refuses the client, `drop` lets it in and drops
@@ -113,34 +108,33 @@ settings! {
     33 backlog_budget: u64 = u64::MAX, BytesAboveZero, since 4;
     /// The limit of all queues in percent of the room that the smallest node had above its disk reserve; 0 turns it off. The budget is the
     /// lower of this and `backlog_budget`.
-    /// It rises when all disks have more room, and never falls by itself. Clusters formed before 0.4.0 have 0.
+    /// It rises when all disks have more room, and never falls by itself.
     // The rest is for messages that are read and not deleted yet, and for a snapshot that a node receives.
     34 backlog_disk_percent: u16 = 0 => 50, Count, since 4;
     /// How long a message may wait in a queue. It holds for messages that are queued after it was set.
     35 maximum_queued_age: u32 = u32::MAX, Expiry, since 4;
-    /// What the queue of a link does at a limit; `same` is as `when_queue_full`. Clusters formed before 0.4.0 have `same`.
+    /// What the queue of a link does at a limit; `same` is as `when_queue_full`.
     36 when_link_queue_full: WhenLinkQueueFull = WhenLinkQueueFull::Same => WhenLinkQueueFull::Keep,
         Choice(WhenLinkQueueFull::NAMES), since 4;
     /// Maximum users of the cluster (`quartet user`). Every node keeps all of them in memory.
     37 maximum_users: u32 = 2_000_000, Count, since 4;
-    /// Whether a node closes the connections whose certificate is revoked, or whose user is gone from its password file. Clusters formed
-    /// before 0.4.0 have `false`.
+    /// Whether a node closes the connections whose certificate is revoked, or whose user is gone from its password file.
     38 close_revoked_connections: bool = false => true, Flag, since 4;
     /// Whether the limits of a node for connections and CONNECTs follow from its open files, memory and cores, where its configuration
-    /// has none. Clusters formed before 0.4.0 have `false`.
+    /// has none.
     39 limits_follow_machine: bool = false => true, Flag, since 4;
 
     /// Whether the cluster is Sparkplug Aware: it retains each NBIRTH and DBIRTH under `$sparkplug/certificates/`, and nobody else may
     /// publish under `$sparkplug/`.
     40 sparkplug_aware: bool = false, Flag, since 5;
     /// Whether a connection gets only as many QoS 2 messages at once as it has just shown that it handles, and at least 20. A program that
-    /// restarts loses what its library held in memory. It holds for new connections. Clusters formed before 0.6.0 have `false`.
+    /// restarts loses what its library held in memory. It holds for new connections.
     41 window_follows_reader: bool = false => true, Flag, since 6;
     /// Whether an MQTT 5.0 publisher that repeats the PUBREL of an accepted message gets success. Otherwise it gets 0x92, as for a refused
-    /// message, and paho cannot tell the two apart. Clusters formed before 0.6.0 have `false`.
+    /// message, and paho cannot tell the two apart.
     42 confirm_repeated_pubrel: bool = false => true, Flag, since 6;
     /// Whether MQTT clients have idempotency keys: the user property `idempotency-key`, and `$once/KEY/TOPIC`. Publishing over HTTP always
-    /// has them. Clusters formed before 0.6.0 have `false`.
+    /// has them.
     43 idempotency_keys: bool = false => true, Flag, since 6;
     /// The memory for idempotency keys on each node, at 46 bytes a key. With 0 it is an eighth of the lowest memory mark of the nodes, and
     /// at least 100 MB.
