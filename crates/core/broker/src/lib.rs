@@ -1,16 +1,17 @@
 //! The core of Quartet: every session, subscription and open handshake of the whole cluster as one value.
 //!
-//! [`Broker`] changes only by committed commands, one after another, the same on every node (Raft §8, state machine). It returns
-//! [`Effect`]s, which say what must be done outside. It never sends, waits, reads a clock, draws a random number or touches a file;
-//! `no_std` makes the compiler refuse most ways to do so.
+//! [`Broker`] is the replicated state machine (Raft §8): only committed commands change it, in the same order on every node. Applying a
+//! command returns [`Effect`]s, which describe the I/O that the node must perform. The crate itself never sends, waits, reads a clock,
+//! draws a random number or touches a file; `no_std` makes the compiler reject most ways to do so.
 //!
-//! One log entry is applied in four calls:
+//! Each run of a node (a [`Boot`]) numbers the commands that it proposes, so that a resent command is applied only once. One log entry is
+//! applied in four calls:
 //!
 //! ```text
-//! begin_entry(index, time)        replicated time moves forward, never back
-//!   admit(origin, number)         the numbered stream: next, repeated, gap, or a boot that is not alive
-//!   apply(command, &mut effects)  the command, if it was admitted
-//! end_entry(&mut effects)         a bounded step of left-over work (ends of nodes, expiry, …)
+//! begin_entry(index, time)        advances replicated time, which never goes back
+//!   admit(origin, number)         checks a command's number: next, duplicate, after a gap, or from a boot that is not alive
+//!   apply(command, &mut effects)  applies the command, if it was admitted
+//! end_entry(&mut effects)         does a bounded amount of background work (cleanup after failed nodes, expiry, …)
 //! ```
 //!
 //! ```
@@ -22,7 +23,7 @@
 //! let origin = Origin { node: NodeId(1), boot: Boot(1) };
 //!
 //! broker.begin_entry(LogIndex(1), Timestamp(1_000));
-//! broker.apply(ClusterCommand::NodeUp(NodeUp { origin }), &mut effects); // travels without a number
+//! broker.apply(ClusterCommand::NodeUp(NodeUp { origin }), &mut effects); // has no command number, so needs no `admit`
 //! broker.end_entry(&mut effects);
 //!
 //! broker.begin_entry(LogIndex(2), Timestamp(2_000));
@@ -34,7 +35,7 @@
 //! assert_eq!(broker.digest(), broker.recompute_digest());
 //! ```
 //!
-//! The modules are floors. Each uses only the floors before it:
+//! The modules form layers, called floors. Each floor uses only the floors that are listed before it:
 //!
 //! | floor | what it holds |
 //! | --- | --- |
@@ -48,8 +49,9 @@
 //!
 //! The golden scripts in `scripts/` show the rules of MQTT as examples.
 //!
-//! Not here: verdicts by rules of the front end (they come with the command), topic aliases, packet sizes, and the bytes of messages (a
-//! store follows the effects).
+//! The *front end*, the code that serves client connections on each node, is outside this crate. It handles topic aliases and packet sizes,
+//! and passes the results of its own checks in with each command. The bytes of messages are outside too: each node keeps them in a message
+//! store, which it updates from the effects.
 
 #![no_std]
 #![deny(clippy::wildcard_enum_match_arm, clippy::iter_over_hash_type, clippy::as_conversions)]
@@ -233,5 +235,5 @@ pub use values::timestamp::{LogIndex, Timestamp};
 pub use values::topic_signature::{SignatureFilter, TopicSignature};
 pub use values::undelivered::{Undelivered, UndeliveredCounts};
 
-/// Whether this build has the feature `mutants`, with which tests remove guards. Not for production.
+/// Whether this build has the cargo feature `mutants`, which lets tests enable planted bugs. A node does not compile with that feature.
 pub const HAS_MUTANTS: bool = cfg!(feature = "mutants");

@@ -1,4 +1,4 @@
-//! [`Ack`]: one acknowledgement of a client, or of its node in the client's place.
+//! [`Ack`]: an acknowledgement from a client, or from the client's node on its behalf.
 
 use quartet_packet::{PacketId, ReasonCode};
 
@@ -15,35 +15,38 @@ pub enum AckKind {
     PubRel,
     /// The client completes the handshake of a QoS 2 message that the broker sent.
     PubComp,
-    /// The front end ends a handshake of any QoS, which frees its place in the window. If it could not deliver the message, the reason is
-    /// the [code](Undelivered::code) of why.
+    /// The client's node ends a handshake of any QoS, which frees a slot in the in-flight window. If the node could not deliver the
+    /// message, the reason [code](Undelivered::code) says why.
     Discard,
-    /// The ACL or its token denies the client this message now, and it was not sent. It counts as complete too; one from a shared subscription
-    /// goes back to the other consumers.
+    /// The node did not send the message, because the ACL or the client's token now denies it. The handshake ends. A message from a shared
+    /// subscription is returned to the other members.
     Withheld,
-    /// Takes the place of the last two, with the reasons of Discard, for a QoS 2 message that may have been sent before. The client may
-    /// hold its identifier, and would drop the next message with it as a duplicate. So it acts as PUBREC, and PUBREL ends the handshake.
-    /// From cluster version 6 on, a denied message of a shared subscription goes back too: it had better arrive twice than never.
+    /// Replaces `Discard` and `Withheld` for a QoS 2 message that may have been sent before, with the reason codes of `Discard`.
+    ///
+    /// The client may still hold the packet identifier, and would drop the next message that uses it as a duplicate. So this kind acts as
+    /// PUBREC, and a PUBREL ends the handshake. Since cluster version 6, a denied message from a shared subscription is also returned to
+    /// the other members, because a duplicate is better than a loss.
     LeftOut,
-    /// The front end has written a batch at QoS 0 ([`ServerPacket::Replaying`](crate::values::effect::ServerPacket::Replaying)). The identifier has no meaning.
+    /// The node has written a batch of QoS 0 messages to the client, and is ready for the next batch (see `ServerPacket::Replaying`). The
+    /// packet identifier is unused.
     Replayed,
-    /// The client has not answered a [`ServerPacket::FreeId`](crate::values::effect::ServerPacket::FreeId) for long. The identifier has no meaning.
+    /// The client has not answered the PUBREL of a `ServerPacket::FreeId` in time. The packet identifier is unused.
     Overdue,
 }
 
-/// One acknowledgement.
+/// An acknowledgement as the log carries it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Ack {
     /// The acknowledgement's kind.
     pub kind: AckKind,
-    /// The packet identifier: the client's for PubRel, else ours.
+    /// The packet identifier. The client chose it for `PubRel`, and the broker for the other kinds.
     pub packet_id: PacketId,
-    /// The client's reason code; `Success` in 3.x.
+    /// The reason code. For a packet from an MQTT 3.x client it is always `Success`.
     pub reason: ReasonCode,
 }
 
 impl Ack {
-    /// Why the message that this acknowledgement completes was not delivered, if it was not.
+    /// Returns why the acknowledged message was not delivered. `None` if the acknowledgement reports no failed delivery.
     #[must_use]
     pub fn undelivered(self) -> Option<Undelivered> {
         match self.kind {

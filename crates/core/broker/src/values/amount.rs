@@ -1,5 +1,8 @@
 //! [`Amount`]: a number of messages and their bytes, and how much of a limit they use.
 
+/// The overhead in bytes that each queue item is charged in addition to the size of its message.
+pub const ITEM_BYTES: u64 = 8;
+
 /// A number of messages, and their bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Amount {
@@ -16,22 +19,19 @@ impl Amount {
         Self { messages: self.messages + other.messages, bytes: self.bytes + other.bytes }
     }
 
-    /// Replaces a part of this sum.
+    /// Updates this total after one of its parts has changed from `before` to `after`.
     pub(crate) fn follow(&mut self, before: Self, after: Self) {
         self.messages = self.messages + after.messages - before.messages;
         self.bytes = self.bytes + after.bytes - before.bytes;
     }
 }
 
-/// The size of a queue as the budget counts it.
+/// Returns the bytes that a queue is charged against the disk budget: its message bytes plus a fixed overhead per item.
 pub(crate) fn weight(messages: u64, bytes: u64) -> u64 {
     bytes + messages * ITEM_BYTES
 }
 
-/// Bytes that one item counts beside its message.
-pub const ITEM_BYTES: u64 = 8;
-
-/// The class of a weight, in eight steps for each doubling.
+/// Maps a size to a logarithmic bucket, with eight buckets per doubling. An index that is ordered by bucket rarely needs an update.
 pub(crate) fn weight_class(weight: u64) -> u32 {
     let Some(doublings) = weight.checked_ilog2() else { return 0 };
     doublings * 8 + u32::try_from((weight >> doublings.saturating_sub(3)) & 7).unwrap_or(0)

@@ -1,17 +1,19 @@
-//! The backlog: the part of a queue that is on disk.
+//! The *backlog* is the on-disk part of a queue. The *head* is the in-memory part, which feeds the window of in-flight messages.
 //!
 //! ```text
 //!          replicated state                                   each node's store, outside apply
-//!   new message ─► head has room? ─ no ─► summary ── effects ──► items by place, the message once
+//!   new message ─► fits in head? ── no ─► summary ── effects ──► items by position, each message once
 //!                      │ yes                 │                            │
 //!                      ▼                     ▼                            │ the leader reads ahead
 //!   window ◄──────── head ◄────────────── Refill ◄────────────────────────┘
 //! ```
 //!
-//! `apply` decides what is in memory, so that is the same on every node. It never visits an item on disk: expiry, limits and the end of a
-//! queue work on the summary. Nothing counts references to the messages of backlogs. Each node finds by itself which are still needed.
+//! The replicated state holds only a summary of each backlog, [`Backlog`]. The summary is a list of *runs*, each with the totals for a
+//! range of consecutive items.
 //!
-//! [`Backlog`]: all that the state knows of the items of one queue that are on disk.
+//! `apply` decides which items are in memory, so all nodes agree on that. It never reads an item from disk: expiry, limits and the removal
+//! of a queue use only the summary. Messages in backlogs have no reference counts. Instead, each node scans for the messages that are still
+//! needed.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -26,53 +28,55 @@ use crate::values::delivery::Delivery;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::timestamp::Timestamp;
 
-/// A run is closed once it has this part of its backlog. So a billion items have about a thousand runs, and whatever is dropped or expires
-/// by runs is off by this part at most.
+/// A run takes no more items once it holds `1 / PARTS` of its backlog. So a billion items need about a thousand runs, and dropping or
+/// expiring whole runs is inexact by at most this fraction.
 const PARTS: u64 = 64;
 
-/// The same for a run of shared messages that never expire. Its sample usually ends it earlier.
+/// Replaces `PARTS` for a run that never expires and shares most of its bytes with other backlogs. A `Sample` usually ends such a run
+/// before it reaches this fraction.
 const SHARED_PARTS: u64 = 16;
 
-/// Items are taken from the middle of a run only below so many runs. Each checkpoint writes all runs.
-const MOST_RUNS: usize = 4096;
+/// With this many runs, `Backlog::remove` no longer splits a run in two. The number is bounded because each checkpoint writes all runs.
+const MAX_RUNS: usize = 4096;
 
-/// The name of a backlog, from its first item until it is empty. It is never used again, and neither is a place in it.
+/// Identifies a backlog (the on-disk part of a queue) from its first item until it is empty. Ids are never reused, and neither are the
+/// positions within a backlog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BacklogId(pub u64);
 
-/// Items at consecutive places.
+/// The totals for a range of consecutive items in a backlog (the on-disk part of a queue).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct BacklogRun {
-    /// The place of the run's first item.
+    /// The position of the run's first item.
     pub first: u64,
-    /// The number of the run's items, at least 1.
+    /// The number of items in the run, at least 1.
     pub count: u64,
-    /// Bytes of the run's messages. An estimate after some of them were dropped unseen.
+    /// The total size of the run's messages. It becomes an estimate once items are dropped without being read from disk.
     pub bytes: u64,
-    /// When the run's first item was queued, or earlier.
+    /// A lower bound for the time at which the run's first item was queued.
     pub since: Timestamp,
-    /// When all have expired; `None` if one never does.
+    /// The time by which all items of the run have expired. `None` if at least one item never expires.
     pub expires_by: Option<Timestamp>,
-    /// The part of `bytes` that other backlogs have got too; 0 before cluster version 6.
+    /// The part of `bytes` whose messages were also added to other backlogs. Always 0 before cluster version 6.
     pub shared: u64,
-    /// The message of the run's last item, if that is a sample.
+    /// Set if the run's last message was chosen as a `Sample`, which tracks when bytes shared with other backlogs become free.
     pub sample: Option<Sample>,
 }
 
-/// The summary of a backlog. Only that of a stream may be empty.
+/// The in-memory summary of the on-disk part of a queue. Only the backlog of a stream may be empty.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Backlog {
-    /// The backlog's name.
+    /// The id under which the items are stored on disk.
     pub id: BacklogId,
-    /// The place of the next item.
+    /// The position that the next item will get.
     pub end: u64,
-    /// No item from this place on has QoS 0.
+    /// All QoS 0 items have a position below this value.
     pub qos0_below: u64,
-    /// A hash of all items that the backlog ever had, for the digest.
+    /// A running hash of all items that were ever added, for the state digest.
     pub chain: u64,
-    /// For a group or a work queue: a consumer has asked for messages since the last refill.
+    /// Whether a consumer has asked for messages since items were last read from disk. Only shared subscriptions and work queues use it.
     pub is_pulled: bool,
-    /// Shared bytes that the backlog has got as their largest holder, and that no sample stands for yet.
+    /// Bytes of shared messages that no `Sample` represents yet. Each message is counted only in the largest backlog that received it.
     pub unsampled: u64,
     runs: Vec<BacklogRun>,
     /// This field and the following ones are derived from the runs.
@@ -81,8 +85,27 @@ pub struct Backlog {
     digest: u64,
 }
 
+/// A reference-counted message that several backlogs hold. Counting references to every message on disk would take too much memory, so each
+/// sample represents the shared bytes that were queued before it (see `stores/samples.rs`).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Sample {
+    /// The number of the message's handle.
+    pub number: u64,
+    /// The shared bytes that the sample represents, including its own message.
+    pub bytes: NonZeroU64,
+}
+
+/// The totals of the items that were removed from a backlog.
+#[derive(Debug, Default)]
+pub(crate) struct Removed {
+    pub(crate) size: Amount,
+    /// The bytes of `size` whose messages were also added to other backlogs.
+    pub(crate) shared: u64,
+    pub(crate) samples: SmallVec<[Sample; 1]>,
+}
+
 impl BacklogRun {
-    /// The places of its items.
+    /// The positions of the run's items.
     #[must_use]
     pub fn places(&self) -> Range<u64> {
         self.first..self.first + self.count
@@ -92,6 +115,7 @@ impl BacklogRun {
         Amount { messages: self.count, bytes: self.bytes }
     }
 
+    /// The run's hash in the state digest.
     fn element(&self) -> u64 {
         let hasher =
             DigestHasher::new(DigestKind::Backlog).word(self.first).word(self.count).word(self.bytes);
@@ -105,7 +129,7 @@ impl BacklogRun {
 }
 
 impl Backlog {
-    /// A backlog with these runs, which ends behind the last one.
+    /// Creates a backlog from its runs. The next item will directly follow the last run.
     #[must_use]
     pub fn of_runs(id: BacklogId, runs: Vec<BacklogRun>) -> Self {
         let (messages, bytes) =
@@ -124,18 +148,18 @@ impl Backlog {
         }
     }
 
-    /// Creates an empty backlog for [`push`](Self::push), whose first item gets this place.
-    pub(crate) fn new(id: BacklogId, place: u64) -> Self {
-        Self { end: place, ..Self::of_runs(id, vec![]) }
+    /// Creates an empty backlog. The first item added by [`push`](Self::push) gets `position`.
+    pub(crate) fn new(id: BacklogId, position: u64) -> Self {
+        Self { end: position, ..Self::of_runs(id, vec![]) }
     }
 
-    /// The backlog's runs, ascending. There may be gaps between them.
+    /// The runs, ordered by position. There may be gaps between them.
     #[must_use]
     pub fn runs(&self) -> &[BacklogRun] {
         &self.runs
     }
 
-    /// The number of the backlog's items.
+    /// The number of items in the backlog.
     #[must_use]
     pub fn messages(&self) -> u64 {
         self.size.messages
@@ -145,51 +169,52 @@ impl Backlog {
         self.size
     }
 
-    /// The place of the backlog's first item.
+    /// The position of the first item, or `end` if the backlog is empty.
     pub(crate) fn first(&self) -> u64 {
         self.runs.first().map_or(self.end, |run| run.first)
     }
 
-    /// The number of items before the first gap, up to `most`.
-    pub(crate) fn consecutive(&self, most: u64) -> u64 {
+    /// Counts the items before the first gap in the positions, up to `max`.
+    pub(crate) fn consecutive(&self, max: u64) -> u64 {
         let (first, mut count) = (self.first(), 0);
         for run in &self.runs {
-            if run.first != first + count || count >= most {
+            if run.first != first + count || count >= max {
                 break;
             }
             count += run.count;
         }
-        count.min(most)
+        count.min(max)
     }
 
+    /// Whether the backlog may still contain a QoS 0 item.
     pub(crate) fn holds_qos0(&self) -> bool {
         self.first() < self.qos0_below
     }
 
-    /// When the first run expires.
+    /// The earliest time at which a whole run has expired. `None` if no run expires.
     pub(crate) fn expires_at(&self) -> Option<Timestamp> {
         self.expires_at
     }
 
-    /// Adds an item and returns its place. A run is not closed below `shortest_run`.
+    /// Appends an item and returns its position. The last run is not closed for its size until it reaches `shortest_run`.
     pub(crate) fn push(&mut self, delivery: &Delivery, now: Timestamp, shortest_run: Amount) -> u64 {
         self.push_to(delivery, now, Some(shortest_run))
     }
 
-    /// Adds an item and returns its place. Without `shortest_run` the item begins a new run.
+    /// Appends an item and returns its position. If `shortest_run` is `None`, the item always begins a new run.
     pub(crate) fn push_to(
         &mut self,
         delivery: &Delivery,
         now: Timestamp,
         shortest_run: Option<Amount>,
     ) -> u64 {
-        let (place, all) = (self.end, self.size.weight());
+        let (position, all) = (self.end, self.size.weight());
         let is_open = |run: &BacklogRun| {
             let Some(shortest_run) = shortest_run else { return false };
             let is_short = run.count < shortest_run.messages && run.bytes < shortest_run.bytes;
             let parts =
                 if run.shared > run.bytes / 2 && run.expires_by.is_none() { SHARED_PARTS } else { PARTS };
-            run.places().end == place
+            run.places().end == position
                 && run.sample.is_none()
                 && (is_short || run.size().weight() < all / parts)
         };
@@ -202,7 +227,7 @@ impl Backlog {
             }
             None => {
                 let run = BacklogRun {
-                    first: place,
+                    first: position,
                     count: 1,
                     bytes,
                     since: now,
@@ -210,10 +235,10 @@ impl Backlog {
                     shared: 0,
                     sample: None,
                 };
-                // Most backlogs have one run, and a `Vec` would begin with four.
+                // Most backlogs have one run, and `push` alone would allocate space for four.
                 self.runs.reserve_exact(1);
                 self.runs.push(run);
-                self.count_in(&run);
+                self.add_to_totals(&run);
             }
         }
         self.end += 1;
@@ -221,22 +246,22 @@ impl Backlog {
             self.qos0_below = self.end;
         }
         self.chain = delivery.mix(DigestHasher::new(DigestKind::Backlog).word(self.chain)).finish();
-        place
+        position
     }
 
-    /// Notes that another backlog has got the message of the newest item, if that is still at this place.
-    pub(crate) fn mark_shared(&mut self, place: u64, size: u32) {
-        self.change_newest(place, |run| run.shared = run.bytes.min(run.shared + u64::from(size)));
+    /// Records that another backlog also holds the newest item's message. Does nothing unless the newest item is at `position`.
+    pub(crate) fn mark_shared(&mut self, position: u64, size: u32) {
+        self.change_newest(position, |run| run.shared = run.bytes.min(run.shared + u64::from(size)));
     }
 
-    /// Makes the newest item a sample; false if it is not at this place.
-    pub(crate) fn mark_sample(&mut self, place: u64, sample: Sample) -> bool {
-        self.change_newest(place, |run| run.sample = Some(sample))
+    /// Marks the newest item as a `Sample`. Returns false if that item is not at `position`, or is already a sample.
+    pub(crate) fn mark_sample(&mut self, position: u64, sample: Sample) -> bool {
+        self.change_newest(position, |run| run.sample = Some(sample))
     }
 
-    fn change_newest(&mut self, place: u64, change: impl FnOnce(&mut BacklogRun)) -> bool {
+    fn change_newest(&mut self, position: u64, change: impl FnOnce(&mut BacklogRun)) -> bool {
         let Some(run) =
-            self.runs.last_mut().filter(|run| run.places().end == place + 1 && run.sample.is_none())
+            self.runs.last_mut().filter(|run| run.places().end == position + 1 && run.sample.is_none())
         else {
             return false;
         };
@@ -256,7 +281,8 @@ impl Backlog {
         self.shorten_first(Amount { messages: 1, bytes: delivery.size.into() })
     }
 
-    /// Drops the oldest items unseen: enough to make this much room, but no more than the first run.
+    /// Drops enough of the oldest items to free `wanted`, but at most the first run. The items are not read from disk, so their size is
+    /// estimated from the run's average.
     pub(crate) fn drop_oldest(&mut self, wanted: Amount) -> Removed {
         let Some(run) = self.runs.first() else { return Removed::default() };
         let average = run.bytes.div_ceil(run.count);
@@ -264,50 +290,51 @@ impl Backlog {
         self.shorten_first(Amount { messages, bytes: average.saturating_mul(messages) })
     }
 
-    /// Whether the backlog has an item at this place.
+    /// Whether the backlog has an item at `position`.
     #[must_use]
-    pub fn has(&self, place: u64) -> bool {
-        self.run_with(place).is_some()
+    pub fn has(&self, position: u64) -> bool {
+        self.run_with(position).is_some()
     }
 
-    fn run_with(&self, place: u64) -> Option<usize> {
-        let at = self.runs.partition_point(|run| run.places().end <= place);
-        self.runs.get(at).filter(|run| run.first <= place).map(|_| at)
+    fn run_with(&self, position: u64) -> Option<usize> {
+        let at = self.runs.partition_point(|run| run.places().end <= position);
+        self.runs.get(at).filter(|run| run.first <= position).map(|_| at)
     }
 
-    /// Removes the item at a place, if it is there and [`MOST_RUNS`] allows it. Only lists of jobs do so, and they mark nothing as shared.
-    pub(crate) fn remove(&mut self, place: u64, size: u32) -> Option<Amount> {
-        let (at, before) = (self.run_with(place)?, self.size);
+    /// Removes the item at `position` and returns the freed amount. Returns `None` if there is no such item, or if splitting its run would
+    /// exceed [`MAX_RUNS`]. Shared bytes need no update, because only job lists call this and they mark nothing as shared.
+    pub(crate) fn remove(&mut self, position: u64, size: u32) -> Option<Amount> {
+        let (at, before) = (self.run_with(position)?, self.size);
         let run = self.runs[at];
-        let (ahead, behind, bytes) =
-            (place - run.first, run.places().end - place - 1, run.bytes.saturating_sub(size.into()));
-        if ahead > 0 && behind > 0 && self.runs.len() >= MOST_RUNS {
+        let (items_before, items_after, bytes) =
+            (position - run.first, run.places().end - position - 1, run.bytes.saturating_sub(size.into()));
+        if items_before > 0 && items_after > 0 && self.runs.len() >= MAX_RUNS {
             return None;
         }
-        let bytes_ahead = if behind == 0 { bytes } else { bytes / (ahead + behind) * ahead };
-        if behind > 0 {
-            let rest = BacklogRun { first: place + 1, count: behind, bytes: bytes - bytes_ahead, ..run };
+        let bytes_before = if items_after == 0 { bytes } else { bytes / (items_before + items_after) * items_before };
+        if items_after > 0 {
+            let rest = BacklogRun { first: position + 1, count: items_after, bytes: bytes - bytes_before, ..run };
             self.runs.insert(at + 1, rest);
-            self.count_in(&rest);
+            self.add_to_totals(&rest);
         }
-        self.replace(at, (ahead > 0).then_some(BacklogRun { count: ahead, bytes: bytes_ahead, ..run }));
+        self.replace(at, (items_before > 0).then_some(BacklogRun { count: items_before, bytes: bytes_before, ..run }));
         Some(Amount { messages: 1, bytes: before.bytes - self.size.bytes })
     }
 
-    /// Drops all items. Their places are not used again.
+    /// Drops all items and returns their total size. Their positions are not reused.
     pub(crate) fn clear(&mut self) -> Amount {
         core::mem::replace(self, Self::new(self.id, self.end)).size
     }
 
-    /// Drops the last run. To drop a part would leave ever more short runs, since the next item begins a new one.
+    /// Drops the whole last run. Dropping only a part would accumulate short runs, because the next item begins a new run after the gap.
     pub(crate) fn drop_newest(&mut self) -> Removed {
         self.runs.len().checked_sub(1).map_or_else(Removed::default, |last| self.replace(last, None))
     }
 
-    /// Drops the last run that begins within these places.
-    pub(crate) fn drop_within(&mut self, places: &Range<u64>) -> Removed {
-        let at = self.runs.partition_point(|run| run.first < places.end).checked_sub(1);
-        at.filter(|at| self.runs[*at].first >= places.start)
+    /// Drops the last run that begins within `positions`.
+    pub(crate) fn drop_within(&mut self, positions: &Range<u64>) -> Removed {
+        let at = self.runs.partition_point(|run| run.first < positions.end).checked_sub(1);
+        at.filter(|at| self.runs[*at].first >= positions.start)
             .map_or_else(Removed::default, |at| self.replace(at, None))
     }
 
@@ -327,7 +354,7 @@ impl Backlog {
         self.replace(0, (count > 0).then_some(BacklogRun { first, count, bytes, shared, ..run }))
     }
 
-    /// Replaces or removes a run, and returns how much less it has now.
+    /// Replaces the run at index `at`, or removes it if `new` is `None`. Returns the amount by which the backlog has shrunk.
     fn replace(&mut self, at: usize, new: Option<BacklogRun>) -> Removed {
         let (before, old) = (self.size, self.runs[at]);
         self.digest ^= old.element();
@@ -335,7 +362,7 @@ impl Backlog {
         match new {
             Some(new) => {
                 self.runs[at] = new;
-                self.count_in(&new);
+                self.add_to_totals(&new);
             }
             None => drop(self.runs.remove(at)),
         }
@@ -353,7 +380,7 @@ impl Backlog {
         Removed { size, shared: old.shared - new.shared, ..Removed::default() }
     }
 
-    fn count_in(&mut self, run: &BacklogRun) {
+    fn add_to_totals(&mut self, run: &BacklogRun) {
         self.digest ^= run.element();
         self.size.messages += run.count;
         self.size.bytes += run.bytes;
@@ -380,24 +407,6 @@ impl Backlog {
 
 fn first_expiry(runs: &[BacklogRun]) -> Option<Timestamp> {
     runs.iter().filter_map(|run| run.expires_by).min()
-}
-
-/// A message that several backlogs have got.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Sample {
-    /// The message's number.
-    pub number: u64,
-    /// The shared bytes that it stands for, its own included.
-    pub bytes: NonZeroU64,
-}
-
-/// What has left a backlog.
-#[derive(Debug, Default)]
-pub(crate) struct Removed {
-    pub(crate) size: Amount,
-    /// The bytes of `size` that other backlogs have got too.
-    pub(crate) shared: u64,
-    pub(crate) samples: SmallVec<[Sample; 1]>,
 }
 
 impl Removed {
@@ -433,13 +442,13 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_grows_with_the_logarithm_of_its_length() {
+    fn run_count_grows_logarithmically_with_backlog_length() {
         let runs = [1_000, 1_000_000].map(|count| backlog((0..count).map(|_| item(200, None))).runs().len());
         assert!(runs[0] < 160 && runs[1] < 600, "{runs:?}");
     }
 
     #[test]
-    fn counts_stay_exact_when_items_are_dropped_unseen() {
+    fn size_is_exact_again_once_a_partly_dropped_run_is_consumed() {
         let mut backlog = backlog([1, 1, 1, 97, 50, 50].map(|size| item(size, None)));
         assert_eq!(
             backlog.drop_oldest(Amount { messages: 2, bytes: 0 }).size,
@@ -452,7 +461,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_never_used_twice() {
+    fn positions_of_dropped_items_are_not_reused() {
         let mut backlog = backlog((0..6).map(|_| item(1, None)));
         assert_eq!(backlog.drop_newest().size.messages, 2);
         assert_eq!(backlog.push(&item(1, None), Timestamp(2), SHORTEST), 16);
@@ -460,7 +469,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_expires_with_its_last_item() {
+    fn run_expires_only_when_all_its_items_have_expired() {
         let times = [Some(9), None, Some(1), Some(1), Some(5), Some(7), Some(6), Some(6), Some(8)];
         let mut backlog = backlog(times.map(|at| item(1, at)));
         assert_eq!((backlog.expires_at(), backlog.expire().size.messages), (Some(Timestamp(7)), 4));

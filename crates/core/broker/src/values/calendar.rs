@@ -1,52 +1,56 @@
-//! The date, beside replicated time (invariant 32).
+//! Converts between the cluster's two clocks: replicated time and the date (invariant 32).
 //!
-//! Replicated time is elapsed time: it never goes back, and a downtime counts for a day at most. Sessions, expiry, pauses and delays
-//! follow it. The date is what a majority of the nodes' clocks shows. Ends of users, bans and tokens follow that, and so do absolute
-//! delays. A message is stored with its replicated time, and leaves with the date that was in force then.
+//! *Replicated time* measures elapsed time. It never goes back, and a downtime advances it by at most a day. Sessions, message expiry,
+//! pauses and relative delays use it.
+//!
+//! The *date* is the wall-clock time on which a majority of the nodes agree. Absolute delays and the expiry of users, bans and tokens use
+//! it. A message is stored with its replicated time, and delivered with the date that applied at that time.
 
 use alloc::vec::Vec;
 
 use crate::values::digest::DigestHasher;
 use crate::values::timestamp::Timestamp;
 
-/// Most corrections that are kept: each checkpoint writes them. Beyond that the smallest is forgotten, which shifts the dates of
-/// some old messages by as much.
-const CORRECTIONS: usize = 256;
+/// The maximum number of clock corrections to keep, because each checkpoint writes them all. At the limit the smallest correction is
+/// dropped, which shifts the dates of some old messages by its amount.
+const MAX_CORRECTIONS: usize = 256;
 
-/// From which replicated time on the date is so many milliseconds ahead of it, ascending.
+/// The history of clock corrections, oldest first. Each entry holds a replicated time, and the milliseconds by which the wall-clock date is
+/// ahead of replicated time from then on.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Calendar(pub Vec<(Timestamp, i64)>);
 
-/// The leader corrects the date. One that is older than the last correction changes nothing, so it may come late and twice.
+/// The command with which the leader corrects the cluster's wall-clock date. It is ignored unless it is newer than the last correction, so
+/// late and duplicate commands are harmless.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SetDate {
-    /// A replicated time.
+    /// The replicated time at which the date was measured.
     pub at: Timestamp,
-    /// The date at that time.
+    /// The wall-clock date at the replicated time `at`.
     pub date: Timestamp,
 }
 
 impl Calendar {
-    /// The date at a replicated time.
+    /// Converts a replicated time to the wall-clock date that applied at that time.
     #[must_use]
     pub fn date_of(&self, time: Timestamp) -> Timestamp {
         let ahead = self.0.iter().rfind(|(since, _)| *since <= time).map_or(0, |(_, ahead)| *ahead);
         Timestamp(time.0.saturating_add_signed(ahead))
     }
 
-    /// The first replicated time that had this date or a later one.
+    /// Returns the earliest replicated time at which the wall-clock date was `date` or later.
     pub(crate) fn first_time_of(&self, date: Timestamp) -> Timestamp {
         self.0.iter().fold(date, |time, (since, ahead)| {
             if time < *since { time } else { Timestamp(date.0.saturating_sub_signed(*ahead)).max(*since) }
         })
     }
 
-    /// The replicated time at which a date comes, unless it is corrected again.
+    /// Converts a future wall-clock date to replicated time, assuming no further clock correction.
     pub(crate) fn due_time(&self, date: Timestamp) -> Timestamp {
         Timestamp(date.0.saturating_sub_signed(self.ahead()))
     }
 
-    /// The date at which a replicated time comes, unless the date is corrected again.
+    /// Converts a future replicated time to a wall-clock date, assuming no further clock correction.
     #[must_use]
     pub fn due_date(&self, time: Timestamp) -> Timestamp {
         Timestamp(time.0.saturating_add_signed(self.ahead()))
@@ -56,11 +60,12 @@ impl Calendar {
         self.0.last().map_or(0, |(_, ahead)| *ahead)
     }
 
+    /// Records a clock correction that applies from `now` on. Returns false if the correction is stale or changes nothing.
     pub(crate) fn correct(&mut self, SetDate { at, date }: SetDate, now: Timestamp) -> bool {
         let is_new =
             |ahead: &i64| *ahead != self.ahead() && self.0.last().is_none_or(|(since, _)| *since < at);
         let Some(ahead) = date.0.checked_signed_diff(at.0).filter(is_new) else { return false };
-        if self.0.len() >= CORRECTIONS
+        if self.0.len() >= MAX_CORRECTIONS
             && let Some(smallest) =
                 (1..self.0.len()).min_by_key(|at| self.0[*at].1.abs_diff(self.0[at - 1].1))
         {
@@ -70,7 +75,7 @@ impl Calendar {
         true
     }
 
-    /// Adds nothing without a correction, so that older releases get the same digest.
+    /// Adds the corrections to the state digest. An empty calendar adds nothing, so that older releases compute the same digest.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         self.0.iter().fold(mixer, |mixer, (since, ahead)| mixer.word(since.0).word(ahead.cast_unsigned()))
     }
@@ -89,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_keeps_its_date_and_is_found_by_it() {
+    fn times_and_dates_convert_with_the_correction_that_applied_then() {
         let calendar = corrected([(100, 500), (200, 550), (100, 500)]);
         assert_eq!([99, 100, 199, 200].map(|time| calendar.date_of(Timestamp(time)).0), [99, 500, 599, 550]);
         assert_eq!(
@@ -100,8 +105,8 @@ mod tests {
     }
 
     #[test]
-    fn small_corrections_are_forgotten_first() {
+    fn full_calendar_drops_its_smallest_correction() {
         let calendar = corrected((1..1000).map(|at| (at, 2 * at + if at < 10 { 0 } else { 1_000_000 })));
-        assert_eq!((calendar.0.len(), calendar.date_of(Timestamp(10)).0), (CORRECTIONS, 1_000_020));
+        assert_eq!((calendar.0.len(), calendar.date_of(Timestamp(10)).0), (MAX_CORRECTIONS, 1_000_020));
     }
 }

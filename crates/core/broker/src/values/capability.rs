@@ -1,13 +1,13 @@
-//! What older clusters and logs need. To read today's rules, take every `has(Capability::…)` and `is_in` as true.
+//! The features that each cluster version adds. To read today's rules, take every `has(Capability::…)` and `is_in` as true.
 //!
-//! A new command, a new effect of `apply`, the fix of a released bug, or a new field of a command or row is a [`Capability`]. It is used only when its cluster version
-//! is in force, because all nodes must apply an entry in the same way. Code that only older cluster versions run is in modules named
-//! `compat`.
+//! Each new command, new effect of `apply`, fix of a released bug, and new field of a command or row is a [`Capability`]. A capability is
+//! used only once the cluster has reached its version, because all nodes must apply an entry in the same way. Code that runs only at older
+//! cluster versions is in modules named `compat`.
 
-/// Defines the enum, and the cluster version that has brought each value.
+/// Defines `Capability`. The number before each variant is the cluster version that introduced it.
 macro_rules! capabilities {
     ($($(#[$doc:meta])* $cluster_version:literal $name:ident,)*) => {
-        /// Something that the first cluster version lacks.
+        /// A feature or change of behaviour that applies only from a certain cluster version on.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Capability {
             $($(#[$doc])* $name,)*
@@ -29,53 +29,54 @@ macro_rules! capabilities {
 capabilities! {
     /// Operators can remove a session and a retained message.
     2 Removals,
-    /// The six settings for policies take effect.
+    /// The six policy settings (numbers 21 to 26, such as `when_queue_full`) take effect.
     3 Policies,
-    /// UNSUBSCRIBE with an invalid filter gets 0x8F. Before, it gets the code of a missing subscription.
+    /// UNSUBSCRIBE with an invalid filter is answered with 0x8F. Older versions answer "No subscription existed".
     3 InvalidFilterCode,
-    /// An expired message leaves its queue at once. Before, it is dropped when its turn comes.
+    /// An expired message is removed from its queue at once. Older versions drop it when it reaches the front.
     3 EarlyExpiry,
-    /// There are links, events, and publishing with an idempotency key.
+    /// Adds links to other systems, `$events/` messages, and publishing with an idempotency key.
     3 Links,
-    /// Queues continue on disk, within a budget, and single queues have their own rules.
+    /// Queues overflow to disk, within a disk budget, and operators can set limits for individual queues.
     4 Backlogs,
-    /// Settings are stored as number and value.
+    /// Settings are stored as pairs of number and value, instead of in a fixed layout.
     4 NumberedSettings,
-    /// There are streams, work queues and delayed messages.
+    /// Adds streams, work queues and delayed messages.
     4 Collectors,
-    /// Links move messages inside the cluster, and a message names its publisher.
+    /// Links can move messages within the cluster, and a message records its publisher.
     4 Relay,
-    /// Each copy of a message is counted. The counts begin with the messages that wait at the upgrade.
+    /// The cluster counts what happens to each copy of a message. The counters start with the messages that are queued at the upgrade.
     4 Accounts,
     /// The cluster has users, bans, tokens and an audit trail.
     4 Registry,
-    /// `%u` and `%c` count anywhere in a pattern of Mosquitto's ACL.
+    /// `%u` and `%c` are substituted anywhere in a pattern of a Mosquitto ACL. Older versions substitute only whole topic levels.
     4 NamesAsText,
-    /// QoS 2 duplicates are found by the rules of `receivers/session/deduplication.rs`. Before, those of `receivers/session/inbound/compat/repetitions.rs` apply.
+    /// QoS 2 duplicates are detected by `receivers/session/deduplication.rs`. Older versions use
+    /// `receivers/session/inbound/compat/repetitions.rs`.
     4 Deduplication,
-    /// A member of a shared subscription passes on the messages that it cannot take.
+    /// A message that one member of a shared subscription cannot receive is passed on to another member.
     4 PassingOn,
-    /// Large log entries may lie in files, since no node goes back to a release that cannot read them.
+    /// Large log entries may be stored in separate files, because no node can be downgraded to a release that cannot read them.
     4 PayloadFiles,
-    /// The basis of the budget is stored. Before, it is the smallest of the nodes' last reports.
+    /// The disk space from which the queues' budget is computed is stored. Older versions use the smallest of the nodes' last reports.
     5 BudgetBasis,
-    /// Every kind of receiver has the same gates and the same ledger.
+    /// The same access checks and storage accounting apply to every kind of receiver, including streams and work queues.
     5 CommonGates,
-    /// When the disk budget is used up, the largest receiver loses messages. Before, streams lose theirs first.
+    /// When the disk budget is used up, messages are evicted from the largest receiver. Older versions evict from streams first.
     5 EvictionBySize,
     /// Jobs in the per-key queues of a work queue count towards its limits.
     5 KeyQueuesCharged,
     /// Messages that consumers return to a shared subscription count towards its limits.
     5 ReturnedCharged,
-    /// The queue of an ended session stops using the disk budget at once. Before, it uses the budget until it is released.
+    /// The queue of an ended session stops using the disk budget at once. Older versions charge it until its messages are released.
     5 EndedQueuesFree,
     /// Delayed messages count towards the limits of their user.
     5 DelayedCharged,
-    /// The rights of its publisher are checked again when a delayed message is due.
+    /// When a delayed message is due, its publisher's permissions are checked again.
     5 DelayedRechecked,
     /// A work queue serves the members of the shared subscription with the same name and filter.
     5 QueueReplacesShare,
-    /// A job that the ACL denies to its worker loses no attempt.
+    /// A job does not use up an attempt when the ACL denies it to the chosen worker.
     5 DeniedJobsKept,
     /// The timeout of a job starts again when its worker acknowledges an earlier job.
     5 TimeoutFollowsAnswers,
@@ -87,72 +88,81 @@ capabilities! {
     5 WindowPerQueue,
     /// A worker whose window is full of timed-out jobs is disconnected.
     5 StuckWorkersClosed,
-    /// An expired job gets a dead letter, and is not tried again.
+    /// An expired job is dead-lettered and not retried.
     5 JobExpiry,
-    /// A reader of a stream whose queue is full gets the missed messages from the stream later.
+    /// A stream reader whose queue was full catches up on the missed messages from the stream.
     5 ReaderCatchesUp,
-    /// A restored stream skips the positions that its lost cluster may have used.
+    /// A restored stream skips the positions that the original cluster may have assigned after the backup.
     5 PositionGaps,
-    /// Left-over work takes turns, and one step of a search passes many retained topics.
+    /// The kinds of background work have separate budgets in each log entry, so that none starves the others. Large fan-outs are spread
+    /// over several entries, and one step of a search for retained messages covers many topics.
     5 Turns,
-    /// The cluster has a date. Before, the date is replicated time.
+    /// The cluster keeps a wall-clock date that can be corrected. Older versions use replicated time as the date.
     5 Calendar,
-    /// Users publish over HTTP, and not only operators.
+    /// Users can publish over HTTP. Older versions allow only operators to do so.
     5 UsersPublish,
-    /// A token can be limited to groups, a removed user leaves no will, and a reassigned client id is free.
+    /// An API token can be limited to user groups. Removing a user discards the wills of its clients. A client id that is assigned to a new
+    /// user is no longer blocked by the previous user's session.
     5 Scopes,
-    /// `apply` asks whether a worker may receive all topics of its queue. Before, only the worker's node asks for all.
+    /// `apply` checks that a worker may receive all topics of its work queue. In older versions only the worker's node checks them all.
     5 WorkerRights,
-    /// Earlier ACLs are kept.
+    /// The state keeps previous versions of the ACL.
     5 AccessHistory,
-    /// A link keeps notes in the state, and may widen its window to find a good message.
+    /// A link can store notes in the replicated state, and may widen its in-flight window to find a message that its target accepts.
     5 LinkNotes,
-    /// There are sites, fences and forks.
+    /// Adds standby sites, their promotion, and the fencing of the site that a promotion replaces.
     5 Sites,
-    /// `apply` knows what a connection's token allows, and a member of a shared subscription needs the right to the births behind its
-    /// Sparkplug certificates. Before, only the member's node judges both, and a denied QoS 2 message that may have been sent is dropped.
+    /// `apply` checks the topics that a connection's token allows. It also checks that a member of a shared subscription may read the birth
+    /// topic of each Sparkplug certificate. In older versions only the member's node checks both, and a denied QoS 2 message that may have
+    /// been sent is dropped.
     6 Grants,
-    /// A handshake whose PUBREC came on an earlier connection is counted, takes no place in our windows, and leaves its job in doubt.
+    /// A QoS 2 handshake whose PUBREC arrived on an earlier connection is counted as resumed, and uses no slot in the broker's in-flight
+    /// windows. If it carries a job, the job is listed as in doubt.
     6 ResumedHandshakes,
-    /// Each stored message has an id, and a stream that is added again goes on behind its earlier positions.
+    /// Each stored message has a stable id. A stream that is removed and added again continues after its earlier positions.
     6 LastingIds,
-    /// MQTT and HTTP share one table of idempotency keys. Before, only HTTP has keys, by the rules of `stores/publish_keys/compat.rs`.
+    /// MQTT and HTTP share one table of idempotency keys. In older versions only HTTP has keys (`stores/publish_keys/compat.rs`).
     6 KeyTable,
-    /// What many offline subscribers of one filter miss at QoS 0 is counted once, and added to each session when that returns or ends.
+    /// QoS 0 messages that many offline subscribers of one filter miss are counted once for the filter. The count is added to each session
+    /// when the session resumes or ends.
     6 Crowds,
-    /// A search of retained messages uses the index of last levels, and so ends in fewer entries.
+    /// A search for retained messages uses an index of the topics' last levels, and so finishes in fewer log entries.
     6 RetainedEndings,
-    /// Backlogs note which of their bytes others hold too, and at the budget only drops that free room are made.
+    /// On-disk queues track the bytes that they share with other queues, so that eviction drops messages only where that frees space.
     6 SharedBytes,
-    /// Each message charges its copies to its entry. Commands with many messages end when that has enough.
+    /// The copies made for receivers count towards a limit per log entry. A command with many messages stops at that limit.
     6 ChargedCopies,
-    /// A value that finds no room among the retained ones removes the old one. Delayed messages are judged by what they will do.
+    /// If a limit prevents retaining a new message, the topic's old retained message is removed. A delayed message is checked against the
+    /// limits according to its eventual effect.
     6 NoStaleRetained,
-    /// An idle leader makes few entries, and all nodes expect that. An update of `$SYS` is published before the other commands of its entry.
+    /// An idle leader appends few log entries, and all nodes expect that. A `$SYS` update is published before the other commands of its
+    /// entry.
     6 QuietLog,
-    /// A failed job stays until a receiver has acknowledged or keeps its dead letter, and dead letters go in no circle.
+    /// A failed job is kept until a receiver has acknowledged or stored its dead letter. Dead letters cannot loop between queues.
     6 AwaitedLetters,
-    /// A job loses an attempt only if its worker can have begun it, and only jobs count towards the window of a queue.
+    /// A job uses up an attempt only if its worker may have started it. Only jobs count towards the window of a work queue.
     6 FairAttempts,
-    /// A new queue takes over what its members have in flight, and jobs keep their order when the key changes.
+    /// A new work queue takes over the in-flight messages of the shared subscription that it replaces. Jobs keep their order when the
+    /// queue's ordering key is changed.
     6 QueueChanges,
-    /// A link's notes have its earlier definitions, and where its queue has dropped messages.
+    /// A link records its earlier definitions, and the positions at which its queue dropped messages.
     6 LinkHistory,
-    /// A client that does not answer the PUBRELs after a fork is served without them.
+    /// A client that ignores the PUBRELs that free its packet identifiers after a restore or a promotion is served without them.
     6 GuessedIds,
-    /// The delayed will of a withdrawn client is dropped at once. Before, it is judged when it is due.
+    /// The delayed will of a client whose access is revoked is dropped at once. Older versions check the will when it is due.
     6 WillsEndWithUser,
-    /// The age limit of a reader takes nothing of its stream away.
+    /// The age limit of a reader's queue does not apply to messages that come from a stream.
     6 AgelessReading,
-    /// Forks have a rank and may yield, saved messages keep what they were, and the layout and the lag of standbys are remembered.
+    /// Clusters that diverged through a restore or a promotion are ranked, and one may yield to another. Messages recovered from a lost
+    /// site keep their id and date. The layout of the sites and the lag of standbys are stored.
     6 RankedForks,
-    /// One command carries many messages of a request over HTTP.
+    /// One command can carry many messages of an HTTP request.
     6 PublishBatches,
-    /// The registry has annotations and used names, removes many users at once, and limits a token to a prefix.
+    /// The registry stores annotations and previously used names, can remove many users at once, and can limit a token to a name prefix.
     6 Annotations,
-    /// The role of a person who has signed in at a provider is a group in the ACL.
+    /// The role of a person who signed in through an identity provider acts as a group in the ACL.
     6 RoleGroups,
-    /// There are tenants.
+    /// Adds tenants, each with a separate namespace and quotas.
     6 Tenants,
 }
 

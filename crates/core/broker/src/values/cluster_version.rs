@@ -1,6 +1,6 @@
 //! The cluster version: which rules `apply` follows. Commands, JSON and metrics show it as `behaviour`.
 //!
-//! Nodes of two releases apply the same log, so new rules start only when all nodes know them. [`Upgrade`](crate::commands::cluster::Upgrade) raises the
+//! Nodes of two releases apply the same log, so new rules start only when all nodes know them. [`Upgrade`](crate::Upgrade) raises the
 //! version on every node at the same entry.
 //!
 //! `values/capability.rs` lists what each cluster version adds.
@@ -8,18 +8,18 @@
 /// The cluster version of a new state.
 pub(crate) const FIRST_CLUSTER_VERSION: u16 = 1;
 
-/// The newest cluster version that this release knows. A node that meets a newer one, in an [`Upgrade`](crate::commands::cluster::Upgrade) or in a stored
-/// state, stops: it would diverge from its peers.
+/// The newest cluster version that this release supports. A node stops if it finds a newer version in an `Upgrade` command or in a stored
+/// state, because it would otherwise diverge from its peers.
 pub const NEWEST_CLUSTER_VERSION: u16 = 6;
 
-/// The first release that knows each cluster version.
+/// The release that introduced each cluster version, starting with version 1.
 const RELEASES: &[&str] = &["0.1.0", "0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0"];
 
-/// The first release that knows `cluster_version`; `None` if this release does not know it.
+/// Returns the release that introduced `cluster_version`. `None` if the version is unknown to this release.
 #[must_use]
 pub fn release_with(cluster_version: u16) -> Option<&'static str> {
-    let place = cluster_version.checked_sub(FIRST_CLUSTER_VERSION)?;
-    RELEASES.get(usize::from(place)).copied()
+    let index = cluster_version.checked_sub(FIRST_CLUSTER_VERSION)?;
+    RELEASES.get(usize::from(index)).copied()
 }
 
 #[cfg(test)]
@@ -27,7 +27,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_cluster_version_names_the_release_to_install() {
+    fn each_cluster_version_maps_to_the_release_that_introduced_it() {
         assert_eq!(
             [0, 1, 2, 3, 4, 5, 6, 7].map(release_with),
             [

@@ -1,5 +1,7 @@
 //! The topic of a delayed message: `$delayed/WHEN[:KEY]/TOPIC`.
 
+use alloc::boxed::Box;
+
 use quartet_packet::Topic;
 
 use crate::values::digest::{DigestHasher, DigestKind};
@@ -7,47 +9,47 @@ use crate::values::timestamp::Timestamp;
 
 pub(crate) const PREFIX: &str = "$delayed/";
 
-/// From this number on it is a Unix time and no delay, as in EMQX.
-const UNIX_TIME: u64 = 42_949_670;
+/// A `WHEN` of at least this value is a Unix time instead of a delay in seconds, as in EMQX.
+const MIN_UNIX_TIME: u64 = 42_949_670;
 
-/// A later time is one in milliseconds, by mistake. This is the year 2106.
-const LATEST: u64 = 1 << 32;
+/// The exclusive upper bound for a Unix time in seconds (the year 2106). Larger values are rejected: they are milliseconds by mistake.
+const UNIX_TIME_LIMIT: u64 = 1 << 32;
 
-/// What such a topic asks for.
+/// A parsed `$delayed/WHEN[:KEY]/TOPIC` topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delay {
     /// Seconds from now, or a Unix time. `None` cancels the message with this key.
     when: Option<u64>,
-    /// The message replaces the waiting message with the same key and topic.
-    pub key: Option<alloc::boxed::Box<str>>,
+    /// If set, the message replaces the pending delayed message with the same key and topic.
+    pub key: Option<Box<str>>,
     /// The topic to which the message is published.
     pub topic: Topic,
 }
 
 impl Delay {
-    /// Whether it only cancels an earlier message.
+    /// Whether the topic cancels a pending message (`$delayed/cancel:KEY/TOPIC`) instead of scheduling a new message.
     #[must_use]
     pub fn cancels(&self) -> bool {
         self.due(Timestamp(0)).is_none()
     }
 
-    /// `None` if the topic is no such topic, or a malformed one.
+    /// Parses a `$delayed/` topic. Returns `None` if the topic lacks that prefix or is malformed.
     #[must_use]
     pub fn of(topic: &Topic) -> Option<Self> {
         let (head, real) = topic.as_str().strip_prefix(PREFIX)?.split_once('/')?;
         let (when, key) = head.split_once(':').map_or((head, None), |(when, key)| (when, Some(key.into())));
         let when = match when {
             "cancel" if key.is_some() => None,
-            _ => Some(when.parse().ok().filter(|number| *number < LATEST && !when.starts_with('+'))?),
+            _ => Some(when.parse().ok().filter(|number| *number < UNIX_TIME_LIMIT && !when.starts_with('+'))?),
         };
         Some(Self { when, key, topic: Topic::try_from(real).ok().filter(|real| !real.is_reserved())? })
     }
 
-    /// When a message is due that comes now.
+    /// Returns when a message that arrives at `now` is due. `None` for a cancellation.
     #[must_use]
     pub fn due(&self, now: Timestamp) -> Option<Timestamp> {
         self.when.map(|seconds| {
-            Timestamp(if seconds < UNIX_TIME { now.0 + seconds * 1000 } else { seconds * 1000 })
+            Timestamp(if seconds < MIN_UNIX_TIME { now.0 + seconds * 1000 } else { seconds * 1000 })
         })
     }
 
@@ -55,11 +57,13 @@ impl Delay {
         self.when.is_none()
     }
 
+    /// Whether the topic gives an absolute Unix time instead of a relative delay.
     pub(crate) fn is_date(&self) -> bool {
-        self.when >= Some(UNIX_TIME)
+        self.when >= Some(MIN_UNIX_TIME)
     }
 
-    /// The topic is a part of it, so nobody replaces a message that the ACL does not let it publish.
+    /// Hashes the key together with the topic, so that a client can replace messages only on topics that the ACL lets it publish to.
+    /// Returns `None` if there is no key.
     pub(crate) fn key_hash(&self, seed: u64) -> Option<[u64; 2]> {
         let key = self.key.as_ref()?;
         let half = |half| {
@@ -79,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_delay_a_time_a_key_and_what_is_none() {
+    fn delayed_topics_are_parsed_and_malformed_topics_rejected() {
         let of = |text: &str| Delay::of(&text.try_into().expect("valid"));
         let due = |text| of(text).expect("valid").due(Timestamp(500)).map(|at| at.0);
         assert_eq!(

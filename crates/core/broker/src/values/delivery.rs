@@ -9,34 +9,36 @@ use crate::values::mark::{Label, Mark};
 use crate::values::message::MessageHandle;
 use crate::values::timestamp::{NEVER, Timestamp};
 
-/// A message for one session.
+/// One receiver's copy of a message, queued or in flight. It refers to the content by handle.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Delivery {
-    /// The message.
+    /// The handle of the message in the message store.
     pub handle: MessageHandle,
-    /// The lower of the published and the granted QoS; 0 only in a session's queue.
+    /// The lower of the published and the granted QoS. QoS 0 occurs only in a session's queue, never in flight.
     pub qos: QoS,
-    /// RETAIN towards this subscriber.
+    /// The RETAIN flag to send to this subscriber.
     pub retain: bool,
-    /// When the Message Expiry Interval ends; acts only before the first send.
+    /// When the delivery expires, or `None` for never. Expiry applies only until the message is first sent.
     pub expires_at: Option<Timestamp>,
-    /// Topic, properties and payload, in bytes.
+    /// The size of topic, properties and payload, in bytes.
     pub size: u32,
     /// Identifiers of the subscriptions that this copy is for, ascending ([MQTT-3.3.4-3]).
     pub subscription_identifiers: Vec<u32>,
-    /// For a link and from a stream: when that got the message. Otherwise 0, since an `Option` would make every queue larger.
+    /// When the link, stream or work queue received the message. It is 0 for other deliveries, because an `Option` would make every queue
+    /// larger.
     pub link_time: Timestamp,
-    /// Whether the message was too large for another consumer of a shared subscription. It may then be behind later messages.
+    /// Whether the message was passed on because it was too large for another member of a shared subscription. Such a message may be
+    /// delivered out of order.
     pub passed_on: bool,
-    /// If the queue's limit of age has set `expires_at`: the seconds by which the Message Expiry Interval is longer, or `u32::MAX` if there
-    /// is none. Otherwise 0.
+    /// The seconds by which the Message Expiry Interval extends past `expires_at`, when the queue's age limit has set `expires_at`. It is
+    /// `u32::MAX` if such a message has no expiry interval, and 0 if the age limit did not apply.
     pub outlives: u32,
-    /// What a stream or a work queue has noted on it.
+    /// Metadata from a stream or a work queue, such as the position or the attempt number.
     pub mark: Mark,
 }
 
 impl Delivery {
-    /// A message without RETAIN, expiry and subscription identifiers.
+    /// Creates a delivery without RETAIN, expiry or subscription identifiers.
     #[must_use]
     pub fn new(handle: MessageHandle, qos: QoS, size: u32) -> Self {
         let (retain, expires_at, subscription_identifiers, link_time, passed_on, outlives, mark) =
@@ -55,7 +57,7 @@ impl Delivery {
         }
     }
 
-    /// Returns the delivery for a queue where it may wait for at most `seconds` from `now`.
+    /// Applies a queue's age limit: the returned delivery expires at most `seconds` after `now`.
     pub(crate) fn with_age_limit(self, now: Timestamp, seconds: u32) -> Self {
         let outlives =
             self.remaining(now).map_or(NEVER, |remaining| remaining.saturating_sub(seconds).min(NEVER - 1));
@@ -70,7 +72,8 @@ impl Delivery {
         self.expires_at.is_some_and(|at| at <= now)
     }
 
-    /// The remaining seconds, rounded up, so that a message sent at once keeps its interval ([MQTT-3.3.2-6]).
+    /// The remaining Message Expiry Interval in seconds, or `None` if the message has none. It is rounded up, so that a message that is
+    /// sent at once keeps its full interval ([MQTT-3.3.2-6]).
     pub(crate) fn remaining(&self, now: Timestamp) -> Option<u32> {
         let milliseconds = self
             .expires_at
@@ -81,6 +84,7 @@ impl Delivery {
         Some(u32::try_from(milliseconds.div_ceil(1000)).unwrap_or(u32::MAX))
     }
 
+    /// Adds the delivery to a hash for the state digest.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         let mut mixer = mixer
             .word(self.handle.0)
@@ -95,10 +99,11 @@ impl Delivery {
         let mixer = self.mark.mix(mixer);
         let mixer = if self.passed_on { mixer.flag(true) } else { mixer };
         let mixer = if self.outlives > 0 { mixer.word(self.outlives.into()) } else { mixer };
-        // Left out for clients, so that older releases get the same digest.
+        // An unset `link_time` is not hashed, so that older releases compute the same digest.
         if self.link_time == Timestamp(0) { mixer } else { mixer.word(self.link_time.0) }
     }
 
+    /// The stream position or attempt number that the receiver gets with the message.
     pub(crate) fn label(&self) -> Label {
         match self.mark {
             Mark::Position(position) | Mark::Live(position, _) => Label::Position(position, self.link_time),
@@ -112,25 +117,25 @@ impl Delivery {
         }
     }
 
-    /// Whether a worker has it. The work queue keeps the job, and accounts for it.
+    /// Whether this delivery is a job that was handed to a worker. The work queue still owns the job and accounts for it.
     pub(crate) fn is_job(&self) -> bool {
         matches!(self.mark, Mark::Attempt(_))
     }
 }
 
-/// A message for the runner of a link.
+/// A message for a link's runner, the task that forwards messages to the external system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct LinkDelivery {
-    /// The message.
+    /// The handle of the message in the message store.
     pub handle: MessageHandle,
-    /// The identifier that acknowledges the message.
+    /// The packet identifier with which the runner acknowledges the message.
     pub packet_id: PacketId,
-    /// The message's position in the link's stream.
+    /// The message's position in the sequence of the link's messages.
     pub position: u64,
     /// When the message was published, or when the link got it as a retained message.
     pub time: Timestamp,
-    /// Whether a runner had it before.
+    /// Whether the message was handed to a runner of this link before.
     pub dup: bool,
-    /// Seconds that remain of the Message Expiry Interval.
+    /// The remaining Message Expiry Interval in seconds. `None` if the message never expires.
     pub message_expiry: Option<u32>,
 }

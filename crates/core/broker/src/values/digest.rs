@@ -4,15 +4,15 @@
 //! removes the old element's hash and adds the new one, so it costs the same however large the state is. The order of the elements does
 //! not matter. Words are mixed in a fixed order; derived `Hash` is not used, since compilers may change its input.
 //!
-//! The hash finds accidents, not attacks. Payloads are not part of it: checksums in the log and in checkpoints protect them.
+//! The hash detects accidental divergence, not attacks. Payloads are not hashed: checksums in the log and in checkpoints protect them.
 
 use alloc::boxed::Box;
 use core::net::IpAddr;
 
-/// An odd constant without structure: the bits of the golden ratio.
+/// The multiplier of the hash function: an odd constant with well-mixed bits, taken from the golden ratio.
 const MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
 
-/// The kind of an element, so that equal words of different kinds do not cancel each other.
+/// The kind of a hashed element. It seeds the hash, so that elements of different kinds with equal fields do not cancel out in the XOR.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum DigestKind {
     Header,
@@ -88,7 +88,7 @@ impl DigestKind {
     }
 }
 
-/// The hash of one element while its words are added.
+/// Computes the hash of one element of the state, one 64-bit word at a time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DigestHasher(u64);
 
@@ -108,7 +108,7 @@ impl DigestHasher {
         self.word(u64::from(flag))
     }
 
-    /// `None` differs from every value.
+    /// Hashes an optional word, with a tag that distinguishes `None` from every `Some`.
     #[must_use]
     pub(crate) fn optional(self, word: Option<u64>) -> Self {
         match word {
@@ -117,7 +117,7 @@ impl DigestHasher {
         }
     }
 
-    /// Includes the length, so that bytes cannot move between neighbouring fields unnoticed.
+    /// Hashes `bytes` with their length, so that adjacent fields such as `"ab", "c"` and `"a", "bc"` hash differently.
     #[must_use]
     pub(crate) fn bytes(self, bytes: &[u8]) -> Self {
         let mut mixer = self.word(length(bytes.len()));
@@ -153,7 +153,7 @@ impl DigestHasher {
     }
 }
 
-/// A length as a 64-bit number, the same on every machine.
+/// Converts a length to `u64`, so that it has the same width on every machine.
 pub(crate) fn length(length: usize) -> u64 {
     u64::try_from(length).unwrap_or(u64::MAX)
 }

@@ -1,14 +1,15 @@
 //! Effects: what a node must do outside the state after a command was applied.
 //!
-//! Each node performs the effects for its own connections; all nodes update the message store and the published routes. Effects are
-//! performed in order: `Store` comes before the first `Send` of a message, `Release` after its last.
+//! Each node performs the effects for its local connections. All nodes update their message store and their routing table, a copy of the
+//! subscriptions that is used outside `apply`. Effects are performed in order: a message's `Store` comes before its first `Send`, and its
+//! `Release` after its last `Send`.
 
 pub(crate) mod effects;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
-use quartet_packet::{PacketId, QoS, ReasonCode, TopicFilter, Utf8String};
+use quartet_packet::{PacketId, QoS, ReasonCode, Topic, TopicFilter, Utf8String};
 
 use crate::values::backlog::BacklogId;
 use crate::values::calendar::Calendar;
@@ -25,77 +26,77 @@ use crate::values::subscription::Subscription;
 use crate::values::timestamp::LogIndex;
 use crate::values::undelivered::Undelivered;
 
-/// One thing to do outside.
+/// An action that a node must perform outside the replicated state after applying a command.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Effect {
-    /// Write this packet to this connection, if it is one of ours.
+    /// Write a packet to a connection. Only the node that holds the connection does so.
     Send {
-        /// The receiver.
+        /// The connection to write to.
         to: ConnectionId,
-        /// What to write.
+        /// The packet to write.
         packet: ServerPacket,
     },
-    /// Close this connection, if it is one of ours. It owns no session any more.
+    /// Close a connection that no longer owns a session. Only the node that holds the connection does so.
     Close {
-        /// The connection.
+        /// The connection to close.
         connection: ConnectionId,
-        /// The reason, which the front end turns into a CONNACK, a DISCONNECT or a plain close.
+        /// The reason, which the node turns into a CONNACK, a DISCONNECT or a plain close.
         reason: CloseReason,
     },
-    /// Every node: keep this message under this handle.
+    /// Every node adds the message to its message store under `handle`.
     Store {
         /// The message's handle.
         handle: MessageHandle,
         /// The message's content.
         message: Message,
     },
-    /// Every node: nothing in the state refers to this message any more.
+    /// Every node may free the message, because the state no longer refers to it.
     Release {
         /// The message's handle.
         handle: MessageHandle,
     },
-    /// Every node: keep a copy of a stored message under a handle of backlogs.
+    /// Every node copies a stored message to the store for backlogs (the on-disk parts of queues).
     Copy {
-        /// The message.
+        /// The handle of the existing message.
         from: MessageHandle,
-        /// The copy.
+        /// The handle of the new copy.
         to: MessageHandle,
     },
-    /// Every node: keep this item of a backlog. Its message was stored before.
+    /// Every node appends an item to a backlog (the on-disk part of a queue). The item's message is already stored.
     Spill {
-        /// The backlog.
+        /// The backlog to append to.
         backlog: BacklogId,
-        /// The item's place in the backlog, above all earlier ones.
+        /// The item's position in the backlog, which is higher than all earlier positions.
         place: u64,
-        /// The item.
+        /// The queue item to store.
         delivery: Delivery,
     },
-    /// Every node: the published copy of the subscriptions changes (for QoS 0 matching and inspection).
+    /// Every node updates its routing table, the copy of the subscriptions that serves QoS 0 matching and inspection.
     Route(RouteChange),
-    /// This boot has ended. Its node closes all sockets of that boot and continues with the next one.
+    /// The cluster has ended a boot (one run of a node). The node closes all connections of that boot and begins a new boot.
     BootEnded(Origin),
-    /// [`EndSession`](crate::commands::cluster::EndSession) has ended this session: the node that proposed it waits for this effect. The state cannot tell,
-    /// once the client has a new session.
+    /// An operator's `EndSession` command has ended a session. The proposing node waits for this effect, because the state no longer shows
+    /// the outcome once the client has started a new session.
     EndedByOperator {
-        /// The session's client.
+        /// The client id of the ended session.
         client_id: Utf8String,
         /// The entry that applied the session's last CONNECT.
         last_connect: LogIndex,
     },
-    /// Every node: say in the log that a delayed message was due, and that its publisher may no longer publish it.
+    /// Every node logs that a due delayed message was dropped, because its publisher is no longer allowed to publish it.
     DelayedDenied {
-        /// The client that has published it.
+        /// The client that published the delayed message.
         client_id: Utf8String,
-        /// The topic that it was for.
-        topic: quartet_packet::Topic,
+        /// The topic to which the message would have been published.
+        topic: Topic,
     },
-    /// Every node: say in the log that a receiver will never get some messages.
+    /// Every node logs that messages for a receiver were dropped.
     Undelivered {
-        /// The receiver.
+        /// The receiver that lost the messages.
         receiver: Receiver,
-        /// Why.
+        /// Why the messages were not delivered.
         reason: Undelivered,
-        /// How many.
+        /// The number of dropped messages.
         count: u64,
     },
 }
@@ -104,12 +105,13 @@ pub(crate) fn send(to: ConnectionId, packet: ServerPacket) -> Effect {
     Effect::Send { to, packet }
 }
 
-/// A packet towards a client, before it is given its version's bytes.
+/// A packet for a client, not yet encoded for the client's MQTT version. Variants marked "Internal" are not MQTT packets: they only inform
+/// the task that serves the connection.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ServerPacket {
     /// Answer to a CONNECT that was accepted.
     ConnAck {
-        /// The session's slot, which this connection's commands must name.
+        /// The session's slot, which the connection must include in its later commands.
         session: SessionSlot,
         /// Session Present ([MQTT-3.2.2-2], [MQTT-3.2.2-3]).
         session_present: bool,
@@ -119,70 +121,71 @@ pub enum ServerPacket {
         unreleased: Vec<PacketId>,
         /// How many PUBRELs follow at once, for messages that the client received on earlier connections.
         releases: u32,
-        /// Whether the connection has to say how many QoS 2 handshakes its client may have open.
+        /// Whether the connection must measure and report how many open QoS 2 handshakes its client can handle (the setting
+        /// `window_follows_reader`).
         follows_reader: bool,
-        /// The present era, if messages have ids.
+        /// The cluster's current era, from which message ids are built. `None` if the cluster version has no message ids.
         era: Option<Era>,
     },
-    /// A message. Bytes are in the store under `handle`.
+    /// A PUBLISH. The node reads the topic, properties and payload from its message store.
     Publish {
-        /// The message.
+        /// The handle of the message in the message store.
         handle: MessageHandle,
-        /// `None` at QoS 0.
+        /// The packet identifier. `None` at QoS 0.
         packet_id: Option<PacketId>,
         /// Delivery QoS: min(published, granted).
         qos: QoS,
         /// True when this identifier may have been sent before ([MQTT-3.3.1-1]).
         dup: bool,
-        /// RETAIN towards this subscriber.
+        /// The RETAIN flag to send to this subscriber.
         retain: bool,
         /// Seconds that remain of the Message Expiry Interval ([MQTT-3.3.2-6]).
         message_expiry: Option<u32>,
         /// Identifiers of the subscriptions that this copy is for ([MQTT-3.3.4-3]).
         subscription_identifiers: Vec<u32>,
-        /// The message's position in a stream, or its attempt as a job.
+        /// The message's position if it comes from a stream, or its attempt number if it is a job.
         label: Label,
-        /// Topic, properties and payload, in bytes. The node reserves that much before it reads them.
+        /// The size of topic, properties and payload, in bytes. The node reserves this much memory before it loads the message.
         size: u32,
     },
-    /// Answer to a QoS 1 PUBLISH. Before 5.0 [`QuotaExceeded`](ReasonCode::QuotaExceeded) means that the message was accepted though a
-    /// queue is full: the client gets a plain success, and its socket is not read for a while.
+    /// Answer to a QoS 1 PUBLISH. For an MQTT 3.x client, [`QuotaExceeded`](ReasonCode::QuotaExceeded) means that the message was accepted
+    /// although a queue is full: the client gets a plain PUBACK, and the node stops reading its socket for a while.
     PubAck(PacketId, ReasonCode),
-    /// Answer to a QoS 2 PUBLISH, likewise.
+    /// Answer to a QoS 2 PUBLISH. The reason code has the same meaning as in `PubAck`.
     PubRec(PacketId, ReasonCode),
-    /// Follows the client's PUBREC, once that is committed.
+    /// Answer to the client's PUBREC, sent once the PUBREC is committed.
     PubRel(PacketId, ReasonCode),
-    /// A PUBREL that answers nothing. It frees an identifier that the client may hold from before a fork.
+    /// An unsolicited PUBREL. It frees a packet identifier that the client may still hold from before a restore or a promotion.
     FreeId(PacketId),
     /// Answer to the client's PUBREL.
     PubComp(PacketId, ReasonCode),
-    /// Answer to SUBSCRIBE: one code a filter, in order.
+    /// Answer to SUBSCRIBE: one reason code per filter, in order.
     SubAck(PacketId, Vec<ReasonCode>),
-    /// Answer to UNSUBSCRIBE: one code a filter, in order.
+    /// Answer to UNSUBSCRIBE: one reason code per filter, in order.
     UnsubAck(PacketId, Vec<ReasonCode>),
-    /// No packet. A QoS 0 PUBLISH that took the log is routed now: later ones may bypass the log again.
+    /// Internal: a QoS 0 PUBLISH that went through the log has been routed, so later QoS 0 messages may bypass the log again.
     Routed,
-    /// No packet. Ends a batch of QoS 0 messages of a replay or a queue. When the connection has written it, it sends
-    /// [`AckKind::Replayed`](crate::values::ack::AckKind::Replayed), and the next batch follows.
+    /// Internal: marks the end of a batch of retained or queued QoS 0 messages. After writing the batch, the connection requests the next
+    /// batch with [`AckKind::Replayed`](crate::values::ack::AckKind::Replayed).
     Replaying,
-    /// No packet. A PUBLISH of a client before 5.0 that is not accepted now. Its connection proposes it again, and does not answer.
+    /// Internal: a PUBLISH from an MQTT 3.x client cannot be accepted yet. The connection sends no answer, and proposes it again later.
     Deferred {
-        /// The command.
+        /// The command to propose again.
         publish: Box<Publish>,
-        /// Whether the message met the full queue itself. Otherwise it is behind one that did.
+        /// True if this message itself hit a full queue. False if it only waits for an earlier deferred message.
         is_first: bool,
     },
-    /// No packet. Explains the PUBACK or PUBREC that follows it.
+    /// Internal: reports a problem with a message's idempotency key, to explain the PUBACK or PUBREC that follows.
     KeyNote(KeyRefusal),
-    /// No packet. A message for the runner of a link.
+    /// Internal: a message for a link's runner, the task that forwards messages to the external system.
     Linked(LinkDelivery),
-    /// No packet. The answer to a [`PublishOnce`](crate::commands::publish_once::PublishOnce).
+    /// Internal: the answer to a [`PublishOnce`](crate::PublishOnce).
     Published(PublishOutcome),
-    /// No packet. The answer to a [`PublishBatch`](crate::commands::publish_batch::PublishBatch), with its round.
+    /// Internal: the answer to a [`PublishBatch`](crate::PublishBatch), with the command's `round` and the outcomes of its messages.
     BatchPublished(u32, Vec<PublishOutcome>),
-    /// The answer to a [`PublishSaved`](crate::commands::publish_saved::PublishSaved).
+    /// Internal: the answer to a [`PublishSaved`](crate::PublishSaved).
     SavedPublished(Vec<SavedOutcome>),
-    /// No packet. The answer to a [`Relay`](crate::commands::relay::Relay).
+    /// Internal: the answer to a [`Relay`](crate::Relay).
     Relayed(Relayed),
 }
 
@@ -198,22 +201,23 @@ impl ServerPacket {
     }
 }
 
-/// Why the core closes a connection.
+/// Why the broker closes a connection. The hexadecimal numbers are MQTT 5.0 reason codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum CloseReason {
     /// Another connection uses this client id now: 0x8E.
     SessionTakenOver,
-    /// An operator has ended its session: 0x98.
+    /// An operator has ended the client's session: 0x98.
     AdministrativeAction,
-    /// A later CONNECT of this client id was applied after this one was read: closed without a code; a living client tries again.
+    /// A newer CONNECT with the same client id overtook this connection's CONNECT. The connection is closed without a reason code, and a
+    /// client that is still alive will retry.
     Superseded,
-    /// The session belongs to another principal: 0x87.
+    /// The session belongs to another user: 0x87.
     NotAuthorized,
     /// The ACL does not allow the will's topic: 0x87.
     WillNotAuthorized,
-    /// The registry does not admit the client, or no longer.
+    /// The client's access is denied or revoked, for example by a ban or because its user was disabled.
     Withdrawn(Withdrawal),
-    /// A replicated limit has been reached: 0x97.
+    /// A cluster-wide limit has been reached: 0x97.
     QuotaExceeded(Limit),
     /// The window of this worker is full of jobs that have timed out: 0x83.
     JobsUnanswered,
@@ -223,62 +227,62 @@ pub enum CloseReason {
     ProtocolError,
 }
 
-/// One change to the published copy of the subscriptions.
+/// A change to each node's routing table, the copy of the subscriptions that is used outside `apply`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RouteChange {
     /// A session subscribed, or replaced its options for this filter.
     Subscribed {
-        /// The session.
+        /// The session that subscribed.
         session: SessionSlot,
-        /// The filter.
+        /// The subscription's topic filter.
         filter: TopicFilter,
         /// The subscription's options and identifier.
         subscription: Subscription,
     },
-    /// A session's filter is gone.
+    /// A subscription was removed.
     Unsubscribed {
-        /// The session.
+        /// The session that had the subscription.
         session: SessionSlot,
-        /// The filter.
+        /// The topic filter of the removed subscription.
         filter: TopicFilter,
     },
-    /// This connection owns the session now.
+    /// A connection has become the owner of a session.
     Attached {
-        /// The session.
+        /// The session that is now online.
         session: SessionSlot,
-        /// The session's owner.
+        /// The connection that now owns the session.
         connection: ConnectionId,
-        /// Whether QoS 0 messages wait in the session's queue, so that later ones must go through the log, behind them.
+        /// Whether the session's queue holds QoS 0 messages. If so, new QoS 0 messages must go through the log to keep their order.
         holds_qos0: bool,
-        /// The largest packet that the owner takes, if it has a limit.
+        /// The client's Maximum Packet Size in bytes. `None` if it has no limit.
         maximum_packet_size: Option<u32>,
     },
-    /// The token of the session's owner does not allow these shared subscriptions. It holds until the session is detached.
+    /// The connected client's token does not allow some of the session's shared subscriptions. This applies until `Detached`.
     NotGranted {
-        /// The session.
+        /// The client's session.
         session: SessionSlot,
-        /// The filters.
+        /// The filters of the denied shared subscriptions.
         shares: Box<[TopicFilter]>,
     },
-    /// The session has no owner now.
+    /// A session has lost its connection.
     Detached {
-        /// The session.
+        /// The session that is now offline.
         session: SessionSlot,
     },
-    /// The session's queue has no QoS 0 messages left. Apply it after the entry's packets were given to their connections, so that
-    /// nothing overtakes the last of them.
+    /// A session's queue has no QoS 0 messages left, so new QoS 0 messages may bypass the log. Apply this change only after handing the
+    /// entry's packets to their connections, so that no new message overtakes those packets.
     Drained {
-        /// The session.
+        /// The session whose queue was drained.
         session: SessionSlot,
     },
-    /// A link begins or ends. QoS 0 messages for it go through the log.
+    /// A link was added or removed. QoS 0 messages for a link go through the log.
     Link {
         /// The link's session.
         session: SessionSlot,
         /// Whether the link exists now.
         exists: bool,
     },
-    /// Whether QoS 0 messages are queued for sessions without an owner.
+    /// The new value of the setting `queue_qos0_messages`: whether QoS 0 messages are queued for offline sessions.
     QueuesQos0(bool),
     /// The setting `sparkplug_aware` has changed.
     SparkplugAware(bool),
@@ -289,7 +293,7 @@ pub enum RouteChange {
 }
 
 impl Calendar {
-    /// Replaces the replicated time of a message by its date, for its receiver.
+    /// Converts the timestamp of an outgoing stream or link message from replicated time to the wall-clock date.
     pub fn date_message(&self, packet: &mut ServerPacket) {
         if let ServerPacket::Publish { label: Label::Position(_, time), .. }
         | ServerPacket::Linked(LinkDelivery { time, .. }) = packet

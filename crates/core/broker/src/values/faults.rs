@@ -1,9 +1,9 @@
 //! Internal inconsistencies, such as a counter that would go below zero or a reference to a missing message.
 //!
-//! Only a bug can cause them. `apply` continues, the same on every node, and counts the fault. The node reports the counts to its operator
-//! and asks for a bug report; tests fail on any fault ([`invariants`](crate::invariants)).
+//! Only a bug can cause such a *fault*. `apply` counts the fault and continues, in the same way on every node. The node reports the counts
+//! to its operator and asks for a bug report. Tests fail on any fault ([`invariants`](crate::invariants)).
 //!
-//! Faults are not part of the replicated state: they are in no digest and no row, and `apply` never depends on them.
+//! Faults are not part of the replicated state: they are neither hashed nor stored, and `apply` never depends on them.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -15,11 +15,11 @@ use crate::values::collections::lazy_box::LazyBox;
 /// The kind of an inconsistency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum FaultKind {
-    /// A message is released more often than it was referred to.
+    /// A message was released more often than it was referenced.
     Message,
     /// A session is missing.
     Session,
-    /// A packet identifier towards a client is missing, or used twice.
+    /// The packet identifier of an outgoing message is missing, or used twice.
     Identifier,
     /// A queue lacks an item.
     Queue,
@@ -27,11 +27,11 @@ pub enum FaultKind {
     Group,
     /// A session and the tree of subscriptions do not have the same filters.
     Subscription,
-    /// An index does not match its content.
+    /// An index does not match the data that it indexes.
     Index,
     /// A connection got more answers than it waited for.
     Answer,
-    /// A connection got a packet that is not possible there, or that cannot be written.
+    /// A connection was given a packet that is invalid in its current state, or that cannot be encoded.
     Packet,
 }
 
@@ -66,12 +66,12 @@ impl FaultKind {
     }
 }
 
-/// An inconsistency and the place in the source that found it.
+/// An internal inconsistency, and the source location that detected it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Fault {
-    /// The kind.
+    /// The kind of inconsistency.
     pub kind: FaultKind,
-    /// Where the fault was found.
+    /// The source location of the check that failed.
     pub at: &'static Location<'static>,
 }
 
@@ -88,14 +88,14 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Counts a fault at the caller's place.
+    /// Counts a fault at the caller's source location.
     #[cold]
     #[track_caller]
     pub fn count(&mut self, kind: FaultKind) {
         *self.found.entry(Fault { kind, at: Location::caller() }).or_default() += 1;
     }
 
-    /// Returns `found`, which must be there; counts a fault if it is not.
+    /// Returns `found` unchanged, and counts a fault if it is `None`.
     #[track_caller]
     pub fn expect<T>(&mut self, found: Option<T>, kind: FaultKind) -> Option<T> {
         if found.is_none() {
@@ -104,7 +104,7 @@ impl Faults {
         found
     }
 
-    /// Counts a fault unless `holds`.
+    /// Counts a fault if the condition `holds` is false.
     #[track_caller]
     pub fn require(&mut self, holds: bool, kind: FaultKind) {
         if !holds {
@@ -112,7 +112,7 @@ impl Faults {
         }
     }
 
-    /// Subtracts one from a counter. At 0 it stays 0, and that is counted.
+    /// Decrements `counter`. If the counter is already 0, counts a fault instead.
     #[track_caller]
     pub fn decrease(&mut self, counter: &mut u32, kind: FaultKind) {
         match counter.checked_sub(1) {
@@ -121,18 +121,18 @@ impl Faults {
         }
     }
 
-    /// Whether there are none.
+    /// Whether no fault has been counted.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.found.is_empty()
     }
 
-    /// Each with its count.
+    /// Iterates over the faults, each with the number of times it occurred.
     pub fn iter(&self) -> impl Iterator<Item = (Fault, u64)> {
         self.found.iter().map(|(fault, count)| (*fault, *count))
     }
 
-    /// Adds the faults of `others`; returns those that are new.
+    /// Adds the counts of `others`. Returns the faults that had not been seen before.
     pub fn add(&mut self, others: &Self) -> Vec<Fault> {
         let mut new = Vec::new();
         for (fault, count) in others.iter() {
@@ -160,8 +160,8 @@ impl Faults {
 
 impl fmt::Display for Faults {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (place, (fault, count)) in self.iter().enumerate() {
-            let separator = if place == 0 { "" } else { ", " };
+        for (index, (fault, count)) in self.iter().enumerate() {
+            let separator = if index == 0 { "" } else { ", " };
             write!(f, "{separator}{fault} ({count} times)")?;
         }
         Ok(())
@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_counter_stays_at_0_and_that_is_counted() {
+    fn decreasing_a_zero_counter_counts_a_fault_instead_of_underflowing() {
         let (mut faults, mut counter) = (Faults::default(), 1);
         faults.decrease(&mut counter, FaultKind::Answer);
         assert!(counter == 0 && faults.is_empty());
@@ -184,10 +184,10 @@ mod tests {
         }
         assert_eq!((counter, faults.of(FaultKind::Answer), faults.of(FaultKind::Packet)), (0, 2, 0));
         let mut all = Faults::default();
-        assert_eq!(all.add(&faults).len(), 1, "one place found it");
+        assert_eq!(all.add(&faults).len(), 1, "both faults have the same source location");
         assert_eq!(all.add(&faults.take()), []);
         assert!(faults.is_empty() && all.of(FaultKind::Answer) == 4);
-        let told = all.to_string();
-        assert!(told.starts_with("answer at ") && told.contains("faults.rs:"), "{told}");
+        let text = all.to_string();
+        assert!(text.starts_with("answer at ") && text.contains("faults.rs:"), "{text}");
     }
 }

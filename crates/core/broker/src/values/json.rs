@@ -1,4 +1,4 @@
-//! Writes the JSON of events. The bytes are part of the replicated state, so they must not depend on a library's release.
+//! A minimal JSON writer for events. The output becomes replicated state, so it must not vary with the version of a library.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -8,7 +8,7 @@ use quartet_packet::{PublishProperties, QoS, Topic};
 
 use crate::values::message::Message;
 
-/// An object with at least one field, while it is written.
+/// A builder for a JSON object. At least one field must be added, because the first field writes the opening brace.
 #[derive(Default)]
 pub(crate) struct JsonObject(String);
 
@@ -27,8 +27,8 @@ impl JsonObject {
     pub(crate) fn texts<'a>(&mut self, name: &str, texts: impl Iterator<Item = &'a str>) {
         self.name(name);
         self.0.push('[');
-        for (place, text) in texts.enumerate() {
-            self.0.extend((place > 0).then_some(','));
+        for (index, text) in texts.enumerate() {
+            self.0.extend((index > 0).then_some(','));
             self.quoted(text);
         }
         self.0.push(']');
@@ -38,7 +38,7 @@ impl JsonObject {
         self.0 + "}"
     }
 
-    /// The event with this object as its payload.
+    /// Builds a QoS 2 message with this object as its payload. Returns `None` if `topic` is invalid.
     pub(crate) fn message(self, topic: &str) -> Option<Message> {
         Some(Message {
             topic: Topic::try_from(topic).ok()?,

@@ -1,6 +1,12 @@
 //! The limits that `apply` enforces, by name, and how often each was reached.
 
-/// A limit that `apply` enforces. The numbers are in [`Settings`](crate::values::settings::Settings).
+/// The number of limits.
+const COUNT: usize = 16;
+
+/// The number of limits in cluster version 3. The counts of newer limits are stored separately.
+const OLD_COUNT: usize = 11;
+
+/// A limit that `apply` enforces. Most of the values are configured in [`Settings`](crate::values::settings::Settings).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Limit {
     /// Sessions of the cluster.
@@ -23,9 +29,9 @@ pub enum Limit {
     Retained,
     /// Retained messages that one user has published.
     UserRetained,
-    /// A node is short of disk: commands that make the state grow are refused.
+    /// A node is short of disk space, so commands that would grow the state are rejected.
     DiskReserve,
-    /// The budget of all queues.
+    /// The disk budget that all queues share.
     BacklogBudget,
     /// Sessions of one tenant.
     TenantSessions,
@@ -36,12 +42,6 @@ pub enum Limit {
     /// Retained messages of one tenant.
     TenantRetained,
 }
-
-/// The number of limits.
-const COUNT: usize = 16;
-
-/// The number of limits that cluster version 3 has.
-const OLD_COUNT: usize = 11;
 
 impl Limit {
     /// All limits, in the order in which their counts are stored.
@@ -64,7 +64,7 @@ impl Limit {
         Self::TenantRetained,
     ];
 
-    /// Whether receivers of all kinds share this room, so that the largest gives way.
+    /// Whether all kinds of receivers share this limit. At such a limit, messages are evicted from the largest receiver.
     pub(crate) fn is_shared_room(self) -> bool {
         matches!(self, Self::BacklogBudget | Self::TenantStorage)
     }
@@ -93,42 +93,42 @@ impl Limit {
     }
 }
 
-/// How often each limit was reached since the cluster began.
+/// How often each limit has been reached since the cluster was formed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LimitCounts([u64; COUNT]);
 
 impl LimitCounts {
-    /// Each limit with its count.
+    /// Iterates over all limits, each with the number of times it was reached.
     pub fn iter(self) -> impl Iterator<Item = (Limit, u64)> {
         Limit::ALL.into_iter().zip(self.0)
     }
 
-    /// The counts that cluster version 3 has, in the order of [`Limit::ALL`].
+    /// The counts of the limits that already existed in cluster version 3, in the order of [`Limit::ALL`].
     #[must_use]
     pub fn values(self) -> [u64; OLD_COUNT] {
         core::array::from_fn(|at| self.0[at])
     }
 
-    /// The count of [`Limit::BacklogBudget`], which is stored apart.
+    /// How often [`Limit::BacklogBudget`] was reached. This count is stored separately from `values`.
     #[must_use]
     pub fn of_budget(self) -> u64 {
         self.0[OLD_COUNT]
     }
 
-    /// The inverse of [`values`](Self::values) and [`of_budget`](Self::of_budget).
+    /// Rebuilds the counts from the stored results of [`values`](Self::values) and [`of_budget`](Self::of_budget).
     #[must_use]
     pub fn from_values(values: [u64; OLD_COUNT], of_budget: u64) -> Self {
         let mut all = values.into_iter().chain([of_budget]);
         Self(core::array::from_fn(|_| all.next().unwrap_or(0)))
     }
 
-    /// The counts of the quotas of tenants, which are stored apart too.
+    /// How often each tenant limit was reached. These counts are stored separately from `values`.
     #[must_use]
     pub fn of_tenants(&self) -> &[u64] {
         &self.0[OLD_COUNT + 1..]
     }
 
-    /// The same counts, to restore them.
+    /// Mutable access to the counts of the tenant limits, for loading a stored state.
     pub fn of_tenants_mut(&mut self) -> &mut [u64] {
         &mut self.0[OLD_COUNT + 1..]
     }

@@ -1,50 +1,65 @@
-//! What collectors note on a copy of a message, and what its receiver is told of that.
+//! The metadata that streams and work queues attach to a delivery (`Mark`), and the part of it that the receiver sees (`Label`).
 
 use crate::values::digest::DigestHasher;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 use crate::values::topic_signature::TopicSignature;
 
-/// The note of a [`Delivery`](crate::values::delivery::Delivery).
+/// Metadata that a stream or a work queue attaches to a [`Delivery`](crate::values::delivery::Delivery).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Mark {
-    /// The message has nothing to do with a collector.
+    /// An ordinary delivery, which belongs to no stream or work queue.
     #[default]
     None,
-    /// In a stream: its topic in short.
+    /// A message stored in a stream, with a hash of its topic for filtering.
     Topic(TopicSignature),
-    /// For a reader: its position in the stream.
+    /// A message for a stream reader, with its position in the stream.
     Position(u64),
-    /// In a reader's queue: its position, and the [`Cursor::tag`](crate::receivers::session::cursors::Cursor::tag) of its stream.
+    /// A newly published message in a stream reader's queue, with its position and the `Cursor::tag` that identifies the stream.
     Live(u64, u32),
-    /// In a work queue: the hash of its key.
+    /// A job in a work queue, with the hash of its ordering key.
     Key(u64),
-    /// In a work queue with dead letters: the hash of its key, and the seconds from its arrival until it expires. The queue's own expiry
-    /// would drop it unread.
+    /// A job that must be dead-lettered when it expires, with the hash of its key and the seconds from its arrival to its expiry. It cannot
+    /// use `Delivery::expires_at`, because the queue would then drop it without a dead letter.
     Expiring(u64, u32),
-    /// Among the failed jobs of a work queue: the hash of its key, its attempts, and why the last one failed.
+    /// A failed job, with the hash of its key, the number of attempts, and the reason why the last attempt failed.
     Failed(u64, u32, JobFailure),
-    /// Among the jobs in doubt of a work queue: the hash of its key, and its worker's slot with a short hash of that client id. Another
-    /// session may have the slot by now.
+    /// A job that may not have been done, because its worker reconnected between PUBREC and PUBCOMP. Holds the hash of the job's key, the
+    /// worker's session slot, and a short hash of the worker's client id to detect that the slot was reused.
     InDoubt(u64, SessionSlot, u16),
-    /// For a worker: the number of this attempt, from 1.
+    /// A job that was handed to a worker, with the attempt number, starting at 1.
     Attempt(u32),
 }
 
-/// What a receiver is told beside a message.
+/// Metadata from a stream or a work queue that is sent to the receiver together with a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Label {
-    /// Nothing.
+    /// An ordinary message without such metadata.
     #[default]
     None,
-    /// The message's position in a stream, and when it came there.
+    /// The message's position in a stream, and the time at which the stream received it.
     Position(u64, Timestamp),
-    /// The number of this attempt.
+    /// The attempt number of a job, starting at 1.
     Attempt(u32),
+}
+
+/// Why an attempt to run a job failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum JobFailure {
+    /// The worker has answered with an error.
+    Refused,
+    /// The worker has not answered in time.
+    Timeout,
+    /// The worker has disconnected or, at QoS 2, has lost its session.
+    WorkerLost,
+    /// The job could not be sent to the worker: it is too large, or has characters that clients reject.
+    NotSent,
+    /// The job expired before a worker completed it.
+    Expired,
 }
 
 impl Mark {
-    /// Adds nothing for `None`, so that older releases get the same digest.
+    /// Adds the mark to the state digest. `Mark::None` adds nothing, so that older releases compute the same digest.
     pub(crate) fn mix(self, mixer: DigestHasher) -> DigestHasher {
         match self {
             Self::None => mixer,
@@ -64,26 +79,11 @@ impl Mark {
     }
 }
 
-/// Why an attempt has failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum JobFailure {
-    /// The worker has answered with an error.
-    Refused,
-    /// The worker has not answered in time.
-    Timeout,
-    /// The worker has disconnected or, at QoS 2, has lost its session.
-    WorkerLost,
-    /// The job could not be sent to the worker: it is too large, or has characters that clients reject.
-    NotSent,
-    /// The job has expired before a worker has done it.
-    Expired,
-}
-
 impl JobFailure {
     /// All kinds of failure, in the order of their numbers on disk.
     pub const ALL: [Self; 5] = [Self::Refused, Self::Timeout, Self::WorkerLost, Self::NotSent, Self::Expired];
 
-    /// The reason in a dead letter.
+    /// The name that a dead letter gives as the reason for the failure.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

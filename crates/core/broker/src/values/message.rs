@@ -1,7 +1,7 @@
 //! An Application Message, and the handle by which the core refers to it.
 //!
-//! The core keeps only handles; a store outside keeps the bytes, in memory or on disk. So the state is cheap to copy, and a message for a
-//! thousand sessions exists once.
+//! The replicated state holds only handles. Each node's *message store* holds the bytes, in memory or on disk. So the state is cheap to
+//! copy, and a message for a thousand sessions is stored once.
 
 pub(crate) mod id;
 pub(crate) mod key;
@@ -17,48 +17,52 @@ use crate::values::collections::paged_map::NumberKey;
 use crate::values::message::id::MessageId;
 use crate::values::timestamp::Timestamp;
 
-/// Bytes of a client id and a user that do not count towards the size of a message. Few have more.
-const USUAL_NAMES: usize = 256;
+/// The publisher's client id and user name count towards a message's size only beyond this many bytes. Few publishers exceed it.
+const UNCHARGED_NAME_BYTES: usize = 256;
+
+/// The topic of [`Message::lost`]. No client can publish there.
+const LOST: &str = "$lost";
+
+/// The handle bit that marks a message's copy for backlogs (the on-disk parts of queues). Such copies are stored separately, and references
+/// from items on disk are not counted.
+const IN_BACKLOG: u64 = 1 << 63;
 
 /// The content of a PUBLISH, the same for every subscriber.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Message {
-    /// The topic name, never empty: aliases are resolved before the log.
+    /// The topic name. It is never empty, because topic aliases are resolved before a message enters the log.
     pub topic: Topic,
     /// The QoS as published; a delivery uses the lower of this and the granted QoS.
     pub qos: QoS,
     /// The RETAIN flag as published; deliveries carry it only where a subscription asks for it.
     pub retain: bool,
-    /// Message Expiry Interval in seconds, counted from the entry's time (`None`: never expires).
+    /// The Message Expiry Interval in seconds, counted from the time of the log entry. `None` if the message never expires.
     pub message_expiry: Option<u32>,
     /// Properties that are forwarded unaltered, in order ([MQTT-3.3.2-17] and following).
     pub properties: PublishProperties,
     /// The payload.
     pub payload: Bytes,
-    /// Stored only if a link gets the message. No client sees it.
+    /// The publisher's identity. It is stored only where it is needed later, such as for a link, and is never sent to clients.
     pub published_by: Option<Arc<PublishedBy>>,
-    /// Given when the message is first stored, from cluster version 6 on.
+    /// The message's stable id, assigned when the message is first stored. Always `None` before cluster version 6.
     pub id: Option<MessageId>,
 }
 
-/// Who has published a message.
+/// The identity of a message's publisher.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PublishedBy {
-    /// Empty for an operator's request over HTTP.
+    /// The publisher's client id. Empty if an operator published over HTTP.
     pub client_id: Utf8String,
-    /// Empty for an anonymous client.
+    /// The publisher's user name. Empty for an anonymous client.
     pub user: Utf8String,
-    /// Whether a link has made it from another message of the cluster. No link republishes it again.
+    /// Whether a link created this message from another message of the cluster. To prevent loops, no link republishes it again.
     pub is_republished: bool,
-    /// The date at which a lost site had published it.
+    /// The original publication date, if the message was recovered from a lost site.
     pub saved_at: Option<Timestamp>,
 }
 
-/// The topic of [`Message::lost`]. No client can publish there.
-const LOST: &str = "$lost";
-
 impl Message {
-    /// Stands for a queued message that a recovery could not read. No receiver gets it.
+    /// Returns the placeholder for a queued message that a recovery could not read from disk. The placeholder is never delivered.
     #[must_use]
     #[expect(clippy::expect_used, reason = "the topic is a constant")]
     pub fn lost() -> Self {
@@ -81,13 +85,13 @@ impl Message {
         self.payload.is_empty() && self.topic.as_bytes() == LOST.as_bytes()
     }
 
-    /// The date at which a lost site had published it, if it is a saved message.
+    /// The original publication date of a message that was recovered from a lost site. `None` for all other messages.
     #[must_use]
     pub fn saved_at(&self) -> Option<Timestamp> {
         self.published_by.as_ref()?.saved_at
     }
 
-    /// Bytes of topic, properties and payload, as they count towards the limits of queues.
+    /// The size that counts towards queue limits: the bytes of topic, properties and payload, plus unusually long publisher names.
     #[must_use]
     pub fn size(&self) -> u32 {
         let bytes = self.topic.as_bytes().len() + self.properties.as_bytes().len() + self.payload.len();
@@ -95,10 +99,10 @@ impl Message {
             .published_by
             .as_ref()
             .map_or(0, |by| by.client_id.as_bytes().len() + by.user.as_bytes().len());
-        u32::try_from(bytes + names.saturating_sub(USUAL_NAMES)).unwrap_or(u32::MAX)
+        u32::try_from(bytes + names.saturating_sub(UNCHARGED_NAME_BYTES)).unwrap_or(u32::MAX)
     }
 
-    /// A copy in its own buffers, which does not keep a log entry in memory.
+    /// Returns a deep copy. A plain clone would share the buffer of the log entry, and keep the whole entry in memory.
     #[must_use]
     pub fn detach(&self) -> Self {
         Self {
@@ -113,34 +117,31 @@ impl Message {
     }
 }
 
-/// The name of a stored [`Message`] in the replicated state. Handles count up and are never reused.
+/// The key by which the replicated state refers to a stored [`Message`]. Handles increase and are never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct MessageHandle(pub u64);
 
-/// Set in the handle of the copy that backlogs share. It is stored apart, and nothing counts its references on disk.
-const IN_BACKLOG: u64 = 1 << 63;
-
 impl MessageHandle {
-    /// Whether the message is in the store of backlogs.
+    /// Whether the message is in the store for backlogs (the on-disk parts of queues).
     #[must_use]
     pub fn is_in_backlog(self) -> bool {
         self.0 & IN_BACKLOG != 0
     }
 
-    /// The message's number in the order of publishing.
+    /// The message's sequence number in publishing order, without the `IN_BACKLOG` bit.
     #[must_use]
     pub fn number(self) -> u64 {
         self.0 & !IN_BACKLOG
     }
 
-    /// The handle with the same number in the store of backlogs.
+    /// Returns the handle with the same number in the store for backlogs (the on-disk parts of queues).
     #[must_use]
     pub fn in_backlog(self) -> Self {
         Self(self.0 | IN_BACKLOG)
     }
 }
 
-/// Handles are ordered by number, wherever their messages are stored.
+/// Orders handles by their number first. The rotation makes the `IN_BACKLOG` bit the least significant.
 impl Ord for MessageHandle {
     fn cmp(&self, other: &Self) -> Ordering {
         self.0.rotate_left(1).cmp(&other.0.rotate_left(1))

@@ -1,7 +1,11 @@
-//! A *mutant* is a planted bug: it removes one guard of a pure crate. The tests must notice each, which proves that they check something.
+//! A *mutant* is a planted bug: it disables one safeguard in a pure crate. The tests must detect every mutant, which shows that they really
+//! check that safeguard.
 //!
-//! Without the cargo feature `mutants` the set is always empty, and the compiler drops every question to it. Nothing in the log can change
-//! it. Only `sim` and its tests use the feature; [`HAS_MUTANTS`](crate::HAS_MUTANTS) says whether a build has it.
+//! Without the cargo feature `mutants`, no mutant can be enabled and the compiler removes the checks for them. No log entry can enable a
+//! mutant. Only `sim` and tests use the feature; [`HAS_MUTANTS`](crate::HAS_MUTANTS) says whether a build has it.
+//!
+//! In the list below, a *boot* is one run of a node. A *fork* is a cluster that continues from an older copy of the state, after a restore
+//! or the promotion of a standby site. A *backlog* is the on-disk part of a queue.
 
 /// Marks a planted bug. In the product `mutant!(set, Name)` is false, and `mutant!(set, Name, right = A, wrong = B)` is `A`.
 #[macro_export]
@@ -14,10 +18,10 @@ macro_rules! mutant {
     };
 }
 
-/// Defines the enum, and the list of all its values with the invariant that each breaks.
+/// Defines `Mutant` and `Mutant::ALL`. The mutants are grouped by component, and each has the number of the invariant that it breaks.
 macro_rules! mutants {
     ($($home:ident { $($(#[$doc:meta])* $invariant:literal $name:ident,)* })*) => {
-        /// One removed guard.
+        /// A planted bug that tests can enable. Each variant describes the wrong behaviour.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub enum Mutant { $($($(#[$doc])* $name,)*)* }
 
@@ -30,236 +34,239 @@ macro_rules! mutants {
 
 mutants! {
     broker {
-        /// After a fork, a PUBLISH under an identifier that was held counts as a repetition.
+        /// Bug: after a fork (a restore or a promotion), a new PUBLISH is dropped as a duplicate if the old state held its identifier.
         35 ForkKeepsHeldIds,
-        /// After a fork, identifiers are used that a subscriber may still hold.
+        /// Bug: after a fork (a restore or a promotion), the broker reuses packet identifiers that a subscriber may still hold.
         35 ForkReusesIds,
-        /// A restore frees no identifiers.
+        /// Bug: after a restore, the broker reuses packet identifiers without first freeing them at the subscriber with PUBREL.
         35 RestoreReusesIds,
-        /// A client that does not answer the PUBRELs after a fork waits for ever.
+        /// Bug: delivery stalls for ever if a client ignores the PUBRELs that free its packet identifiers after a restore or a promotion.
         35 FreeingNeverEnds,
-        /// A promoted cluster that nobody has used fences a main site that has gone on.
+        /// Bug: a promoted standby site that no client has used fences the main site, although the main site has kept working.
         34 UnusedPromotionStays,
-        /// A cluster accepts clients after it has yielded.
+        /// Bug: a promoted cluster still accepts clients after it has yielded (stepped down in favour of another site).
         34 UsedAfterYielding,
-        /// A saved message loses its id and its date.
+        /// Bug: a message that was recovered from a lost site is republished without its original id and date.
         34 SavedPassesForNew,
-        /// A resumed session does not send its open messages again.
+        /// Bug: a resumed session does not resend its in-flight messages.
         3 InflightNotResent,
-        /// A refusal also meets the PUBLISH of an open handshake.
+        /// Bug: a retransmitted PUBLISH can be rejected although its QoS 2 handshake is already open.
         5 RefusalBreaksHandshake,
-        /// Numbers up to the cursor are applied again.
+        /// Bug: a command that a node resends is applied a second time.
         6 RepeatsAccepted,
-        /// Numbers beyond the next are applied, and the cursor jumps.
+        /// Bug: a node's command is applied although commands with lower numbers are missing, so the missing commands are skipped.
         6 GapsAccepted,
-        /// An unknown or ended boot counts as a new one.
+        /// Bug: commands from an unknown or ended boot (run of a node) are accepted as if the boot were new.
         7 BootsIgnored,
-        /// A boot that ends is forgotten, and an unknown one counts as a new one.
+        /// Bug: an ended boot (run of a node) is forgotten, so its late commands are accepted as if the boot were new.
         7 BootsForgotten,
-        /// A NodeUp of an ended boot makes it alive again.
+        /// Bug: a late `NodeUp` revives a boot (run of a node) that has ended.
         7 BootsReopened,
-        /// A NodeUp does not end the boot before it.
+        /// Bug: the `NodeUp` of a restarted node does not end the node's previous boot.
         7 EarlierBootsKept,
-        /// Commands of a connection that owns no session any more are applied.
+        /// Bug: commands from a connection that no longer owns a session are still applied.
         8 NoFencing,
-        /// A delayed CONNECT is accepted.
+        /// Bug: a delayed CONNECT is accepted although a newer CONNECT with the same client id has overtaken it.
         8 NoReadAt,
-        /// A normal DISCONNECT does not discard the will.
+        /// Bug: a normal DISCONNECT does not discard the will.
         8 WillKeptAfterDisconnect,
-        /// A checkpoint does not delete the rows of sessions that have ended.
+        /// Bug: a checkpoint does not delete the rows of sessions that have ended.
         17 EndedSessionsStayStored,
-        /// A message is accepted while an earlier one of its publisher is deferred.
+        /// Bug: a message is accepted while an earlier message from the same publisher is deferred, which reorders the two.
         18 DeferredOvertaken,
-        /// A refill counts whatever place it names.
+        /// Bug: a `Refill` (queue items read back from disk) is applied without checking its position, so items can be queued twice.
         21 RefillRepeated,
-        /// Messages that give way for others are not counted.
+        /// Bug: messages that are evicted to free space for other messages are not counted as dropped.
         20 GivingWayUncounted,
-        /// A message in flight does not remember that it was dead-lettered.
+        /// Bug: a link does not record that an in-flight message has already been dead-lettered.
         22 DeadLetterUnmarked,
-        /// A PUBLISH under a held identifier is published again.
+        /// Bug: a retransmitted QoS 2 PUBLISH is routed again while its packet identifier still awaits PUBREL.
         20 HeldIdentifierRouted,
-        /// A PUBLISH counts as repeated if its identifier is in doubt, however its client chooses identifiers.
+        /// Bug: QoS 2 deduplication treats a PUBLISH as a duplicate without checking that the client assigns its identifiers in sequence.
         20 RepeatsByDoubt,
-        /// For repetitions, an identifier counts as known to be free as soon as it is free, whatever the client has read.
+        /// Bug: QoS 2 deduplication assumes that a client has read a PUBCOMP, without proof from the order of the client's later packets.
         20 FreeWithoutOrder,
-        /// For repetitions, all messages count as having the same content. No client may notice that.
+        /// Bug: QoS 2 deduplication treats all messages as having the same content. Clients must not be able to notice this mutant.
         20 AlikeContents,
-        /// A CONNECT is not judged again by the registry when it is applied.
+        /// Bug: a CONNECT is not checked against users and bans again when its log entry is applied.
         23 ConnectNotJudged,
-        /// A change of the registry closes no connection.
+        /// Bug: a connection stays open after a change to users or bans has revoked its access.
         23 WithdrawnConnectionKept,
-        /// A withdrawn connection counts until the sweep reaches it.
+        /// Bug: a connection whose access was revoked keeps working until the background sweep closes it.
         23 SweepAwaited,
-        /// A late or repeated change of the registry is applied.
+        /// Bug: a stale or duplicate change to the registry (users, bans and tokens) is applied.
         23 ChangeRepeated,
-        /// Messages that a reader has got are taken again from a late `History`.
+        /// Bug: a late `History` command gives a stream reader messages that the reader has already received.
         24 HistoryRepeated,
-        /// A reader is not told that messages were deleted before it got them.
+        /// Bug: a stream reader is not notified that messages were deleted before it read them.
         24 MissedUntold,
-        /// A reader that subscribes again begins at its start again.
+        /// Bug: a stream reader that subscribes again is reset to its start position.
         24 ReadingRestarted,
-        /// Jobs with one key do not wait for each other.
+        /// Bug: jobs with the same key run concurrently instead of one after another.
         25 KeyIgnored,
-        /// A job at QoS 2 goes to another worker when a connection ends.
+        /// Bug: an in-flight QoS 2 job is reassigned to another worker when its worker disconnects.
         25 OpenJobMoved,
-        /// A worker that returns gets a job again that has gone to another.
+        /// Bug: a worker that reconnects is sent a job again that has since been reassigned to another worker.
         25 LostJobSentAgain,
-        /// A delayed message is due at once.
+        /// Bug: a delayed message is published immediately.
         26 DelayIgnored,
-        /// A late `PublishDue` publishes a delayed message again.
+        /// Bug: a late `PublishDue` publishes a delayed message again.
         26 DelayedRepeated,
-        /// The budget follows the last report of the smallest disk.
+        /// Bug: the disk budget of the queues shrinks when a node reports less disk space.
         27 DiskLowersBudget,
-        /// Jobs in the key queues of their keys count towards no limit.
+        /// Bug: jobs that wait in the per-key queues of a work queue do not count towards any limit.
         27 KeyQueuesUncounted,
-        /// The queue of a session that has ended takes room until it is released.
+        /// Bug: the queue of an ended session keeps using the disk budget until background work has released its messages.
         27 EndedQueuesCounted,
-        /// The messages that consumers return to their group have no owner.
+        /// Bug: messages that members return to their shared subscription do not count towards its limits.
         27 ReturnedUnowned,
-        /// Delayed messages count towards no user's limit.
+        /// Bug: delayed messages do not count towards the limits of their user.
         27 DelayedUnowned,
-        /// A stream gives way although a session is larger.
+        /// Bug: messages are evicted from a stream although the queue of a session is larger.
         27 SmallerStreamGivesWay,
-        /// A worker needs the right to only one topic of its queue.
+        /// Bug: a worker is admitted to a work queue even if the ACL allows it only one of the queue's topics.
         28 WorkerRightsPartial,
-        /// A delayed message is published whatever has become of its user and its rights.
+        /// Bug: a delayed message is published without checking its publisher's user and permissions again.
         28 DelayedUnjudged,
-        /// The time-out of a job runs while its worker answers earlier ones.
+        /// Bug: the timeout of a job keeps running while its worker is still acknowledging earlier jobs.
         29 TimeoutWhileAnswering,
-        /// An acknowledgement after the time-out does not count.
+        /// Bug: an acknowledgement that arrives after the job's timeout is ignored.
         29 LateAnswerIgnored,
-        /// An acknowledgement after the last attempt leaves the job among the failed ones.
+        /// Bug: a job stays on the list of failed jobs although its worker acknowledges it after the last attempt.
         29 DoneJobStaysFailed,
-        /// A job that has timed out takes a place in its worker's window for other queues too.
+        /// Bug: a timed-out job also occupies a slot in the worker's windows for other work queues.
         29 TimeoutsOfOtherQueues,
-        /// A worker whose window is full of timed-out jobs stays connected.
+        /// Bug: a worker whose window is full of timed-out jobs stays connected.
         29 StuckWorkerKept,
-        /// A job that its worker may not get has failed.
+        /// Bug: an attempt counts as failed when the ACL denies the job to the chosen worker.
         29 DeniedJobFails,
-        /// The jobs of one queue fill a worker's window for all queues.
+        /// Bug: the jobs of one work queue can fill a worker's whole window, which starves the worker's other queues.
         29 SecondQueueStarves,
-        /// A failed job is dropped if nobody takes its dead letter.
+        /// Bug: a failed job is dropped if no receiver takes its dead letter.
         29 FailedJobDropped,
-        /// An expired job has no dead letter, and is tried again.
+        /// Bug: an expired job is retried instead of being dead-lettered.
         29 JobExpiryUnseen,
-        /// A shared subscription and the work queue of its name know nothing of each other.
+        /// Bug: a work queue does not take over the members of the shared subscription with the same name.
         29 ShareBesideQueue,
-        /// A reader's full queue drops messages that its stream has.
+        /// Bug: a stream reader whose queue is full loses messages, instead of catching up from the stream later.
         30 ReaderQueueDrops,
-        /// A restored stream uses positions again that its lost cluster has used.
+        /// Bug: a restored stream reuses positions that the original cluster had already assigned.
         30 PositionsReused,
-        /// A message gets another id when it moves to disk.
+        /// Bug: the id of a message changes when the message moves to disk.
         30 IdFollowsHandle,
-        /// A restored cluster gives ids again that its lost cluster has given.
+        /// Bug: a restored cluster reuses message ids that the original cluster had already assigned.
         30 IdsReused,
-        /// A message that was refused has used up its idempotency key.
+        /// Bug: a rejected message consumes its idempotency key, so a retry is dropped as a duplicate.
         27 RefusalUsesKey,
-        /// An idempotency key counts only for the connection that has used it.
+        /// Bug: an idempotency key is recognised only on the connection that first used it.
         36 KeyOfConnection,
     }
     connection {
-        /// PUBREC is sent when the PUBLISH is proposed.
+        /// Bug: PUBREC is sent as soon as the PUBLISH is proposed, before it is committed.
         1 PubRecBeforeCommit,
-        /// PUBREL is sent when the subscriber's PUBREC is proposed.
+        /// Bug: PUBREL is sent as soon as the subscriber's PUBREC is proposed, before it is committed.
         2 PubRelBeforeCommit,
-        /// A QoS 2 message is complete at once when its client reconnects and may not receive it any more, although the client may hold it.
+        /// Bug: if a client reconnects and may no longer receive an in-flight QoS 2 message, the handshake ends without PUBREL, although
+        /// the client may still hold the packet identifier.
         3 WithheldAtOnce,
-        /// The CONNECT of a client that has closed carries the present index, and not that of the client's arrival.
+        /// Bug: the CONNECT of a client that has already closed its socket carries the current log index instead of the index at its
+        /// arrival, so the CONNECT does not look stale.
         8 PeerCloseIgnored,
-        /// A CONNECT that another one overtook is always tried again, even if its client sent more behind it or it ends a session.
+        /// Bug: a CONNECT that a newer CONNECT overtook is always retried, even if more packets followed it or it would end a session.
         8 AlwaysTriedAgain,
     }
     member {
-        /// A new stream to the leader does not send again what the last one had sent.
+        /// Bug: after reconnecting to the leader, a node does not resend the commands that it had sent on the previous stream.
         6 SentCommandsForgotten,
-        /// Commands that are not applied for long are not sent again.
+        /// Bug: commands that stay unapplied for a long time are not resent.
         6 StallIgnored,
-        /// The window keeps commands and numbers of a boot that has ended.
+        /// Bug: a node keeps the pending commands and command numbers of its previous boot.
         7 OldCommandsKept,
-        /// A node uses its next boot before that is on disk.
+        /// Bug: a node uses its next boot number before that number is stored on disk.
         7 BootNotDurable,
-        /// A node takes no new boot after the log has ended its own.
+        /// Bug: a node does not begin a new boot after the cluster has declared it down.
         7 BootNotRenewed,
-        /// NodeUp is not proposed again.
+        /// Bug: a lost `NodeUp` is not proposed again.
         7 NodeUpSentOnce,
-        /// A node keeps its connections after the log has ended their boot.
+        /// Bug: a node keeps its client connections after the cluster has declared it down.
         7 ConnectionsOutliveBoot,
-        /// A CONNECT does not wait for the node of its client's last connection.
+        /// Bug: a session takeover does not wait for the pending commands of the client's previous connection on another node.
         8 TakeoverDrainSkipped,
-        /// The node of the client's last connection answers before the connection's commands are applied.
+        /// Bug: in a session takeover, the previous node reports the old connection as drained before its commands are applied.
         8 LastCommandsNotAwaited,
-        /// The connection of a poisoned command stays open.
+        /// Bug: a connection stays open after one of its commands made `apply` panic.
         14 PoisonedClientKept,
-        /// A node keeps its connections after it installed a snapshot.
+        /// Bug: a node keeps its connections after it installed a snapshot.
         16 SnapshotKeepsConnections,
-        /// The log is purged behind a checkpoint that is not synced.
+        /// Bug: the log is purged up to a checkpoint that is not yet synced to disk.
         17 PurgeBeforeCheckpoint,
-        /// A checkpoint lacks the messages that are released while it is taken.
+        /// Bug: a checkpoint omits messages that are released while the checkpoint is being written.
         17 ReleasedMessagesNotKept,
-        /// A message leaves the memory before a checkpoint has written it.
+        /// Bug: a message is evicted from memory before a checkpoint has written it.
         17 EvictedBeforeWritten,
-        /// A refill that was lost is not read again.
+        /// Bug: if a proposed `Refill` (queue items read back from disk) is lost, the items are not read again.
         21 RefillSentOnce,
-        /// Items and messages of backlogs leave the memory when their checkpoint begins.
+        /// Bug: queue items and messages that move to disk are freed from memory when their checkpoint begins, before it has written them.
         21 BacklogFreedBeforeWritten,
-        /// The sweep takes messages for dead that are back in a head or a window.
+        /// Bug: the disk sweep treats a message as garbage although an in-memory queue or an in-flight delivery still refers to it.
         21 SweepIgnoresMemory,
-        /// The sweep takes a piece for dead when its first item has left the backlog.
+        /// Bug: the disk sweep treats a stored chunk of queue items as garbage as soon as the chunk's first item has been consumed.
         21 SweepTakesBegunPieces,
-        /// Receivers do not count as steps of an entry.
+        /// Bug: the number of a message's receivers does not count towards the work limit of a log entry.
         12 StepsUncounted,
-        /// A connection's next command passes the one that waits for its turn.
+        /// Bug: a connection's next command overtakes an earlier command that is held back because of its large fan-out.
         18 TurnOvertaken,
-        /// A node that is slow or cut off keeps its clients.
+        /// Bug: a node that is slow or cut off keeps its clients.
         31 SlowNodeStays,
-        /// A node that is short of disk stays, although the others can spare it.
+        /// Bug: a node that is short of disk space stays in service, although the other nodes could do without it.
         31 ShortNodeStays,
-        /// A leader never hands over.
+        /// Bug: an unhealthy leader never transfers its leadership.
         31 SickLeaderStays,
-        /// The date follows the clock of the leader.
+        /// Bug: the cluster's date follows the leader's clock alone, instead of a majority of the clocks.
         32 OwnClockTrusted,
-        /// Two clusters that were forked from the same one take each other for strangers.
+        /// Bug: two clusters that were forked from the same cluster treat each other as unrelated.
         34 SiblingsUnrelated,
-        /// A promoted cluster yields without its log.
+        /// Bug: a promoted cluster yields to another site without first committing that decision to its log.
         34 YieldNotCommitted,
-        /// A node sets its data aside before it has the new state.
+        /// Bug: a rejoining node moves its old data aside before it has received the new state.
         34 RetiredBeforeCopied,
-        /// A promotion compares only the logs of its own site.
+        /// Bug: a promotion compares only the logs within the promoted site, and so misses a newer log elsewhere.
         34 NewerLogPassedOver,
-        /// A switch back gives votes only to the named site.
+        /// Bug: switching back to a main cluster that spanned several sites restores the votes of only the named site.
         34 LayoutForgotten,
-        /// A node that rejoins saves only from its last cluster.
+        /// Bug: a rejoining node recovers messages only from the last cluster that it belonged to, and not from earlier clusters.
         34 EarlierLogsNotSaved,
     }
     link {
-        /// A runner writes records again that its target has.
+        /// Bug: a link writes records again that its target has already stored.
         19 PositionIgnored,
-        /// A message that fails is dead-lettered, although no later one has succeeded.
+        /// Bug: a failing message is dead-lettered although no later message has succeeded, so the target itself may be at fault.
         22 BlamedWithoutWitness,
-        /// The target's position passes a refused message before the log has it.
+        /// Bug: the position stored at a link's target moves past a rejected message before its dead letter is committed.
         22 PassedBeforeDeadLetter,
     }
 }
 
 impl Mutant {
-    /// The reference model (`tests/reference`) has to find the faults of these invariants. The simulation finds the others.
+    /// The numbers of the invariants whose mutants the reference model (`tests/broker/reference.rs`) must detect. The simulation detects
+    /// the other mutants.
     pub const OF_REFERENCE_MODEL: core::ops::RangeInclusive<u8> = 27..=30;
 }
 
-/// The removed guards. The default is none.
+/// The set of enabled mutants. It is empty by default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Mutants(#[cfg(feature = "mutants")] u128);
 
 #[cfg(feature = "mutants")]
 #[expect(clippy::as_conversions, reason = "the number of a variant")]
 impl Mutants {
-    /// Whether this guard is removed.
+    /// Whether `mutant` is enabled.
     #[must_use]
     pub fn has(self, mutant: Mutant) -> bool {
         self.0 >> mutant as u8 & 1 == 1
     }
 
-    /// Returns the set with `mutant` added, which removes one more guard.
+    /// Returns the set with `mutant` enabled.
     #[must_use]
     pub fn with(self, mutant: Mutant) -> Self {
         Self(self.0 | 1 << mutant as u8)
@@ -268,13 +275,13 @@ impl Mutants {
 
 #[cfg(not(feature = "mutants"))]
 impl Mutants {
-    /// Whether this guard is removed: never in this build.
+    /// Always false, because a build without the feature `mutants` has no planted bugs.
     #[must_use]
     pub fn has(self, _: Mutant) -> bool {
         false
     }
 
-    /// Returns the set unchanged: this build cannot remove a guard.
+    /// Returns the set unchanged, because a build without the feature `mutants` cannot enable a planted bug.
     #[must_use]
     pub fn with(self, _: Mutant) -> Self {
         self

@@ -2,11 +2,11 @@
 
 use quartet_packet::Utf8String;
 
-/// The client's identity, as the front end found it; empty for anonymous. A session belongs to its principal.
+/// The authenticated identity of a client, which is empty for an anonymous client. Each session belongs to one principal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Principal(pub Utf8String);
 
-/// Why the registry refuses a client.
+/// Why the registry of users, bans and tenants rejects a client or revokes its access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Withdrawal {
     /// The client id, the user or the address is banned.
@@ -19,16 +19,16 @@ pub enum Withdrawal {
     Removed,
     /// The secret that the client has used is no longer valid.
     SecretEnded,
-    /// The client's client id is another user's or a tenant's, or not one of its own.
+    /// The client id is reserved for another user or a tenant, or is not among the ids that the client's user may use.
     ClientId,
-    /// The client's tenant does not exist, or is not that of its user.
+    /// The client's tenant does not exist, or differs from the tenant of the client's user.
     WrongTenant,
     /// The client's tenant is disabled.
     TenantDisabled,
 }
 
 impl Withdrawal {
-    /// The reason in events.
+    /// The name of the reason in `$events/` messages.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

@@ -9,16 +9,16 @@ use crate::values::limit::Limit;
 use crate::values::message::Message;
 use crate::values::receiver::SessionSlot;
 
-/// The verdict of the front end's rules (a token's claims, quotas) on a PUBLISH. The ACL is checked here.
+/// The result of the checks (token claims, quotas) that the publisher's node runs before proposing a PUBLISH. `apply` checks the ACL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PublishVerdict {
     /// Route the message.
     Admit,
-    /// Answer with this code, unless the identifier is already held: a refusal must not break a handshake.
+    /// Reject the message with this code. Ignored if the packet identifier already has an open QoS 2 handshake, which must complete.
     Refuse(ReasonCode),
 }
 
-/// A message at QoS 1 or 2, or one at QoS 0 that takes the log.
+/// The command for a client's PUBLISH: any message at QoS 1 or 2, or a QoS 0 message that must go through the log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Publish {
     /// The publisher's connection.
@@ -29,11 +29,11 @@ pub struct Publish {
     pub packet_id: Option<PacketId>,
     /// The message, with the QoS of the handshake.
     pub message: Message,
-    /// The front end's verdict.
+    /// The result of the checks on the publisher's node.
     pub verdict: PublishVerdict,
-    /// The DUP flag. The log has it from cluster version 4 on.
+    /// The DUP flag. It is recorded in the log since cluster version 4.
     pub dup: bool,
-    /// The message's idempotency key, at QoS 1 or 2. Only a cluster with the setting `idempotency_keys` is sent one.
+    /// The message's idempotency key. It is set only at QoS 1 or 2, and only if the setting `idempotency_keys` is on.
     pub key: Option<Box<Utf8String>>,
 }
 
@@ -42,57 +42,57 @@ pub struct Publish {
 pub enum PublishOutcome {
     /// The message is published.
     Published,
-    /// The message was published before with this key.
+    /// The same message was already published with this idempotency key, and is not published again.
     Repeated,
-    /// Another message was published with this key.
+    /// A different message was already published with this idempotency key.
     KeyInUse,
-    /// A limit refuses the message. The key stays unused.
+    /// The message was rejected at a limit. Its idempotency key stays unused.
     Refused(Limit),
-    /// The ACL, a ban or the state of its user forbids it.
+    /// The message was denied by the ACL, by a ban, or because of the state of the publishing user.
     Denied,
-    /// There is no room for the key.
+    /// The table of idempotency keys is full.
     TooManyKeys,
 }
 
 impl PublishOutcome {
-    /// Whether the message is refused now, and may pass later.
+    /// Whether the message was rejected for a temporary reason, so that a retry may succeed.
     #[must_use]
     pub fn is_temporary(self) -> bool {
         matches!(self, Self::Refused(_) | Self::TooManyKeys)
     }
 }
 
-/// What became of a saved message.
+/// The result of republishing a *saved* message, which is a message recovered from a lost site.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum SavedOutcome {
-    /// It is published.
+    /// The message was published.
     Published,
-    /// It was published before.
+    /// The message had already been published, and is not published again.
     Repeated,
-    /// The ACL, a ban or the state of its user forbids it.
+    /// The message was denied by the ACL, by a ban, or because of the state of the publishing user.
     Denied,
-    /// It has expired, or a newer timer has taken its place.
+    /// The message has expired, or a newer delayed message with the same key has replaced it.
     Outdated,
-    /// It has to wait for this limit; with `None`, for room among the idempotency keys.
+    /// The message must be retried later because of this limit. `None` means that the table of idempotency keys is full.
     Waits(Option<Limit>),
 }
 
 /// The answer to a [`Relay`](crate::commands::relay::Relay).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Relayed {
-    /// The number of steps that were taken, counted from the first.
+    /// How many of the command's steps were applied, counted from the first step.
     pub steps: u32,
-    /// The limit that has refused the next one. Without one, the rest has only to be proposed again.
+    /// The limit that blocked the next step. If `None`, any remaining steps can simply be proposed again.
     pub limit: Option<Limit>,
 }
 
-/// Why a message with a key is not published.
+/// Why a message with an idempotency key is not published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum KeyRefusal {
-    /// It was published before.
+    /// The same message was already published with this key.
     Repeated,
-    /// The key was used for other content.
+    /// The key was already used for a message with different content.
     OtherContent,
-    /// All keys are younger than they are promised to become, and fill their room.
+    /// The key table is full, and no key can be evicted because all are within their guaranteed lifetime.
     NoRoom,
 }

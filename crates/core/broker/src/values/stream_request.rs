@@ -1,4 +1,4 @@
-//! How a filter asks for a stream: `$stream/NAME[@START][;notify][/FILTER]`.
+//! Parses the topic filter that subscribes to a stream: `$stream/NAME[@START][;notify][/FILTER]`.
 
 use alloc::format;
 use alloc::string::String;
@@ -7,55 +7,56 @@ use quartet_packet::TopicFilter;
 
 use crate::values::timestamp::Timestamp;
 
-/// The beginning of such filters.
+/// The prefix of a topic filter that subscribes to a stream.
 pub const STREAM_PREFIX: &str = "$stream/";
 
-/// Another spelling of `$stream/`. Libraries that match topics against the filter themselves take off `$share/` and the next level.
+/// An alternative to `$stream/` for client libraries that match incoming topics against the filter themselves. Such libraries strip
+/// `$share/` and the next level, so the rest of the filter matches.
 pub const SHARED_STREAM_PREFIX: &str = "$share/$stream:";
 
-/// The ways to write a start, for people.
+/// The accepted forms of a stream's start position, as text for users.
 pub const STARTS: &str =
     "earliest, latest, position:N, last:N, a span such as 1h, or a time such as 2027-03-31T18:00:00Z";
 
-/// Seconds of the units of a start that is some time ago.
+/// The units of a relative start such as `1h`, each with its length in seconds.
 const UNITS: [(&str, u64); 5] = [("s", 1), ("m", 60), ("min", 60), ("h", 3600), ("d", 86_400)];
 
-/// A smaller number is no time in microseconds, but one in another unit, or a position. This is March 1973.
+/// The smallest accepted start time in microseconds (March 1973). A smaller number is probably a position or a time in another unit.
 const EARLIEST_MICROSECONDS: u64 = 100_000_000_000_000;
 
-/// Where a reader begins.
+/// Where in a stream a reader starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Start {
-    /// With the next message.
+    /// Start with the next message that is published.
     #[default]
     Latest,
-    /// With the oldest one that is kept.
+    /// Start with the oldest message that the stream still has.
     Earliest,
-    /// At this position.
+    /// Start at this position in the stream.
     Position(u64),
-    /// At this time.
+    /// Start with the first message at or after this time.
     Time(Timestamp),
-    /// The reader starts this many seconds in the past.
+    /// Start this many seconds in the past.
     Ago(u64),
-    /// With the last so many of each topic.
+    /// Start with the last N messages of each topic.
     Last(u32),
 }
 
 /// A subscription to a stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StreamRequest<'a> {
-    /// The stream.
+    /// The name of the stream.
     pub name: &'a str,
-    /// `None` if the filter names no start.
+    /// Where to start reading. `None` if the filter has no `@START`.
     pub start: Option<Start>,
     /// Whether the reader wants a message when it has caught up.
     pub notifies: bool,
-    /// The topics that the reader wants.
+    /// The topic filter that selects messages within the stream.
     pub filter: &'a str,
 }
 
 impl Start {
-    /// Reads `earliest`, `latest`, `position:N`, `last:N`, a span such as `1h`, or microseconds since 1970.
+    /// Parses `earliest`, `latest`, `position:N`, `last:N`, a duration such as `1h`, or microseconds since 1970. `None` if invalid.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let number = |digits: &str| {
@@ -91,7 +92,7 @@ impl core::fmt::Display for Start {
 }
 
 impl<'a> StreamRequest<'a> {
-    /// Reads a filter that begins with [`STREAM_PREFIX`]; `None` if it is malformed. `start` reads the start.
+    /// Parses a filter that begins with [`STREAM_PREFIX`], and uses `start` to parse its `@START` part. `None` if the filter is malformed.
     pub fn parse_with(text: &'a str, start: impl FnOnce(&str) -> Option<Start>) -> Option<Self> {
         let rest = text.strip_prefix(STREAM_PREFIX)?;
         let (head, filter) = rest.split_once('/').unwrap_or((rest, "#"));
@@ -109,13 +110,13 @@ impl<'a> StreamRequest<'a> {
         })
     }
 
-    /// Parses a request, and reads its start with [`Start::parse`].
+    /// Parses a `$stream/` filter, and uses [`Start::parse`] for its `@START` part. `None` if the filter is malformed.
     #[must_use]
     pub fn parse(text: &'a str) -> Option<Self> {
         Self::parse_with(text, Start::parse)
     }
 
-    /// The inverse of [`parse`](Self::parse).
+    /// Formats the request as a `$stream/` filter. This is the inverse of [`parse`](Self::parse).
     #[must_use]
     pub fn text(&self) -> String {
         let start = self.start.map(|start| format!("@{start}")).unwrap_or_default();
@@ -127,7 +128,7 @@ impl<'a> StreamRequest<'a> {
         )
     }
 
-    /// The filter under which a session has it, whatever its start.
+    /// Returns the filter under which a session stores this subscription: the request without `@START` and `;notify`.
     pub(crate) fn in_session(&self) -> Option<TopicFilter> {
         Self { start: None, notifies: false, ..*self }.text().as_str().try_into().ok()
     }
@@ -138,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_start_is_read_and_written() {
+    fn stream_filter_round_trips_with_every_kind_of_start() {
         for (text, start) in [
             ("earliest", Start::Earliest),
             ("latest", Start::Latest),
@@ -158,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn a_doubtful_start_is_refused() {
+    fn ambiguous_starts_and_malformed_stream_filters_are_rejected() {
         for start in [
             "",
             "7",

@@ -1,14 +1,15 @@
 //! Tenants: customers whose clients each see a broker of their own (invariant 37).
 //!
-//! A connection puts the tenant's name before every topic, filter and client id (`namespace.rs`), and the state has only these longer names.
-//! So routing knows nothing of tenants, and the operator's clients see all of them. The state adds what a prefix cannot do:
+//! A connection prefixes every topic, filter and client id with the tenant's name (`tenant/namespace.rs`), and the state holds only the
+//! prefixed names. So routing is unaware of tenants, and clients without a tenant see the topics of all tenants. These files do what a
+//! prefix cannot:
 //!
 //! | file | job |
 //! | --- | --- |
-//! | `table.rs` | which tenants exist, and whose a name is |
-//! | `change.rs`, `removal.rs` | add, change and remove one |
-//! | `sums.rs`, `usage.rs` | what each one uses, for its quotas |
-//! | `id_mask.rs` | message ids that say nothing about the traffic of others |
+//! | `stores/registry/tenants.rs` | lists the tenants, and finds the tenant that owns a name |
+//! | `commands/registry/tenants.rs`, `commands/registry/tenant_removal.rs` | add, change and remove a tenant |
+//! | `values/tenant/sums.rs`, `inspect/tenant_usage.rs` | track what each tenant uses, for its quotas |
+//! | `values/tenant/id_mask.rs` | masks message ids, which would reveal the traffic of other tenants |
 
 pub(crate) mod id_mask;
 pub(crate) mod namespace;
@@ -22,39 +23,39 @@ use crate::values::digest::DigestHasher;
 use crate::values::tenant::namespace::Namespace;
 use crate::values::timestamp::Timestamp;
 
-/// The number of a tenant. It is never used again, so a new tenant with an old name inherits nothing.
+/// The id of a tenant. Ids are never reused, so a new tenant inherits nothing from a removed tenant with the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TenantId(pub NonZeroU32);
 
-/// One tenant.
+/// A customer with a separate namespace of topics and client ids, and with its own quotas.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Tenant {
-    /// The tenant's number.
+    /// The tenant's id.
     pub id: TenantId,
-    /// The first level of its topics and client ids.
+    /// The tenant's name, which is also the prefix of its stored topics and client ids.
     pub name: Box<str>,
-    /// Whether its clients may connect.
+    /// Whether the tenant's clients may connect.
     pub state: TenantState,
-    /// A quota that is missing sets no limit.
+    /// The tenant's limits. A quota without an entry is unlimited.
     pub quotas: BTreeMap<Quota, u64>,
-    /// Text of the operator.
+    /// A free-form note from the operator.
     pub note: Box<str>,
-    /// The date on which it was added.
+    /// The date on which the tenant was added.
     pub added: Timestamp,
 }
 
 /// Whether a tenant's clients may connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TenantState {
-    /// They may.
+    /// The tenant's clients may connect.
     Enabled,
-    /// They are refused, and their data stays.
+    /// The tenant's clients are rejected, but its data is kept.
     Disabled,
-    /// They are refused, and their data is being deleted.
+    /// The tenant's clients are rejected, and its data is being deleted.
     Removing,
 }
 
-/// Something of which a tenant may have only so much.
+/// A resource that can be limited per tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Quota {
     /// Connected clients.
@@ -67,25 +68,25 @@ pub enum Quota {
     RetainedMessages,
     /// Bytes of retained messages.
     RetainedBytes,
-    /// Messages that its clients publish through one node in a second. The nodes enforce this one.
+    /// Messages per second that the tenant's clients publish through one node. Each node enforces this quota locally.
     PublishesPerSecond,
 }
 
 impl TenantId {
-    /// Adds nothing without a tenant, so that older releases get the same digest.
+    /// Adds a tenant id to the state digest. `None` adds nothing, so that older releases compute the same digest.
     pub(crate) fn mix(id: Option<Self>, mixer: DigestHasher) -> DigestHasher {
         id.map_or(mixer, |id| mixer.flag(true).word(id.0.get().into()))
     }
 }
 
 impl Tenant {
-    /// The translation of its names.
+    /// Returns the namespace that adds and strips this tenant's prefix.
     #[must_use]
     pub fn namespace(&self) -> Namespace<'_> {
         Namespace(&self.name)
     }
 
-    /// The limit, if it has one.
+    /// The tenant's limit for `quota`. `None` means unlimited.
     #[must_use]
     pub fn quota(&self, quota: Quota) -> Option<u64> {
         self.quotas.get(&quota).copied()
@@ -95,8 +96,8 @@ impl Tenant {
         let texts = [&*self.name, self.state.name(), &self.note].map(str::as_bytes);
         let mixer = texts.into_iter().fold(TenantId::mix(Some(self.id), mixer), DigestHasher::bytes);
         let quotas = self.quotas.iter();
-        quotas.fold(mixer.word(self.added.0), |mixer, (quota, most)| {
-            mixer.bytes(quota.name().as_bytes()).word(*most)
+        quotas.fold(mixer.word(self.added.0), |mixer, (quota, max)| {
+            mixer.bytes(quota.name().as_bytes()).word(*max)
         })
     }
 }

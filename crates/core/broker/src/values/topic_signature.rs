@@ -1,33 +1,34 @@
-//! A topic in 12 bytes. A reader of one device looks through the items of a stream, and reads only the messages that may match.
+//! A 12-byte hash of a topic that can be tested against a topic filter. Each item of a stream has such a signature, so a reader with a
+//! narrow filter loads only the messages that may match.
 
 use quartet_packet::{Topic, TopicFilter};
 
 use crate::values::digest::{DigestHasher, DigestKind};
 
-/// Levels that have bits of their own. Deeper ones count only for `whole`.
+/// The number of topic levels that are hashed individually. Deeper levels affect only the hash of the whole topic.
 const LEVELS: u32 = 8;
 
-/// The low bits have the number of levels less one. The levels share the others.
+/// The number of low bits in a signature that store the level count minus one. The other bits are divided among the levels' hashes.
 const COUNT_BITS: u32 = 3;
 
-/// Hashes of a topic. Two topics have the same with a chance of less than 2^-32.
+/// Short hashes of a topic and of its levels. Two different topics have the same signature with a probability below 2^-32.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TopicSignature {
-    /// In halves, so that a [`Mark`](crate::values::mark::Mark) stays at 16 bytes.
+    /// The level count and the levels' hashes. The `u64` is split in two to lower its alignment, which keeps a `Mark` at 16 bytes.
     levels: [u32; 2],
     /// The hash of the whole topic.
     pub whole: u32,
 }
 
-/// Tells from a signature that a filter does not match.
+/// A topic filter that is compiled for testing topic signatures. The test can give false positives, but no false negatives.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SignatureFilter {
-    /// For each number of levels: the bits that count and their value, unless no such topic matches.
+    /// For each level count from 1 to 8, the mask and the expected value of a signature's bits. `None` if no topic of that depth matches.
     by_count: [Option<(u64, u64)>; 8],
 }
 
 impl TopicSignature {
-    /// The signature with these values.
+    /// Builds a signature from its two stored parts.
     #[must_use]
     pub fn new(levels: u64, whole: u32) -> Self {
         Self { levels: [low(levels >> 32), low(levels)], whole }
@@ -43,7 +44,7 @@ impl TopicSignature {
         Self::new(bits, low(hash(seed, topic.as_bytes())))
     }
 
-    /// The number of levels, and some bits of the hash of each.
+    /// The level count and a few hash bits for each level, packed into one word.
     #[must_use]
     pub fn levels(self) -> u64 {
         u64::from(self.levels[0]) << 32 | u64::from(self.levels[1])
@@ -51,7 +52,7 @@ impl TopicSignature {
 }
 
 impl SignatureFilter {
-    /// For this filter, under the state's seed.
+    /// Compiles `filter`. `seed` must be the hash seed with which the signatures were computed.
     #[must_use]
     pub fn new(seed: u64, filter: &TopicFilter) -> Self {
         let is_open = filter.levels().last() == Some("#");
@@ -67,7 +68,7 @@ impl SignatureFilter {
         Self { by_count: [1, 2, 3, 4, 5, 6, 7, 8].map(of_count) }
     }
 
-    /// False if the filter does not match a topic with this signature.
+    /// Returns false if the filter certainly does not match the topic. After true, the caller must still check the topic itself.
     #[must_use]
     #[inline]
     pub fn may_match(&self, signature: TopicSignature) -> bool {
@@ -76,7 +77,7 @@ impl SignatureFilter {
     }
 }
 
-/// The bits of one level in a topic with `count` levels.
+/// The mask of the signature bits that belong to the level at `depth`, in a topic with `count` levels.
 fn mask(count: u32, depth: u32) -> u64 {
     let width = (u64::BITS - COUNT_BITS) / count;
     ((1 << width) - 1) << (COUNT_BITS + depth * width)
@@ -100,7 +101,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_passes_every_topic_that_matches(topic in "[ab](/[ab]?){0,10}", wild in proptest::collection::vec(any::<bool>(), 11), cut in 0_usize..14) {
+        fn signature_filter_accepts_every_matching_topic(topic in "[ab](/[ab]?){0,10}", wild in proptest::collection::vec(any::<bool>(), 11), cut in 0_usize..14) {
             let levels = topic.split('/').zip(wild).map(|(level, is_wild)| if is_wild { "+" } else { level });
             let open = (cut <= topic.split('/').count()).then_some("#");
             let filter = levels.take(cut).chain(open).collect::<alloc::vec::Vec<_>>().join("/");
@@ -111,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn it_passes_few_others() {
+    fn signature_filter_has_few_false_positives() {
         let filter = SignatureFilter::new(7, &"plant/press-7/#".try_into().expect("valid"));
         let signature = |number| {
             TopicSignature::of(

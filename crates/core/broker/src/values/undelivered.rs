@@ -1,10 +1,10 @@
-//! The one list of reasons for which a message that was accepted does not reach a receiver.
+//! All reasons why an accepted message may not reach a receiver, and counters for them.
 
 use quartet_packet::ReasonCode;
 
 use crate::values::digest::DigestHasher;
 
-/// Defines the reasons. Their order is that of the stored counts: add new ones at the end.
+/// Defines `Undelivered`. Stored counts depend on the order of the reasons, so add new reasons at the end.
 macro_rules! reasons {
     ($($reason:ident $name:literal, $why:literal, $remedy:literal;)*) => {
         /// Why a receiver did not get a message.
@@ -23,13 +23,13 @@ macro_rules! reasons {
                 match self { $(Self::$reason => $name,)* }
             }
 
-            /// What has happened.
+            /// Explains to operators why the messages were not delivered.
             #[must_use]
             pub fn why(self) -> &'static str {
                 match self { $(Self::$reason => $why,)* }
             }
 
-            /// What to do if that is not wanted.
+            /// Advises operators how to avoid losing messages for this reason.
             #[must_use]
             pub fn remedy(self) -> &'static str {
                 match self { $(Self::$reason => $remedy,)* }
@@ -62,7 +62,8 @@ reasons! {
     Damaged "damaged", "the last disk of the cluster could not read them when it was recovered", "restore a backup instead";
 }
 
-/// The codes with which a front end gives its reason in a [`Discard`](crate::values::ack::AckKind::Discard). Every other error is `Refused`.
+/// The reason codes with which a node reports in an `AckKind::Discard` why it did not deliver a message. Any other error code means
+/// `Refused`.
 const CODES: [(Undelivered, ReasonCode); 5] = [
     (Undelivered::Damaged, ReasonCode::ServerMoved),
     (Undelivered::TooLarge, ReasonCode::PacketTooLarge),
@@ -72,12 +73,13 @@ const CODES: [(Undelivered, ReasonCode); 5] = [
 ];
 
 impl Undelivered {
-    /// The code for a QoS 2 message that is too large now, and may have been sent before. No other member gets it [MQTT-4.8.2-5].
+    /// The code for a QoS 2 message that exceeds the client's current packet size limit, but may have been sent on an earlier connection.
+    /// Such a message must not go to another member of a shared subscription [MQTT-4.8.2-5].
     pub const TOO_LARGE_AFTER_A_SEND: ReasonCode = ReasonCode::QuotaExceeded;
 
     /// The reason's number in stored counts.
     #[must_use]
-    #[expect(clippy::as_conversions, reason = "the place in the list")]
+    #[expect(clippy::as_conversions, reason = "the index in the list")]
     pub fn number(self) -> u8 {
         self as u8
     }
@@ -95,7 +97,7 @@ impl Undelivered {
         CODES.iter().find(|(_, known)| *known == code).map_or(Self::Refused, |(reason, _)| *reason)
     }
 
-    /// Whether a client or an operator has asked for it, so that it is no fault.
+    /// Whether the drop is the expected result of a client's or an operator's choice. Such drops are logged as INFO instead of WARN.
     #[must_use]
     pub fn is_asked_for(self) -> bool {
         matches!(
@@ -105,12 +107,12 @@ impl Undelivered {
     }
 }
 
-/// A number of messages for each reason.
+/// The number of undelivered messages for each reason.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct UndeliveredCounts(pub [u64; Undelivered::ALL.len()]);
 
 impl UndeliveredCounts {
-    /// The number for one reason.
+    /// The number of messages that were not delivered for `reason`.
     #[must_use]
     pub fn of(&self, reason: Undelivered) -> u64 {
         self.0[usize::from(reason.number())]
@@ -120,19 +122,19 @@ impl UndeliveredCounts {
         self.0[usize::from(reason.number())] += count;
     }
 
-    /// The number for all reasons.
+    /// The total number of undelivered messages.
     #[must_use]
     pub fn total(&self) -> u64 {
         self.0.iter().sum()
     }
 
-    /// The reasons that have a message, with their numbers.
+    /// Iterates over the reasons with a non-zero count, each with its count.
     pub fn counted(&self) -> impl Iterator<Item = (Undelivered, u64)> {
         Undelivered::ALL.into_iter().zip(self.0).filter(|(_, count)| *count > 0)
     }
 }
 
-/// Adds only the reasons that have a message, so that a new reason changes no digest.
+/// Adds the counts to the state digest. Zero counts are skipped, so that defining a new reason does not change the digest.
 pub(crate) fn mix_counts(counts: Option<&UndeliveredCounts>, mixer: DigestHasher) -> DigestHasher {
     let counted = counts.into_iter().flat_map(UndeliveredCounts::counted);
     counted.fold(mixer, |mixer, (reason, count)| mixer.word(reason.number().into()).word(count))
@@ -143,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_manual_lists_every_reason() {
+    fn manual_lists_every_reason_for_undelivered_messages() {
         for reason in Undelivered::ALL {
             let level = if reason.is_asked_for() { "INFO" } else { "WARN" };
             let row =

@@ -4,7 +4,7 @@ use alloc::collections::BTreeSet;
 
 use crate::values::timestamp::Timestamp;
 
-/// Replaces a key of an index.
+/// Removes the key `before` from `index` and inserts the key `after`. `None` skips the respective step.
 pub(crate) fn replace<K: Ord>(index: &mut BTreeSet<K>, [before, after]: [Option<K>; 2]) {
     if before != after {
         before.inspect(|key| _ = index.remove(key));
@@ -12,12 +12,13 @@ pub(crate) fn replace<K: Ord>(index: &mut BTreeSet<K>, [before, after]: [Option<
     }
 }
 
-/// The first time in an index.
+/// The earliest time in an index of deadlines.
 pub(crate) fn first<P: Ord>(index: &BTreeSet<(Timestamp, P)>) -> Option<Timestamp> {
     index.first().map(|(at, _)| *at)
 }
 
-/// Moves an entry in an index of times; false if it was not where expected.
+/// Moves the deadline of `key` from `before` to `after`, where `None` means no deadline. Returns false if the index was inconsistent: the
+/// old entry was missing, or the new entry already existed.
 #[must_use]
 pub(crate) fn reschedule<K: Ord + Copy>(
     index: &mut BTreeSet<(Timestamp, K)>,
@@ -28,7 +29,7 @@ pub(crate) fn reschedule<K: Ord + Copy>(
     if before == after {
         return true;
     }
-    let left = before.is_none_or(|at| index.remove(&(at, key)));
-    let came = after.is_none_or(|at| index.insert((at, key)));
-    left && came
+    let removed = before.is_none_or(|at| index.remove(&(at, key)));
+    let inserted = after.is_none_or(|at| index.insert((at, key)));
+    removed && inserted
 }

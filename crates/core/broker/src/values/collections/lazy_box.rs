@@ -1,4 +1,4 @@
-//! [`LazyBox`]: a part of a session that takes memory only while it is used.
+//! [`LazyBox`]: a box that is allocated only while it is in use, for fields that are empty in most sessions.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -35,7 +35,7 @@ impl<T: Empty> LazyBox<T> {
         self.0.take_if(|value| **value == *T::EMPTY);
     }
 
-    /// The value, for a change that would do nothing to an empty one.
+    /// Returns the value for modification without allocating. `None` if the box is not allocated, and so is empty.
     pub(crate) fn if_used(&mut self) -> Option<&mut T> {
         self.0.as_deref_mut()
     }
@@ -78,7 +78,7 @@ fn allocate<T: Empty>() -> Box<T> {
     Box::new(T::EMPTY.clone())
 }
 
-/// Whether a box is allocated depends on a node's history, so it must not show.
+/// Compares only the values. Whether a box is allocated can differ between nodes with the same state, so it must not affect equality.
 impl<T: Empty> PartialEq for LazyBox<T> {
     fn eq(&self, other: &Self) -> bool {
         **self == **other
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_empty_value_is_freed_and_that_does_not_show() {
+    fn shrink_frees_only_an_empty_box_and_equality_ignores_allocation() {
         let mut list = LazyBox::<Vec<u8>>::default();
         assert!(list.is_empty() && list.if_used().is_none());
         list.push(7);

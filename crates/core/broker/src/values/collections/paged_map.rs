@@ -1,12 +1,12 @@
-//! [`PagedMap`]: an ordered map for numbers that mostly follow each other, such as packet identifiers and message handles.
+//! [`PagedMap`]: an ordered map for mostly consecutive numbers, such as packet identifiers and message handles.
 //!
 //! ```text
 //!   key / 64 ──B-tree──► page: one bit for each key that is present, and their values in order
 //! ```
 //!
-//! Every message is added to several maps and removed again soon. A plain B-tree splits and merges its nodes all the time for that. Here
-//! the tree changes once for 64 keys. Scattered keys cost a small page each, and no choice of keys makes an operation slow.
-//! The last page is outside the tree, so most small maps have no tree at all.
+//! Every message is added to several maps and soon removed again, which makes a plain B-tree split and merge nodes constantly. Here the
+//! tree changes only once per 64 keys. Scattered keys cost a small page each, and no choice of keys makes an operation slow. The last page
+//! is kept outside the tree, so most small maps need no tree at all.
 
 use alloc::collections::btree_map::Entry;
 use alloc::collections::{BTreeMap, VecDeque};
@@ -17,7 +17,7 @@ use quartet_packet::PacketId;
 
 use crate::values::collections::prefetch::prefetch;
 
-/// One for each bit of a word.
+/// The number of keys per page: one for each bit of the bitmap `MapPage::present`.
 const PAGE_KEYS: u64 = 64;
 
 /// A key of a [`PagedMap`].
@@ -38,12 +38,12 @@ impl NumberKey for PacketId {
     }
 }
 
-/// An ordered map for keys that mostly follow each other. Its methods are those of a `BTreeMap`.
+/// An ordered map for mostly consecutive keys. Its methods work like those of a `BTreeMap`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PagedMap<K, V> {
     /// The page with the highest keys, and its number. In an empty map it is the empty page 0.
     last: (u64, MapPage<K, V>),
-    /// The pages before the last one. None is empty.
+    /// All pages except `last`, by page number. Empty pages are removed.
     earlier: BTreeMap<u64, MapPage<K, V>>,
     len: usize,
 }
@@ -54,7 +54,7 @@ struct MapPage<K, V> {
     items: VecDeque<(K, V)>,
 }
 
-/// The page of a key, and its bit there.
+/// Returns the page number of `key`, and the mask of its bit in that page's bitmap.
 fn locate(key: impl NumberKey) -> (u64, u64) {
     (key.key() / PAGE_KEYS, 1 << (key.key() % PAGE_KEYS))
 }
@@ -62,7 +62,7 @@ fn locate(key: impl NumberKey) -> (u64, u64) {
 impl<K, V> MapPage<K, V> {
     const EMPTY: Self = Self { present: 0, items: VecDeque::new() };
 
-    /// The number of keys below this one.
+    /// Counts the page's keys below the key with the mask `bit`. The result is that key's index in `items`.
     fn rank(&self, bit: u64) -> usize {
         usize::try_from((self.present & (bit - 1)).count_ones()).unwrap_or(usize::MAX)
     }
@@ -78,7 +78,7 @@ impl<K, V> MapPage<K, V> {
         }?;
         self.present &= !bit;
         if self.items.len() * 8 < self.items.capacity() {
-            // A few keys that stay must not keep the memory of a full page.
+            // A few long-lived keys must not hold on to the memory of a full page.
             self.items.shrink_to_fit();
         }
         Some(value)
@@ -192,7 +192,7 @@ impl<K: NumberKey, V> PagedMap<K, V> {
         self.iter_from(0)
     }
 
-    /// The items whose keys have this number or a higher one, in order.
+    /// Iterates in order over the items whose key is `number` or higher.
     pub fn iter_from(&self, number: u64) -> impl Iterator<Item = (&K, &V)> {
         let (first, bit) = locate(number);
         let last = (self.last.0 >= first).then_some((&self.last.0, &self.last.1));
@@ -217,12 +217,12 @@ impl<K: NumberKey, V> PagedMap<K, V> {
         *self = items.filter(|(key, value)| keep(key, value)).collect();
     }
 
-    /// Requests the memory of the first item.
+    /// Prefetches the first item into the CPU cache.
     pub(crate) fn prefetch_first(&self) {
         self.first_page().items.front().inspect(|first| prefetch(*first));
     }
 
-    /// Requests the memory into which the next key will probably go.
+    /// Prefetches the memory that the next insert will probably write into the CPU cache.
     pub(crate) fn prefetch_next(&self) {
         self.last.1.items.back().inspect(|last| prefetch(core::ptr::from_ref(*last).wrapping_add(1)));
     }
@@ -246,10 +246,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_behaves_like_a_b_tree(steps in prop::collection::vec((0..40_u8, 0..200_u64), 0..600)) {
+        fn paged_map_matches_btree_map_for_random_operations(steps in prop::collection::vec((0..40_u8, 0..200_u64), 0..600)) {
             let (mut paged, mut tree) = (PagedMap::default(), BTreeMap::new());
             for (value, (step, key)) in steps.into_iter().enumerate() {
-                // Some keys are at the end of the range.
+                // Wrap around, so that keys near `u64::MAX` are tested too.
                 let key = key.wrapping_sub(10);
                 match step {
                     0 => {

@@ -1,5 +1,5 @@
-//! [`SmallMap`]: an ordered map that mostly has one entry, as the filters of a device and the subscribers of its filter do.
-//! A `BTreeMap` takes room for eleven entries at once, and keeps it when it is empty again.
+//! [`SmallMap`]: an ordered map that usually has one entry, such as the subscriptions of a device. A `BTreeMap` would waste memory here: it
+//! allocates space for eleven entries at once, and keeps that space when it is emptied.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -13,7 +13,7 @@ pub(crate) enum SmallMap<K, V> {
     #[default]
     Empty,
     One(K, V),
-    /// Two or more. Copies share them until one is changed.
+    /// Two or more entries. Clones share the map until one of them changes it (copy-on-write).
     Many(Arc<BTreeMap<K, V>>),
 }
 
@@ -32,7 +32,7 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
     {
         match self {
             Self::Empty => None,
-            Self::One(own, value) => (own.borrow() == key).then_some(value),
+            Self::One(stored_key, value) => (stored_key.borrow() == key).then_some(value),
             Self::Many(all) => all.get(key),
         }
     }
@@ -40,9 +40,9 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self {
             Self::Many(all) => return Arc::make_mut(all).insert(key, value),
-            Self::One(own, old) if *own == key => return Some(mem::replace(old, value)),
-            Self::One(own, old) => {
-                *self = Self::Many(Arc::new([(own.clone(), old.clone()), (key, value)].into()))
+            Self::One(stored_key, old) if *stored_key == key => return Some(mem::replace(old, value)),
+            Self::One(stored_key, old) => {
+                *self = Self::Many(Arc::new([(stored_key.clone(), old.clone()), (key, value)].into()))
             }
             Self::Empty => *self = Self::One(key, value),
         }
@@ -56,7 +56,7 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
         self.get(key)?;
         match mem::replace(self, Self::Empty) {
             Self::Empty => None,
-            Self::One(own, value) => Some((own, value)),
+            Self::One(stored_key, value) => Some((stored_key, value)),
             Self::Many(mut shared) => {
                 let all = Arc::make_mut(&mut shared);
                 let removed = all.remove_entry(key);
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_a_btree_map_in_all_short_histories() {
+    fn small_map_matches_btree_map_for_all_short_operation_sequences() {
         for history in 0..6_u32.pow(6) {
             let (mut small, mut plain) = (SmallMap::Empty, BTreeMap::new());
             for step in 0..6 {

@@ -9,8 +9,8 @@ use crate::values::effect::{Effect, ServerPacket};
 
 /// The effects of commands, in order.
 ///
-/// A node collects only those that it performs: a message to ten thousand subscribers of another node costs it nothing. The state never
-/// depends on this selection, since `apply` cannot read it.
+/// A node collects only the effects that it must perform, so it builds no packets for the subscribers of other nodes. The replicated state
+/// never depends on this filter, because `apply` cannot read it.
 #[derive(Clone, Debug)]
 pub struct Effects {
     wanted: Wanted,
@@ -26,16 +26,16 @@ enum Wanted {
 }
 
 impl Effects {
-    /// Collects all effects, to follow a whole cluster.
+    /// Creates an empty list that collects the effects for the connections of all nodes.
     #[must_use]
     pub const fn all() -> Self {
         Self { wanted: Wanted::Everybody, list: Vec::new() }
     }
 
-    /// Collects the effects of a node whose connections belong to the boot `own`; `None`: it has no connections.
+    /// Creates an empty list that collects the effects for the node and boot `local`. With `None`, it skips all effects on connections.
     #[must_use]
-    pub const fn of(own: Option<Origin>) -> Self {
-        let wanted = match own {
+    pub const fn of(local: Option<Origin>) -> Self {
+        let wanted = match local {
             Some(boot) => Wanted::Boot(boot),
             None => Wanted::Nobody,
         };
@@ -62,14 +62,14 @@ impl Effects {
         }
     }
 
-    /// Adds a packet, which is created only if it is needed.
+    /// Adds an `Effect::Send`. The closure `packet` is called only if this list collects effects for the connection `to`.
     pub(crate) fn send(&mut self, to: ConnectionId, packet: impl FnOnce() -> ServerPacket) {
         if self.wants(to) {
             self.list.push(Effect::Send { to, packet: packet() });
         }
     }
 
-    /// Removes all effects and returns them. Their memory is used again.
+    /// Removes and returns all effects, and keeps the allocation for reuse.
     pub fn drain(&mut self) -> impl Iterator<Item = Effect> {
         self.list.drain(..)
     }
@@ -82,7 +82,7 @@ impl Effects {
     fn wants(&self, connection: ConnectionId) -> bool {
         match self.wanted {
             Wanted::Everybody => true,
-            Wanted::Boot(own) => own == connection.origin(),
+            Wanted::Boot(local) => local == connection.origin(),
             Wanted::Nobody => false,
         }
     }

@@ -1,8 +1,9 @@
-//! [`MessageId`]: the name of a message for its receivers, by which a program that has restarted knows what it has done already.
+//! [`MessageId`]: a stable id by which a receiver can recognise a message that it has already processed, for example after a restart.
 //!
-//! A handle cannot be that name. A message gets another one when it moves to disk, and handles repeat after a restore.
+//! A `MessageHandle` cannot serve as this id: the handle changes when the message moves to disk, and handles repeat after a restore.
 //!
-//! The id of a published message follows from its command alone. So `quartet site rejoin` finds it in an old log, without the state.
+//! The id of a published message is derived from its command alone. So `quartet site rejoin` can compute it from an old log, without the
+//! state.
 
 use core::fmt;
 use core::num::NonZeroU64;
@@ -12,33 +13,35 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::message::key::PublishKey;
 use crate::values::message::{Message, MessageHandle};
 
-/// The user property by which a client asks for ids, and that carries them.
+/// The name of the user property with which a client requests message ids, and in which it receives them.
 pub const MESSAGE_ID: &str = "message-id";
 
-/// One history of one cluster. A restore, a recovery and a promotion each begin a new one.
+/// Identifies one unbroken period of a cluster's history. Each restore, recovery and promotion begins a new era, so that message ids stay
+/// unique when counters are rolled back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Era(pub NonZeroU64);
 
-/// It never names two messages.
+/// The unique id of a message, which receivers see as `ERA-NUMBER`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct MessageId {
-    /// The era in which the message was published, or a hash of that and its source.
+    /// The era in which the message was published, or a hash of that era and the message's source.
     pub era: Era,
-    /// The number of its command or request. A message that the cluster has made has that of its first handle.
+    /// The number of the command or HTTP request that published the message. A message that the cluster itself created uses the number of
+    /// its first handle.
     pub number: u64,
 }
 
 impl Era {
-    /// The bytes of an era that count. Each stored message has them, and two eras of one consumer are equal once in 2^48.
+    /// The stored size of an era. It is short because every stored message has an era. Two eras collide with a probability of 2^-48.
     pub const BYTES: usize = 6;
 
-    /// The id of the message in a numbered command.
+    /// Returns the id of the message that `origin` published in its command `number`.
     #[must_use]
     pub fn of_command(self, origin: Origin, number: CommandNumber) -> MessageId {
         MessageId { era: Self::of_hash(self.with(origin)), number: number.0 }
     }
 
-    /// The id of the message in a request over HTTP. The key keeps apart what one requester sends.
+    /// Returns the id of a message published over HTTP. `key` distinguishes the messages of one requester.
     #[must_use]
     pub fn of_request(self, requester: ConnectionId, key: PublishKey) -> MessageId {
         MessageId {
@@ -57,7 +60,7 @@ impl Era {
 }
 
 impl MessageId {
-    /// Reads an id as it is shown.
+    /// Parses the `ERA-NUMBER` form that `Display` writes. Returns `None` if `text` is malformed.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let (era, number) = text.split_once('-').filter(|(era, _)| era.len() == 2 * Era::BYTES)?;
@@ -81,8 +84,8 @@ impl fmt::Display for MessageId {
 }
 
 impl Message {
-    /// The id of the message under this handle. One that was stored before cluster version 6 has none of its own. It gets one that is unique
-    /// too, but that changes with its handle and with the era.
+    /// Returns the message's id. A message that was stored before cluster version 6 has no id, so it gets a substitute built from `handle`
+    /// and `era`. The substitute is unique, but changes whenever the handle or the era does.
     #[must_use]
     pub fn id_at(&self, handle: MessageHandle, era: Era) -> MessageId {
         self.id.unwrap_or(MessageId { era, number: handle.number() })

@@ -1,14 +1,14 @@
-//! [`StoredMessage`]: a message that the state keeps to publish later, such as a will. The store has its bytes; matching, limits and expiry
-//! need these fields.
+//! [`StoredMessage`]: the metadata of a message that is kept for publishing later, such as a will. It has the fields that matching, limits
+//! and expiry need. The content is in the message store.
 
 use quartet_packet::{QoS, Topic};
 
 use crate::values::message::{Message, MessageHandle};
 
-/// A message kept by the state, which holds one reference to it.
+/// The metadata of a message that is kept for publishing later. It holds one counted reference to the message in the store.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StoredMessage {
-    /// The message in the store.
+    /// The handle of the message in the message store.
     pub handle: MessageHandle,
     /// The message's topic.
     pub topic: Topic,
@@ -18,19 +18,19 @@ pub struct StoredMessage {
     pub retain: bool,
     /// Message Expiry Interval in seconds, counted from when it is published.
     pub message_expiry: Option<u32>,
-    /// Topic, properties and payload, in bytes.
+    /// The size of topic, properties and payload, in bytes.
     pub size: u32,
-    /// Whether the message has a payload. With RETAIN, one without a payload deletes the retained message ([MQTT-3.3.1-6]).
+    /// Whether the payload is non-empty. An empty payload with RETAIN deletes the retained message ([MQTT-3.3.1-6]).
     pub has_payload: bool,
 }
 
 impl StoredMessage {
-    /// The description of a message that is stored under this handle.
+    /// Extracts the metadata of `message`, which is stored under `handle`.
     #[must_use]
     pub fn new(handle: MessageHandle, message: &Message) -> Self {
         Self {
             handle,
-            // The topic outlives the entry: a slice would keep all of the entry in memory.
+            // Copy the topic, because a slice would keep the whole log entry in memory.
             topic: message.topic.detach(),
             qos: message.qos,
             retain: message.retain,

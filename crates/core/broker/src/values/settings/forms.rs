@@ -1,8 +1,10 @@
-//! Settings as numbers: for the log, the stored state and the digest.
+//! How each cluster version encodes the settings as numbers, for the log, the stored state and the digest.
+//!
+//! A setting's *old value* describes the behaviour from before the setting existed. `Settings::default` returns the old values.
 //!
 //! | cluster version | form |
 //! | --- | --- |
-//! | 1, 2 | twenty values in a row |
+//! | 1, 2 | a fixed sequence of twenty values |
 //! | 3 | the same, and five words for six policies, unless all have their old values |
 //! | 4 and later | number and value of each setting that does not have its old value |
 
@@ -12,26 +14,26 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::settings::table::Setting;
 use crate::values::settings::{SETTINGS, Settings, WhenQueueFull};
 
-fn brought_by(cluster_version: u16) -> impl Iterator<Item = &'static Setting> {
+fn introduced_in(cluster_version: u16) -> impl Iterator<Item = &'static Setting> {
     SETTINGS.iter().filter(move |setting| setting.since == cluster_version)
 }
 
 impl Setting {
-    /// The twenty settings that cluster versions 1 to 3 store in a row.
+    /// The twenty original settings, which cluster versions 1 to 3 store as a fixed sequence of values.
     pub fn in_a_row() -> impl Iterator<Item = &'static Self> {
-        brought_by(FIRST_CLUSTER_VERSION)
+        introduced_in(FIRST_CLUSTER_VERSION)
     }
 }
 
 impl Settings {
-    /// The settings that do not have their old value, each with its value.
+    /// Iterates over the settings that differ from `Settings::default`, each with its value.
     pub fn changed(&self) -> impl Iterator<Item = (&'static Setting, u64)> {
         let old = Self::default();
         let values = SETTINGS.iter().map(|setting| (setting, (setting.get)(self)));
         values.filter(move |(setting, value)| *value != (setting.get)(&old))
     }
 
-    /// Returns the settings, with the old value for each that a cluster of this cluster version does not have.
+    /// Resets every setting that `cluster_version` does not support, and maps newer `when_queue_full` policies to their older equivalents.
     #[must_use]
     pub fn known_to(mut self, cluster_version: u16) -> Self {
         let old = Self::default();
@@ -47,8 +49,8 @@ impl Settings {
         self
     }
 
-    /// Returns the settings for a cluster that is formed at this cluster version. Before backlogs, limits that are lifted get their old
-    /// values.
+    /// Adapts the settings for forming a new cluster at `cluster_version`. In versions without on-disk queues, unlimited queue sizes and
+    /// unlimited connections per user fall back to their old, finite defaults.
     #[must_use]
     pub fn to_form(mut self, cluster_version: u16) -> Self {
         let old = Self::default();
@@ -64,13 +66,14 @@ impl Settings {
         self.known_to(cluster_version)
     }
 
-    /// Whether all policies have their old values. Cluster version 3 leaves them out then, since older releases cannot read them.
+    /// Whether the six policy settings equal `Settings::default`. If so, cluster version 3 omits them, because older releases cannot read
+    /// them.
     #[must_use]
     pub fn has_old_policies(&self) -> bool {
         self.packed_policies() == Self::default().packed_policies()
     }
 
-    /// The policies as cluster version 3 stores them.
+    /// Packs the six policy settings into the five words that cluster version 3 stores.
     #[must_use]
     pub fn packed_policies(&self) -> [u64; 5] {
         [
@@ -82,16 +85,16 @@ impl Settings {
         ]
     }
 
-    /// The inverse of [`packed_policies`](Self::packed_policies); `None` if a word has no meaning.
+    /// Sets the policy settings from the result of [`packed_policies`](Self::packed_policies). Returns `None` if a value is invalid.
     pub fn unpack_policies(&mut self, [first, second, third, fourth, flags]: [u64; 5]) -> Option<()> {
         let values = [first, second, third, fourth, flags & 1, flags >> 1];
-        brought_by(Capability::Policies.since())
+        introduced_in(Capability::Policies.since())
             .zip(values)
             .try_for_each(|(setting, value)| (setting.set)(self, value))
     }
 
-    /// The hash of the settings in the digest: the form of cluster version 3, then number and value of later settings. So older releases
-    /// get the same hash.
+    /// The hash of the settings in the state digest. It covers the layout of cluster version 3, followed by only those newer settings that
+    /// were changed, so that older releases compute the same hash.
     pub(crate) fn element(&self) -> u64 {
         let row = Setting::in_a_row().map(|setting| (setting.get)(self));
         let policies = (!self.has_old_policies()).then(|| self.packed_policies());
@@ -107,9 +110,9 @@ impl Settings {
 mod tests {
     use super::*;
 
-    /// This also holds the old values, which stored states do not contain.
+    /// The hashes also pin values of `Settings::default`, which must not change because stored states omit them.
     #[test]
-    fn hashes_are_those_of_0_3_0() {
+    fn settings_hashes_match_release_0_3_0() {
         assert_eq!(Settings::default().element(), 0x6b54_0efc_0ba7_2c97);
         let formed = Settings::of_new_clusters().to_form(Capability::Policies.since());
         assert_eq!(formed.element(), 0x91f4_51ba_69e3_443a);
@@ -117,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn each_setting_is_in_the_digest_and_waits_for_its_cluster_version() {
+    fn each_setting_affects_the_digest_and_is_reset_in_older_cluster_versions() {
         let old = Settings::default();
         for setting in SETTINGS {
             let (mut one, value) = (old.clone(), u64::from((setting.get)(&old) == 0));

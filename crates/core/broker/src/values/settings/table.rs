@@ -1,4 +1,4 @@
-//! What follows from the table of settings: the struct, its defaults, and each value as a number.
+//! The macros that expand the table in `settings.rs` into the `Settings` struct, its defaults, and numeric accessors for each field.
 
 use crate::values::settings::Settings;
 
@@ -7,11 +7,11 @@ use crate::values::settings::Settings;
 pub struct Setting {
     /// The setting's number in the log and on disk.
     pub number: u16,
-    /// The setting's field, and its key in the configuration.
+    /// The name of the field in `Settings`, which is also the configuration key.
     pub key: &'static str,
-    /// What the setting is for.
+    /// The description that users read.
     pub text: &'static str,
-    /// What users may write.
+    /// The unit and range of the accepted values.
     pub kind: SettingKind,
     /// The highest number that the setting's field holds.
     pub most: u64,
@@ -19,7 +19,7 @@ pub struct Setting {
     pub since: u16,
     /// The setting's value as a number.
     pub get: fn(&Settings) -> u64,
-    /// Changes the setting; `None` if no value has this number.
+    /// Sets the value from a number. Returns `None` if the number is out of range.
     pub set: fn(&mut Settings, u64) -> Option<()>,
 }
 
@@ -32,19 +32,19 @@ pub enum SettingKind {
     Count,
     /// A whole number, at least 1.
     CountAboveZero,
-    /// A size, as `u64`.
+    /// A size in bytes, as `u64`.
     Bytes,
     /// A size in bytes, at least 1.
     BytesAboveZero,
-    /// Seconds as `u32`, at least 1; `u32::MAX`: never.
+    /// A duration in seconds, at least 1. `u32::MAX` means never.
     Expiry,
-    /// One of these names, each with its number.
+    /// A choice among the listed names. Each name is paired with its stored number.
     Choice(&'static [(&'static str, u64)]),
 }
 
 /// The type of a setting's field.
 pub(super) trait SettingValue: Sized {
-    const MOST: u64;
+    const MAX_NUMBER: u64;
 
     fn from_number(number: u64) -> Option<Self>;
 }
@@ -52,7 +52,7 @@ pub(super) trait SettingValue: Sized {
 macro_rules! integers {
     ($($type:ty),+) => {$(
         impl SettingValue for $type {
-            const MOST: u64 = u64::MAX >> (u64::BITS - Self::BITS);
+            const MAX_NUMBER: u64 = u64::MAX >> (u64::BITS - Self::BITS);
 
             fn from_number(number: u64) -> Option<Self> {
                 number.try_into().ok()
@@ -64,14 +64,15 @@ macro_rules! integers {
 integers!(u16, u32, u64);
 
 impl SettingValue for bool {
-    const MOST: u64 = 1;
+    const MAX_NUMBER: u64 = 1;
 
     fn from_number(number: u64) -> Option<Self> {
         (number <= 1).then_some(number == 1)
     }
 }
 
-/// An enum for a setting: each variant with its number on disk, counted from 0, and its names for users. The first is shown.
+/// Defines an enum for a setting. Each variant has its stored number, counted from 0, and the names that users may write. The first name is
+/// used for display.
 macro_rules! choice {
     ($(#[$doc:meta])+ $type:ident { $($(#[$variant_doc:meta])+ $number:literal $variant:ident $($name:literal)+,)+ }) => {
         $(#[$doc])+
@@ -92,7 +93,7 @@ macro_rules! choice {
 
         impl SettingValue for $type {
             #[expect(clippy::as_conversions, reason = "`try_from` is not const")]
-            const MOST: u64 = [$($number),+].len() as u64 - 1;
+            const MAX_NUMBER: u64 = [$($number),+].len() as u64 - 1;
 
             fn from_number(number: u64) -> Option<Self> {
                 [$(Self::$variant),+].into_iter().find(|value| u64::from(*value) == number)
@@ -106,8 +107,9 @@ macro_rules! settings {
         $(#[doc = $text:literal])+
         $number:literal $key:ident: $type:ty = $old:expr $(=> $new:expr)?, $kind:ident $(($names:expr))?, since $since:literal;
     )+) => {
-        /// Replicated settings, set when the cluster is formed and changed by [`Configure`](crate::commands::cluster::Configure). The default has the old
-        /// value of each.
+        /// The replicated settings, which are set when the cluster is formed and changed by [`Configure`](crate::Configure).
+        ///
+        /// `Default` gives the behaviour from before each setting existed. New clusters start from `of_new_clusters` instead.
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         pub struct Settings {
             $($(#[doc = $text])+ pub $key: $type,)+
@@ -133,7 +135,7 @@ macro_rules! settings {
             key: stringify!($key),
             text: concat!($($text),+).trim_ascii_start(),
             kind: SettingKind::$kind $(($names))?,
-            most: <$type>::MOST,
+            most: <$type>::MAX_NUMBER,
             since: $since,
             get: |settings| settings.$key.into(),
             set: |settings, number| <$type>::from_number(number).map(|value| settings.$key = value),
@@ -149,9 +151,9 @@ mod tests {
     use crate::values::cluster_version::NEWEST_CLUSTER_VERSION;
     use crate::values::settings::SETTINGS;
 
-    /// Keys are fields, so the compiler refuses one that is there twice.
+    /// Keys need no such check: they are struct fields, so the compiler rejects duplicates.
     #[test]
-    fn numbers_are_unique_and_follow_the_cluster_versions() {
+    fn setting_numbers_are_unique_and_ordered_by_cluster_version() {
         for [one, next] in SETTINGS.array_windows() {
             assert!(one.number < next.number && one.since <= next.since, "{} before {}", one.key, next.key);
             assert!(next.since <= NEWEST_CLUSTER_VERSION, "no release can set {}", next.key);
@@ -159,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_fits_its_field() {
+    fn each_setting_kind_matches_the_range_of_its_field() {
         for Setting { key, kind, most, get, set, .. } in SETTINGS {
             let fits = match kind {
                 SettingKind::Flag => *most == 1,

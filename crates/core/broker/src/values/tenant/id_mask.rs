@@ -1,4 +1,4 @@
-//! [`IdMask`]: hides the counter in a message id. From two plain ids a tenant could tell how busy all others were in between.
+//! [`IdMask`]: hides the counter in a message id. Otherwise a tenant could infer the traffic of other tenants from the gap between two ids.
 
 use alloc::format;
 use alloc::string::String;
@@ -12,7 +12,7 @@ use crate::values::tenant::TenantId;
 pub struct IdMask(pub(crate) u64, pub(crate) TenantId);
 
 impl IdMask {
-    /// The id that the tenant's clients get in place of this one.
+    /// Returns a keyed hash of the message id `id`. The tenant's clients receive this hash instead of the real id.
     #[must_use]
     pub fn hide(self, id: &str) -> String {
         let hash = SipHasher13::new_with_keys(self.0, self.1.0.get().into()).hash(id.as_bytes());

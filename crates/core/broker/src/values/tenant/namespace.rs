@@ -1,4 +1,4 @@
-//! [`Namespace`]: the one translation between the names that a tenant's client uses (*seen*) and those in the state (*stored*).
+//! [`Namespace`]: translates between the names that a tenant's clients use (*seen*) and the prefixed names in the state (*stored*).
 //!
 //! | seen | stored, for the tenant `acme` |
 //! | --- | --- |
@@ -17,39 +17,40 @@ use crate::values::delay::PREFIX as DELAYED_PREFIX;
 use crate::values::receiver::QUEUE_PREFIX;
 use crate::values::stream_request::STREAM_PREFIX;
 
-/// The name is a part of each stored message. This is enough for a UUID or a domain.
-const LONGEST_NAME: usize = 64;
+/// The maximum length of a tenant's name in bytes. The name is stored with each message, so it is short, but fits a UUID or a domain.
+const MAX_NAME_BYTES: usize = 64;
 
-/// What a tenant's name may be, for people.
+/// The rule for valid tenant names, as text for users.
 pub const TENANT_NAMES: &str = "1 to 64 ASCII letters, digits, '-', '_' and '.', beginning with a letter or a digit, and neither spBv1.0 nor certificates";
 
-/// The names of the tenant with this name. Each method returns `None` for a name that has no counterpart, or that would be too long.
+/// Adds a tenant's name to topics, filters and client ids, and strips it again. A conversion returns `None` if its input has no
+/// counterpart, or if the result would be too long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Namespace<'a>(pub &'a str);
 
 impl<'a> Namespace<'a> {
-    /// Whether a tenant may have this name. Two names would own the topics of Sparkplug.
+    /// Whether a tenant may have this name. `spBv1.0` and `certificates` are excluded, because such a tenant would own Sparkplug's topics.
     #[must_use]
     pub fn is_valid(self) -> bool {
-        self.0.len() <= LONGEST_NAME
+        self.0.len() <= MAX_NAME_BYTES
             && self.0.starts_with(|first: char| first.is_ascii_alphanumeric())
             && self.0.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
             && !["spBv1.0", "certificates"].contains(&self.0)
     }
 
-    /// Splits a stored client id. The tenant need not exist.
+    /// Splits a stored client id, `TENANT/ID`, into its two parts. Does not check that the tenant exists.
     #[must_use]
     pub fn split_client_id(stored: &'a str) -> Option<(Self, &'a str)> {
         stored.split_once('/').map(|(name, seen)| (Self(name), seen))
     }
 
-    /// Splits the stored name of a stream, a work queue or a shared subscription. The tenant need not exist.
+    /// Splits `TENANT:NAME`, the stored name of a stream, a work queue or a shared subscription. Does not check that the tenant exists.
     #[must_use]
     pub fn split_name(stored: &'a str) -> Option<(Self, &'a str)> {
         stored.split_once(':').map(|(name, seen)| (Self(name), seen))
     }
 
-    /// The namespace that would have a stored topic or pattern. The tenant need not exist.
+    /// Extracts the tenant's name from a stored topic or pattern. Does not check that the tenant exists.
     #[must_use]
     pub fn of_topic(stored: &'a str) -> Option<Self> {
         let (_, stored) = split_delay(stored);
@@ -57,26 +58,26 @@ impl<'a> Namespace<'a> {
         if first.starts_with('$') { rest.split('/').next().map(Self) } else { Some(Self(first)) }
     }
 
-    /// The bytes that a stored topic has more than the seen one.
+    /// The number of bytes that the tenant's prefix adds to a topic.
     #[must_use]
     pub fn added_bytes(self) -> u32 {
         u32::try_from(self.0.len() + 1).unwrap_or(u32::MAX)
     }
 
-    /// The stored form of a client id.
+    /// Adds the tenant's prefix to a client id.
     #[must_use]
     pub fn stored_client_id(self, seen: &str) -> Option<Utf8String> {
         [self.0, "/", seen].concat().try_into().ok()
     }
 
-    /// The stored form of a topic.
+    /// Adds the tenant's prefix to a topic.
     #[must_use]
     pub fn stored_topic(self, seen: &Topic) -> Option<Topic> {
         let (delay, real) = split_delay(seen.as_str());
         Topic::from_bytes(self.stored_text(delay, real).into()).ok()
     }
 
-    /// The stored form of a filter. The broker's own topics, such as `$SYS`, have none.
+    /// Adds the tenant's prefix to a filter. Returns `None` for the broker's reserved topics, such as `$SYS`.
     #[must_use]
     pub fn stored_filter(self, seen: &TopicFilter) -> Option<TopicFilter> {
         let stored = |head: &str, pattern: &str| {
@@ -98,7 +99,8 @@ impl<'a> Namespace<'a> {
         stored.strip_prefix(self.0)?.strip_prefix(':')
     }
 
-    /// A topic as the tenant sees it. `acme/#` also matches `acme`, `acme/` and `acme/$x`, which no topic of the tenant becomes.
+    /// Strips the tenant's prefix from a stored topic. Returns `None` for a topic outside the namespace. For the tenant `acme` this
+    /// includes `acme`, `acme/` and `acme/$x`: they match `acme/#`, but no topic of the tenant is stored in those forms.
     #[must_use]
     pub fn seen_topic(self, stored: &Topic) -> Option<Topic> {
         let text = stored.as_str();
@@ -120,7 +122,7 @@ impl<'a> Namespace<'a> {
         self.seen_text(split_delay(stored.as_str()).1).is_some()
     }
 
-    /// A filter as the tenant sees it.
+    /// Strips the tenant's prefix from a stored filter. Returns `None` for a filter outside the namespace.
     #[must_use]
     pub fn seen_filter(self, stored: &TopicFilter) -> Option<TopicFilter> {
         let seen = |pattern| self.seen_text(pattern).filter(|seen| !is_reserved(seen.bytes()));
@@ -153,13 +155,13 @@ impl<'a> Namespace<'a> {
     }
 }
 
-/// `$delayed/WHEN/` or nothing, and the real topic.
+/// Splits a topic into its `$delayed/WHEN/` prefix, which is empty for an ordinary topic, and the target topic.
 fn split_delay(topic: &str) -> (&str, &str) {
     let real = topic.strip_prefix(DELAYED_PREFIX).and_then(|rest| rest.split_once('/'));
     topic.split_at(real.map_or(0, |(_, real)| topic.len() - real.len()))
 }
 
-/// The prefix, the name and the pattern of a filter that names a group, a work queue or a stream.
+/// Splits a `$share/`, `$queue/` or `$stream/` filter into prefix, name and optional pattern. `None` for other filters.
 fn split_named(filter: &str) -> Option<(&'static str, &str, Option<&str>)> {
     ["$share/", QUEUE_PREFIX, STREAM_PREFIX].into_iter().find_map(|prefix| {
         let mut parts = filter.strip_prefix(prefix)?.splitn(2, '/');
@@ -177,7 +179,7 @@ mod tests {
 
     const A: Namespace<'_> = Namespace("a");
 
-    /// All names of up to three of these levels.
+    /// Returns all valid topics or filters with up to three levels, built from a small set of edge cases.
     fn names<T: for<'a> TryFrom<&'a str>>() -> Vec<T> {
         let levels = ["", "a", "aa", "$x", "+", "#"];
         let two = levels.iter().flat_map(|one| levels.map(|other| [one, other].join("/")));
@@ -187,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_filter_matches_the_same_topics_of_its_tenant_and_none_of_another() {
+    fn prefixed_filter_keeps_its_matches_and_never_matches_another_tenant() {
         let topics = names::<Topic>();
         for filter in names::<TopicFilter>() {
             let stored = A.stored_filter(&filter).expect("valid");
@@ -201,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn each_seen_topic_has_exactly_one_stored_form() {
+    fn each_tenant_topic_has_exactly_one_stored_form() {
         let delayed = ["$delayed/5/a", "$delayed/5:k/$x/a", "$delayed/5/a/a"]
             .map(|text| text.try_into().expect("valid"));
         for topic in names::<Topic>().into_iter().chain(delayed) {
@@ -221,7 +223,7 @@ mod tests {
             ("$queue/q", Some("$queue/a:q")),
             ("$queue/q/$x/t", Some("$queue/a:q/$x/a/t")),
             ("$stream/s@last:1;notify", Some("$stream/a:s@last:1;notify/a/#")),
-            // These would name the operator's queue or stream `a`.
+            // With the prefix these filters would become `$queue/a` and `$stream/a`, which do not belong to the tenant.
             ("$queue", None),
             ("$stream", None),
             ("$share/g/$SYS/#", None),

@@ -1,4 +1,4 @@
-//! [`TenantSums`]: what each tenant has in one kind of store. It follows from that store, and is not stored itself.
+//! [`TenantSums`]: the storage that each tenant uses in one table of the state. The totals are derived, and not written to disk.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -6,10 +6,10 @@ use crate::values::amount::{Amount, weight_class};
 use crate::values::collections::index::replace;
 use crate::values::tenant::TenantId;
 
-/// Sums over the sessions, the groups or the delayed messages. `K` names one of them.
+/// Per-tenant totals of the messages and bytes in sessions, shared subscriptions or delayed messages. `K` identifies one such holder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TenantSums<K> {
-    /// Tenants that have nothing are left out.
+    /// The total of each tenant. Tenants with a total of zero have no entry.
     by_tenant: BTreeMap<TenantId, TenantSum<K>>,
     by_size: BTreeSet<(u32, TenantId)>,
 }
@@ -31,17 +31,17 @@ impl<K: Copy + Ord> TenantSums<K> {
         self.by_tenant.get(&tenant).map(|sum| sum.amount).unwrap_or_default()
     }
 
-    /// The tenants, about the largest first.
+    /// Iterates over the tenants from largest to smallest. The order is approximate, because sizes are compared by `weight_class`.
     pub(crate) fn largest_tenants(&self) -> impl Iterator<Item = TenantId> {
         self.by_size.iter().rev().map(|(_, tenant)| *tenant)
     }
 
-    /// A tenant's keys with their size classes, the largest first.
+    /// Iterates over a tenant's holders of messages as pairs of size class and key, largest first.
     pub(crate) fn largest_of(&self, tenant: TenantId) -> impl Iterator<Item = &(u32, K)> {
         self.by_tenant.get(&tenant).into_iter().flat_map(|sum| sum.by_size.iter().rev())
     }
 
-    /// Replaces the amount and the size class of one key. A key of class 0 is not listed.
+    /// Updates a tenant's total after the amount and size class of `key` have changed. Keys of class 0 are left out of the size index.
     pub(crate) fn follow(&mut self, tenant: TenantId, key: K, [before, after]: [(Amount, u32); 2]) {
         if before == after {
             return;
@@ -51,8 +51,8 @@ impl<K: Copy + Ord> TenantSums<K> {
         let old = sum.amount;
         sum.amount.follow(before.0, after.0);
         replace(&mut sum.by_size, [before, after].map(|(_, class)| (class > 0).then_some((class, key))));
-        let place = |amount: Amount| (amount.messages > 0).then(|| (weight_class(amount.weight()), tenant));
-        replace(&mut self.by_size, [old, sum.amount].map(place));
+        let index_key = |amount: Amount| (amount.messages > 0).then(|| (weight_class(amount.weight()), tenant));
+        replace(&mut self.by_size, [old, sum.amount].map(index_key));
         if sum.amount == Amount::default() {
             self.by_tenant.remove(&tenant);
         }
