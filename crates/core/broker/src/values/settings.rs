@@ -30,7 +30,7 @@ settings! {
     /// Whether QoS 0 messages are queued for a session whose client is offline.
     // Queued messages go through the log, so one offline subscriber of `#` would force all QoS 0 traffic through the log.
     4 queue_qos0_messages: bool = false, Flag, since 1;
-    /// Maximum Session Expiry Interval. If unset or `never`, sessions may last for ever.
+    /// Longest Session Expiry Interval. Without it, or with `never`, sessions may last for ever.
     5 maximum_session_expiry: u32 = u32::MAX, Expiry, since 1;
     /// How long an MQTT 3.1 or 3.1.1 session without Clean Session is kept after its client disconnects. If unset or `never`, it is kept
     /// for ever.
