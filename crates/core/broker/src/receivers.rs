@@ -1,7 +1,7 @@
-//! Floor 3: everything that has filters and a queue. That is sessions, shared subscriptions, links, streams and work queues.
+//! Floor 3: the *receivers*, which have filters and a queue. They are sessions, shared subscriptions, links, streams and work queues.
 //!
-//! The modules up to `all` hold the data. `ledger` and `disk_reads` answer questions about it. `queues`, `sharing` and `jobs` move
-//! messages; each borrows only the parts of the state that it needs.
+//! Most modules hold data, and `all` combines that data in one struct. `ledger`, `disk_reads` and `inspector` only read it. `queues`,
+//! `sharing` and `jobs` move messages. Each of these three borrows only the parts of the state that it needs.
 
 pub(crate) mod all;
 pub(crate) mod broadcasts;

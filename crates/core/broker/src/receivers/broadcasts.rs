@@ -1,4 +1,5 @@
-//! [`Broadcasts`]: messages that very many absent clients still have to get. `fan_out/spreading.rs` gives them out.
+//! [`Broadcasts`]: messages that still have to be queued for a very large number of offline sessions. `gate/fan_out/spreading.rs` queues
+//! them in bounded steps.
 
 use alloc::vec::Vec;
 
@@ -7,23 +8,24 @@ use crate::values::delivery::Delivery;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::receiver::SessionSlot;
 
-/// Each takes a bit for each session. A node proposes one such message at a time, which needs one for each kind of copy.
+/// The maximum number of pending broadcasts, each of which takes one bit per session. Few are needed: a node proposes one such message at a
+/// time, and the message needs one broadcast for each distinct `Delivery`.
 const MAXIMUM_BROADCASTS: usize = 32;
 
-/// Equal copies of one message.
+/// A message that still has to be queued for many offline sessions, which all get the same copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broadcast {
-    /// The copy. Its message is in the store of backlogs.
+    /// The copy that each session gets. The message itself is stored on disk, with the messages of backlogs.
     pub delivery: Delivery,
-    /// Queues that keep have been asked, and take it.
+    /// Whether the queues that reject publishers when they are full have been checked already, and must accept the message.
     pub is_admitted: bool,
-    /// The message as a sample, if it is one.
+    /// Set if the message is a sample, whose references are counted to estimate when shared disk space becomes free (`stores/samples.rs`).
     pub sample: Option<Sample>,
-    /// A bit for each slot whose session lacks it. The last word is not 0.
+    /// A bitmap of the session slots that still need the message. The last word is never 0.
     pub slots: Vec<u64>,
 }
 
-/// The oldest first.
+/// The messages that still have to be queued for many offline sessions, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Broadcasts(pub Vec<Broadcast>);
 
@@ -32,19 +34,19 @@ fn word_and_bit(slot: SessionSlot) -> (usize, u64) {
 }
 
 impl Broadcast {
-    fn owes(&self, slot: SessionSlot) -> bool {
+    fn is_pending_for(&self, slot: SessionSlot) -> bool {
         let (word, bit) = word_and_bit(slot);
         self.slots.get(word).is_some_and(|word| word & bit != 0)
     }
 }
 
 impl Broadcasts {
-    /// Notes a copy of the newest message; false if there is no room for it.
+    /// Records that a session still needs a copy of the newest message. Returns false if that would exceed `MAXIMUM_BROADCASTS`.
     pub(crate) fn add(&mut self, slot: SessionSlot, delivery: Delivery, is_admitted: bool) -> bool {
         let at = self
             .0
             .iter()
-            .rposition(|other| other.delivery == delivery && !other.owes(slot))
+            .rposition(|other| other.delivery == delivery && !other.is_pending_for(slot))
             .unwrap_or(self.0.len());
         if at == self.0.len() && at < MAXIMUM_BROADCASTS {
             self.0.push(Broadcast { delivery, is_admitted, sample: None, slots: Vec::new() });
@@ -56,20 +58,20 @@ impl Broadcasts {
         true
     }
 
-    /// The number of copies that a session lacks.
+    /// The number of copies that still have to be queued for a session.
     pub(crate) fn owed(&self, slot: SessionSlot) -> usize {
-        self.0.iter().filter(|broadcast| broadcast.owes(slot)).count()
+        self.0.iter().filter(|broadcast| broadcast.is_pending_for(slot)).count()
     }
 
-    /// A session that lacks the oldest message.
+    /// A session that still needs the oldest message. `None` if no broadcast is pending.
     pub(crate) fn next_slot(&self) -> Option<SessionSlot> {
         let (last, before) = self.0.first()?.slots.split_last()?;
         Some(SessionSlot(u32::try_from(before.len()).ok()? * 64 + last.checked_ilog2()?))
     }
 
-    /// Removes the oldest copy that a session lacks, and tells whether it is admitted and a sample.
+    /// Removes the oldest copy that a session still needs. Returns the `delivery`, `is_admitted` and `sample` of its broadcast.
     pub(crate) fn take(&mut self, slot: SessionSlot) -> Option<(Delivery, bool, Option<Sample>)> {
-        let at = self.0.iter().position(|broadcast| broadcast.owes(slot))?;
+        let at = self.0.iter().position(|broadcast| broadcast.is_pending_for(slot))?;
         let (Broadcast { delivery, is_admitted, sample, slots }, (word, bit)) =
             (&mut self.0[at], word_and_bit(slot));
         let taken = (delivery.clone(), *is_admitted, *sample);

@@ -1,10 +1,11 @@
 //! Links: sessions that a node serves itself, to carry their messages to a database, to Kafka or to another broker.
 //!
-//! A link's session has the client id `$link/NAME` and never expires. It differs from a client's in this:
+//! A link's session has the client id `$link/NAME` and never expires. It differs from a client's session in these ways:
 //!
-//! - Operators create and end it ([`ChangeLink`](crate::commands::link::ChangeLink)), and a node's *runner* owns it ([`TakeLink`](crate::commands::link::TakeLink)).
-//! - Every message waits for an acknowledgement, also one that was published at QoS 0.
-//! - Each message has a time and a *position*: its number among the session's first sends, from 1. Both stay when it is sent again.
+//! - Operators create and end the session ([`ChangeLink`](crate::commands::link::ChangeLink)).
+//! - Its owner is a *runner*: the task on one node that talks to the other system ([`TakeLink`](crate::commands::link::TakeLink)).
+//! - Every message must be acknowledged, even if it was published at QoS 0.
+//! - Each message has a time and a *position*, which numbers the session's messages from 1 in sending order. A resend changes neither.
 //! - The ACL does not apply.
 //!
 //! The core does not read a link's definition.
@@ -19,41 +20,41 @@ use quartet_packet::Utf8String;
 use crate::values::digest::{DigestHasher, DigestKind, length};
 use crate::values::timestamp::LogIndex;
 
-/// Most links of a cluster. Each has a connection to its target, metrics, and a window of messages in memory.
+/// The maximum number of links in a cluster. Each link costs a connection to its target, metrics, and a window of messages in memory.
 pub const MAXIMUM_LINKS: usize = 128;
 
-/// Most partitions of Kafka that one link reads. Each checkpoint writes all their offsets.
+/// The maximum number of Kafka partitions that one link reads, because each checkpoint writes all their offsets.
 pub const MAXIMUM_PARTITIONS: usize = 4096;
 
-/// No further message is sent to a runner that has this many bytes unacknowledged: it holds them in memory.
+/// The task that runs a link gets no more messages while this many bytes are unacknowledged, because it holds them in memory.
 pub const LINK_WINDOW_BYTES: u64 = 16 << 20;
-/// The window of a runner that has found no good message in its usual one. It is above all usual ones, and has room for
-/// two messages of any size.
+/// The enlarged send window, in messages, with which a link searches for a message that its target accepts. It is used when the normal
+/// window holds no such message. It exceeds every normal window, and always fits two messages of any size.
 pub const SEARCH_WINDOW: u16 = 10_000;
-/// The bytes of that window: a run of a hundred messages that are just too large for Kafka.
+/// The byte limit of `SEARCH_WINDOW`. It fits a hundred consecutive messages that are slightly too large for Kafka.
 pub(crate) const SEARCH_WINDOW_BYTES: u64 = 128 << 20;
 
 /// The part of a session that makes it a link.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Link {
-    /// The target and its options, for runners. It has no secrets.
+    /// The link's target and options, as text for the node that runs the link. It contains no secrets.
     pub definition: Arc<str>,
-    /// Whether no node may run the link. Its messages wait.
+    /// Whether the link is paused. No node runs a paused link, and its messages stay queued.
     pub paused: bool,
-    /// The entry that added the link. A link that is added again under the same name counts its positions anew.
+    /// The log entry that added the link. A link that is removed and added again under the same name numbers its messages from 1 again.
     pub added_at: LogIndex,
-    /// The entry of the last change by an operator.
+    /// The log entry in which an operator last changed the link.
     pub changed_at: LogIndex,
-    /// What each runner has to know of the ones before it.
+    /// The progress that a node needs when it takes over the link from another node.
     pub marks: Arc<LinkMarks>,
 }
 
-/// The progress of a link beside its session. It is empty before cluster version 4.
+/// The progress of a link that its session's queue and window do not record. It is empty before cluster version 4.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct LinkMarks {
     /// An operator has skipped the messages up to this position.
     pub skipped: u64,
-    /// Positions in flight whose messages are kept as refused. The link's window bounds them.
+    /// The positions of the messages in flight that are already stored as dead letters. The link's send window bounds their number.
     pub dead_letters: BTreeSet<u64>,
     /// The next offset of each partition that the link reads.
     pub offsets: BTreeMap<Partition, u64>,
@@ -69,7 +70,7 @@ pub struct Partition {
 }
 
 impl LinkMarks {
-    /// Whether no mark is set.
+    /// Whether no progress is recorded.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
@@ -85,12 +86,12 @@ impl LinkMarks {
 }
 
 impl Link {
-    /// The link's hash in the digest. Sessions are hashed often, so `changed_at` stands for the text of the definition.
+    /// The link's hash in the digest. Sessions are hashed often, so `changed_at` is hashed instead of the long text of the definition.
     pub(crate) fn element(&self) -> u64 {
         let hasher =
             DigestHasher::new(DigestKind::Link).word(length(self.definition.len())).flag(self.paused);
         let hasher = hasher.word(self.added_at.0).word(self.changed_at.0);
-        // Left out while empty, so that older releases get the same digest.
+        // Empty marks are not hashed, so that older releases get the same digest.
         if self.marks.is_empty() { hasher } else { self.marks.mix(hasher) }.finish()
     }
 }

@@ -1,4 +1,7 @@
-//! The queue of messages that wait for a place in a session's window, in publishing order.
+//! [`Queue`]: the messages that wait to be sent to a session or a shared group, in publishing order.
+//!
+//! The oldest items are in memory, and are called the *head*. The rest is on disk, and is called the *backlog*. Each item has a *position*,
+//! a number that ascends along the queue.
 
 pub(crate) mod full;
 pub(crate) mod on_disk;
@@ -22,7 +25,14 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::message::MessageHandle;
 use crate::values::timestamp::Timestamp;
 
-/// An item of a queue. Stored forms have a number for its kind, so that others can be added.
+/// The maximum number of items in one chunk, about 20 kB. Chunks are small because a chunk that a snapshot shares is copied on write.
+const CHUNK_ITEMS: usize = 256;
+
+/// A queue that is being read is left out of the size indexes while it has fewer bytes than this. Its size changes with every message, so
+/// indexing it would be expensive.
+const MIN_INDEXED_BYTES: u64 = 256 << 10;
+
+/// An item of a queue. Each item is stored with a number for its kind, so that other kinds can be added later.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum QueueItem {
     /// A message.
@@ -30,7 +40,7 @@ pub enum QueueItem {
 }
 
 impl QueueItem {
-    /// The number of the item's kind in stored forms.
+    /// The number that identifies the item's kind in the stored state.
     #[must_use]
     pub fn kind(&self) -> u8 {
         match self {
@@ -38,7 +48,7 @@ impl QueueItem {
         }
     }
 
-    /// The delivery, if the item is one.
+    /// The item's delivery, if the item is a message.
     pub(crate) fn delivery(&self) -> Option<&Delivery> {
         match self {
             Self::Message(delivery) => Some(delivery),
@@ -52,7 +62,7 @@ impl QueueItem {
         }
     }
 
-    /// Whether the item is a QoS 0 message, which needs no place in the window.
+    /// Whether the item is a QoS 0 message, which needs no slot in the send window.
     pub(crate) fn is_qos0(&self) -> bool {
         match self {
             Self::Message(delivery) => delivery.qos == QoS::AtMostOnce,
@@ -67,28 +77,25 @@ impl QueueItem {
     }
 }
 
-/// Most items in one chunk, about twenty kilobytes: the first change of a queue after a freeze copies one chunk.
-const CHUNK: usize = 256;
+/// An item with its position in the queue. The position does not change when earlier items leave.
+type PositionedItem = (u64, QueueItem);
 
-/// An item, and its place among all items that the queue ever had.
-type Placed = (u64, QueueItem);
-
-/// A queue and its counters: its head in memory, and the summary of its backlog (`on_disk.rs`). `room.rs` bounds it.
+/// A message queue: the items in memory, and a summary of the backlog (the on-disk part). `ledger/limits.rs` bounds its size.
 ///
-/// Items leave at the front, or anywhere if they expire. So places ascend and may have gaps, and the next place follows from the items.
+/// Items leave at the front, or anywhere if they expire. So positions ascend but may have gaps. A new item goes after the last item.
 ///
-/// The items are in shared chunks, none of them empty: a frozen session with a hundred thousand items shares all chunks but the first and
-/// the last.
+/// The items are stored in copy-on-write chunks, which are never empty. So a long queue shares all chunks with its
+/// snapshot, except the first and the last.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
-    /// The place of the first item, or of the next one if the queue is empty.
+    /// The position of the first item in memory, or of the next item if there is none.
     passed: u64,
     content: LazyBox<QueueContent>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 struct QueueContent {
-    chunks: VecDeque<Arc<VecDeque<Placed>>>,
+    chunks: VecDeque<Arc<VecDeque<PositionedItem>>>,
     len: u64,
     bytes: u64,
     /// Number of QoS 0 items.
@@ -112,20 +119,20 @@ impl Empty for QueueContent {
     };
 }
 
-/// An item that can expire came to a place (`waits`), or left it.
+/// An update for an expiry index: an item that expires at `at` was added at `position` (`is_added`), or removed from there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ExpiryChange<P> {
     pub(crate) at: Timestamp,
-    pub(crate) place: P,
-    pub(crate) waits: bool,
+    pub(crate) position: P,
+    pub(crate) is_added: bool,
 }
 
 impl Queue {
-    pub(crate) fn restored(passed: u64, items: Vec<Placed>, backlog: Option<Box<Backlog>>) -> Self {
+    pub(crate) fn restored(passed: u64, items: Vec<PositionedItem>, backlog: Option<Box<Backlog>>) -> Self {
         let mut queue =
             Self { passed, content: QueueContent { backlog, ..QueueContent::EMPTY.clone() }.into() };
-        for (place, item) in items {
-            queue.restore(place, item);
+        for (position, item) in items {
+            queue.restore(position, item);
         }
         queue
     }
@@ -134,43 +141,43 @@ impl Queue {
         self.content.shrink();
     }
 
-    /// Adds an item at the end, at the place `from` or a later one.
+    /// Appends an item. Its position is `from`, or the end of the queue if that is higher.
     pub(crate) fn push(&mut self, from: u64, item: QueueItem) {
-        let place = from.max(self.places().end);
-        self.expiry_changes(place, &item, true);
-        self.restore(place, item);
+        let position = from.max(self.places().end);
+        self.record_expiry_change(position, &item, true);
+        self.restore(position, item);
     }
 
-    /// Restores an item at its place, without an expiry change.
-    pub(crate) fn restore(&mut self, place: u64, item: QueueItem) {
+    /// Appends an item at the given position, without recording an update for the expiry index.
+    pub(crate) fn restore(&mut self, position: u64, item: QueueItem) {
         if self.content.len == 0 {
-            self.passed = place;
+            self.passed = position;
         }
-        self.content.digest ^= element(place, &item);
+        self.content.digest ^= element(position, &item);
         self.content.bytes += item.size();
         self.content.qos0 += u64::from(item.is_qos0());
         self.content.len += 1;
         match self.content.chunks.back_mut() {
-            Some(chunk) if chunk.len() < CHUNK => Arc::make_mut(chunk).push_back((place, item)),
-            Some(_) | None => self.content.chunks.push_back(Arc::new(VecDeque::from([(place, item)]))),
+            Some(chunk) if chunk.len() < CHUNK_ITEMS => Arc::make_mut(chunk).push_back((position, item)),
+            Some(_) | None => self.content.chunks.push_back(Arc::new(VecDeque::from([(position, item)]))),
         }
     }
 
     pub(crate) fn pop(&mut self) -> Option<QueueItem> {
         let chunk = Arc::make_mut(self.content.chunks.front_mut()?);
-        let (place, item) = chunk.pop_front()?;
+        let (position, item) = chunk.pop_front()?;
         if chunk.is_empty() {
             self.content.chunks.pop_front();
         }
-        self.left(place, &item);
+        self.record_removal(position, &item);
         Some(item)
     }
 
-    /// Removes the item at a place.
-    pub(crate) fn remove(&mut self, place: u64) -> Option<QueueItem> {
-        let first = |chunk: &Arc<VecDeque<Placed>>| chunk.front().map_or(0, |(place, _)| *place);
-        let at = self.content.chunks.partition_point(|chunk| first(chunk) <= place).checked_sub(1)?;
-        let found = self.content.chunks[at].binary_search_by_key(&place, |(place, _)| *place).ok()?;
+    /// Removes the in-memory item at a position. `None` if there is no such item.
+    pub(crate) fn remove(&mut self, position: u64) -> Option<QueueItem> {
+        let first = |chunk: &Arc<VecDeque<PositionedItem>>| chunk.front().map_or(0, |(position, _)| *position);
+        let at = self.content.chunks.partition_point(|chunk| first(chunk) <= position).checked_sub(1)?;
+        let found = self.content.chunks[at].binary_search_by_key(&position, |(position, _)| *position).ok()?;
         let chunk = Arc::make_mut(&mut self.content.chunks[at]);
         let (_, item) = chunk.remove(found)?;
         if chunk.is_empty() {
@@ -179,37 +186,37 @@ impl Queue {
             self.join(at);
             at.checked_sub(1).into_iter().for_each(|before| self.join(before));
         }
-        self.left(place, &item);
+        self.record_removal(position, &item);
         Some(item)
     }
 
-    /// Joins a small chunk with the next one, so that a few items that stay do not keep the memory of many that expired.
+    /// Merges the chunk at index `at` with the next chunk if both are small. This frees memory after most of their items have expired.
     fn join(&mut self, at: usize) {
-        let next = self.content.chunks.get(at + 1).map_or(CHUNK, |next| next.len());
-        if self.content.chunks[at].len() + next > CHUNK / 2 {
+        let next = self.content.chunks.get(at + 1).map_or(CHUNK_ITEMS, |next| next.len());
+        if self.content.chunks[at].len() + next > CHUNK_ITEMS / 2 {
             return;
         }
         if let Some(next) = self.content.chunks.remove(at + 1) {
             let chunk = Arc::make_mut(&mut self.content.chunks[at]);
             chunk.extend(next.iter().cloned());
-            chunk.shrink_to(CHUNK / 2);
+            chunk.shrink_to(CHUNK_ITEMS / 2);
         }
     }
 
     /// Updates the counters after an item was removed.
-    fn left(&mut self, place: u64, item: &QueueItem) {
-        self.content.digest ^= element(place, item);
+    fn record_removal(&mut self, position: u64, item: &QueueItem) {
+        self.content.digest ^= element(position, item);
         self.content.bytes -= item.size();
         self.content.qos0 -= u64::from(item.is_qos0());
         self.content.len -= 1;
         let first = self.content.chunks.front().and_then(|chunk| chunk.front());
-        self.passed = first.map_or(place + 1, |(place, _)| *place);
-        self.expiry_changes(place, item, false);
+        self.passed = first.map_or(position + 1, |(position, _)| *position);
+        self.record_expiry_change(position, item, false);
     }
 
-    fn expiry_changes(&mut self, place: u64, item: &QueueItem, waits: bool) {
+    fn record_expiry_change(&mut self, position: u64, item: &QueueItem, is_added: bool) {
         let at = item.delivery().and_then(|delivery| delivery.expires_at);
-        self.content.expiries.extend(at.map(|at| ExpiryChange { at, place, waits }));
+        self.content.expiries.extend(at.map(|at| ExpiryChange { at, position, is_added }));
     }
 
     /// Expiry changes since the last call, for the index of expiries.
@@ -217,11 +224,11 @@ impl Queue {
         self.content.if_used().map(|content| core::mem::take(&mut content.expiries)).unwrap_or_default()
     }
 
-    /// The expiry and place of each item that can expire.
+    /// The expiry time and position of each item that can expire. The on-disk part appears as one item at `IN_BACKLOG`.
     pub(crate) fn expiries(&self) -> impl Iterator<Item = (Timestamp, u64)> {
         let placed = self.content.chunks.iter().flat_map(|chunk| chunk.iter());
         let on_disk = self.backlog().and_then(Backlog::expires_at).map(|at| (at, IN_BACKLOG));
-        placed.filter_map(|(place, item)| Some((item.delivery()?.expires_at?, *place))).chain(on_disk)
+        placed.filter_map(|(position, item)| Some((item.delivery()?.expires_at?, *position))).chain(on_disk)
     }
 
     pub(crate) fn front(&self) -> Option<&QueueItem> {
@@ -245,13 +252,13 @@ impl Queue {
         self.content.qos0
     }
 
-    /// The place of the first item, or of the next one if the queue is empty.
+    /// The position of the first item in memory, or of the next item if there is none.
     pub(crate) fn passed(&self) -> u64 {
         self.passed
     }
 
-    /// The items in memory with their places.
-    pub(crate) fn placed(&self) -> impl DoubleEndedIterator<Item = &Placed> {
+    /// The items in memory, with their positions.
+    pub(crate) fn placed(&self) -> impl DoubleEndedIterator<Item = &PositionedItem> {
         self.content.chunks.iter().flat_map(|chunk| chunk.iter())
     }
 
@@ -259,19 +266,19 @@ impl Queue {
         self.content.chunks.iter().flat_map(|chunk| chunk.iter().map(|(_, item)| item))
     }
 
-    /// The range from the first item's place to the next item's place.
+    /// The range of positions that the items in memory span.
     pub(crate) fn places(&self) -> Range<u64> {
         let last = self.content.chunks.back().and_then(|chunk| chunk.back());
-        self.passed..last.map_or(self.passed, |(place, _)| place + 1)
+        self.passed..last.map_or(self.passed, |(position, _)| position + 1)
     }
 
-    /// The items from a place on, with their places. Skips earlier chunks quickly.
+    /// The in-memory items at position `from` and later, with their positions. Earlier chunks are skipped as a whole.
     pub(crate) fn items_at(&self, from: u64) -> impl Iterator<Item = (u64, &QueueItem)> {
         let ends_before =
-            move |chunk: &&Arc<VecDeque<Placed>>| chunk.back().is_some_and(|(place, _)| *place < from);
+            move |chunk: &&Arc<VecDeque<PositionedItem>>| chunk.back().is_some_and(|(position, _)| *position < from);
         self.content.chunks.iter().skip_while(ends_before).flat_map(move |chunk| {
-            let skipped = chunk.partition_point(|(place, _)| *place < from);
-            chunk.iter().skip(skipped).map(|(place, item)| (*place, item))
+            let skipped = chunk.partition_point(|(position, _)| *position < from);
+            chunk.iter().skip(skipped).map(|(position, item)| (*position, item))
         })
     }
 
@@ -280,13 +287,13 @@ impl Queue {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        self.items_at(0).fold(self.backlog().map_or(0, Backlog::recompute_digest), |digest, (place, item)| {
-            digest ^ element(place, item)
+        self.items_at(0).fold(self.backlog().map_or(0, Backlog::recompute_digest), |digest, (position, item)| {
+            digest ^ element(position, item)
         })
     }
 }
 
-/// The boundaries of chunks do not matter.
+/// Queues with the same items are equal, however the items are divided into chunks.
 impl PartialEq for Queue {
     fn eq(&self, other: &Self) -> bool {
         self.passed == other.passed
@@ -298,31 +305,28 @@ impl PartialEq for Queue {
 
 impl Eq for Queue {}
 
-fn element(place: u64, item: &QueueItem) -> u64 {
-    let mixer = DigestHasher::new(DigestKind::Queued).word(place).word(u64::from(item.kind()));
+fn element(position: u64, item: &QueueItem) -> u64 {
+    let mixer = DigestHasher::new(DigestKind::Queued).word(position).word(u64::from(item.kind()));
     match item {
         QueueItem::Message(delivery) => delivery.mix(mixer).finish(),
     }
 }
 
-/// A queue that is read and lighter than this is in no index of sizes: its size changes with every message.
-const LIGHT: u64 = 256 << 10;
-
-/// The place of a queue in an index of sizes, in eight steps for each doubling; 0 if it has none.
+/// A queue's key in the size indexes: a logarithm of its size, with eight classes per doubling. 0 means that the queue is not indexed.
 pub(crate) fn size_class(queue: &Queue, is_read: bool) -> u32 {
     let weight = queue.size().weight();
-    if is_read && weight < LIGHT && queue.backlog().is_none() { 0 } else { weight_class(weight) }
+    if is_read && weight < MIN_INDEXED_BYTES && queue.backlog().is_none() { 0 } else { weight_class(weight) }
 }
 
-/// Updates the expiry index of one queue; false if it was wrong.
+/// Applies changes to the expiry index of one queue. Returns false if an added item was already there, or a removed item was missing.
 #[must_use]
 pub(crate) fn follow_expiries<P: Ord>(
     index: &mut BTreeSet<(Timestamp, P)>,
     changes: Vec<ExpiryChange<P>>,
 ) -> bool {
-    changes.into_iter().fold(true, |is_true, ExpiryChange { at, place, waits }| {
-        let followed = if waits { index.insert((at, place)) } else { index.remove(&(at, place)) };
-        is_true && followed
+    changes.into_iter().fold(true, |is_consistent, ExpiryChange { at, position, is_added }| {
+        let is_applied = if is_added { index.insert((at, position)) } else { index.remove(&(at, position)) };
+        is_consistent && is_applied
     })
 }
 
@@ -337,14 +341,14 @@ mod tests {
     }
 
     #[test]
-    fn an_item_gets_a_row_at_a_place_that_two_expired_items_have_freed() {
+    fn checkpoint_writes_item_that_reuses_the_position_of_an_expired_item() {
         let mut queue = Queue::default();
         (0..2).for_each(|handle| queue.push(0, item(handle)));
         let mut rows = QueueRows::written(&queue);
         queue.push(0, item(2));
-        for place in [1, 2] {
-            queue.remove(place);
-            rows.expired(place, &queue);
+        for position in [1, 2] {
+            queue.remove(position);
+            rows.expired(position, &queue);
         }
         queue.push(0, item(3));
         let written = Vec::from_iter(queue.items_at(rows.fetch(&queue).from));
@@ -354,23 +358,23 @@ mod tests {
     fn restored(queue: &Queue) -> Queue {
         Queue::restored(
             queue.passed(),
-            queue.items_at(0).map(|(place, item)| (place, item.clone())).collect(),
+            queue.items_at(0).map(|(position, item)| (position, item.clone())).collect(),
             None,
         )
     }
 
     #[test]
-    fn items_expire_anywhere_in_a_queue() {
+    fn items_can_be_removed_from_the_middle_of_a_queue() {
         let mut queue = Queue::default();
         for handle in 0..5_000 {
             queue.push(0, item(handle));
         }
         let frozen = queue.clone();
-        // All but each thousandth, from the middle outwards.
+        // Remove all items except every thousandth, from the middle outwards.
         let middle = (0..2_500).rev().zip(2_500..5_000).flat_map(|(down, up)| [down, up]);
-        for place in middle.filter(|place| place % 1_000 != 0) {
-            assert_eq!(queue.remove(place), Some(item(place)));
-            assert_eq!(queue.remove(place), None, "it is gone");
+        for position in middle.filter(|position| position % 1_000 != 0) {
+            assert_eq!(queue.remove(position), Some(item(position)));
+            assert_eq!(queue.remove(position), None, "it is gone");
         }
         assert_eq!(queue.iter().cloned().collect::<Vec<_>>(), [0, 1_000, 2_000, 3_000, 4_000].map(item));
         assert_eq!(
@@ -384,7 +388,7 @@ mod tests {
         assert_eq!((queue.remove(1_000), queue.passed()), (Some(item(1_000)), 2_000));
         queue.push(7_000, item(1));
         queue.push(0, item(2));
-        assert_eq!(queue.items_at(4_000).map(|(place, _)| place).collect::<Vec<_>>(), [4_000, 7_000, 7_001]);
+        assert_eq!(queue.items_at(4_000).map(|(position, _)| position).collect::<Vec<_>>(), [4_000, 7_000, 7_001]);
         while queue.pop().is_some() {}
         assert_eq!((queue.places(), queue.content.chunks.len()), (7_002..7_002, 0));
         assert_eq!(
@@ -395,7 +399,7 @@ mod tests {
     }
 
     #[test]
-    fn many_chunks_are_one_queue() {
+    fn queue_keeps_order_and_counters_across_chunks() {
         let mut queue = Queue::default();
         let mut handles = 0_u64..;
         let mut expected = 0_u64..;
@@ -426,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn the_interval_is_rounded_up_and_ends_on_time() {
+    fn remaining_expiry_rounds_up_and_message_expires_at_its_deadline() {
         let QueueItem::Message(delivery) = item(1);
         let delivery = Delivery { expires_at: Some(Timestamp(10_000)), ..delivery };
         assert_eq!(delivery.remaining(Timestamp(0)), Some(10));

@@ -19,30 +19,33 @@ use crate::values::stream_request::{STREAM_PREFIX, Start, StreamRequest};
 use crate::values::tenant::namespace::Namespace;
 use crate::values::timestamp::Timestamp;
 
-/// The next messages are read when two of the reader's windows are left, or so many.
-const FEWEST: u64 = 1024;
+/// More messages are read from disk when fewer than two send windows of them are buffered. This is the minimum for that threshold.
+const MIN_READ_AHEAD: u64 = 1024;
 
-/// The part of the past that a subscription has not got yet.
+/// The maximum number of stream messages that are read ahead in one step. Applying them takes about a millisecond.
+pub(crate) const MAX_READ_AHEAD: u64 = 4096;
+
+/// A subscription's progress through the stored messages of a stream, which it gets before any live message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Reading {
-    /// The items of its stream. A stream that is added again under the same name has others.
+    /// Identifies the stream's messages on disk. A stream that is removed and added again under the same name has a different id.
     pub backlog: BacklogId,
-    /// The positions that are not looked at yet. Later ones come through the subscription.
+    /// The stream positions that have not been read from disk yet. Later messages arrive live, through the subscription.
     pub unread: Range<u64>,
-    /// Earlier messages are left out.
+    /// Messages that arrived before this time are skipped.
     pub since: Timestamp,
-    /// The reader wants only this many of each topic's newest messages; 0: all.
+    /// The reader wants only this many of each topic's newest messages. 0 means all messages.
     pub last: u32,
-    /// The reader has asked for whatever is kept, so it cannot have missed anything yet.
+    /// The reader asked to start at the oldest stored message, so messages that are deleted before it starts are not reported as missed.
     pub takes_oldest: bool,
-    /// The reader gets [`Past::CaughtUp`] in the end.
+    /// Whether the reader gets a [`Past::CaughtUp`] notice after the last stored message.
     pub notifies: bool,
-    /// What was found and is not sent yet. Nothing counts these references.
+    /// The read-ahead buffer: messages and notices that have not been sent yet. These messages are not reference-counted.
     pub ahead: VecDeque<Past>,
 }
 
 impl Reading {
-    /// `None` if there is nothing to read or to say.
+    /// Starts reading a stream where the request asks. `None` if there is no stored message to read and no notice to send.
     pub(crate) fn new(
         stream: &MessageStream,
         request: &StreamRequest<'_>,
@@ -83,14 +86,14 @@ impl Reading {
         (!reading.is_over()).then(|| Box::new(reading))
     }
 
-    /// The messages that were found and are not sent yet.
+    /// The messages that have been read from disk but not sent yet.
     pub fn found(&self) -> impl Iterator<Item = &Delivery> {
         self.ahead
             .iter()
             .filter_map(|past| if let Past::Message(delivery) = past { Some(delivery) } else { None })
     }
 
-    /// The first position that its reader has not passed.
+    /// The first stream position that has been neither sent to the reader nor skipped.
     pub(crate) fn position(&self) -> u64 {
         let first = self
             .found()
@@ -103,19 +106,20 @@ impl Reading {
         self.unread.is_empty() && self.ahead.is_empty()
     }
 
-    /// Whether a reader with this window will soon need more.
+    /// Whether more messages should be read from disk for a reader whose send window has this size.
     pub(crate) fn needs_refill(&self, window: u16) -> bool {
         window > 0
             && !self.unread.is_empty()
-            && length(self.ahead.len()) < (2 * u64::from(window)).clamp(FEWEST, MAX_READ_AHEAD)
+            && length(self.ahead.len()) < (2 * u64::from(window)).clamp(MIN_READ_AHEAD, MAX_READ_AHEAD)
     }
 
+    /// Appends the `CaughtUp` notice if the reader asked for it and all positions have been read.
     pub(crate) fn notify_at_end(&mut self) {
         self.ahead
             .extend((self.notifies && self.unread.is_empty()).then_some(Past::CaughtUp(self.unread.end)));
     }
 
-    /// Only both ends of `ahead` count, so that this costs the same for every length.
+    /// Adds the reading to a hash. Only the first and last item of `ahead` are hashed, so that the cost does not depend on its length.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         let words = [
             self.backlog.0,
@@ -135,10 +139,10 @@ impl Reading {
     }
 }
 
-/// One thing that a reading has found.
+/// An item that a reader gets while it catches up with a stream: a stored message or a notice.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Past {
-    /// A message with [`Mark::Position`].
+    /// A stored message. Its [`Mark::Position`] holds its position in the stream.
     Message(Delivery),
     /// Messages before this position were deleted before they were read.
     Missed(u64),
@@ -147,7 +151,7 @@ pub enum Past {
 }
 
 impl Past {
-    /// The message that tells a reader of this filter what is no message.
+    /// Builds the JSON message that reports `Missed` or `CaughtUp` to the reader of `filter`. `None` for an ordinary message.
     pub(crate) fn notice(&self, filter: &TopicFilter, reader: Option<Namespace<'_>>) -> Option<Message> {
         let (event, next) = match self {
             Self::Message(_) => return None,
@@ -165,11 +169,8 @@ impl Past {
     }
 }
 
-/// Whether a stream says something to its reader on this topic. Nobody can publish there, so it needs no right.
+/// Whether this is the topic of a stream's notice, such as `caught-up`. Clients cannot publish there, so receiving it needs no ACL right.
 #[must_use]
 pub fn is_notice(topic: &Topic) -> bool {
     topic.as_bytes().starts_with(STREAM_PREFIX.as_bytes())
 }
-
-/// The most messages of one step. They take about a millisecond of `apply`.
-pub(crate) const MAX_READ_AHEAD: u64 = 4096;

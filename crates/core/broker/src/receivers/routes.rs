@@ -1,7 +1,7 @@
-//! The published copy of the subscriptions, which matches QoS 0 messages and answers inspection without waiting for `apply`.
+//! [`Routes`]: a copy of the subscriptions. A node uses it to route QoS 0 messages and to answer queries without waiting for `apply`.
 //!
-//! Each node keeps one beside its [`Broker`](crate::broker::Broker) and updates it with the [`RouteChange`] effects, in order. It knows which
-//! connection owns which session, but no queues or handshakes.
+//! Each node keeps the copy beside its [`Broker`](crate::broker::Broker), and updates it with the [`RouteChange`] effects, in order. The
+//! copy knows which connection owns which session, but has no queues or handshakes.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -20,11 +20,14 @@ use crate::values::receiver::SessionSlot;
 use crate::values::settings::Settings;
 use crate::values::subscription::Subscription;
 
-/// Most copies of one message for one session. The last copy carries the identifiers of all further matching subscriptions. This bounds how
-/// far a client can multiply a PUBLISH with overlapping filters.
+/// The maximum number of copies of one message for one session. The last copy carries the identifiers of all further matching
+/// subscriptions. This bounds how far a client can multiply a PUBLISH with overlapping filters.
 pub(crate) const MAXIMUM_COPIES: usize = 64;
 
-/// One copy of a message for one session: for all its matching subscriptions, or for those with one identifier.
+/// The subscriptions that match one message. Up to four are stored without an allocation.
+pub(crate) type MatchedSubscriptions = smallvec::SmallVec<[(SessionSlot, Subscription); 4]>;
+
+/// One copy of a message for one session. It covers all matching subscriptions, or only those with the same Subscription Identifier.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct MessageCopy {
     /// The highest granted QoS among the matching subscriptions ([MQTT-3.3.4-2]).
@@ -35,19 +38,19 @@ pub struct MessageCopy {
     pub subscription_identifiers: Vec<u32>,
 }
 
-/// Subscriptions and owners of sessions.
+/// A node's routing table for QoS 0 messages: all subscriptions, and the connection that owns each session.
 #[derive(Clone, Debug)]
 pub struct Routes {
     subscriptions: Subscriptions,
-    /// The owners by slot. They are boxed, so that an absent session costs one word.
+    /// The connection of each session, indexed by slot. Boxed, so that an offline session costs only one pointer.
     owners: Vec<Option<Box<SlotOwner>>>,
-    /// Number of owned sessions with QoS 0 messages in their queue.
-    holding: usize,
-    /// The shared subscriptions that the token of a session's owner does not allow. Few sessions have any.
+    /// The number of connected sessions that have QoS 0 messages in their queue.
+    sessions_with_qos0: usize,
+    /// For each session, the shared subscriptions that its client's current token does not allow. Few sessions have any.
     not_granted: BTreeMap<SessionSlot, Box<[TopicFilter]>>,
-    /// The sessions of links.
+    /// The sessions that belong to links (bridges to other systems).
     links: BTreeSet<SessionSlot>,
-    /// Whether QoS 0 messages are queued for sessions without an owner.
+    /// Whether QoS 0 messages are queued for offline sessions.
     queues_qos0: bool,
     /// Whether sessions get one copy for each subscription identifier.
     copies: bool,
@@ -72,11 +75,11 @@ impl Routes {
         links: BTreeSet<SessionSlot>,
         settings: &Settings,
     ) -> Self {
-        let holding = owners.iter().flatten().filter(|owner| owner.holds_qos0).count();
+        let sessions_with_qos0 = owners.iter().flatten().filter(|owner| owner.holds_qos0).count();
         Self {
             subscriptions,
             owners,
-            holding,
+            sessions_with_qos0,
             not_granted: BTreeMap::new(),
             links,
             queues_qos0: settings.queue_qos0_messages,
@@ -86,7 +89,7 @@ impl Routes {
         }
     }
 
-    /// Applies one change. Apply all effects of one entry together, in order.
+    /// Applies one change to the routes. The caller must apply all changes of one log entry together, in order.
     pub fn apply(&mut self, change: &RouteChange) {
         match change {
             RouteChange::Subscribed { session, filter, subscription } => {
@@ -138,34 +141,37 @@ impl Routes {
 
     fn set_owner(&mut self, session: SessionSlot, owner: Option<SlotOwner>) {
         self.subscriptions.set_offline(session, owner.is_none() && !self.links.contains(&session));
-        let place = session.index();
-        if self.owners.len() <= place {
-            self.owners.resize(place + 1, None);
+        let index = session.index();
+        if self.owners.len() <= index {
+            self.owners.resize(index + 1, None);
         }
-        let before = core::mem::replace(&mut self.owners[place], owner.map(Box::new));
-        self.holding -= usize::from(before.is_some_and(|before| before.holds_qos0));
-        self.holding += usize::from(owner.is_some_and(|owner| owner.holds_qos0));
+        let before = core::mem::replace(&mut self.owners[index], owner.map(Box::new));
+        self.sessions_with_qos0 -= usize::from(before.is_some_and(|before| before.holds_qos0));
+        self.sessions_with_qos0 += usize::from(owner.is_some_and(|owner| owner.holds_qos0));
     }
 
     fn slot_owner(&self, session: SessionSlot) -> Option<&SlotOwner> {
         self.owners.get(session.index())?.as_deref()
     }
 
-    /// Whether a QoS 0 message must go through the log: because a matching session is away and queues such messages, or already has some in
-    /// its queue, or is a link. So must one that the gate of a Sparkplug Aware cluster has to copy or refuse.
+    /// Whether a QoS 0 message must go through the Raft log instead of being routed directly. That is the case if:
+    ///
+    /// - a matching session is offline, and QoS 0 messages are queued for offline sessions;
+    /// - a matching session already has QoS 0 messages in its queue, or belongs to a link;
+    /// - the cluster is Sparkplug Aware, and may have to copy or reject the message.
     #[must_use]
     pub fn takes_log(&self, topic: &Topic, publisher: Option<SessionSlot>) -> bool {
         if self.sparkplug_aware && (sparkplug::may_be_birth(topic) || sparkplug::is_of_broker(topic)) {
             return true;
         }
-        if !self.queues_qos0 && self.holding == 0 && self.links.is_empty() {
+        if !self.queues_qos0 && self.sessions_with_qos0 == 0 && self.links.is_empty() {
             return false;
         }
         let mut takes = false;
         let visit = |session: SessionSlot, subscription: &Subscription| {
-            let own = subscription.options.no_local && Some(session) == publisher;
+            let is_no_local = subscription.options.no_local && Some(session) == publisher;
             takes |= self.links.contains(&session);
-            takes |= !own && self.slot_owner(session).map_or(self.queues_qos0, |owner| owner.holds_qos0);
+            takes |= !is_no_local && self.slot_owner(session).map_or(self.queues_qos0, |owner| owner.holds_qos0);
         };
         let mut offline = 0;
         self.subscriptions.matching(
@@ -177,8 +183,8 @@ impl Routes {
         takes || self.queues_qos0 && offline > 0
     }
 
-    /// The most receivers that a message on this topic has, the readers of streams included. With its QoS, crowds of offline
-    /// subscribers that do not get it are left out.
+    /// An upper bound for the number of receivers of a message on this topic, including the readers of streams. If `qos` is given, the
+    /// bound excludes large sets of offline subscribers that do not get such a message.
     #[must_use]
     pub fn receivers(&self, topic: &Topic, qos: Option<QoS>) -> u64 {
         let (all, levels) = (&self.subscriptions, || topic.as_bytes().split(|byte| *byte == b'/'));
@@ -217,8 +223,8 @@ impl Routes {
         });
     }
 
-    /// Chooses one attached consumer of each matching shared subscription, in turn, and passes on its connection and subscription
-    /// identifier. The publisher's node chooses for the whole cluster; if every node chose, each would choose a consumer of its own.
+    /// Chooses one connected consumer of each matching shared subscription, round-robin, and calls `visit` with its connection and
+    /// subscription identifier. The publisher's node chooses for the whole cluster. Otherwise each node could choose a different consumer.
     pub fn share(&self, message: &Message, mut visit: impl FnMut(ConnectionId, Option<NonZeroU32>)) {
         if self.subscriptions.shares() == 0 {
             return;
@@ -232,7 +238,7 @@ impl Routes {
                 let above = |size| {
                     share.next(|session| self.owner_above(session, size).filter(|_| is_granted(session)))
                 };
-                // A message that is too large for all is counted at one of them.
+                // A message that is too large for every consumer is still routed to one consumer, so that the drop is counted there.
                 if let Some((_, subscription, connection)) =
                     large_enough(message.size(), above).or_else(|| above(0))
                 {
@@ -252,7 +258,7 @@ impl Routes {
     /// The connection that owns the session, if it accepts packets larger than `size` bytes.
     fn owner_above(&self, session: SessionSlot, size: u32) -> Option<ConnectionId> {
         let owner = self.slot_owner(session)?;
-        owner.maximum_packet_size.is_none_or(|most| most > size).then_some(owner.id)
+        owner.maximum_packet_size.is_none_or(|max| max > size).then_some(owner.id)
     }
 
     /// The number of subscriptions.
@@ -262,9 +268,10 @@ impl Routes {
     }
 }
 
-/// Passes on what each session gets, in ascending slots: one copy with the highest QoS and all identifiers. With `copies`, one for each
-/// identifier, after one for the subscriptions without an identifier. No Local subscriptions of the publisher's session are left out
-/// ([MQTT-3.8.3-3]).
+/// Merges the matching subscriptions into message copies, and visits them in the order of the session slots.
+///
+/// A session normally gets one copy, with the highest QoS and all subscription identifiers. If `copies` is true, it gets one copy for its
+/// subscriptions without an identifier, then one for each identifier. The publisher's No Local subscriptions are skipped ([MQTT-3.8.3-3]).
 pub(crate) fn merge(
     found: &mut MatchedSubscriptions,
     publisher: Option<SessionSlot>,
@@ -274,12 +281,12 @@ pub(crate) fn merge(
     found.retain(|(session, subscription)| !(subscription.options.no_local && Some(*session) == publisher));
     found.sort_by_key(|(session, subscription)| (*session, subscription.identifier));
     for mut rest in found.chunk_by(|(one, _), (other, _)| one == other) {
-        let most = if copies { MAXIMUM_COPIES } else { 1 };
-        for copy in 1..=most {
+        let max = if copies { MAXIMUM_COPIES } else { 1 };
+        for copy in 1..=max {
             let Some((session, first)) = rest.first() else {
                 break;
             };
-            let same = match copy < most {
+            let same = match copy < max {
                 true => rest.partition_point(|(_, other)| other.identifier == first.identifier),
                 false => rest.len(),
             };
@@ -290,11 +297,8 @@ pub(crate) fn merge(
     }
 }
 
-/// The subscriptions that match one message. A few need no allocation.
-pub(crate) type MatchedSubscriptions = smallvec::SmallVec<[(SessionSlot, Subscription); 4]>;
-
 impl MessageCopy {
-    /// One copy for these subscriptions, which are sorted by identifier.
+    /// Merges subscriptions into one copy. They must be sorted by identifier.
     fn of(subscriptions: &[(SessionSlot, Subscription)]) -> Self {
         let mut merged =
             Self { qos: QoS::AtMostOnce, retain_as_published: false, subscription_identifiers: Vec::new() };
@@ -330,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn each_identifier_has_a_copy_of_its_own() {
+    fn session_gets_one_merged_copy_or_one_per_subscription_identifier() {
         use QoS::{AtLeastOnce, AtMostOnce, ExactlyOnce};
         let found = [(7, AtMostOnce), (0, AtLeastOnce), (3, ExactlyOnce), (7, AtLeastOnce), (0, AtMostOnce)];
         let found: Vec<_> = found.into_iter().map(|(id, qos)| subscription(id, qos)).collect();
@@ -342,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn thousands_of_overlapping_subscriptions_share_the_last_copy() {
+    fn last_copy_carries_all_identifiers_beyond_the_copy_limit() {
         let found: Vec<_> = (1..=5000).map(|id| subscription(id, QoS::AtLeastOnce)).collect();
         let copies = copies(found, true);
         assert_eq!(copies.len(), MAXIMUM_COPIES);

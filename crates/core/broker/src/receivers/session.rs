@@ -1,4 +1,5 @@
-//! A session: everything that MQTT calls Session State (section 4.1), and its current owner.
+//! A session: everything that MQTT calls Session State (section 4.1), and its *owner*, the connection that currently uses it. A session
+//! with an owner is *attached*. A *boot* is one run of a node's process.
 //!
 //! ```text
 //!                   CONNECT                    connection or its boot ends
@@ -52,7 +53,7 @@ use crate::values::tenant::TenantId;
 use crate::values::timestamp::{LogIndex, Timestamp};
 use crate::values::undelivered::{UndeliveredCounts, mix_counts};
 
-/// The `last_connect` of an imported session whose user is not known. No entry with commands has this index.
+/// The `last_connect` of an imported session whose user is not known. No real CONNECT can have this log index.
 pub(crate) const UNCLAIMED: LogIndex = LogIndex(0);
 
 /// One client's session.
@@ -61,44 +62,46 @@ pub(crate) struct Session {
     pub(crate) client_id: Utf8String,
     pub(crate) principal: Principal,
     pub(crate) version: Version,
-    /// The owner. Its boot may have ended already, until left-over work detaches the session.
+    /// The connection that owns the session. After its node has died, it stays set until background work detaches the session.
     pub(crate) connection: Option<ConnectionId>,
-    /// The entry that applied the last CONNECT of this client id.
+    /// The index of the log entry that applied the last CONNECT of this client id.
     pub(crate) last_connect: LogIndex,
     /// Session Expiry Interval in force, in seconds.
     pub(crate) session_expiry: u32,
-    /// When the session expires; `None` while attached, or if it never expires.
+    /// When the session expires. `None` while its client is connected, or if it never expires.
     pub(crate) expires_at: Option<Timestamp>,
-    /// When the session's client left, if publishers wait for full queues, or it has messages to give back to a group.
+    /// When the client disconnected. It is only recorded if full queues block publishers, or the session has messages
+    /// to return to a shared group.
     pub(crate) left_at: Option<Timestamp>,
     /// The session is deleted, and its content is being released.
     pub(crate) ending: bool,
-    /// The work budget of an entry ran out before its window was filled.
+    /// Background work has to continue sending, because a log entry's work budget ran out before the send window was full.
     pub(crate) unpumped: bool,
-    /// Messages that were not queued because of its limits.
+    /// The number of messages that were not queued because the queue was at a limit.
     pub(crate) overflowed: u64,
-    /// Messages that the session will never get; most sessions have none.
+    /// Counts the messages that the session will never get, by reason. `None` for most sessions.
     pub(crate) undelivered: Option<Box<UndeliveredCounts>>,
-    /// While it is offline: how much of the counts of its crowds it has not missed (`subscriptions/crowds.rs`).
+    /// The baseline for the missed-message counters that this offline session shares with others (`subscriptions/crowds.rs`). The session
+    /// has missed the sum of those counters minus this value.
     pub(crate) missed_before: u64,
-    /// The session's last connection takes no packet above this size in bytes.
+    /// The Maximum Packet Size of the session's last connection, in bytes. `None` means no limit.
     maximum_packet_size: Option<NonZeroU32>,
-    /// How the session's last connection logged in. A tenant's stream or work queue has only its tenant here.
+    /// How the session's last connection logged in. For a tenant's stream or work queue, only the tenant is set.
     pub(crate) login: Login,
-    /// What the owner's token allows, if it lists topics.
+    /// The topic rights from the token of the connected client. `None` if there is no token that lists topics.
     pub(crate) grants: Option<Box<Grants>>,
-    /// Whether its last connection had grants. The next one may then be denied what waits for it.
+    /// Whether the last connection's token listed topics. If so, the next connection's token may deny messages that are already queued.
     pub(crate) had_grants: bool,
-    /// The first PUBLISH of the session's connection that waits for room in a queue.
+    /// The identifier of the client's first PUBLISH that is deferred because a receiver's queue is full.
     pub(crate) deferred: Option<PacketId>,
     pub(crate) inbound: LazyBox<Inbound>,
     pub(crate) outbound: Outbound,
     pub(crate) filters: Filters,
     /// Published when the connection ends without DISCONNECT; most sessions have none.
     pub(crate) will: Option<Box<SessionWill>>,
-    /// Present if a node serves the session itself.
+    /// Set if the session belongs to a link, a stream or a work queue instead of an MQTT client.
     pub(crate) link: Option<Box<Link>>,
-    /// What a session with a link is to operators. Derived from its client id.
+    /// The kind and name under which operators see the session, if `link` is set. Derived from the client id.
     linked: Option<Box<Receiver>>,
     /// Hash of the principal, for the limits of one user ([`Users`](crate::stores::user_usage::Users)).
     pub(crate) user: u64,
@@ -107,27 +110,7 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Whether a message of this size waits here beyond a connection, and can then be sent. The token of a later connection may deny it,
-    /// and the runner of a link may filter it out.
-    pub(crate) fn surely_keeps(&self, size: u32) -> bool {
-        self.session_expiry > 0 && !self.had_grants && !self.kind().has_runner() && self.surely_takes(size)
-    }
-
-    /// Whether a message of this size is clearly below the client's Maximum Packet Size.
-    fn surely_takes(&self, size: u32) -> bool {
-        self.maximum_packet_size().is_none_or(|most| most / 2 > size)
-    }
-
-    pub(crate) fn maximum_packet_size(&self) -> Option<u32> {
-        self.maximum_packet_size.map(NonZeroU32::get)
-    }
-
-    /// No packet has 0 bytes, so that size is none. It saves every session a word.
-    pub(crate) fn set_maximum_packet_size(&mut self, size: Option<u32>) {
-        self.maximum_packet_size = size.and_then(NonZeroU32::new);
-    }
-
-    /// An empty session. `seed` is the state's.
+    /// Creates an empty session. `seed` is the hash seed of the replicated state.
     pub(crate) fn new(
         seed: u64,
         client_id: Utf8String,
@@ -166,7 +149,29 @@ impl Session {
         }
     }
 
-    /// Frees the tables that are empty. A connected session keeps them, since its next message would need them again.
+    /// Whether a queued message of `size` bytes is certain to survive a disconnect and to be deliverable afterwards. It is not certain if a
+    /// later connection's token may deny the message, or a link may filter it out.
+    pub(crate) fn surely_keeps(&self, size: u32) -> bool {
+        self.session_expiry > 0 && !self.had_grants && !self.kind().has_runner() && self.surely_fits(size)
+    }
+
+    /// Whether a message of this size is clearly below the client's Maximum Packet Size.
+    fn surely_fits(&self, size: u32) -> bool {
+        self.maximum_packet_size().is_none_or(|max| max / 2 > size)
+    }
+
+    pub(crate) fn maximum_packet_size(&self) -> Option<u32> {
+        self.maximum_packet_size.map(NonZeroU32::get)
+    }
+
+    /// Sets the client's Maximum Packet Size. 0 is treated as no limit: it is never a valid size, and `NonZeroU32`
+    /// saves memory in every session.
+    pub(crate) fn set_maximum_packet_size(&mut self, size: Option<u32>) {
+        self.maximum_packet_size = size.and_then(NonZeroU32::new);
+    }
+
+    /// Frees the memory of empty tables. Only called for offline sessions, because a connected session would soon
+    /// allocate the tables again.
     pub(crate) fn shrink(&mut self) {
         self.inbound.shrink();
         self.outbound.shrink();
@@ -176,7 +181,7 @@ impl Session {
         self.linked.as_ref().map_or(ReceiverKind::Client, |receiver| receiver.kind)
     }
 
-    /// The session's client id, or the name that an operator has given it.
+    /// The client id or, for a link, stream or work queue, the name that the operator gave it.
     pub(crate) fn name(&self) -> &Utf8String {
         self.linked.as_ref().map_or(&self.client_id, |receiver| &receiver.name)
     }
@@ -201,13 +206,13 @@ impl Session {
         Arc::new(PublishedBy { client_id, user, is_republished: false, saved_at: None })
     }
 
-    /// Whether a client of this user may have it.
+    /// Whether a client of this user may connect to the session. Any user may claim an imported session whose user is unknown.
     pub(crate) fn admits(&self, principal: &Principal) -> bool {
         let is_unclaimed = self.last_connect == UNCLAIMED && self.user == ANONYMOUS;
         self.kind().is_of_clients() && (self.principal == *principal || is_unclaimed)
     }
 
-    /// Gives the session to a user that it [`admits`](Self::admits).
+    /// Makes this user the session's user. The caller must have checked [`admits`](Self::admits).
     pub(crate) fn claim(&mut self, seed: u64, principal: &Principal) {
         if self.principal != *principal {
             self.principal = Principal(principal.0.detach());
@@ -216,7 +221,7 @@ impl Session {
         }
     }
 
-    /// Gives a new session to a tenant, for good.
+    /// Assigns a new session to a tenant. The tenant never changes afterwards.
     pub(crate) fn set_tenant(&mut self, tenant: Option<TenantId>) {
         self.login.tenant = tenant;
         self.user = in_tenant(self.user, tenant);
@@ -230,7 +235,7 @@ impl Session {
         self.outbound.is_link = true;
     }
 
-    /// Whether the session waits for its client.
+    /// Whether this is the session of a disconnected client that can still resume it.
     pub(crate) fn is_offline(&self) -> bool {
         self.connection.is_none() && !self.ending && self.link.is_none()
     }
@@ -240,36 +245,37 @@ impl Session {
         self.expires_at.is_some_and(|at| at <= now)
     }
 
-    /// The session's part of what is open in the [`Accounts`](crate::stores::counts::Accounts). At its end all is counted that cannot go back to a group.
+    /// The number of the session's messages that the [`Accounts`](crate::stores::counts::Accounts) list as waiting. For an ended session,
+    /// these are only the messages that can return to a shared group. The others were counted as undelivered when it ended.
     pub(crate) fn waiting(&self) -> u64 {
         let held = self.outbound.held();
         if self.ending { held.returnable } else { self.outbound.queue().len() + held.messages }
     }
 
-    /// Since when the session's client is away with messages that other consumers of a group could have.
+    /// When the client disconnected. `None` unless it is offline with unacknowledged messages that can return to a shared group.
     pub(crate) fn consumer_away_since(&self) -> Option<Timestamp> {
         let is_away = self.connection.is_none() && !self.ending && self.outbound.held().returnable > 0;
-        // Without a time it left before cluster version 4.
+        // `left_at` is missing if the client disconnected before cluster version 4.
         is_away.then(|| self.left_at.unwrap_or(Timestamp(0)))
     }
 
-    /// The window of the session's connection; 0 if nobody reads its queue.
+    /// The size of the send window, in messages. 0 if the session has no connection.
     pub(crate) fn reader_window(&self) -> u16 {
         self.connection.map_or(0, |_| self.outbound.window())
     }
 
-    /// Whether the session's reader will soon need items from disk.
+    /// Whether the session's queue should be refilled from disk, because its items in memory will soon run out.
     pub(crate) fn needs_refill(&self) -> bool {
         let queue = self.outbound.queue();
         queue.needs_refill(2 * u64::from(self.reader_window())) || queue.is_pulled_dry()
     }
 
-    /// The reading that will soon need messages of its stream, with its filter.
+    /// The stream subscription that needs more stored messages from disk, as its filter and its progress.
     pub(crate) fn reading_to_refill(&self) -> Option<(&TopicFilter, &Reading)> {
         self.outbound.due_reading().filter(|(_, reading)| reading.needs_refill(self.reader_window()))
     }
 
-    /// Whether all the session's content is released.
+    /// Whether the session has no filters, messages or replays left, so that an ended session's slot can be freed.
     pub(crate) fn is_released(&self) -> bool {
         self.filters.len() == 0
             && self.outbound.queue().is_empty()
@@ -278,11 +284,11 @@ impl Session {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.seal(self.identity, self.inbound.digest(), self.outbound.digest(), self.filters.digest())
+        self.combine_digests(self.identity, self.inbound.digest(), self.outbound.digest(), self.filters.digest())
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        self.seal(
+        self.combine_digests(
             identity(&self.client_id, &self.principal),
             self.inbound.recompute_digest(),
             self.outbound.recompute_digest(),
@@ -290,7 +296,7 @@ impl Session {
         )
     }
 
-    fn seal(&self, identity: u64, inbound: u64, outbound: u64, filters: u64) -> u64 {
+    fn combine_digests(&self, identity: u64, inbound: u64, outbound: u64, filters: u64) -> u64 {
         let mixer = DigestHasher::new(DigestKind::Session)
             .word(identity)
             .word(u64::from(self.version.level()))
@@ -305,7 +311,7 @@ impl Session {
             .word(filters)
             .word(length(self.filters.len()))
             .optional(self.will.as_ref().map(|will| will.element()));
-        // Left out where they are empty, so that older releases get the same digest.
+        // The following fields are hashed only when they are set, so that older releases get the same digest.
         let mixer = self.left_at.iter().fold(mixer, |mixer, at| mixer.word(at.0));
         let mixer = self.link.iter().fold(mixer, |mixer, link| mixer.word(link.element()));
         let mixer = self.maximum_packet_size().into_iter().map(u64::from).fold(mixer, DigestHasher::word);
@@ -327,7 +333,7 @@ impl Session {
         }
     }
 
-    /// The session's shared subscriptions that its grants do not cover. An earlier connection with another token has made them.
+    /// The shared subscriptions that the client's current token does not allow. An earlier connection made them with another token.
     pub(crate) fn shares_not_granted(&self) -> Box<[TopicFilter]> {
         let Some(grants) = &self.grants else { return Box::default() };
         let subject = subject_of(&self.principal.0, &self.client_id, self.login.tenant);
@@ -342,7 +348,7 @@ fn identity(client_id: &Utf8String, principal: &Principal) -> u64 {
 }
 
 impl ClusterState {
-    /// The session's connection, if its boot is alive. Only such a connection can receive packets.
+    /// The session's connection, unless its node has died or restarted since. Only such a connection can receive packets.
     pub(crate) fn live(&self, session: &Session) -> Option<ConnectionId> {
         session.connection.filter(|connection| self.proposal_cursors.alive(connection.origin()))
     }

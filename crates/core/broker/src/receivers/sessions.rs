@@ -1,12 +1,12 @@
-//! The slab of sessions.
+//! [`Sessions`]: all sessions, stored in a slab and addressed by slot.
 //!
 //! A session keeps its slot while it exists. A new one takes the lowest free slot, so that slots depend on the state and not on its
 //! history. Each session is behind an `Arc`: a frozen copy of the state only copies pointers, and a session is copied at its first change
 //! after that.
 //!
-//! Changes go through [`Sessions::change`], which compares the session before and after and updates indexes, totals and digest.
-//! The two that every message makes have shorter ways: [`Sessions::change_inbound`] and [`Sessions::deliver`].
-//! Everything but the slots is derived from the sessions, also the [`Consumers`] of shared subscriptions: filters change only by
+//! Changes go through [`Sessions::change`], which compares the session before and after, and updates indexes, totals and digest. The two
+//! changes that every message causes have fast paths: [`Sessions::change_inbound`] and [`Sessions::deliver`]. Everything except the slots
+//! is derived from the sessions. That includes the [`Consumers`] of shared subscriptions, so filters must change only through
 //! [`Sessions::subscribe`] and [`Sessions::unsubscribe`].
 //!
 //! A session's hash is updated when the digest is needed, or when many sessions have changed. So a session that a thousand commands change
@@ -28,7 +28,7 @@ use crate::receivers::queue::follow_expiries;
 use crate::receivers::queue::on_disk::IN_BACKLOG;
 use crate::receivers::session::Session;
 use crate::receivers::session::inbound::Inbound;
-use crate::receivers::sessions::indexes::{Facets, Indexes};
+use crate::receivers::sessions::indexes::{IndexedProperties, Indexes};
 use crate::receivers::sessions::marks::{FreedSlots, SessionChange, SessionMark, SessionMarks};
 use crate::values::collections::index::{first, reschedule};
 use crate::values::collections::lazy_box::LazyBox;
@@ -42,41 +42,43 @@ use crate::values::receiver::{SessionSlot, makes_worker};
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::Timestamp;
 
-/// Most sessions whose hash may be outdated. Hashing all of them takes a few milliseconds, and a fleet of this size never has to.
-const UNSEALED: usize = 16_384;
+/// The maximum number of sessions with an outdated hash. At this limit they are all rehashed, which takes a few milliseconds. A cluster
+/// with fewer clients does not pay that cost.
+const MAX_STALE_HASHES: usize = 16_384;
 
-/// One slot of the slab.
+/// A session with the bookkeeping for its hash, its checkpoint rows and its expiring messages.
 #[derive(Clone, Debug)]
 struct Slot {
     session: Arc<Session>,
-    /// The session's current hash in the digest.
+    /// The hash that the digest currently contains for this session.
     element: u64,
-    /// Whether that hash is up to date.
-    sealed: bool,
-    /// Whether the session has had a filter that can make it a worker.
-    may_work: bool,
-    /// Whether it is in `Sessions::changed_workers`.
+    /// Whether `element` is up to date with the session.
+    is_hashed: bool,
+    /// Whether the session has ever had a filter that can make it a worker of a work queue.
+    may_be_worker: bool,
+    /// Whether the session is in `Sessions::changed_workers`.
     is_listed: bool,
     /// Tracks changes to the session's rows.
     mark: SessionMark,
-    /// When the messages of its queue expire, with their places. Not part of the session, which is copied when it changes after a freeze.
+    /// The expiry time and position of each queued message that can expire. It is kept outside the session, so that it is not copied when a
+    /// session that a snapshot shares changes.
     expiries: LazyBox<BTreeSet<(Timestamp, u64)>>,
 }
 
-/// All sessions.
+/// All sessions of the cluster, with the indexes and totals that are derived from them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sessions {
     slots: Vec<Option<Slot>>,
     free: BTreeSet<SessionSlot>,
     by_client: BTreeMap<Utf8String, SessionSlot>,
-    /// When the first message of each queue expires.
+    /// The earliest expiry time among the queued messages of each session.
     expiries: BTreeSet<(Timestamp, SessionSlot)>,
     consumers: Consumers,
     indexes: Indexes,
     digest: u64,
     /// Sessions whose hash in the digest is outdated. Some may be gone, up to date, or listed twice.
-    unsealed: Vec<SessionSlot>,
-    /// Each entry empties it.
+    stale_hashes: Vec<SessionSlot>,
+    /// The changed sessions that may be workers of a work queue. The list is emptied in each log entry.
     changed_workers: Vec<SessionSlot>,
     marks: SessionMarks,
     pub(crate) faults: Faults,
@@ -88,7 +90,7 @@ impl Sessions {
         Some(&slot.session)
     }
 
-    /// The slot of the living session of a client.
+    /// The slot of a client's session. A session that has ended is not found.
     pub(crate) fn find(&self, client_id: &[u8]) -> Option<SessionSlot> {
         self.by_client.get(client_id).copied()
     }
@@ -98,7 +100,7 @@ impl Sessions {
         self.expiries.first().copied()
     }
 
-    /// The number of living sessions.
+    /// The number of sessions that have not ended.
     pub(crate) fn len(&self) -> usize {
         self.by_client.len()
     }
@@ -112,12 +114,12 @@ impl Sessions {
         &self.consumers
     }
 
-    /// The messages that a session has in flight, if another one may be begun at once.
+    /// The number of a session's messages in flight. `None` if the session cannot be sent another message now.
     pub(crate) fn load(&self, slot: SessionSlot) -> Option<u64> {
         self.get(slot)?.outbound.load()
     }
 
-    /// The sessions that may be workers of a queue, and that have changed.
+    /// The changed sessions that may be workers of a work queue.
     pub(crate) fn changed_workers(&self) -> &[SessionSlot] {
         &self.changed_workers
     }
@@ -125,13 +127,13 @@ impl Sessions {
     /// Empties the list of [`changed_workers`](Self::changed_workers).
     pub(crate) fn forget_changed_workers(&mut self) {
         for slot in self.changed_workers.drain(..) {
-            if let Some(Some(held)) = self.slots.get_mut(slot.index()) {
-                held.is_listed = false;
+            if let Some(Some(entry)) = self.slots.get_mut(slot.index()) {
+                entry.is_listed = false;
             }
         }
     }
 
-    /// See [`Consumers::deny`].
+    /// Caches that a session may not read a shared subscription under version `rights` of the access rights. See [`Consumers::deny`].
     pub(crate) fn deny_consumer(&mut self, filter: &TopicFilter, slot: SessionSlot, rights: u64) {
         if let Some(consumer_state) = self.get(slot).map(consumer_state) {
             self.consumers.deny(filter, slot, consumer_state, rights);
@@ -139,11 +141,11 @@ impl Sessions {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        let mut unsealed = self.unsealed.clone();
-        unsealed.sort_unstable();
-        unsealed.dedup();
-        unsealed.into_iter().fold(self.digest, |digest, slot| match self.slots.get(slot.index()) {
-            Some(Some(held)) => digest ^ held.element ^ element(slot, held.session.digest()),
+        let mut stale_hashes = self.stale_hashes.clone();
+        stale_hashes.sort_unstable();
+        stale_hashes.dedup();
+        stale_hashes.into_iter().fold(self.digest, |digest, slot| match self.slots.get(slot.index()) {
+            Some(Some(entry)) => digest ^ entry.element ^ element(slot, entry.session.digest()),
             Some(None) | None => digest,
         })
     }
@@ -161,10 +163,10 @@ impl Sessions {
         slot
     }
 
-    /// Restores a session in its slot; false if the slot is taken, or its client has another session.
+    /// Restores a session in its slot. Returns false if the slot is taken, or the client already has a session.
     pub(crate) fn restore(&mut self, slot: SessionSlot, session: Arc<Session>) -> bool {
-        let twice = !session.ending && self.by_client.contains_key(&session.client_id);
-        if twice || self.get(slot).is_some() {
+        let is_duplicate = !session.ending && self.by_client.contains_key(&session.client_id);
+        if is_duplicate || self.get(slot).is_some() {
             return false;
         }
         while self.slots.len() <= slot.index() {
@@ -177,8 +179,8 @@ impl Sessions {
         true
     }
 
-    /// Changes the session in this slot, and everything derived from it. It must exist: if the slot comes from outside, check it with
-    /// [`get`](Self::get) or the [fence](crate::broker::Broker::admits) first.
+    /// Changes the session in this slot, and updates everything derived from it. The session must exist. Check a slot that comes from a
+    /// command with [`get`](Self::get) or the [fence](crate::broker::Broker::admits) first.
     #[track_caller]
     pub(crate) fn change<R>(
         &mut self,
@@ -186,18 +188,18 @@ impl Sessions {
         change: impl FnOnce(&mut Session) -> R,
     ) -> Option<R> {
         self.mark_changed(slot)?;
-        let held = self.slots.get_mut(slot.index())?.as_mut()?;
-        let session = Arc::make_mut(&mut held.session);
-        let before = Facets::of(session);
+        let entry = self.slots.get_mut(slot.index())?.as_mut()?;
+        let session = Arc::make_mut(&mut entry.session);
+        let before = IndexedProperties::of(session);
         let result = change(session);
-        let after = Facets::of(session);
+        let after = IndexedProperties::of(session);
         let expiries = session.outbound.take_expiries();
         if !expiries.is_empty() {
-            let before = first(&held.expiries);
-            let followed = follow_expiries(&mut held.expiries, expiries);
-            held.expiries.shrink();
-            let moved = reschedule(&mut self.expiries, slot, before, first(&held.expiries));
-            self.faults.require(followed && moved, FaultKind::Index);
+            let before = first(&entry.expiries);
+            let is_applied = follow_expiries(&mut entry.expiries, expiries);
+            entry.expiries.shrink();
+            let moved = reschedule(&mut self.expiries, slot, before, first(&entry.expiries));
+            self.faults.require(is_applied && moved, FaultKind::Index);
         }
         if session.connection.is_none() {
             session.shrink();
@@ -226,7 +228,7 @@ impl Sessions {
         Some(result)
     }
 
-    /// Like [`change`](Self::change), for the receiving side alone. No index depends on it.
+    /// A faster [`change`](Self::change) for the state of incoming QoS 2 messages, on which no index depends.
     #[track_caller]
     pub(crate) fn change_inbound<R>(
         &mut self,
@@ -259,7 +261,7 @@ impl Sessions {
             && self.get(slot).is_some_and(changes_no_index)
             && let Some(session) = self.mark_changed(slot)
         {
-            // A fault stays in the session until its next change.
+            // If `begin` records a fault, the next call of `change` collects it from the session.
             Arc::make_mut(session).outbound.begin(delivery, None, to, now, effects);
             self.indexes.totals.inflight += 1;
             self.indexes.totals.waiting += 1;
@@ -268,48 +270,49 @@ impl Sessions {
         }
     }
 
-    /// Notes for checkpoints and the digest that a session is about to change.
+    /// Marks a session for the next checkpoint and for rehashing. Call this before the session changes.
     #[track_caller]
     fn mark_changed(&mut self, slot: SessionSlot) -> Option<&mut Arc<Session>> {
-        if self.unsealed.len() >= UNSEALED {
-            self.seal();
+        if self.stale_hashes.len() >= MAX_STALE_HASHES {
+            self.rehash();
         }
-        let held = self.slots.get_mut(slot.index()).and_then(Option::as_mut);
-        let held = self.faults.expect(held, FaultKind::Session)?;
-        self.marks.changes(slot, &held.session, &mut held.mark);
-        if core::mem::take(&mut held.sealed) {
-            self.unsealed.push(slot);
+        let entry = self.slots.get_mut(slot.index()).and_then(Option::as_mut);
+        let entry = self.faults.expect(entry, FaultKind::Session)?;
+        self.marks.changes(slot, &entry.session, &mut entry.mark);
+        if core::mem::take(&mut entry.is_hashed) {
+            self.stale_hashes.push(slot);
         }
-        if held.may_work && !core::mem::replace(&mut held.is_listed, true) {
+        if entry.may_be_worker && !core::mem::replace(&mut entry.is_listed, true) {
             self.changed_workers.push(slot);
         }
-        Some(&mut held.session)
+        Some(&mut entry.session)
     }
 
-    /// Removes the message of a session's queue that expired first, if one has expired. The one behind it may be sent next.
+    /// Removes the queued message of a session that expired first. `None` if no message has expired. The removal may
+    /// unblock the next message.
     pub(crate) fn expire(&mut self, slot: SessionSlot, now: Timestamp) -> Option<MessageHandle> {
-        let held = self.slots.get(slot.index()).and_then(Option::as_ref);
-        let (at, place) = *self.faults.expect(held, FaultKind::Session)?.expiries.first()?;
+        let entry = self.slots.get(slot.index()).and_then(Option::as_ref);
+        let (at, position) = *self.faults.expect(entry, FaultKind::Session)?.expiries.first()?;
         if at > now {
             return None;
         }
-        self.remove_queued(slot, place)
+        self.remove_queued(slot, position)
     }
 
-    /// Whether a run of the session's backlog is the first to have expired.
+    /// Whether the earliest expiry in the session's queue is due and belongs to messages on disk.
     pub(crate) fn backlog_has_expired(&self, slot: SessionSlot, now: Timestamp) -> bool {
-        let first = self.slots.get(slot.index()).and_then(|held| held.as_ref()?.expiries.first());
-        first.is_some_and(|(at, place)| *at <= now && *place == IN_BACKLOG)
+        let first = self.slots.get(slot.index()).and_then(|entry| entry.as_ref()?.expiries.first());
+        first.is_some_and(|(at, position)| *at <= now && *position == IN_BACKLOG)
     }
 
     /// Removes a message of a session's queue that is in memory.
-    pub(crate) fn remove_queued(&mut self, slot: SessionSlot, place: u64) -> Option<MessageHandle> {
+    pub(crate) fn remove_queued(&mut self, slot: SessionSlot, position: u64) -> Option<MessageHandle> {
         let expired = self.change(slot, |session| {
-            session.unpumped |= session.connection.is_some() && session.outbound.queue().passed() == place;
-            session.outbound.expire(place)
+            session.unpumped |= session.connection.is_some() && session.outbound.queue().passed() == position;
+            session.outbound.expire(position)
         });
-        if let Some(Some(held)) = self.slots.get_mut(slot.index()) {
-            held.mark.expired(place, &held.session);
+        if let Some(Some(entry)) = self.slots.get_mut(slot.index()) {
+            entry.mark.expired(position, &entry.session);
         }
         let expired = self.faults.expect(expired.flatten(), FaultKind::Index);
         expired.map(|item| item.handle())
@@ -322,13 +325,14 @@ impl Sessions {
         filter: &TopicFilter,
         subscription: Subscription,
     ) -> Option<Subscription> {
-        let held = self.slots.get_mut(slot.index()).and_then(Option::as_mut);
-        let held = self.faults.expect(held, FaultKind::Session)?;
-        held.may_work |= makes_worker(filter);
-        // The consumer joins in its present state. The new filter may change that state, and `change` moves it in all its groups.
-        if filter.is_shared() && !held.session.ending {
-            let consumer_state = consumer_state(&held.session);
-            if let Some(old) = held.session.filters.get(filter) {
+        let entry = self.slots.get_mut(slot.index()).and_then(Option::as_mut);
+        let entry = self.faults.expect(entry, FaultKind::Session)?;
+        entry.may_be_worker |= makes_worker(filter);
+        // Register the consumer with its current state. If the new filter changes that state, `change` updates it in
+        // all the consumer's groups.
+        if filter.is_shared() && !entry.session.ending {
+            let consumer_state = consumer_state(&entry.session);
+            if let Some(old) = entry.session.filters.get(filter) {
                 let left = self.consumers.leave(filter, slot, old, consumer_state);
                 self.faults.require(left, FaultKind::Group);
             }
@@ -352,21 +356,21 @@ impl Sessions {
         Some(filter)
     }
 
-    /// Frees the slot of an ended session whose content is released.
+    /// Frees the slot of an ended session, after its filters and messages have been released.
     pub(crate) fn remove(&mut self, slot: SessionSlot) {
-        let held = self.slots.get_mut(slot.index()).and_then(Option::take);
-        let Some(mut held) = self.faults.expect(held, FaultKind::Session) else {
+        let entry = self.slots.get_mut(slot.index()).and_then(Option::take);
+        let Some(mut entry) = self.faults.expect(entry, FaultKind::Session) else {
             return;
         };
-        self.marks.freed(slot, &held.session, &mut held.mark);
-        let left = reschedule(&mut self.expiries, slot, first(&held.expiries), None);
+        self.marks.freed(slot, &entry.session, &mut entry.mark);
+        let left = reschedule(&mut self.expiries, slot, first(&entry.expiries), None);
         self.faults.require(left, FaultKind::Index);
-        self.digest ^= held.element;
+        self.digest ^= entry.element;
         self.free.insert(slot);
-        if !held.session.ending {
-            self.faults.expect(self.by_client.remove(&held.session.client_id), FaultKind::Index);
+        if !entry.session.ending {
+            self.faults.expect(self.by_client.remove(&entry.session.client_id), FaultKind::Index);
         }
-        self.indexes.follow(slot, Facets::of(&held.session), Facets::default(), &mut self.faults);
+        self.indexes.follow(slot, IndexedProperties::of(&entry.session), IndexedProperties::default(), &mut self.faults);
         // Free slots at the end are removed, so that the slab ends with its last session.
         while let Some(None) = self.slots.last() {
             self.slots.pop();
@@ -374,21 +378,21 @@ impl Sessions {
         }
     }
 
-    /// All sessions in ascending slots.
+    /// All sessions, in the order of their slots.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (SessionSlot, &Session)> {
-        self.slots.iter().zip(0_u32..).filter_map(|(held, slot)| {
-            let held = held.as_ref()?;
-            Some((SessionSlot(slot), &*held.session))
+        self.slots.iter().zip(0_u32..).filter_map(|(entry, slot)| {
+            let entry = entry.as_ref()?;
+            Some((SessionSlot(slot), &*entry.session))
         })
     }
 
-    /// Clients with a living session, ordered by client id, after the client `after`.
+    /// The client ids that sort after `after`, in order. Sessions that have ended are not included.
     pub(crate) fn clients_after(&self, after: &[u8]) -> impl Iterator<Item = &Utf8String> {
         use core::ops::Bound::{Excluded, Unbounded};
         self.by_client.range::<[u8], _>((Excluded(after), Unbounded)).map(|(client_id, _)| client_id)
     }
 
-    /// The first living session whose client id has this prefix.
+    /// The first session whose client id starts with `prefix`. Sessions that have ended are not included.
     pub(crate) fn first_with_prefix(&self, prefix: &str) -> Option<(&Utf8String, SessionSlot)> {
         use core::ops::Bound::{Included, Unbounded};
         let (client_id, slot) =
@@ -402,26 +406,26 @@ impl Sessions {
 
     /// Whether the index of expiries is correct.
     pub(crate) fn has_true_expiries(&self) -> bool {
-        let held = self.slots.iter().zip(0_u32..).filter_map(|(held, slot)| Some((held.as_ref()?, slot)));
+        let entry = self.slots.iter().zip(0_u32..).filter_map(|(entry, slot)| Some((entry.as_ref()?, slot)));
         let mut firsts = BTreeSet::new();
-        let is_true = |(held, slot): (&Slot, u32)| {
-            firsts.extend(first(&held.expiries).map(|at| (at, SessionSlot(slot))));
-            *held.expiries == held.session.outbound.queue().expiries().collect()
+        let is_consistent = |(entry, slot): (&Slot, u32)| {
+            firsts.extend(first(&entry.expiries).map(|at| (at, SessionSlot(slot))));
+            *entry.expiries == entry.session.outbound.queue().expiries().collect()
         };
-        held.map(is_true).fold(true, |all, one| all & one) && firsts == self.expiries
+        entry.map(is_consistent).fold(true, |all, one| all & one) && firsts == self.expiries
     }
 
-    /// All sessions, as if none had rows.
+    /// The changes that write every session in full, as for an empty store.
     pub(crate) fn all(&self) -> Vec<SessionChange> {
         let slots = self.slots.iter().zip(0_u32..);
-        let held = slots.filter_map(|(held, slot)| Some((held.as_ref()?, SessionSlot(slot))));
-        held.map(|(held, slot)| SessionMark::default().fetch(slot, &held.session)).collect()
+        let entry = slots.filter_map(|(entry, slot)| Some((entry.as_ref()?, SessionSlot(slot))));
+        entry.map(|(entry, slot)| SessionMark::default().fetch(slot, &entry.session)).collect()
     }
 
-    /// A copy of the pointers to all sessions.
+    /// A cheap snapshot of all sessions, which copies only pointers.
     pub(crate) fn shared(&self) -> Vec<Option<Arc<Session>>> {
         let slots = self.slots.iter();
-        slots.map(|held| held.as_ref().map(|held| Arc::clone(&held.session))).collect()
+        slots.map(|entry| entry.as_ref().map(|entry| Arc::clone(&entry.session))).collect()
     }
 
     /// Number of sessions that changed since the last checkpoint, including freed slots.
@@ -429,34 +433,35 @@ impl Sessions {
         self.marks.len()
     }
 
-    /// Marks all changed sessions to be collected by [`fetch_due`](Self::fetch_due); returns the freed slots.
+    /// Starts a checkpoint: marks all changed sessions for [`fetch_due`](Self::fetch_due) to collect. Returns the slots
+    /// whose rows must be deleted.
     pub(crate) fn begin_rows(&mut self) -> FreedSlots {
         self.marks.begin()
     }
 
-    /// Collects up to `most` marked sessions, as they were when they were marked; false when there are no more.
-    pub(crate) fn fetch_due(&mut self, most: usize, into: &mut Vec<SessionChange>) -> bool {
+    /// Collects up to `max` more sessions for the running checkpoint, as they were when it started. Returns false when none are left.
+    pub(crate) fn fetch_due(&mut self, max: usize, into: &mut Vec<SessionChange>) -> bool {
         self.marks.fetch_kept(into);
-        for _ in 0..most {
+        for _ in 0..max {
             let Some(slot) = self.marks.next_due() else { return false };
-            let held = self.slots.get_mut(slot.index()).and_then(Option::as_mut);
-            // Without this its rows would stay as they were.
-            if let Some(held) = self.faults.expect(held, FaultKind::Index) {
-                into.push(held.mark.fetch(slot, &held.session));
+            let entry = self.slots.get_mut(slot.index()).and_then(Option::as_mut);
+            // A missing session is counted as a fault, because its stored rows would silently stay out of date.
+            if let Some(entry) = self.faults.expect(entry, FaultKind::Index) {
+                into.push(entry.mark.fetch(slot, &entry.session));
             }
         }
         self.marks.has_due()
     }
 
     /// Updates all outdated hashes in the digest.
-    fn seal(&mut self) {
-        for slot in self.unsealed.drain(..) {
-            if let Some(Some(held)) = self.slots.get_mut(slot.index())
-                && !held.sealed
+    fn rehash(&mut self) {
+        for slot in self.stale_hashes.drain(..) {
+            if let Some(Some(entry)) = self.slots.get_mut(slot.index())
+                && !entry.is_hashed
             {
-                let element = element(slot, held.session.digest());
-                self.digest ^= held.element ^ element;
-                (held.element, held.sealed) = (element, true);
+                let element = element(slot, entry.session.digest());
+                self.digest ^= entry.element ^ element;
+                (entry.element, entry.is_hashed) = (element, true);
             }
         }
     }
@@ -467,30 +472,30 @@ impl Sessions {
         if !session.ending {
             self.by_client.insert(session.client_id.clone(), slot);
         }
-        let facets = Facets::of(&session);
-        if let Some(consumer_state) = facets.consumer_state {
+        let properties = IndexedProperties::of(&session);
+        if let Some(consumer_state) = properties.consumer_state {
             for (filter, subscription) in session.filters.shared() {
                 self.consumers.join(filter, slot, subscription, consumer_state);
             }
         }
         let expiries: BTreeSet<_> = session.outbound.queue().expiries().collect();
-        let came = reschedule(&mut self.expiries, slot, None, first(&expiries));
-        self.faults.require(came, FaultKind::Index);
-        let may_work = session.filters.iter().any(|(filter, _)| makes_worker(filter));
+        let is_scheduled = reschedule(&mut self.expiries, slot, None, first(&expiries));
+        self.faults.require(is_scheduled, FaultKind::Index);
+        let may_be_worker = session.filters.iter().any(|(filter, _)| makes_worker(filter));
         self.slots[slot.index()] = Some(Slot {
             session,
             element,
-            sealed: true,
-            may_work,
+            is_hashed: true,
+            may_be_worker,
             is_listed: false,
             mark,
             expiries: expiries.into(),
         });
-        self.indexes.follow(slot, Facets::default(), facets, &mut self.faults);
+        self.indexes.follow(slot, IndexedProperties::default(), properties, &mut self.faults);
     }
 }
 
-/// The state of a living session, as far as its groups need it.
+/// The properties of a session that its shared groups need to choose a consumer.
 pub(crate) fn consumer_state(session: &Session) -> ConsumerState {
     let is_unranked = session.filters.shared_len() > RANKED_FILTERS;
     match session.connection {
@@ -510,7 +515,7 @@ pub(crate) fn element(slot: SessionSlot, session: u64) -> u64 {
     DigestHasher::new(DigestKind::Session).word(u64::from(slot.0)).word(session).finish()
 }
 
-/// An index into the slab as a slot.
-fn slot_at(place: usize) -> SessionSlot {
-    SessionSlot(u32::try_from(place).expect("settings bound sessions below 2^32"))
+/// Converts an index of the slab to a session slot.
+fn slot_at(index: usize) -> SessionSlot {
+    SessionSlot(u32::try_from(index).expect("settings bound sessions below 2^32"))
 }

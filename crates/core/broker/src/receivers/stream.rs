@@ -1,11 +1,13 @@
-//! [`MessageStream`]: every matching message at a position, until it is too old or the stream is too large.
+//! [`MessageStream`]: stores each matching message at a numbered position, until the message is too old or the stream is too large.
+//! Messages are tracked and deleted in *runs*, which are ranges of consecutive messages.
 //!
 //! ```text
 //!   stream    first ──────────── start ──────────────── end at SUBSCRIBE ─────────────►
 //!   reader                         └── a reading: the leader ──┘└── an ordinary subscription,
 //!                                      finds the messages           queued behind the reading
 //! ```
-//! So a reader passes into live messages with no gap and no repetition, and both parts are in its session.
+//! A *reading* delivers the stored messages, and live messages are queued after it. So a reader switches to live messages without a gap or
+//! a duplicate. Both parts are stored in the reader's session.
 
 pub(crate) mod used_positions;
 
@@ -21,52 +23,54 @@ use crate::values::delivery::Delivery;
 use crate::values::digest::DigestHasher;
 use crate::values::timestamp::{NEVER, Timestamp};
 
-/// Old messages go by runs. A run spans at most this part of the time for which they are kept.
-const PARTS: u64 = 64;
+/// Old messages are deleted in runs (ranges of consecutive messages). A run spans at most the retention time divided by this number.
+const RUNS_PER_RETENTION: u64 = 64;
 
-/// A run is not closed for its size below this. It costs 72 bytes of memory.
+/// A run (a range of consecutive messages) grows to at least this size, unless its age closes it. Each run costs 72 bytes of memory.
 const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
-/// No stream takes more messages in a millisecond.
-const FASTEST: u64 = 1000;
+/// An upper bound for the number of messages that a stream can accept per millisecond.
+const MAX_MESSAGES_PER_MILLISECOND: u64 = 1000;
 
-/// A restore leaves out so many more positions, in case a clock is wrong.
-const SHORTEST_GAP: u64 = 1_000_000_000;
+/// The number of extra positions that a stream skips after a restore from a backup, in case a clock is wrong.
+const MIN_GAP: u64 = 1_000_000_000;
 
-/// No gap ends behind this position. Stored places and JavaScript's numbers are exact below twice as much.
-const LAST_GAP_END: u64 = 1 << 52;
+/// A stream never skips beyond this position. Stored positions and JavaScript numbers are exact only below 2^53, which is twice as much.
+const MAX_GAP_END: u64 = 1 << 52;
 
-/// What an operator says about a stream.
+/// The settings that an operator gives a stream.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct StreamRules {
     /// The stream takes the messages that match one of these filters.
     pub filters: Vec<TopicFilter>,
-    /// Seconds for which a message is kept at least; `u32::MAX`: for ever.
+    /// The minimum time for which a message is kept, in seconds. `u32::MAX` means for ever.
     pub keep: u32,
-    /// Most bytes; `u64::MAX`: only the budget counts.
+    /// The maximum size of the stream in bytes. With `u64::MAX`, only the cluster's storage budget limits it.
     pub maximum: u64,
 }
 
-/// A stream.
+/// A named log of messages that subscribers can read from any stored position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageStream {
     /// The stream's name.
     pub name: Box<str>,
-    /// The stream's rules.
+    /// The stream's filters, retention time and maximum size.
     pub rules: StreamRules,
-    /// The stream's items. A place is a position, from 1. Unlike that of a queue, this backlog stays when it is empty.
+    /// The summary of the stream's messages on disk. Positions start at 1. Unlike a queue's backlog, it is kept when it is empty.
     pub items: Backlog,
-    /// When the stream's newest message came.
+    /// When the stream's newest message arrived.
     pub last_time: Timestamp,
-    /// Messages that went before their time, because the budget was used up.
+    /// The number of messages that were evicted before their retention time ended, because the storage budget was used up.
     pub given_way: u64,
-    /// The positions that it has left out, ascending: those of a removed stream of its name, and one range for each restore.
+    /// The ranges of positions that the stream has skipped, ascending. It skips the positions of a removed stream with the same name, and
+    /// one range at each restore from a backup.
     pub gaps: Vec<Range<u64>>,
 }
 
-/// The first position that a stream cannot reach from `start` in so many milliseconds.
-pub(crate) fn behind_gap(start: u64, milliseconds: u64) -> u64 {
-    milliseconds.saturating_mul(FASTEST).saturating_add(start + SHORTEST_GAP).min(LAST_GAP_END).max(start)
+/// A position that a stream at `start` cannot have reached within `milliseconds`. A restored stream continues there, so
+/// it reuses no position.
+pub(crate) fn position_after_gap(start: u64, milliseconds: u64) -> u64 {
+    milliseconds.saturating_mul(MAX_MESSAGES_PER_MILLISECOND).saturating_add(start + MIN_GAP).min(MAX_GAP_END).max(start)
 }
 
 impl MessageStream {
@@ -82,7 +86,7 @@ impl MessageStream {
         }
     }
 
-    /// The positions that the stream has.
+    /// The range of positions from the oldest stored message to the end of the stream.
     #[must_use]
     pub fn positions(&self) -> Range<u64> {
         self.items.first()..self.items.end
@@ -98,33 +102,33 @@ impl MessageStream {
         positions.end.saturating_sub(positions.start).saturating_sub(left_out.sum())
     }
 
-    /// Leaves out all positions that the cluster of a backup can have used in so many milliseconds after it.
+    /// Skips all positions that the original cluster can have used in the `milliseconds` since the backup was taken.
     pub(crate) fn leave_gap(&mut self, milliseconds: u64) {
         let start = self.items.end;
-        self.items.end = behind_gap(start, milliseconds);
+        self.items.end = position_after_gap(start, milliseconds);
         self.gaps.push(start..self.items.end);
     }
 
-    /// Bytes as the stream's maximum and the budget count them.
+    /// The stream's size in bytes, including per-message overhead. The stream's maximum and the storage budget apply to this size.
     #[must_use]
     pub fn bytes(&self) -> u64 {
         self.size().weight()
     }
 
-    /// When the stream's oldest message came, or a little earlier.
+    /// When the stream's oldest message arrived, or a little earlier. `None` if the stream is empty.
     #[must_use]
     pub fn first_time(&self) -> Option<Timestamp> {
         self.items.runs().first().map(|run| run.since)
     }
 
-    /// No message before this position has come at `time` or later.
+    /// The position at which to start looking for messages from `time` on. All messages before this position are older.
     pub(crate) fn position_before(&self, time: Timestamp) -> u64 {
         let runs = self.items.runs();
         let run = runs.get(runs.partition_point(|run| run.since < time).saturating_sub(1));
         run.filter(|_| time <= self.last_time).map_or(self.items.end, |run| run.first)
     }
 
-    /// Whether messages may be gone that came at `time` or later.
+    /// Whether any message that arrived at `time` or later may have been deleted.
     pub(crate) fn has_lost_since(&self, time: Timestamp) -> bool {
         self.items.first() > 1 && time <= self.first_time().unwrap_or(self.last_time)
     }
@@ -133,22 +137,24 @@ impl MessageStream {
         self.items.size()
     }
 
-    /// When the stream's first run is deleted. That is at once if the stream is too large.
+    /// When the stream's oldest messages are due for deletion: at once if the stream is too large. `None` if nothing will become due.
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
         if self.bytes() > self.rules.maximum {
             return Some(Timestamp(0));
         }
         let first = self.items.runs().first().filter(|_| self.rules.keep != NEVER)?;
-        // Runs from before a change of the rules may span more, so the last message is the next run's first, or earlier.
+        // A run from before a change of the retention time may span any time. But its last message is never newer than
+        // the start of the next run.
         let newest = self.items.runs().get(1).map_or(self.last_time, |next| next.since);
         Some(first.expires_by.map_or(newest, |last| last.min(newest)).plus_seconds(self.rules.keep))
     }
 
     pub(crate) fn push(&mut self, item: &Delivery, now: Timestamp) -> u64 {
-        let span = u64::from(self.rules.keep) * 1000 / PARTS;
+        let span = u64::from(self.rules.keep) * 1000 / RUNS_PER_RETENTION;
         let is_old = self.items.runs().last().is_some_and(|run| now.0 - run.since.0 > span);
         self.last_time = now;
-        // A run of a stream never expires, since positions have no gaps. Its `expires_by` is the time of its last message.
+        // A stream keeps expired messages, so that its positions stay consecutive. The expiry field holds the arrival time instead, which
+        // makes a run's `expires_by` the time of its last message.
         self.items.push_to(
             &Delivery { expires_at: Some(now), ..item.clone() },
             now,
@@ -156,7 +162,7 @@ impl MessageStream {
         )
     }
 
-    /// Drops the first run if it is too old, or what is beyond the maximum.
+    /// Drops the oldest messages: the excess bytes if the stream is too large, or else the first run. Call it when `next_deadline` is due.
     pub(crate) fn shorten(&mut self) -> Removed {
         match self.bytes().saturating_sub(self.rules.maximum) {
             0 => self.items.drop_oldest(Amount { messages: u64::MAX, bytes: 0 }),

@@ -1,18 +1,18 @@
 //! The trie of topic filters that messages are matched against.
 //!
-//! One node for each topic level, in an arena. One hash table leads from (parent, level) to the child; it is hashed under a seed of the
-//! replicated state, since clients choose the levels. `+` has its own edge. The subscribers of `…/#` are on the node before the `#`, so
-//! that `sport/#` matches `sport` too.
+//! The trie has one node for each topic level, stored in an arena. One hash table maps (parent, level) to the child. Clients choose the
+//! levels, so the hash is keyed with a seed from the replicated state. `+` has its own edge. The subscribers of `…/#` are stored in the
+//! node before the `#`, so that `sport/#` matches `sport` too.
 //!
 //! ```text
 //!   root ─ "sport" ─┬─ "tennis" ─ + ─ "score"     subscribers of sport/tennis/+/score
 //!                   └ multi: subscribers of sport/#
 //! ```
 //!
-//! Shared subscriptions are in the same trie, so that one walk finds sessions and shares.
+//! Shared subscriptions are in the same trie, so that one walk finds both kinds of subscription.
 //!
-//! The code does not recurse and does not iterate over the hash table. The order in the arena is not visible: callers sort the matches by
-//! session. The trie is derived from the sessions' filters and built when a state is loaded.
+//! The code does not recurse and does not iterate over the hash table. The order of the arena affects no result, because callers sort the
+//! matches by session. The trie is derived from the sessions' filters, and is rebuilt when a state is loaded.
 
 pub(crate) mod crowds;
 mod level;
@@ -45,14 +45,14 @@ const ROOT: NodeIndex = NodeIndex(0);
 struct TrieNode {
     parent: NodeIndex,
     level: Level,
-    /// Number of children by name, which are found through the table.
+    /// The number of children other than `+`. They are looked up in the hash table `Subscriptions::named`.
     named: u32,
     /// The child for `+`.
     plus: Option<NodeIndex>,
     subscribers: NodeSubscribers,
 }
 
-/// The trie.
+/// The subscriptions of all sessions, as a trie of their topic filters.
 #[derive(Clone, Debug)]
 pub(crate) struct Subscriptions {
     seed: u64,
@@ -89,7 +89,7 @@ impl Subscriptions {
         self.shares
     }
 
-    /// No message has more receivers than this.
+    /// An upper bound for the number of subscriptions and shared groups that one message can match.
     pub(crate) fn reach(&self) -> usize {
         self.reach.get() + self.shares
     }
@@ -102,14 +102,14 @@ impl Subscriptions {
     /// Adds or replaces a subscription.
     pub(crate) fn insert(&mut self, filter: &TopicFilter, session: SessionSlot, subscription: Subscription) {
         let (levels, multi) = levels(filter);
-        let mut place = ROOT;
+        let mut node_index = ROOT;
         for level in levels {
-            place = match self.child(place, level) {
+            node_index = match self.child(node_index, level) {
                 Some(child) => child,
-                None => self.grow(place, level),
+                None => self.add_child(node_index, level),
             };
         }
-        self.nodes[index(place)].subscribers.change(multi, |subscribers| {
+        self.nodes[index(node_index)].subscribers.change(multi, |subscribers| {
             if filter.is_shared() {
                 let share = subscribers.shares.entry(filter.clone()).or_default();
                 self.shares += usize::from(share.consumers.is_empty());
@@ -125,18 +125,18 @@ impl Subscriptions {
             }
             let hash = hash(self.seed, ROOT, filter.as_bytes());
             if subscribers.crowd.is_none() && (all >= CROWD || self.crowds.missed.contains_key(&hash)) {
-                subscribers.become_crowd(CrowdId(place, multi), hash, &mut self.crowds);
+                subscribers.become_crowd(CrowdId(node_index, multi), hash, &mut self.crowds);
             }
         });
     }
 
-    /// Notes whether a session is offline. That costs a step for each crowd that it is in.
+    /// Records whether a session is offline. This takes one step for each crowd (filter with many subscribers) that the session is in.
     pub(crate) fn set_offline(&mut self, session: SessionSlot, is_offline: bool) {
         if !self.crowds.set_offline(session, is_offline) {
             return;
         }
-        for CrowdId(place, multi) in Vec::from_iter(self.crowds.of(session)) {
-            self.nodes[index(place)].subscribers.change(multi, |subscribers| {
+        for CrowdId(node_index, multi) in Vec::from_iter(self.crowds.of(session)) {
+            self.nodes[index(node_index)].subscribers.change(multi, |subscribers| {
                 if let Some(subscription) = subscribers.take(session, &mut self.crowds) {
                     subscribers.add(session, subscription, &mut self.crowds);
                 }
@@ -144,17 +144,17 @@ impl Subscriptions {
         }
     }
 
-    /// Removes a subscription and the nodes that only it needed. False if it was missing, or its branch was incomplete.
+    /// Removes a subscription, and the trie nodes that are unused afterwards. Returns false if the subscription or a node was missing.
     pub(crate) fn remove(&mut self, filter: &TopicFilter, session: SessionSlot) -> bool {
         let (levels, multi) = levels(filter);
-        let mut place = ROOT;
+        let mut node_index = ROOT;
         for level in levels {
-            match self.child(place, level) {
-                Some(child) => place = child,
+            match self.child(node_index, level) {
+                Some(child) => node_index = child,
                 None => return false,
             }
         }
-        let removed = self.nodes[index(place)].subscribers.change(multi, |subscribers| {
+        let removed = self.nodes[index(node_index)].subscribers.change(multi, |subscribers| {
             if filter.is_shared() {
                 let consumers = &mut subscribers.shares.get_mut(filter)?.consumers;
                 consumers.remove(&session)?;
@@ -171,10 +171,11 @@ impl Subscriptions {
             self.count -= 1;
             Some(())
         });
-        removed.is_some() && self.prune(place)
+        removed.is_some() && self.prune(node_index)
     }
 
-    /// Passes on the matching subscriptions and shares, in no particular order. Of a crowd it passes on only the online sessions, and its id.
+    /// Visits the subscriptions and shared subscriptions that match a topic, in no particular order. For a crowd (a filter with many
+    /// subscribers), `visit` gets only the online sessions, and `visit_crowd` gets the crowd's id.
     pub(crate) fn matching(
         &self,
         topic: &Topic,
@@ -189,7 +190,7 @@ impl Subscriptions {
         });
     }
 
-    /// Visits all subscriptions and shares that match the topic with these levels.
+    /// Visits all subscriptions and shared subscriptions that match the topic with these levels, including those of offline sessions.
     pub(crate) fn matching_levels<'a>(
         &self,
         levels: impl Iterator<Item = &'a [u8]>,
@@ -202,14 +203,14 @@ impl Subscriptions {
         });
     }
 
-    /// The number of subscriptions and groups that match. With the QoS of a message, it leaves out those that this passes over. It costs the
-    /// same for any number of subscribers.
+    /// The number of subscriptions and shared groups that match a topic. If `qos` is given, the count excludes the offline sessions that a
+    /// message with this QoS skips (see `Crowds::split`). The cost does not depend on the number of subscribers.
     pub(crate) fn count<'a>(&self, levels: impl Iterator<Item = &'a [u8]>, qos: Option<QoS>) -> usize {
         let mut count = 0;
         self.walk(levels, |subscribers| {
-            let passed =
+            let skipped =
                 subscribers.crowd.zip(qos).map_or(0, |(id, qos)| crowds::count(self.crowds.split(id, qos).0));
-            count += subscribers.len(&self.crowds) - passed + subscribers.shares.len();
+            count += subscribers.len(&self.crowds) - skipped + subscribers.shares.len();
         });
         count
     }
@@ -219,36 +220,36 @@ impl Subscriptions {
         self.reach.streams()
     }
 
-    fn walk<'a>(&self, topic: impl Iterator<Item = &'a [u8]>, mut show: impl FnMut(&Subscribers)) {
-        // Filled in place: `collect` would copy the whole array.
+    fn walk<'a>(&self, topic: impl Iterator<Item = &'a [u8]>, mut visit: impl FnMut(&Subscribers)) {
+        // `extend` fills the inline array in place, whereas `collect` would copy it.
         let mut levels = smallvec::SmallVec::<[&[u8]; 16]>::new();
         levels.extend(topic);
         let dollar = levels.first().is_some_and(|first| first.starts_with(b"$"));
         let mut open = smallvec::SmallVec::<[(NodeIndex, usize); 16]>::new();
         open.push((ROOT, 0));
-        while let Some((place, depth)) = open.pop() {
-            let node = self.node(place);
+        while let Some((node_index, depth)) = open.pop() {
+            let node = self.node(node_index);
             // A filter that begins with a wildcard does not match a topic that begins with `$` [MQTT-4.7.2-1].
             let wild = !(dollar && depth == 0);
             if wild {
-                node.subscribers.show(true, &mut show);
+                node.subscribers.visit(true, &mut visit);
             }
             let Some(level) = levels.get(depth) else {
-                node.subscribers.show(false, &mut show);
+                node.subscribers.visit(false, &mut visit);
                 continue;
             };
             if let (Some(plus), true) = (node.plus, wild) {
                 open.push((plus, depth + 1));
             }
             if node.named > 0
-                && let Some(child) = self.named_child(place, level)
+                && let Some(child) = self.named_child(node_index, level)
             {
                 open.push((child, depth + 1));
             }
         }
     }
 
-    /// All subscriptions in the order of the arena, to be compared with the sessions' filters.
+    /// Visits all subscriptions in the order of the arena, so that the caller can compare them with the sessions' filters.
     pub(crate) fn for_each(&self, mut visit: impl FnMut(&[u8], SessionSlot, &Subscription)) {
         for start in 0..self.nodes.len() {
             let Ok(start) = u32::try_from(start) else {
@@ -259,16 +260,16 @@ impl Subscriptions {
                 continue;
             }
             let mut path: Vec<&[u8]> = Vec::new();
-            let mut place = NodeIndex(start);
-            while place != ROOT {
-                let node = self.node(place);
+            let mut node_index = NodeIndex(start);
+            while node_index != ROOT {
+                let node = self.node(node_index);
                 path.push(node.level.as_bytes());
-                place = node.parent;
+                node_index = node.parent;
             }
             path.reverse();
             for multi in [false, true] {
                 path.extend(multi.then_some(b"#".as_slice()));
-                node.subscribers.show(multi, |subscribers| {
+                node.subscribers.visit(multi, |subscribers| {
                     subscribers.each(&self.crowds, |session, subscription| {
                         visit(&path.join(&b'/'), session, subscription)
                     });
@@ -288,12 +289,12 @@ impl Subscriptions {
         self.nodes.len() - self.free.len() - 1
     }
 
-    fn node(&self, place: NodeIndex) -> &TrieNode {
-        &self.nodes[index(place)]
+    fn node(&self, node_index: NodeIndex) -> &TrieNode {
+        &self.nodes[index(node_index)]
     }
 
-    fn node_mut(&mut self, place: NodeIndex) -> &mut TrieNode {
-        &mut self.nodes[index(place)]
+    fn node_mut(&mut self, node_index: NodeIndex) -> &mut TrieNode {
+        &mut self.nodes[index(node_index)]
     }
 
     fn child(&self, parent: NodeIndex, level: &[u8]) -> Option<NodeIndex> {
@@ -302,43 +303,43 @@ impl Subscriptions {
 
     fn named_child(&self, parent: NodeIndex, level: &[u8]) -> Option<NodeIndex> {
         let hash = hash(self.seed, parent, level);
-        let found = self.named.find(hash, |place| hangs(&self.nodes, *place, parent, level));
+        let found = self.named.find(hash, |node_index| is_child_at(&self.nodes, *node_index, parent, level));
         found.copied()
     }
 
-    fn grow(&mut self, parent: NodeIndex, level: &[u8]) -> NodeIndex {
+    fn add_child(&mut self, parent: NodeIndex, level: &[u8]) -> NodeIndex {
         let plus = level == b"+";
         let fresh = node(parent, level);
-        let place = match self.free.pop() {
-            Some(place) => {
-                *self.node_mut(place) = fresh;
-                place
+        let node_index = match self.free.pop() {
+            Some(node_index) => {
+                *self.node_mut(node_index) = fresh;
+                node_index
             }
             None => {
-                let place = u32::try_from(self.nodes.len());
+                let node_index = u32::try_from(self.nodes.len());
                 self.nodes.push(fresh);
-                NodeIndex(place.expect("settings bound subscriptions far below 2^32 levels"))
+                NodeIndex(node_index.expect("settings bound subscriptions far below 2^32 levels"))
             }
         };
         if plus {
-            self.node_mut(parent).plus = Some(place);
-            return place;
+            self.node_mut(parent).plus = Some(node_index);
+            return node_index;
         }
         self.node_mut(parent).named += 1;
         let (seed, nodes) = (self.seed, &self.nodes);
-        let rehash = |place: &NodeIndex| {
-            let TrieNode { parent, level, .. } = &nodes[index(*place)];
+        let rehash = |node_index: &NodeIndex| {
+            let TrieNode { parent, level, .. } = &nodes[index(*node_index)];
             hash(seed, *parent, level.as_bytes())
         };
-        self.named.insert_unique(hash(seed, parent, level), place, rehash);
-        place
+        self.named.insert_unique(hash(seed, parent, level), node_index, rehash);
+        node_index
     }
 
-    /// Removes the nodes from here upwards that are not needed any more; false if one was not found in the table.
+    /// Removes unused nodes, from `from` up towards the root. Returns false if a removed node was missing from the hash table.
     fn prune(&mut self, from: NodeIndex) -> bool {
-        let (mut place, mut found_all) = (from, true);
-        while place != ROOT {
-            let node = self.node_mut(place);
+        let (mut node_index, mut found_all) = (from, true);
+        while node_index != ROOT {
+            let node = self.node_mut(node_index);
             let needed = node.named > 0 || node.plus.is_some() || !node.subscribers.is_empty();
             if needed {
                 return found_all;
@@ -348,15 +349,15 @@ impl Subscriptions {
                 b"+" => self.node_mut(parent).plus = None,
                 level => {
                     let hash = hash(self.seed, parent, level);
-                    match self.named.find_entry(hash, |found| *found == place) {
+                    match self.named.find_entry(hash, |found| *found == node_index) {
                         Ok(entry) => drop(entry.remove()),
                         Err(_) => found_all = false,
                     }
                     self.node_mut(parent).named -= 1;
                 }
             }
-            self.free.push(place);
-            place = parent;
+            self.free.push(node_index);
+            node_index = parent;
         }
         found_all
     }
@@ -366,7 +367,7 @@ fn node(parent: NodeIndex, level: &[u8]) -> TrieNode {
     TrieNode { parent, level: Level::new(level), named: 0, plus: None, subscribers: NodeSubscribers::None }
 }
 
-/// The pattern's levels before a final `#`, and whether there is one.
+/// Splits a filter into its levels, without a `$share/NAME/` prefix or a final `#`. The bool is true if the filter ends in `#`.
 fn levels(filter: &TopicFilter) -> (impl Iterator<Item = &[u8]>, bool) {
     let bytes = if filter.is_shared() { filter.pattern().as_bytes() } else { filter.as_bytes() };
     let (path, multi) = match bytes {
@@ -380,8 +381,8 @@ fn levels(filter: &TopicFilter) -> (impl Iterator<Item = &[u8]>, bool) {
     (levels, multi)
 }
 
-fn hangs(nodes: &[TrieNode], place: NodeIndex, parent: NodeIndex, level: &[u8]) -> bool {
-    let node = &nodes[index(place)];
+fn is_child_at(nodes: &[TrieNode], node_index: NodeIndex, parent: NodeIndex, level: &[u8]) -> bool {
+    let node = &nodes[index(node_index)];
     node.parent == parent && node.level.as_bytes() == level
 }
 
@@ -391,8 +392,8 @@ fn hash(seed: u64, parent: NodeIndex, level: &[u8]) -> u64 {
     hasher.finish()
 }
 
-fn index(place: NodeIndex) -> usize {
-    usize::try_from(place.0).expect("a machine that holds the state has 32 bit addresses at least")
+fn index(node_index: NodeIndex) -> usize {
+    usize::try_from(node_index.0).expect("a machine that holds the state has 32 bit addresses at least")
 }
 
 #[cfg(test)]
@@ -419,8 +420,8 @@ mod tests {
 
     fn level(wild: bool) -> impl Strategy<Value = String> {
         let levels = ["", "a", "b", "$x", "+"];
-        let most: usize = if wild { 5 } else { 4 };
-        (0..most).prop_map(move |choice| levels[choice].into())
+        let choices: usize = if wild { 5 } else { 4 };
+        (0..choices).prop_map(move |choice| levels[choice].into())
     }
 
     prop_compose! {
@@ -444,7 +445,7 @@ mod tests {
     }
 
     #[test]
-    fn devices_with_filters_of_their_own_reach_few() {
+    fn per_device_filters_add_only_one_to_the_receiver_bound() {
         let mut trie = Subscriptions::new(7);
         for device in 0..1000 {
             for filter in [alloc::format!("devices/{device}/#"), alloc::format!("halls/{}/+", device / 10)] {
@@ -455,9 +456,9 @@ mod tests {
     }
 
     proptest! {
-        /// After adding and removing in any order, the trie finds the same as the plain matcher of section 4.7.
+        /// After any series of inserts and removals, the trie finds the same subscriptions as `matches`, which follows MQTT section 4.7.
         #[test]
-        fn the_trie_matches_as_the_plain_matcher(
+        fn trie_agrees_with_the_reference_matcher(
             changes in prop::collection::vec((filter(), 0_u32..4, any::<bool>()), 1..60),
             topics in prop::collection::vec(topic(), 1..20),
         ) {

@@ -1,17 +1,18 @@
-//! Which consumer takes a group's next message. This index is derived from the sessions and updated by [`Sessions`](crate::receivers::sessions).
+//! The index that chooses the consumer for a group's next message. It is derived from the sessions, and updated by
+//! [`Sessions`](crate::receivers::sessions).
 //!
-//! Consumers are grouped by the boot of their connection's node. So all sessions of a dead node are excluded at once, though they are
-//! detached step by step, and a choice looks at each node, not at each consumer.
+//! Consumers are grouped by the *boot* (one run of a node's process) that has their connection. So all sessions of a dead node are excluded
+//! at once, although they are detached step by step. A choice also looks only at each node, not at each consumer.
 //!
-//! The choice for a message at QoS 1 or 2:
+//! The consumer for a QoS 1 or 2 message is chosen like this:
 //!
-//! 1. the *ready* consumer with the fewest messages in flight. Ready means: attached, granted QoS 1 or 2, with a free place in its window
-//!    and nothing in its own queue. Among equals it is the next one after the consumer chosen last;
-//! 2. if no consumer is ready but one is attached, the message waits: a consumer with a free place pulls it;
-//! 3. else a connected consumer that was granted QoS 0 gets the message once, in turn;
-//! 4. else the message waits if a consumer granted QoS 1 or 2 is away, and is dropped if there is none.
+//! 1. The *ready* consumer with the fewest messages in flight gets it. A consumer is ready if it is connected, was granted QoS 1 or 2,
+//!    has a free slot in its send window, and has nothing in its own queue. Ties are broken round-robin.
+//! 2. Otherwise, if a QoS 1 or 2 consumer is connected, the message waits until a consumer has a free slot and pulls it.
+//! 3. Otherwise a connected QoS 0 consumer gets the message, chosen round-robin.
+//! 4. Otherwise the message waits if a QoS 1 or 2 consumer is offline, and is dropped if there is no such consumer.
 //!
-//! A consumer is treated as away while the ACL or its token denies it a topic of the filter.
+//! A consumer is treated as offline while the ACL or its token denies it any topic of the filter.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -23,79 +24,81 @@ use crate::values::connection_id::Origin;
 use crate::values::receiver::SessionSlot;
 use crate::values::subscription::Subscription;
 
-/// Most shared filters of a consumer whose groups rank it by its load. Each message changes that load twice, in all of those groups.
-/// With more filters it is cheaper that a group asks for the load when it chooses.
+/// A consumer with at most this many shared subscriptions is *ranked*: each of its groups keeps it sorted by its messages in flight. Every
+/// message changes that number twice, in all those groups. With more subscriptions it is cheaper to look the number up at each choice.
 pub(crate) const RANKED_FILTERS: u32 = 16;
 
-/// The state of a consumer, as far as its groups need it.
+static NOBODY: BTreeSet<SessionSlot> = BTreeSet::new();
+
+/// The properties of a session that its shared groups need to choose a consumer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ConsumerState {
-    /// The boot of the consumer's owner.
+    /// The node and boot (run of the node's process) that the consumer is connected to. `None` if it is offline.
     pub(crate) boot: Option<Origin>,
-    /// The consumer's messages in flight, if another one may be begun at once.
+    /// The number of the consumer's messages in flight. `None` if it cannot be sent another message now.
     pub(crate) load: Option<u64>,
-    /// Whether it has more than [`RANKED_FILTERS`]. Then `load` is `None`.
+    /// Whether the consumer has more than [`RANKED_FILTERS`] shared subscriptions. Then `load` is not tracked here, and is `None`.
     pub(crate) is_unranked: bool,
-    /// The consumer's user, on whom its rights depend.
+    /// The hash of the consumer's user name. The consumer's rights depend on its user.
     pub(crate) user: u64,
-    /// The hash of its grants, on which they depend too; 0 without.
+    /// The hash of the topic rights in the consumer's token, or 0 if there are none.
     pub(crate) grants: u64,
 }
 
-/// The consumer that gets a message.
+/// Where the next message of a shared group goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ConsumerChoice {
-    /// Send the message to this consumer, which has a free place.
+    /// Send the message at QoS 1 or 2 to this consumer, which has a free slot in its send window.
     Begin(SessionSlot),
     /// The message waits in the group.
     Wait,
-    /// Send the message once to this connected consumer.
+    /// Send the message at QoS 0 to this connected consumer.
     Once(SessionSlot),
     /// No consumer will ever take the message.
     Nobody,
 }
 
-/// Consumers attached through one boot.
+/// The consumers of a group that are connected to the same node, in the same run of its process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Attached {
-    /// Granted QoS 1 or 2.
-    keeping: BTreeSet<SessionSlot>,
-    /// Granted QoS 0.
-    once: BTreeSet<SessionSlot>,
-    /// The consumers in `keeping` that have a free place, by number of messages in flight.
+    /// The consumers that were granted QoS 1 or 2.
+    acknowledging: BTreeSet<SessionSlot>,
+    /// The consumers that were granted QoS 0.
+    qos0: BTreeSet<SessionSlot>,
+    /// The QoS 1 and 2 consumers that can be sent a message now, sorted by their number of messages in flight.
     ready: BTreeSet<(u64, SessionSlot)>,
-    /// The consumers in `keeping` that are never in `ready`, and have to be asked.
+    /// The QoS 1 and 2 consumers with too many shared subscriptions to be tracked in `ready`. Their load is looked up at each choice.
     unranked: BTreeSet<SessionSlot>,
 }
 
 impl Attached {
     fn is_empty(&self) -> bool {
-        self.keeping.is_empty() && self.once.is_empty()
+        self.acknowledging.is_empty() && self.qos0.is_empty()
     }
 
-    /// The ranked consumer that is next after `last`, with its load.
+    /// The allowed consumer in `ready` with the fewest messages in flight, and that number. Ties go to the next slot after `last`.
     fn next_ranked(
         &self,
         last: SessionSlot,
-        may: impl Fn(SessionSlot) -> bool,
+        is_allowed: impl Fn(SessionSlot) -> bool,
     ) -> Option<(u64, SessionSlot)> {
-        let first = self.ready.iter().find(|(_, slot)| may(*slot))?;
+        let first = self.ready.iter().find(|(_, slot)| is_allowed(*slot))?;
         let equals = (Excluded((first.0, last)), Included((first.0, SessionSlot(u32::MAX))));
-        Some(*self.ready.range(equals).find(|(_, slot)| may(*slot)).unwrap_or(first))
+        Some(*self.ready.range(equals).find(|(_, slot)| is_allowed(*slot)).unwrap_or(first))
     }
 
-    /// The same among the unranked consumers.
+    /// The allowed consumer in `unranked` with the fewest messages in flight, and that number. Ties go to the next slot after `last`.
     fn next_unranked(
         &self,
         last: SessionSlot,
-        may: impl Fn(SessionSlot) -> bool,
+        is_allowed: impl Fn(SessionSlot) -> bool,
         load_of: impl Fn(SessionSlot) -> Option<u64>,
     ) -> Option<(u64, SessionSlot)> {
         let mut best = None;
         for slot in self.unranked.range((Excluded(last), Unbounded)).chain(self.unranked.range(..=last)) {
             if let Some(load) = load_of(*slot)
-                && best.is_none_or(|(least, _)| load < least)
-                && may(*slot)
+                && best.is_none_or(|(min_load, _)| load < min_load)
+                && is_allowed(*slot)
             {
                 best = Some((load, *slot));
                 if load == 0 {
@@ -111,165 +114,165 @@ impl Attached {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct GroupConsumers {
     consumers: u64,
-    keeping: u64,
+    acknowledging: u64,
     boots: BTreeMap<Origin, Attached>,
     /// Disconnected consumers that were granted QoS 1 or 2.
     away: BTreeSet<SessionSlot>,
-    undenied: Undenied,
+    cached: CandidateCache,
 }
 
-/// A copy of a group without the consumers that were found denied under one version of the rights. So each of them is asked about once,
-/// and not for each message. It changes no choice, and so it is no part of the state.
+/// A cache of a group's consumers without those that were denied access, and the version of the rights for which it is valid. A denied
+/// consumer is then checked once, not for every message. The cache never changes a choice, so it is not part of the replicated state.
 #[derive(Clone, Debug, Default, Eq)]
-struct Undenied(Option<(u64, Box<GroupConsumers>)>);
+struct CandidateCache(Option<(u64, Box<GroupConsumers>)>);
 
-impl PartialEq for Undenied {
+impl PartialEq for CandidateCache {
     fn eq(&self, _: &Self) -> bool {
         true
     }
 }
 
 impl GroupConsumers {
-    /// The disconnected consumers that messages wait for.
+    /// The offline consumers that were granted QoS 1 or 2. The group keeps messages for them.
     pub(crate) fn away(&self) -> impl Iterator<Item = SessionSlot> {
         self.away.iter().copied()
     }
 
-    /// All consumers, and those granted QoS 1 or 2; attached or not.
+    /// The number of all consumers, and the number of QoS 1 and 2 consumers. Both include offline consumers.
     pub(crate) fn counts(&self) -> (u64, u64) {
-        (self.consumers, self.keeping)
+        (self.consumers, self.acknowledging)
     }
 
-    /// The consumers to choose from under this version of the rights.
+    /// The consumers to choose from: all except those that are known to be denied under version `rights` of the access rights.
     pub(crate) fn candidates(&self, rights: u64) -> &Self {
-        self.undenied
+        self.cached
             .0
             .as_ref()
             .filter(|(version, _)| *version == rights)
-            .map_or(self, |(_, undenied)| undenied)
+            .map_or(self, |(_, cached)| cached)
     }
 
-    /// Whether a consumer is connected that was granted QoS 1 or 2.
+    /// Whether any QoS 1 or 2 consumer is connected to a node that is alive.
     pub(crate) fn are_attached(&self, alive: impl Fn(Origin) -> bool) -> bool {
-        self.boots.iter().any(|(boot, attached)| !attached.keeping.is_empty() && alive(*boot))
+        self.boots.iter().any(|(boot, attached)| !attached.acknowledging.is_empty() && alive(*boot))
     }
 
-    /// The consumers with an owner that were granted QoS 1 or 2.
+    /// The connected consumers that were granted QoS 1 or 2.
     pub(crate) fn attached(&self) -> impl Iterator<Item = SessionSlot> {
-        self.boots.values().flat_map(|attached| &attached.keeping).copied()
+        self.boots.values().flat_map(|attached| &attached.acknowledging).copied()
     }
 
-    /// The consumer that gets a message at QoS 1 or 2, after `last` was chosen. `may` says whether its rights allow a consumer to take
-    /// it, and is asked until one may.
+    /// Chooses the consumer for a QoS 1 or 2 message. `last` is the previous choice. `is_allowed` checks a consumer's rights, and is called
+    /// for one candidate after another until it returns true.
     pub(crate) fn choose(
         &self,
         last: SessionSlot,
         alive: impl Fn(Origin) -> bool,
-        may: impl Fn(SessionSlot) -> bool,
+        is_allowed: impl Fn(SessionSlot) -> bool,
         load_of: impl Fn(SessionSlot) -> Option<u64>,
     ) -> ConsumerChoice {
         let living = || self.boots.iter().filter(|(boot, _)| alive(**boot)).map(|(_, attached)| attached);
         let nexts = living().flat_map(|attached| {
-            [attached.next_ranked(last, &may), attached.next_unranked(last, &may, &load_of)]
+            [attached.next_ranked(last, &is_allowed), attached.next_unranked(last, &is_allowed, &load_of)]
         });
         match nexts.flatten().min_by_key(|(load, slot)| (*load, distance(last, *slot))) {
             Some((_, slot)) => ConsumerChoice::Begin(slot),
-            None if living().any(|attached| attached.keeping.iter().any(|slot| may(*slot))) => {
+            None if living().any(|attached| attached.acknowledging.iter().any(|slot| is_allowed(*slot))) => {
                 ConsumerChoice::Wait
             }
-            None => match self.next(last, alive, may, |attached| [&attached.once, &NOBODY]) {
+            None => match self.next(last, alive, is_allowed, |attached| [&attached.qos0, &NOBODY]) {
                 Some(slot) => ConsumerChoice::Once(slot),
-                None if self.keeping > 0 => ConsumerChoice::Wait,
+                None if self.acknowledging > 0 => ConsumerChoice::Wait,
                 None => ConsumerChoice::Nobody,
             },
         }
     }
 
-    /// The consumer that gets a message at QoS 0: connected ones in turn.
+    /// Chooses the consumer for a QoS 0 message, round-robin among the connected consumers.
     pub(crate) fn choose_once(
         &self,
         last: SessionSlot,
         alive: impl Fn(Origin) -> bool,
-        may: impl Fn(SessionSlot) -> bool,
+        is_allowed: impl Fn(SessionSlot) -> bool,
     ) -> ConsumerChoice {
-        match self.next(last, alive, may, |attached| [&attached.once, &attached.keeping]) {
+        match self.next(last, alive, is_allowed, |attached| [&attached.qos0, &attached.acknowledging]) {
             Some(slot) => ConsumerChoice::Once(slot),
             None => ConsumerChoice::Nobody,
         }
     }
 
-    /// The consumer in whose own queue a message waits: connected ones in turn, else one that is away.
+    /// Chooses a consumer whose own queue will hold a message: round-robin among the connected consumers, or else an offline consumer.
     pub(crate) fn choose_to_queue(
         &self,
         last: SessionSlot,
         alive: impl Fn(Origin) -> bool,
-        may: impl Fn(SessionSlot) -> bool,
+        is_allowed: impl Fn(SessionSlot) -> bool,
     ) -> Option<SessionSlot> {
         let next = |alive: &dyn Fn(Origin) -> bool| {
-            self.next(last, alive, &may, |attached| [&attached.keeping, &NOBODY])
+            self.next(last, alive, &is_allowed, |attached| [&attached.acknowledging, &NOBODY])
         };
-        next(&alive).or_else(|| next(&|_| true)).or_else(|| self.away.iter().copied().find(|slot| may(*slot)))
+        next(&alive).or_else(|| next(&|_| true)).or_else(|| self.away.iter().copied().find(|slot| is_allowed(*slot)))
     }
 
     fn next<'a>(
         &'a self,
         last: SessionSlot,
         alive: impl Fn(Origin) -> bool,
-        may: impl Fn(SessionSlot) -> bool,
+        is_allowed: impl Fn(SessionSlot) -> bool,
         of: impl Fn(&'a Attached) -> [&'a BTreeSet<SessionSlot>; 2],
     ) -> Option<SessionSlot> {
         let living = self.boots.iter().filter(|(boot, _)| alive(**boot));
         let sets = living.flat_map(|(_, attached)| of(attached));
         let nexts = sets.filter_map(|set| {
             let mut after = set.range((Excluded(last), Unbounded)).chain(set.iter());
-            after.find(|slot| may(**slot))
+            after.find(|slot| is_allowed(**slot))
         });
         nexts.copied().min_by_key(|slot| distance(last, *slot))
     }
 
-    fn add(&mut self, slot: SessionSlot, keeping: bool, consumer_state: ConsumerState) {
-        if let Some((_, undenied)) = &mut self.undenied.0 {
-            undenied.add(slot, keeping, consumer_state);
+    fn add(&mut self, slot: SessionSlot, acknowledging: bool, consumer_state: ConsumerState) {
+        if let Some((_, cached)) = &mut self.cached.0 {
+            cached.add(slot, acknowledging, consumer_state);
         }
         self.consumers += 1;
-        self.keeping += u64::from(keeping);
+        self.acknowledging += u64::from(acknowledging);
         let Some(boot) = consumer_state.boot else {
-            self.away.extend(keeping.then_some(slot));
+            self.away.extend(acknowledging.then_some(slot));
             return;
         };
         let attached = self.boots.entry(boot).or_default();
-        if !keeping {
-            attached.once.insert(slot);
+        if !acknowledging {
+            attached.qos0.insert(slot);
             return;
         }
-        attached.keeping.insert(slot);
+        attached.acknowledging.insert(slot);
         attached.unranked.extend(consumer_state.is_unranked.then_some(slot));
         if let Some(load) = consumer_state.load {
             attached.ready.insert((load, slot));
         }
     }
 
-    /// False if the consumer was not registered in this state.
-    fn remove(&mut self, slot: SessionSlot, keeping: bool, consumer_state: ConsumerState) -> bool {
-        if let Some((_, undenied)) = &mut self.undenied.0 {
-            undenied.remove(slot, keeping, consumer_state);
+    /// Removes a consumer. Returns false if it was not registered with this `consumer_state`.
+    fn remove(&mut self, slot: SessionSlot, acknowledging: bool, consumer_state: ConsumerState) -> bool {
+        if let Some((_, cached)) = &mut self.cached.0 {
+            cached.remove(slot, acknowledging, consumer_state);
         }
         self.consumers -= 1;
-        self.keeping -= u64::from(keeping);
+        self.acknowledging -= u64::from(acknowledging);
         let Some(boot) = consumer_state.boot else {
-            return !keeping || self.away.remove(&slot);
+            return !acknowledging || self.away.remove(&slot);
         };
         let Some(attached) = self.boots.get_mut(&boot) else {
             return false;
         };
-        let was_there = match keeping {
+        let was_there = match acknowledging {
             true => {
                 attached.unranked.remove(&slot);
                 let load = consumer_state.load;
                 let was_ready = load.is_none_or(|load| attached.ready.remove(&(load, slot)));
-                attached.keeping.remove(&slot) && was_ready
+                attached.acknowledging.remove(&slot) && was_ready
             }
-            false => attached.once.remove(&slot),
+            false => attached.qos0.remove(&slot),
         };
         if attached.is_empty() {
             self.boots.remove(&boot);
@@ -277,8 +280,6 @@ impl GroupConsumers {
         was_there
     }
 }
-
-static NOBODY: BTreeSet<SessionSlot> = BTreeSet::new();
 
 /// The consumers of all groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -291,7 +292,7 @@ impl Consumers {
         self.by_filter.get(filter)
     }
 
-    /// Takes an attached consumer out of the [`candidates`](GroupConsumers::candidates), until its state or the rights change.
+    /// Excludes a connected consumer from the [`candidates`](GroupConsumers::candidates), until its state or the access rights change.
     pub(crate) fn deny(
         &mut self,
         filter: &TopicFilter,
@@ -299,19 +300,19 @@ impl Consumers {
         consumer_state: ConsumerState,
         rights: u64,
     ) {
-        let Some(of_group) = self.by_filter.get_mut(filter) else { return };
-        let known = of_group.undenied.0.take().filter(|(version, _)| *version == rights);
-        let mut undenied = known.map_or_else(|| Box::new(of_group.clone()), |(_, undenied)| undenied);
-        if let Some(attached) = consumer_state.boot.and_then(|boot| undenied.boots.get_mut(&boot)) {
-            attached.keeping.remove(&slot);
-            attached.once.remove(&slot);
+        let Some(group_consumers) = self.by_filter.get_mut(filter) else { return };
+        let known = group_consumers.cached.0.take().filter(|(version, _)| *version == rights);
+        let mut cached = known.map_or_else(|| Box::new(group_consumers.clone()), |(_, cached)| cached);
+        if let Some(attached) = consumer_state.boot.and_then(|boot| cached.boots.get_mut(&boot)) {
+            attached.acknowledging.remove(&slot);
+            attached.qos0.remove(&slot);
             attached.unranked.remove(&slot);
             attached.ready.remove(&(consumer_state.load.unwrap_or(0), slot));
         }
-        of_group.undenied.0 = Some((rights, undenied));
+        group_consumers.cached.0 = Some((rights, cached));
     }
 
-    /// Adds a consumer.
+    /// Adds a session to the consumers of a shared subscription.
     pub(crate) fn join(
         &mut self,
         filter: &TopicFilter,
@@ -319,18 +320,18 @@ impl Consumers {
         subscription: &Subscription,
         consumer_state: ConsumerState,
     ) {
-        let keeping = keeps(subscription);
+        let acknowledging = keeps(subscription);
         match self.by_filter.get_mut(filter) {
-            Some(of_group) => of_group.add(slot, keeping, consumer_state),
+            Some(group_consumers) => group_consumers.add(slot, acknowledging, consumer_state),
             None => {
-                let mut of_group = GroupConsumers::default();
-                of_group.add(slot, keeping, consumer_state);
-                self.by_filter.insert(filter.clone(), of_group);
+                let mut group_consumers = GroupConsumers::default();
+                group_consumers.add(slot, acknowledging, consumer_state);
+                self.by_filter.insert(filter.clone(), group_consumers);
             }
         }
     }
 
-    /// Removes a consumer that had this state; false if it was none.
+    /// Removes a session from the consumers of a shared subscription. Returns false if it was not registered with this `consumer_state`.
     #[must_use]
     pub(crate) fn leave(
         &mut self,
@@ -339,23 +340,23 @@ impl Consumers {
         subscription: &Subscription,
         consumer_state: ConsumerState,
     ) -> bool {
-        let Some(of_group) = self.by_filter.get_mut(filter) else {
+        let Some(group_consumers) = self.by_filter.get_mut(filter) else {
             return false;
         };
-        let was_there = of_group.remove(slot, keeps(subscription), consumer_state);
-        if of_group.consumers == 0 {
+        let was_there = group_consumers.remove(slot, keeps(subscription), consumer_state);
+        if group_consumers.consumers == 0 {
             self.by_filter.remove(filter);
         }
         was_there
     }
 }
 
-/// Whether messages wait for this consumer until it has acknowledged them.
+/// Whether a subscription has QoS 1 or 2, so that messages are kept until its consumer acknowledges them.
 pub(crate) fn keeps(subscription: &Subscription) -> bool {
     subscription.options.qos > QoS::AtMostOnce
 }
 
-/// The distance from `last` to a slot, in a circle; `last` itself is the farthest.
+/// The round-robin distance from `last` to `slot`. The slot after `last` is the nearest, and `last` itself is the farthest.
 fn distance(last: SessionSlot, slot: SessionSlot) -> u32 {
     slot.0.wrapping_sub(last.0).wrapping_sub(1)
 }
@@ -366,8 +367,8 @@ mod tests {
     use crate::values::connection_id::{Boot, NodeId};
 
     #[test]
-    fn unranked_consumers_are_chosen_like_ranked_ones() {
-        // Each of four consumers has one of three loads, or no free place.
+    fn consumer_choice_is_the_same_whether_loads_are_indexed_or_looked_up() {
+        // Try every combination in which each of four consumers has 0, 1 or 2 messages in flight, or a full window.
         for loads in 0..256_u64 {
             let load_of = |slot: SessionSlot| Some(loads >> (2 * slot.0) & 3).filter(|load| *load < 3);
             let choices = |unranked: u32| {
@@ -395,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn a_denied_consumer_is_not_asked_about_until_it_or_the_rights_change() {
+    fn denied_consumer_is_not_rechecked_until_its_state_or_the_rights_change() {
         let (filter, slot) = (TopicFilter::try_from("$share/g/t").expect("a filter"), SessionSlot(1));
         let state = ConsumerState {
             boot: Some(Origin { node: NodeId(1), boot: Boot(1) }),

@@ -1,7 +1,7 @@
-//! A group: the messages of one shared subscription, `$share/{name}/{filter}`, that no consumer has begun.
+//! A group: the messages of one shared subscription, `$share/{name}/{filter}`, that have not been sent to a consumer yet.
 //!
 //! ```text
-//!   published ──► a consumer is free, and nothing waits ──► begun there: in flight in that consumer's session
+//!   published ──► a consumer is free, and nothing waits ──► sent to it: in flight in that consumer's session
 //!       │                                                    │            │ PUBACK, PUBCOMP, refused: done
 //!       ▼ else                                               │            │ QoS 2: stays until that session ends,
 //!     queue ───► a consumer is free again, and pulls ──────────┘            │   then is dropped [MQTT-4.8.2-4], -5
@@ -9,12 +9,12 @@
 //!       └──────── before everything else, in the old order ◄──────────────┘ QoS 1, and that session ended
 //! ```
 //!
-//! Consumers pull: only messages in flight belong to a consumer. So when a consumer vanishes, the messages that it had not begun are still
-//! in the group, and a slow consumer gets less because it pulls less. `passing_on.rs` takes messages in flight from a consumer that stays
-//! away, or cannot take them.
+//! Consumers pull messages, and only messages in flight belong to a consumer. So unsent messages stay in the group when a consumer
+//! vanishes, and a slow consumer gets less because it pulls less. `sharing/passing_on.rs` reassigns the messages in flight of a consumer
+//! that stays offline, or for which they are too large. A message that comes back to the group is called *returned*.
 //!
-//! The consumers are derived from the sessions' filters ([`Consumers`](crate::receivers::groups::consumers::Consumers)). A group whose last consumer
-//! has left is *abandoned*: it cannot be found any more, and its messages are dropped in bounded steps.
+//! The consumers are derived from the sessions' filters ([`Consumers`](crate::receivers::groups::consumers::Consumers)). A group whose last
+//! consumer has left is *abandoned*: its filter no longer finds it, and its messages are dropped in bounded steps.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -25,17 +25,17 @@ use quartet_packet::{QoS, TopicFilter};
 use crate::receivers::queue::{ExpiryChange, Queue, QueueItem};
 use crate::values::amount::Amount;
 use crate::values::delivery::Delivery;
-use crate::values::digest::{DigestHasher, DigestKind};
+use crate::values::digest::{DigestHasher, DigestKind, length};
 use crate::values::message::MessageHandle;
 use crate::values::receiver::{GroupId, Receiver, ReceiverKind, SessionSlot};
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::Timestamp;
 use crate::values::undelivered::{UndeliveredCounts, mix_counts};
 
-/// The group of a message in flight to a consumer, and how the message was published.
+/// What is needed to return a message in flight to its shared group: the group, and the flags with which the message was published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct GroupSource {
-    /// The group.
+    /// The group that the message came from.
     pub group: GroupId,
     /// The QoS as published; the consumer's may be lower.
     pub qos: QoS,
@@ -43,22 +43,23 @@ pub struct GroupSource {
     pub retain: bool,
 }
 
-/// One group. Its queue has the limits of a session's queue; returned messages are bounded by the windows that they were in.
+/// The waiting messages of one shared subscription. The queue has the same limits as a session's queue. The messages that consumers have
+/// returned are bounded by the send windows of those consumers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Group {
     pub(crate) filter: TopicFilter,
     /// The group's last consumer has left.
     pub(crate) abandoned: bool,
-    /// A message waits and a consumer may be free: left-over work.
+    /// Background work has to try to send this group's messages, because a consumer may be ready for them.
     pub(crate) unpumped: bool,
-    /// The consumer chosen last. Among equals the next one after it is chosen.
+    /// The consumer that was chosen last. Ties between consumers are broken round-robin from here.
     pub(crate) cursor: SessionSlot,
-    /// Messages that were not queued because of the limits.
+    /// The number of messages that were not queued because the queue was at a limit.
     pub(crate) overflowed: u64,
-    /// Messages that no consumer will ever get.
+    /// Counts the messages that no consumer will ever get, by reason.
     pub(crate) undelivered: Option<Box<UndeliveredCounts>>,
     queue: Queue,
-    /// Messages that were in flight to sessions which ended, in publishing order.
+    /// Messages that came back unacknowledged from a consumer, in publishing order. They are sent before the queue.
     returned: BTreeMap<MessageHandle, Delivery>,
     returned_bytes: u64,
     returned_digest: u64,
@@ -67,12 +68,12 @@ pub(crate) struct Group {
     identity: u64,
 }
 
-/// The place where a message waits in a group.
+/// Where a message waits in a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum GroupPosition {
-    /// Among the returned messages.
+    /// Among the messages that came back unacknowledged from a consumer.
     Returned(MessageHandle),
-    /// At this place of the queue.
+    /// At this position of the group's queue.
     Queued(u64),
 }
 
@@ -112,7 +113,7 @@ impl Group {
         !self.abandoned && self.queue.is_pulled_dry()
     }
 
-    /// A consumer asks for messages. Without that nothing is refilled, so that the groups of absent consumers stay on disk.
+    /// Records that a consumer wants messages. Only then is the queue refilled from disk, so messages for offline consumers stay on disk.
     pub(crate) fn pull(&mut self) {
         self.queue.change_backlog(|backlog| backlog.is_pulled = true);
     }
@@ -123,44 +124,44 @@ impl Group {
     }
 
     /// Restores the next item of the queue from its row.
-    pub(crate) fn restore_queued(&mut self, place: u64, item: QueueItem) {
-        self.queue.restore(place, item);
+    pub(crate) fn restore_queued(&mut self, position: u64, item: QueueItem) {
+        self.queue.restore(position, item);
     }
 
-    /// A consumer's session ended before its PUBACK: the message waits again, in its old place. False if it was there already.
+    /// Takes back a message that a consumer has not acknowledged, in its original order. Returns false if the message was already there.
     pub(crate) fn give_back(&mut self, delivery: Delivery) -> bool {
         self.returned_digest ^= element(&delivery);
         self.returned_bytes += u64::from(delivery.size);
-        self.expiry_changes(&delivery, true);
+        self.record_expiry_change(&delivery, true);
         self.returned.insert(delivery.handle, delivery).is_none()
     }
 
-    /// Updates the sums when a returned message is taken out.
-    fn left(&mut self, delivery: &Delivery) {
+    /// Updates the digest, byte count and expiry changes after a message was removed from `returned`.
+    fn record_removal(&mut self, delivery: &Delivery) {
         self.returned_digest ^= element(delivery);
         self.returned_bytes -= u64::from(delivery.size);
-        self.expiry_changes(delivery, false);
+        self.record_expiry_change(delivery, false);
     }
 
-    fn expiry_changes(&mut self, delivery: &Delivery, waits: bool) {
-        let place = GroupPosition::Returned(delivery.handle);
-        self.returned_expiries.extend(delivery.expires_at.map(|at| ExpiryChange { at, place, waits }));
+    fn record_expiry_change(&mut self, delivery: &Delivery, is_added: bool) {
+        let position = GroupPosition::Returned(delivery.handle);
+        self.returned_expiries.extend(delivery.expires_at.map(|at| ExpiryChange { at, position, is_added }));
     }
 
     /// Expiry changes since the last call, for the index of expiries.
     pub(crate) fn take_expiries(&mut self) -> Vec<ExpiryChange<GroupPosition>> {
         let mut changes = core::mem::take(&mut self.returned_expiries);
         let queued = self.queue.take_expiries().into_iter();
-        changes.extend(queued.map(|ExpiryChange { at, place, waits }| {
-            let place = GroupPosition::Queued(place);
-            ExpiryChange { at, place, waits }
+        changes.extend(queued.map(|ExpiryChange { at, position, is_added }| {
+            let position = GroupPosition::Queued(position);
+            ExpiryChange { at, position, is_added }
         }));
         changes
     }
 
     /// The expiry and position of each message that can expire.
     pub(crate) fn expiries(&self) -> impl Iterator<Item = (Timestamp, GroupPosition)> {
-        let queued = self.queue.expiries().map(|(at, place)| (at, GroupPosition::Queued(place)));
+        let queued = self.queue.expiries().map(|(at, position)| (at, GroupPosition::Queued(position)));
         let returned = self.returned.values();
         queued.chain(
             returned.filter_map(|delivery| {
@@ -172,10 +173,10 @@ impl Group {
     /// Drops an expired message.
     pub(crate) fn expire(&mut self, position: GroupPosition) -> Option<MessageHandle> {
         match position {
-            GroupPosition::Queued(place) => self.queue.remove(place).map(|item| item.handle()),
+            GroupPosition::Queued(position) => self.queue.remove(position).map(|item| item.handle()),
             GroupPosition::Returned(handle) => {
                 let delivery = self.returned.remove(&handle)?;
-                self.left(&delivery);
+                self.record_removal(&delivery);
                 Some(handle)
             }
         }
@@ -190,7 +191,7 @@ impl Group {
     pub(crate) fn pop(&mut self) -> Option<Delivery> {
         self.pull();
         if let Some((_, delivery)) = self.returned.pop_first() {
-            self.left(&delivery);
+            self.record_removal(&delivery);
             return Some(delivery);
         }
         match self.queue.pop()? {
@@ -198,13 +199,14 @@ impl Group {
         }
     }
 
+    /// Whether any message waits in the group.
     pub(crate) fn waits(&self) -> bool {
         !self.queue.is_empty() || !self.returned.is_empty()
     }
 
     /// Number and bytes of the waiting messages.
     pub(crate) fn waiting(&self) -> (u64, u64) {
-        let returned = crate::values::digest::length(self.returned.len());
+        let returned = length(self.returned.len());
         (self.queue.len() + returned, self.queue.bytes() + self.returned_bytes)
     }
 
@@ -226,15 +228,15 @@ impl Group {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.seal(self.identity, self.queue.digest(), self.returned_digest)
+        self.combine_digests(self.identity, self.queue.digest(), self.returned_digest)
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
         let returned = self.returned().fold(0, |digest, delivery| digest ^ element(delivery));
-        self.seal(identity(&self.filter), self.queue.recompute_digest(), returned)
+        self.combine_digests(identity(&self.filter), self.queue.recompute_digest(), returned)
     }
 
-    fn seal(&self, identity: u64, queue: u64, returned: u64) -> u64 {
+    fn combine_digests(&self, identity: u64, queue: u64, returned: u64) -> u64 {
         let mixer = DigestHasher::new(DigestKind::Group)
             .word(identity)
             .flag(self.abandoned)
@@ -249,7 +251,7 @@ impl Group {
 }
 
 impl Delivery {
-    /// A group's message as one consumer receives it ([MQTT-4.8.2-3]).
+    /// Applies the options of a consumer's subscription to a message of its group ([MQTT-4.8.2-3]).
     pub(crate) fn for_consumer(self, subscription: &Subscription) -> Self {
         let options = &subscription.options;
         Self {
@@ -260,7 +262,7 @@ impl Delivery {
         }
     }
 
-    /// Returns the message as it waits in its group.
+    /// Undoes `for_consumer`: restores the published QoS and RETAIN, so that the message can go back to its group.
     pub(crate) fn for_group(self, from: GroupSource) -> Self {
         let (qos, retain) = (from.qos, from.retain);
         Self { qos, retain, subscription_identifiers: Vec::new(), ..self }

@@ -1,4 +1,4 @@
-//! All groups and their indexes.
+//! The groups of all shared subscriptions, and their indexes.
 //!
 //! All changes go through [`Groups::change`], which compares the group before and after and updates indexes, sums and digest. Each group
 //! is behind an `Arc`, so that a frozen copy of the state only copies pointers.
@@ -34,13 +34,13 @@ struct IndexedGroup {
     /// The group's current hash in the digest.
     element: u64,
     rows: QueueRows,
-    /// Derived from the name in its filter. It says nothing once the group is abandoned.
+    /// The tenant that the share name belongs to. The value is meaningless after the group's last consumer has left.
     tenant: Option<TenantId>,
     /// When the group's messages expire.
     expiries: BTreeSet<(Timestamp, GroupPosition)>,
 }
 
-/// A group whose rows are written.
+/// A group that a checkpoint has to write or delete.
 #[derive(Clone, Debug)]
 pub(crate) struct GroupChange {
     pub(crate) id: GroupId,
@@ -49,25 +49,25 @@ pub(crate) struct GroupChange {
     pub(crate) queue: QueueChange,
 }
 
-/// The properties that indexes and sums depend on. The default is that of no group.
+/// The properties of a group that the indexes and totals depend on. The default value represents a group that does not exist.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-struct Facets {
+struct IndexedProperties {
     abandoned: bool,
     unpumped: bool,
     needs_refill: bool,
     /// The first message that waits in memory for a consumer.
     front: Option<MessageHandle>,
-    /// Whether it has a backlog for which no consumer has asked yet.
+    /// Whether the group has messages on disk that no consumer has asked for yet.
     is_unpulled: bool,
     size_class: u32,
-    /// The group's weight, if consumers have returned messages to it.
+    /// The group's size in bytes, including per-message overhead. `None` unless consumers have returned messages to the group.
     with_returned: Option<u64>,
     waiting: (u64, u64),
     on_disk: Amount,
 }
 
-impl Facets {
-    /// The size and the size class that count for the group's tenant.
+impl IndexedProperties {
+    /// The size and the size class that are charged to the group's tenant. A group without consumers is not charged.
     fn for_tenant(self) -> (Amount, u32) {
         let (messages, bytes) = if self.abandoned { (0, 0) } else { self.waiting };
         let size = Amount { messages, bytes };
@@ -98,8 +98,8 @@ impl Facets {
 #[derive(Clone, Debug)]
 pub(crate) struct Groups {
     next: GroupId,
-    held: BTreeMap<GroupId, IndexedGroup>,
-    /// Groups that are not abandoned.
+    by_id: BTreeMap<GroupId, IndexedGroup>,
+    /// The groups that have consumers, by their filter.
     by_filter: BTreeMap<TopicFilter, GroupId>,
     abandoned: BTreeSet<GroupId>,
     unpumped: BTreeSet<GroupId>,
@@ -107,12 +107,12 @@ pub(crate) struct Groups {
     fronts: BTreeSet<(MessageHandle, GroupId)>,
     unpulled: BTreeSet<GroupId>,
     by_size: BTreeSet<(u32, GroupId)>,
-    /// The groups with returned messages, by their weight. `by_size` knows only their queues.
+    /// The groups to which consumers have returned messages, by total size. `by_size` ignores returned messages.
     with_returned: BTreeSet<(u64, GroupId)>,
-    /// What abandoned groups still have in memory.
+    /// The bytes that groups without consumers still hold in memory.
     abandoned_bytes: u64,
     tenants: TenantSums<GroupId>,
-    /// When the first message of each group expires.
+    /// The earliest expiry time among the messages of each group.
     expiries: BTreeSet<(Timestamp, GroupId)>,
     /// Number and bytes of the messages that wait in all groups.
     waiting: (u64, u64),
@@ -120,7 +120,7 @@ pub(crate) struct Groups {
     digest: u64,
     /// Groups that changed since the last checkpoint.
     changed: BTreeSet<GroupId>,
-    /// Groups removed since then that have rows, and the places of their queues' rows.
+    /// The groups that were removed since the last checkpoint, each with the queue positions of the rows to delete.
     freed: BTreeMap<GroupId, Range<u64>>,
     pub(crate) faults: Faults,
 }
@@ -129,7 +129,7 @@ impl Groups {
     pub(crate) fn new(next: GroupId) -> Self {
         Self {
             next,
-            held: BTreeMap::new(),
+            by_id: BTreeMap::new(),
             by_filter: BTreeMap::new(),
             abandoned: BTreeSet::new(),
             unpumped: BTreeSet::new(),
@@ -156,15 +156,15 @@ impl Groups {
     }
 
     pub(crate) fn get(&self, id: GroupId) -> Option<&Group> {
-        self.held.get(&id).map(|held| &*held.group)
+        self.by_id.get(&id).map(|indexed| &*indexed.group)
     }
 
-    /// The group with consumers for this filter.
+    /// The group of this filter. `None` if the filter has no consumers.
     pub(crate) fn find(&self, filter: &TopicFilter) -> Option<GroupId> {
         self.by_filter.get(filter).copied()
     }
 
-    /// The group of a filter that has a consumer now; created if necessary.
+    /// Returns the group of a filter that has just gained a consumer, and creates the group if necessary.
     pub(crate) fn begin(&mut self, filter: &TopicFilter, tenant: Option<TenantId>) -> GroupId {
         if let Some(id) = self.find(filter) {
             return id;
@@ -177,15 +177,15 @@ impl Groups {
         id
     }
 
-    /// Restores a group from its row; false if its id is taken, or its filter has another group.
+    /// Restores a group from its row. Returns false if the id is taken, or the filter already has a group.
     pub(crate) fn restore(&mut self, id: GroupId, group: Group, tenant: Option<TenantId>) -> bool {
         let rows = QueueRows::written(group.queue());
         self.put(id, group, rows, tenant)
     }
 
     fn put(&mut self, id: GroupId, group: Group, rows: QueueRows, tenant: Option<TenantId>) -> bool {
-        let twice = !group.abandoned && self.by_filter.contains_key(&group.filter);
-        if twice || self.held.contains_key(&id) {
+        let is_duplicate = !group.abandoned && self.by_filter.contains_key(&group.filter);
+        if is_duplicate || self.by_id.contains_key(&id) {
             return false;
         }
         if !group.abandoned {
@@ -193,40 +193,40 @@ impl Groups {
         }
         let element = element(id, group.digest());
         self.digest ^= element;
-        let facets = Facets::of(&group);
+        let properties = IndexedProperties::of(&group);
         let expiries: BTreeSet<_> = group.expiries().collect();
-        let came = reschedule(&mut self.expiries, id, None, first(&expiries));
-        self.faults.require(came, FaultKind::Index);
-        self.held.insert(id, IndexedGroup { group: Arc::new(group), element, rows, tenant, expiries });
-        self.follow(id, tenant, Facets::default(), facets);
+        let is_scheduled = reschedule(&mut self.expiries, id, None, first(&expiries));
+        self.faults.require(is_scheduled, FaultKind::Index);
+        self.by_id.insert(id, IndexedGroup { group: Arc::new(group), element, rows, tenant, expiries });
+        self.update_indexes(id, tenant, IndexedProperties::default(), properties);
         true
     }
 
     /// Changes an existing group, and everything derived from it.
     #[track_caller]
     pub(crate) fn change<R>(&mut self, id: GroupId, change: impl FnOnce(&mut Group) -> R) -> Option<R> {
-        let held = self.faults.expect(self.held.get_mut(&id), FaultKind::Group)?;
-        let group = Arc::make_mut(&mut held.group);
-        let before = Facets::of(group);
+        let indexed = self.faults.expect(self.by_id.get_mut(&id), FaultKind::Group)?;
+        let group = Arc::make_mut(&mut indexed.group);
+        let before = IndexedProperties::of(group);
         let result = change(group);
-        let after = Facets::of(group);
+        let after = IndexedProperties::of(group);
         let element = element(id, group.digest());
-        self.digest ^= held.element ^ element;
-        held.element = element;
+        self.digest ^= indexed.element ^ element;
+        indexed.element = element;
         self.changed.insert(id);
         let expiries = group.take_expiries();
         if !expiries.is_empty() {
-            let before = first(&held.expiries);
-            let followed = follow_expiries(&mut held.expiries, expiries);
-            let moved = reschedule(&mut self.expiries, id, before, first(&held.expiries));
-            self.faults.require(followed && moved, FaultKind::Index);
+            let before = first(&indexed.expiries);
+            let is_applied = follow_expiries(&mut indexed.expiries, expiries);
+            let moved = reschedule(&mut self.expiries, id, before, first(&indexed.expiries));
+            self.faults.require(is_applied && moved, FaultKind::Index);
         }
         if before != after {
             if after.abandoned && !before.abandoned {
                 self.faults.expect(self.by_filter.remove(&group.filter), FaultKind::Index);
             }
-            let tenant = held.tenant;
-            self.follow(id, tenant, before, after);
+            let tenant = indexed.tenant;
+            self.update_indexes(id, tenant, before, after);
         }
         Some(result)
     }
@@ -238,38 +238,38 @@ impl Groups {
 
     /// Removes the group's message that expired first, if one has expired.
     pub(crate) fn expire(&mut self, id: GroupId, now: Timestamp) -> Option<MessageHandle> {
-        let held = self.faults.expect(self.held.get(&id), FaultKind::Group)?;
-        let (at, position) = *held.expiries.first()?;
+        let indexed = self.faults.expect(self.by_id.get(&id), FaultKind::Group)?;
+        let (at, position) = *indexed.expiries.first()?;
         if at > now {
             return None;
         }
         self.remove_at(id, position)
     }
 
-    /// Whether a run of the group's backlog is the first to have expired.
+    /// Whether the group's earliest expiry is due and belongs to messages on disk.
     pub(crate) fn backlog_has_expired(&self, id: GroupId, now: Timestamp) -> bool {
-        let first = self.held.get(&id).and_then(|held| held.expiries.first());
+        let first = self.by_id.get(&id).and_then(|indexed| indexed.expiries.first());
         first.is_some_and(|(at, position)| *at <= now && *position == GroupPosition::Queued(IN_BACKLOG))
     }
 
     /// Removes a message of the group's queue that is in memory.
-    pub(crate) fn remove_queued(&mut self, id: GroupId, place: u64) -> Option<MessageHandle> {
-        self.remove_at(id, GroupPosition::Queued(place))
+    pub(crate) fn remove_queued(&mut self, id: GroupId, queue_position: u64) -> Option<MessageHandle> {
+        self.remove_at(id, GroupPosition::Queued(queue_position))
     }
 
-    /// Removes the oldest or the newest message of a group, if that is a returned one.
+    /// Removes a group's oldest message, or its newest if `is_oldest` is false. Does nothing unless a consumer had returned that message.
     pub(crate) fn remove_returned(&mut self, id: GroupId, is_oldest: bool) -> Option<MessageHandle> {
         let group = self.get(id).filter(|group| is_oldest || group.queue().is_empty())?;
         let handle = if is_oldest { group.returned().next() } else { group.returned().next_back() }?.handle;
         self.remove_at(id, GroupPosition::Returned(handle))
     }
 
-    /// The groups with returned messages, the largest first.
+    /// The groups to which consumers have returned messages, largest first.
     pub(crate) fn with_returned(&self) -> impl Iterator<Item = GroupId> {
         self.with_returned.iter().rev().map(|(_, id)| *id)
     }
 
-    /// See [`Group::pull`].
+    /// Records that a consumer wants the group's messages from disk. See [`Group::pull`].
     pub(crate) fn pull(&mut self, id: GroupId) {
         if self.get(id).and_then(|group| group.queue().backlog()).is_some_and(|backlog| !backlog.is_pulled) {
             self.change(id, Group::pull);
@@ -281,7 +281,7 @@ impl Groups {
         &self.fronts
     }
 
-    /// The groups for which [`pull`](Self::pull) would change something.
+    /// The groups with messages on disk that no consumer has asked for with [`pull`](Self::pull) yet.
     pub(crate) fn unpulled(&self) -> &BTreeSet<GroupId> {
         &self.unpulled
     }
@@ -301,7 +301,7 @@ impl Groups {
     }
 
     pub(crate) fn tenant_of(&self, id: GroupId) -> Option<TenantId> {
-        self.held.get(&id).filter(|held| !held.group.abandoned)?.tenant
+        self.by_id.get(&id).filter(|indexed| !indexed.group.abandoned)?.tenant
     }
 
     pub(crate) fn on_disk(&self) -> Amount {
@@ -314,8 +314,8 @@ impl Groups {
 
     fn remove_at(&mut self, id: GroupId, position: GroupPosition) -> Option<MessageHandle> {
         let expired = self.change(id, |group| group.expire(position)).flatten();
-        if let (GroupPosition::Queued(place), Some(held)) = (position, self.held.get_mut(&id)) {
-            held.rows.expired(place, held.group.queue());
+        if let (GroupPosition::Queued(queue_position), Some(indexed)) = (position, self.by_id.get_mut(&id)) {
+            indexed.rows.expired(queue_position, indexed.group.queue());
         }
         self.faults.expect(expired, FaultKind::Index)
     }
@@ -324,7 +324,7 @@ impl Groups {
         self.get(id).is_some_and(|group| !group.abandoned)
     }
 
-    /// A consumer will not take its message. That waits again; or it is released and the answer is false, if the group has ended.
+    /// Returns an unacknowledged message to its group. If the group has no consumers left, releases the message and returns false.
     pub(crate) fn give_back(
         &mut self,
         id: GroupId,
@@ -340,27 +340,27 @@ impl Groups {
         waits
     }
 
-    /// A message waits again in a group that has consumers.
+    /// Returns an unacknowledged message to its group, which must have consumers, and schedules the group for sending.
     pub(crate) fn put_back(&mut self, id: GroupId, delivery: Delivery) {
-        let is_alone = self.change(id, |group| {
+        let is_new = self.change(id, |group| {
             group.unpumped = true;
             group.give_back(delivery)
         });
-        self.faults.require(is_alone == Some(true), FaultKind::Message);
+        self.faults.require(is_new == Some(true), FaultKind::Message);
     }
 
     /// Removes a group without messages.
     pub(crate) fn remove(&mut self, id: GroupId) {
-        if let Some(mut held) = self.faults.expect(self.held.remove(&id), FaultKind::Group) {
-            self.digest ^= held.element;
+        if let Some(mut indexed) = self.faults.expect(self.by_id.remove(&id), FaultKind::Group) {
+            self.digest ^= indexed.element;
             self.changed.remove(&id);
-            self.freed.extend(held.rows.free().map(|places| (id, places)));
-            let left = reschedule(&mut self.expiries, id, first(&held.expiries), None);
+            self.freed.extend(indexed.rows.free().map(|positions| (id, positions)));
+            let left = reschedule(&mut self.expiries, id, first(&indexed.expiries), None);
             self.faults.require(left, FaultKind::Index);
-            if !held.group.abandoned {
-                self.faults.expect(self.by_filter.remove(&held.group.filter), FaultKind::Index);
+            if !indexed.group.abandoned {
+                self.faults.expect(self.by_filter.remove(&indexed.group.filter), FaultKind::Index);
             }
-            self.follow(id, held.tenant, Facets::of(&held.group), Facets::default());
+            self.update_indexes(id, indexed.tenant, IndexedProperties::of(&indexed.group), IndexedProperties::default());
         }
     }
 
@@ -376,8 +376,8 @@ impl Groups {
 
     /// The first group at or after this id, and whether messages wait in it for its consumers.
     pub(crate) fn first_from(&self, from: GroupId) -> Option<(GroupId, bool)> {
-        let (id, held) = self.held.range(from..).next()?;
-        Some((*id, !held.group.abandoned && held.group.waits()))
+        let (id, indexed) = self.by_id.range(from..).next()?;
+        Some((*id, !indexed.group.abandoned && indexed.group.waits()))
     }
 
     pub(crate) fn first_abandoned(&self) -> Option<GroupId> {
@@ -389,31 +389,31 @@ impl Groups {
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (GroupId, &Group)> {
-        self.held.iter().map(|(id, held)| (*id, &*held.group))
+        self.by_id.iter().map(|(id, indexed)| (*id, &*indexed.group))
     }
 
     pub(crate) fn filters(&self) -> &BTreeMap<TopicFilter, GroupId> {
         &self.by_filter
     }
 
-    /// The abandoned groups, and the unpumped ones.
+    /// The groups that need background work: first those whose messages must be dropped, then those whose messages may be ready to send.
     pub(crate) fn marked(&self) -> (&BTreeSet<GroupId>, &BTreeSet<GroupId>) {
         (&self.abandoned, &self.unpumped)
     }
 
     /// Whether the index of expiries is correct.
     pub(crate) fn has_true_expiries(&self) -> bool {
-        let firsts = self.held.iter().filter_map(|(id, held)| Some((first(&held.expiries)?, *id)));
-        let is_true = |held: &IndexedGroup| held.expiries == held.group.expiries().collect();
-        firsts.collect::<BTreeSet<_>>() == self.expiries && self.held.values().all(is_true)
+        let firsts = self.by_id.iter().filter_map(|(id, indexed)| Some((first(&indexed.expiries)?, *id)));
+        let is_consistent = |indexed: &IndexedGroup| indexed.expiries == indexed.group.expiries().collect();
+        firsts.collect::<BTreeSet<_>>() == self.expiries && self.by_id.values().all(is_consistent)
     }
 
-    /// Number of changes since the last checkpoint.
+    /// The number of groups that were changed or removed since the last checkpoint.
     pub(crate) fn changed(&self) -> usize {
         self.changed.len() + self.freed.len()
     }
 
-    /// The changes since the last checkpoint.
+    /// Returns the changes since the last checkpoint, and treats them as written from now on.
     pub(crate) fn take_changed(&mut self) -> Vec<GroupChange> {
         let freed = mem::take(&mut self.freed).into_iter();
         let freed = freed.map(|(id, passed)| {
@@ -422,62 +422,62 @@ impl Groups {
         });
         let mut changes: Vec<_> = freed.collect();
         for id in mem::take(&mut self.changed) {
-            // Without this its rows would stay as they were.
-            if let Some(held) = self.faults.expect(self.held.get_mut(&id), FaultKind::Index) {
-                let queue = held.rows.fetch(held.group.queue());
-                changes.push(GroupChange { id, group: Some(Arc::clone(&held.group)), queue });
+            // A missing group is counted as a fault, because its stored rows would silently stay out of date.
+            if let Some(indexed) = self.faults.expect(self.by_id.get_mut(&id), FaultKind::Index) {
+                let queue = indexed.rows.fetch(indexed.group.queue());
+                changes.push(GroupChange { id, group: Some(Arc::clone(&indexed.group)), queue });
             }
         }
         changes
     }
 
-    /// All groups, as if none had rows.
+    /// The changes that write every group in full, as for an empty store.
     pub(crate) fn all(&self) -> Vec<GroupChange> {
-        let all = self.held.iter().map(|(id, held)| {
-            let queue = QueueRows::default().fetch(held.group.queue());
-            GroupChange { id: *id, group: Some(Arc::clone(&held.group)), queue }
+        let all = self.by_id.iter().map(|(id, indexed)| {
+            let queue = QueueRows::default().fetch(indexed.group.queue());
+            GroupChange { id: *id, group: Some(Arc::clone(&indexed.group)), queue }
         });
         all.collect()
     }
 
-    /// A copy of the pointers to all groups.
+    /// A cheap snapshot of all groups, which copies only pointers.
     pub(crate) fn shared(&self) -> BTreeMap<GroupId, Arc<Group>> {
-        self.held.iter().map(|(id, held)| (*id, Arc::clone(&held.group))).collect()
+        self.by_id.iter().map(|(id, indexed)| (*id, Arc::clone(&indexed.group))).collect()
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.seal(self.digest)
+        self.combine_digests(self.digest)
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
         let elements = self.iter().map(|(id, group)| element(id, group.recompute_digest()));
-        self.seal(elements.fold(0, |digest, element| digest ^ element))
+        self.combine_digests(elements.fold(0, |digest, element| digest ^ element))
     }
 
-    fn seal(&self, groups: u64) -> u64 {
+    fn combine_digests(&self, groups: u64) -> u64 {
         DigestHasher::new(DigestKind::Group)
             .word(self.next.0)
-            .word(length(self.held.len()))
+            .word(length(self.by_id.len()))
             .word(groups)
             .finish()
     }
 
-    fn follow(&mut self, id: GroupId, tenant: Option<TenantId>, before: Facets, after: Facets) {
+    fn update_indexes(&mut self, id: GroupId, tenant: Option<TenantId>, before: IndexedProperties, after: IndexedProperties) {
         if let Some(tenant) = tenant {
-            self.tenants.follow(tenant, id, [before, after].map(Facets::for_tenant));
+            self.tenants.follow(tenant, id, [before, after].map(IndexedProperties::for_tenant));
         }
-        mark(&mut self.abandoned, id, after.abandoned);
-        mark(&mut self.unpumped, id, after.unpumped);
-        mark(&mut self.unpulled, id, after.is_unpulled);
-        replace(&mut self.fronts, [before, after].map(|facets| Some((facets.front?, id))));
-        mark(&mut self.needing_refill, id, after.needs_refill);
+        set_membership(&mut self.abandoned, id, after.abandoned);
+        set_membership(&mut self.unpumped, id, after.unpumped);
+        set_membership(&mut self.unpulled, id, after.is_unpulled);
+        replace(&mut self.fronts, [before, after].map(|properties| Some((properties.front?, id))));
+        set_membership(&mut self.needing_refill, id, after.needs_refill);
         replace(
             &mut self.by_size,
-            [before, after].map(|facets| (facets.size_class > 0).then_some((facets.size_class, id))),
+            [before, after].map(|properties| (properties.size_class > 0).then_some((properties.size_class, id))),
         );
-        replace(&mut self.with_returned, [before, after].map(|facets| Some((facets.with_returned?, id))));
+        replace(&mut self.with_returned, [before, after].map(|properties| Some((properties.with_returned?, id))));
         let [had, has] = [before, after]
-            .map(|facets| if facets.abandoned { facets.waiting.1 - facets.on_disk.bytes } else { 0 });
+            .map(|properties| if properties.abandoned { properties.waiting.1 - properties.on_disk.bytes } else { 0 });
         self.abandoned_bytes = self.abandoned_bytes + has - had;
         self.on_disk.follow(before.on_disk, after.on_disk);
         let (messages, bytes) = self.waiting;
@@ -486,7 +486,7 @@ impl Groups {
     }
 }
 
-fn mark(set: &mut BTreeSet<GroupId>, id: GroupId, marked: bool) {
+fn set_membership(set: &mut BTreeSet<GroupId>, id: GroupId, marked: bool) {
     if marked {
         set.insert(id);
     } else if !set.is_empty() {

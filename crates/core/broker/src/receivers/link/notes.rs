@@ -1,8 +1,9 @@
-//! [`LinkNotes`]: what the runners of a link have to remember across a failover, such as the ids of Kafka's topics and the births of
-//! Sparkplug. A note is bytes under a key, and one row of the stored state.
+//! [`LinkNotes`]: data that a link must remember across a failover, such as Kafka topic ids and Sparkplug birth messages. A *note* is a key
+//! with a value of bytes. Each note is one row of the stored state.
 
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
+use alloc::vec::Vec;
 use core::mem;
 
 use bytes::Bytes;
@@ -11,15 +12,16 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 
-/// The key of the date at which a link was added, as a decimal number of milliseconds.
+/// The key of the note that holds the date at which a link was added, as a decimal number of milliseconds.
 pub const ADDED_NOTE: &str = "added";
-/// The key of the date at which a link got its current definition, in the same format.
+/// The key of the note that holds the date at which a link got its current definition, as a decimal number of milliseconds.
 pub const DEFINED_NOTE: &str = "defined";
 
-/// The key of the cluster version in which a link was added. Links from before cluster version 6 lack it, and keep their defaults.
+/// The key of the note that holds the cluster version at which a link was added. Links from before cluster version 6 have no such note, and
+/// keep their old defaults.
 pub const VERSION_NOTE: &str = "version";
 
-/// One note of a link. Whoever writes a kind of notes bounds them.
+/// A key and value that a link remembers across a failover. No limit is enforced here: the code that writes notes must bound them.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LinkNote {
     /// A new note replaces the one with the same key.
@@ -28,14 +30,14 @@ pub struct LinkNote {
     pub value: Bytes,
 }
 
-/// Values by the session of their link and their key.
+/// The values of notes, by the session slot of their link and their key.
 pub(crate) type NoteTable = BTreeMap<(SessionSlot, String), Bytes>;
 
-/// The notes of all links.
+/// The keys and values that all links remember across a failover.
 #[derive(Clone, Debug, Default)]
 pub struct LinkNotes {
     all: NoteTable,
-    /// 0 without notes, so that older releases get the same digest.
+    /// The hash of all notes. It is 0 if there are none, so that older releases get the same digest.
     digest: u64,
     /// Changes since the last checkpoint.
     changed: NoteTable,
@@ -76,7 +78,7 @@ impl LinkNotes {
     }
 
     pub(crate) fn remove_link(&mut self, link: SessionSlot) {
-        for note in alloc::vec::Vec::from_iter(self.with_prefix(link, "")) {
+        for note in Vec::from_iter(self.with_prefix(link, "")) {
             self.set(link, LinkNote { value: Bytes::new(), ..note });
         }
     }
@@ -90,7 +92,7 @@ impl LinkNotes {
         self.changed.len()
     }
 
-    /// The unwritten changes, which count as written from now on.
+    /// Returns the changes since the last checkpoint, and treats them as written from now on.
     pub(crate) fn take_changed(&mut self) -> NoteTable {
         mem::take(&mut self.changed)
     }

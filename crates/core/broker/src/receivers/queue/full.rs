@@ -1,14 +1,16 @@
-//! Full queues because of which publishers are refused ([`WhenQueueFull::Refuse`](crate::values::settings::WhenQueueFull::Refuse)), and for how long.
+//! Tracks the full queues that block publishers ([`WhenQueueFull::Refuse`](crate::values::settings::WhenQueueFull::Refuse)), and how long
+//! each queue has made no progress.
 //!
 //! ```text
 //!                                        its client has taken nothing, or is away, for a minute
-//!   finds no room ──► publishers wait ────────────────────────────────────────────────────────► messages are dropped
+//!   queue is full ──► publishers wait ────────────────────────────────────────────────────────► messages are dropped
 //!                            ▲                                                                             │
 //!                            └─────────────────────── its client takes a message ──────────────────────────┘
 //! ```
 //!
-//! Publishers slow down to the speed of a slow client, and a short absence costs no message. Nobody waits for a client that is dead or
-//! stuck. The minute counts from when the client left, so that many clients that left long ago do not delay publishers one after the other.
+//! Publishers slow down to the speed of a slow client, and no message is lost during a short disconnect. No publisher waits for a client
+//! that is dead or stuck. The minute starts when the client disconnects. Otherwise many clients that left long ago would each delay the
+//! publishers for a minute.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -17,12 +19,12 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::receiver::QueueName;
 use crate::values::timestamp::Timestamp;
 
-/// A queue that was full when a message came.
+/// The last known progress of a queue that was full when a message arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct FullQueue {
-    /// When the queue's client was last seen to take a message, or left.
+    /// When the queue's client was last seen to take a message, or when it disconnected.
     pub since: Timestamp,
-    /// The queue's count of taken messages at that time.
+    /// The queue's counter of taken messages at the time `since`.
     pub taken: u64,
 }
 
@@ -45,7 +47,7 @@ impl FullQueues {
         self.by_name.clear();
     }
 
-    /// The queue is gone, and its name may be used again.
+    /// Forgets a deleted queue, because a new queue may reuse its name.
     pub(crate) fn forget(&mut self, name: QueueName) {
         self.by_name.remove(&name);
     }

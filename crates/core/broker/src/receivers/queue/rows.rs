@@ -1,4 +1,5 @@
-//! Which items of a queue have rows. Each item is written once, and deleted when it has left the queue.
+//! Tracks which items of a queue are stored as checkpoint rows. Each item is written once, and its row is deleted after
+//! it leaves the queue.
 
 use alloc::vec::Vec;
 use core::mem;
@@ -7,72 +8,72 @@ use core::ops::Range;
 use crate::receivers::queue::Queue;
 use crate::values::collections::lazy_box::{Empty, LazyBox};
 
-/// The rows of one queue.
+/// Tracks which items of one queue have been written as checkpoint rows.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct QueueRows {
-    /// All rows are at these places; `None` if the session or group has no row itself.
-    places: Option<Range<u64>>,
+    /// The range of queue positions that contains all written rows. `None` if the queue's session or group was never written.
+    positions: Option<Range<u64>>,
     expired: LazyBox<ExpiredRows>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 struct ExpiredRows {
-    /// Places of items that expired among others that stay.
-    places: Vec<u64>,
-    /// From this place on, rows are outdated: the last items expired, and new ones may have taken their places.
-    anew: Option<u64>,
+    /// The positions of items that expired in the middle of the queue. The next checkpoint deletes their rows.
+    positions: Vec<u64>,
+    /// The rows from this position on must be rewritten: the last items expired, and new items may have reused their positions.
+    rewrite_from: Option<u64>,
 }
 
 impl Empty for ExpiredRows {
-    const EMPTY: &'static Self = &Self { places: Vec::new(), anew: None };
+    const EMPTY: &'static Self = &Self { positions: Vec::new(), rewrite_from: None };
 }
 
-/// The changes to the rows of a queue.
+/// The rows of a queue that a checkpoint has to delete and write.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct QueueChange {
-    /// Rows to delete; some may not exist.
+    /// The positions that have left the front of the queue. Their rows are deleted, though some may not exist.
     pub(crate) passed: Range<u64>,
-    /// Further rows to delete, before others are written.
+    /// The positions of expired items. Their rows are deleted before new rows are written.
     pub(crate) expired: Vec<u64>,
-    /// The first place to write.
+    /// The items from this position on are written.
     pub(crate) from: u64,
 }
 
 impl QueueRows {
-    /// The rows of a queue that was read from them.
+    /// Starts tracking a queue that was just loaded from a checkpoint, so that all its items have rows.
     pub(crate) fn written(queue: &Queue) -> Self {
-        Self { places: Some(queue.places()), ..Self::default() }
+        Self { positions: Some(queue.places()), ..Self::default() }
     }
 
-    /// The item at this place has been removed from the queue.
-    pub(crate) fn expired(&mut self, place: u64, queue: &Queue) {
-        let Some(rows) = &self.places else { return };
-        // Places before the first item are deleted as a range.
-        if rows.contains(&place) && queue.passed() <= place {
-            self.expired.places.push(place);
+    /// Records that the item at this position was removed from the queue.
+    pub(crate) fn expired(&mut self, position: u64, queue: &Queue) {
+        let Some(rows) = &self.positions else { return };
+        // Rows before the first item need no entry here, because they are deleted as a range.
+        if rows.contains(&position) && queue.passed() <= position {
+            self.expired.positions.push(position);
         }
-        // An item without a row counts too: the queue may now end before the places of rows that expired earlier.
+        // This also applies if the removed item had no row: the queue may now end before the rows of items that expired earlier.
         let end = queue.places().end;
-        if end <= place {
-            self.expired.anew = Some(self.expired.anew.map_or(end, |anew| anew.min(end)));
+        if end <= position {
+            self.expired.rewrite_from = Some(self.expired.rewrite_from.map_or(end, |rewrite_from| rewrite_from.min(end)));
         }
     }
 
-    /// The changes since the last call, which count as written.
+    /// Returns the row changes since the last call, and treats them as written from now on.
     pub(crate) fn fetch(&mut self, queue: &Queue) -> QueueChange {
-        let places = queue.places();
-        let rows = self.places.replace(places.clone()).unwrap_or(places.start..places.start);
+        let positions = queue.places();
+        let rows = self.positions.replace(positions.clone()).unwrap_or(positions.start..positions.start);
         let expired = self.expired.take();
-        let anew = expired.anew.unwrap_or(rows.end);
+        let rewrite_from = expired.rewrite_from.unwrap_or(rows.end);
         QueueChange {
-            passed: rows.start..rows.end.min(places.start),
-            expired: expired.places,
-            from: rows.end.min(anew).max(places.start),
+            passed: rows.start..rows.end.min(positions.start),
+            expired: expired.positions,
+            from: rows.end.min(rewrite_from).max(positions.start),
         }
     }
 
-    /// The queue is gone: returns the places of its rows, if it has any.
+    /// Stops tracking a deleted queue. Returns the positions of the rows to delete, or `None` if the queue was never written.
     pub(crate) fn free(&mut self) -> Option<Range<u64>> {
-        mem::take(self).places
+        mem::take(self).positions
     }
 }

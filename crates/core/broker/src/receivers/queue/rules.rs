@@ -1,4 +1,4 @@
-//! The limits of a queue: those of the cluster, unless an operator has set others for its user, its session or its link.
+//! Queue limits. The cluster's limits apply, unless an operator has set a *rule* with other limits for a user, a session or a link.
 
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
@@ -10,39 +10,39 @@ use crate::values::receiver::RuleHolder;
 use crate::values::settings::WhenQueueFull;
 use crate::values::timestamp::LogIndex;
 
-/// Most rules. Each change hashes and stores all of them.
+/// The maximum number of queue rules, because each change hashes and stores all rules.
 pub const MAXIMUM_QUEUE_RULES: usize = 10_000;
 
-/// Limits that replace those of the cluster. What is `None` stays as it is there.
+/// Queue limits that override the cluster's limits. For a field that is `None`, the cluster's limit applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct QueueRule {
-    /// Most messages.
+    /// The maximum number of queued messages.
     pub messages: Option<u64>,
-    /// Most bytes.
+    /// The maximum number of queued bytes.
     pub bytes: Option<u64>,
-    /// Most seconds that a new message waits; `u32::MAX`: for ever.
+    /// How long a new message may stay queued, in seconds. `u32::MAX` means no limit.
     pub age: Option<u32>,
-    /// What happens at a limit.
+    /// What happens when the queue reaches a limit.
     pub when_full: Option<WhenQueueFull>,
 }
 
-/// The limits in force for one queue. The highest value of a type is no limit.
+/// The effective limits of one queue. The maximum value of a field's type means no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct QueueLimits {
-    /// Most messages.
+    /// The maximum number of queued messages.
     pub messages: u64,
-    /// Most bytes.
+    /// The maximum number of queued bytes.
     pub bytes: u64,
-    /// Most seconds that a new message waits.
+    /// How long a new message may stay queued, in seconds.
     pub age: u32,
-    /// What happens at a limit.
+    /// What happens when the queue reaches a limit.
     pub when_full: WhenQueueFull,
 }
 
-/// All rules. A copy shares them.
+/// All queue rules that operators have set. Cloning is cheap, because clones share the map.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueRules {
-    /// The entry of the last change.
+    /// The index of the log entry that last changed the rules.
     pub changed_at: LogIndex,
     by_holder: Arc<BTreeMap<RuleHolder, QueueRule>>,
     digest: u64,
@@ -63,18 +63,18 @@ impl QueueRules {
         Self { changed_at, by_holder: Arc::new(by_holder), digest: hasher.finish() }
     }
 
-    /// The rules of users, then those of sessions, by name.
+    /// All rules: first the rules of users, then the rules of sessions, each sorted by name.
     pub fn iter(&self) -> impl ExactSizeIterator<Item = (&RuleHolder, &QueueRule)> {
         self.by_holder.iter()
     }
 
-    /// The rule of one holder.
+    /// The rule that is set for a user or a session, if any.
     #[must_use]
     pub fn get(&self, holder: &RuleHolder) -> Option<QueueRule> {
         self.by_holder.get(holder).copied()
     }
 
-    /// The first session with a rule whose client id has this prefix.
+    /// The first session that has a rule and whose client id starts with `prefix`.
     pub(crate) fn first_with_prefix(&self, prefix: &str) -> Option<&RuleHolder> {
         let (holder, _) = self.by_holder.range(RuleHolder::Session(prefix.try_into().ok()?)..).next()?;
         matches!(holder, RuleHolder::Session(id) if id.starts_with(prefix)).then_some(holder)
@@ -84,11 +84,12 @@ impl QueueRules {
         self.by_holder.is_empty()
     }
 
-    /// 0 until the first change, so that older releases get the same digest.
+    /// The hash of the rules. It is 0 until the first change, so that older releases get the same digest.
     pub(crate) fn digest(&self) -> u64 {
         self.digest
     }
 
+    /// The rule for the user or session with this name. If there is none, returns a rule that overrides nothing.
     pub(crate) fn of(&self, holder: fn(Utf8String) -> RuleHolder, name: &Utf8String) -> QueueRule {
         let found = (!self.is_empty() && !name.is_empty()).then(|| self.get(&holder(name.clone())));
         found.flatten().unwrap_or_default()

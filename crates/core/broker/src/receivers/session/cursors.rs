@@ -1,9 +1,10 @@
-//! A reader whose queue loses messages goes back to its stream for them (invariant 30).
+//! If the queue of a stream's reader drops live messages, the reader gets them from the stream instead (invariant 30).
 //!
-//! A queue drops runs unread, so nobody knows their positions. Therefore a [`Cursor`] follows the positions that have left the queue:
+//! A queue drops messages on disk without reading them, so their stream positions are unknown. Therefore a [`Cursor`] tracks the stream
+//! position up to which messages have been sent from the queue:
 //!
 //! ```text
-//!   a live message waits ─► a cursor ─► the queue is full, or gives way ─► no more are queued
+//!   a live message waits ─► a cursor ─► the queue is full or is evicted ─► no more are queued
 //!                              │                                               │ the queue has passed the last one
 //!                              └─► all are sent: it ends                       └─► a reading from the cursor on, and live again
 //! ```
@@ -18,27 +19,28 @@ use crate::values::delivery::Delivery;
 use crate::values::digest::DigestHasher;
 use crate::values::mark::Mark;
 
-/// A reader's place among the live messages of one stream, while some wait in its queue or are missing there.
+/// A reader's position in one stream, from which it rereads the stream if its queue drops messages. The cursor exists only while live
+/// messages of the stream are queued or have been dropped.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Cursor {
-    /// The items of the stream.
+    /// Identifies the stream, by the id of its messages on disk.
     pub stream: BacklogId,
-    /// The reader needs no live message before this position.
+    /// The stream position of the next live message that the reader needs.
     pub next: u64,
-    /// The queue has no message of this stream from this place on.
+    /// The queue position after the last queued message of this stream.
     pub queue_end: u64,
-    /// What the queue has lost.
+    /// Which messages the queue has dropped. `None` if it has dropped nothing.
     pub loss: Option<Loss>,
-    /// The filters that were subscribed since the cursor began, each with its first live position.
+    /// The filters that were subscribed after the cursor was created, each with the stream position at which its live messages start.
     pub joined: Vec<(TopicFilter, u64)>,
 }
 
-/// Which messages a reader's queue lacks.
+/// Which messages of a stream a reader's queue has dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Loss {
-    /// The queue lacks messages that are newer than those it holds.
+    /// The dropped messages are newer than the queued messages, which can still be sent.
     Newest,
-    /// The queue lacks older messages. Those that it holds would arrive out of order, so they are read from the stream too.
+    /// The dropped messages are older. The queued messages would arrive out of order, so they are reread from the stream too.
     Oldest,
 }
 
@@ -47,7 +49,7 @@ pub enum Loss {
 pub(crate) struct Cursors(pub(crate) LazyBox<Vec<Cursor>>);
 
 impl Cursor {
-    /// A stream in the 32 bits that a mark has left.
+    /// The low 32 bits of a stream's id. `Mark::Live` has only that much space to identify the stream.
     #[must_use]
     pub fn tag(stream: BacklogId) -> u32 {
         u32::try_from(stream.0 & u64::from(u32::MAX)).unwrap_or(0)
@@ -69,12 +71,12 @@ impl Cursors {
         self.0.if_used().into_iter().flatten()
     }
 
-    /// Whether the reader will get this stream's new messages from a reading.
+    /// Whether the queue has dropped messages of this stream. New messages are then not queued, but read from the stream later.
     pub(crate) fn is_behind(&self, stream: BacklogId) -> bool {
         self.0.iter().any(|cursor| cursor.stream == stream && cursor.loss.is_some())
     }
 
-    /// The cursor of a stream. A new one begins at this position.
+    /// Returns the cursor for a stream. If there is none, creates it at stream position `next`.
     pub(crate) fn of(&mut self, stream: BacklogId, next: u64) -> &mut Cursor {
         let at = self.0.iter().position(|cursor| cursor.stream == stream).unwrap_or_else(|| {
             self.0.push(Cursor { stream, next, queue_end: 0, loss: None, joined: Vec::new() });
@@ -83,25 +85,26 @@ impl Cursors {
         &mut self.0[at]
     }
 
-    /// The queue drops messages, which may be those of any stream.
+    /// Records that the queue has dropped messages. Every cursor is marked, because the messages may belong to any stream.
     pub(crate) fn lose(&mut self, loss: Loss) {
         self.iter_mut().for_each(|cursor| cursor.loss = cursor.loss.max(Some(loss)));
     }
 
-    /// Whether a queued message must not be sent, since earlier ones are lost.
+    /// Whether a queued message must be skipped, because earlier messages of its stream were dropped and have to be reread first.
     pub(crate) fn skips(&self, delivery: &Delivery) -> bool {
         self.0
             .iter()
             .any(|cursor| cursor.loss == Some(Loss::Oldest) && cursor.position_of(delivery).is_some())
     }
 
-    /// A message has had its turn in the queue.
+    /// Advances the cursor of a message's stream, after the message has left the front of the queue.
     pub(crate) fn pass(&mut self, delivery: &Delivery) {
         for cursor in self.iter_mut() {
             cursor.next = cursor.position_of(delivery).map_or(cursor.next, |position| position + 1);
         }
     }
 
+    /// Records a new subscription to a stream, whose live messages start at `position`.
     pub(crate) fn join(&mut self, stream: BacklogId, filter: &TopicFilter, position: u64) {
         if let Some(cursor) = self.iter_mut().find(|cursor| cursor.stream == stream) {
             cursor.joined.push((filter.clone(), position));
@@ -112,7 +115,7 @@ impl Cursors {
         self.iter_mut().for_each(|cursor| cursor.joined.retain(|(other, _)| other != filter));
     }
 
-    /// Adds nothing without a cursor, so that older releases get the same digest.
+    /// Adds the cursors to a hash. Adds nothing if there are none, so that older releases get the same digest.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         self.0.iter().fold(mixer, |mixer, Cursor { stream, next, queue_end, loss, joined }| {
             let mixer = mixer

@@ -1,4 +1,8 @@
-//! QoS 2 deduplication: tells a new QoS 2 message from an old one with the same identifier and content. **In doubt, deliver.**
+//! QoS 2 deduplication: distinguishes a new message from an old message with the same packet identifier and content. **If the evidence is
+//! not clear, the message is delivered.**
+//!
+//! An identifier is *held* from PUBLISH to PUBREL. It is then *in doubt* until the client is known to have read the PUBCOMP. A *count* is a
+//! series of ascending identifiers that the client has chosen.
 //!
 //! **After PUBREL.** When PUBCOMP did not reach the client, it must repeat PUBREL ([MQTT-4.4.0-1]). `paho.mqtt.golang` repeats the PUBLISH
 //! instead, in any order and with new ones in between. The identifier is free by then, so the message would be published twice.
@@ -12,15 +16,16 @@
 //! A PUBLISH is a repetition if
 //!
 //! - it has DUP,
-//! - its identifier is in doubt from the connection right before this one, on which the client has sent something new,
-//! - its content is the same,
-//! - its client was known to count its identifiers up when it chose this one, and has not begun again since ([`IdCount`]).
+//! - its identifier is in doubt from the previous connection, and the client sent a new packet on that connection,
+//! - its content is the same, and
+//! - the client was known to choose ascending identifiers when it chose this one, and has not restarted its count since ([`IdCount`]).
 //!
-//! **Before PUBREL.** A program that starts again without its state leaves held identifiers behind, and will use them for new messages.
-//! Other content shows that (`inbound.rs`). The same content counts as new only if the client has *given up* the identifier: it has begun a
-//! new count on a connection on which it never named that one, or its count has gone round. DUP cannot decide, since MQTT.js never sets it.
+//! **Before PUBREL.** A client that restarts without its state leaves held identifiers behind, and will reuse them for new messages.
+//! Different content reveals a new message (`inbound.rs`). The same content is treated as new only if the client has *given up* the
+//! identifier. That is so if it started a new count on a connection on which it never used that identifier, or if its count has wrapped
+//! around. The DUP flag cannot decide this, because MQTT.js never sets it.
 //!
-//! `crates/testing/sim/MODEL.md` has the search for a loss, and what remains.
+//! `crates/testing/sim/MODEL.md` describes the model check that searches for lost messages, and the cases that remain.
 
 pub(crate) mod id_count;
 
@@ -33,19 +38,20 @@ use crate::values::collections::paged_map::PagedMap;
 use crate::values::digest::{DigestHasher, DigestKind, length};
 use crate::values::faults::{FaultKind, Faults};
 
-/// Most identifiers in doubt for one session, 80 KiB: the default `receive_maximum` for this connection and for the one before. Further
-/// messages are published, but their repetitions are not recognised.
+/// The maximum number of released messages that one session remembers (80 KiB). It is twice the default `receive_maximum`, for this
+/// connection and the previous one. Further messages are published, but their repetitions are not recognised.
 pub(crate) const MAXIMUM_IN_DOUBT: usize = 2048;
 
-/// What is known of a message whose identifier is held or in doubt. The default is that of a message from before
-/// `Capability::Deduplication`.
+/// What a session remembers of an incoming QoS 2 message, in order to recognise a repetition. A message that arrived before the cluster had
+/// `Capability::Deduplication` has the default value.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct KnownMessage {
     /// The hash of the message's content.
     pub content: Option<NonZeroU64>,
     /// When the message was published, on the session's logical clock.
     pub begun: u64,
-    /// When the message's first PUBREC on the last connection that named it was sent or, after its release, its last PUBCOMP.
+    /// When the broker answered, on the session's logical clock. Before PUBREL, this is the first PUBREC on the latest connection that sent
+    /// the message. After PUBREL, it is the latest PUBCOMP.
     pub answered: u64,
 }
 
@@ -55,47 +61,47 @@ impl KnownMessage {
     }
 }
 
-/// Values of a session's clock, which counts the client's packets and connections from 1.
+/// Times on a session's logical clock. The clock ticks for each of the client's connections and packets, starting at 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DeduplicationTimes {
-    /// The last value of the clock.
+    /// The current value of the session's logical clock.
     pub now: u64,
-    /// When this connection began.
+    /// When the client's current connection began.
     pub connected: u64,
-    /// When the last packet without DUP came that moved the top of the count.
+    /// When the last packet arrived that had no DUP flag and changed the client's highest packet identifier.
     pub fresh: u64,
-    /// When the connection began on which the present count began.
+    /// The start of the connection on which the client began its current series of ascending packet identifiers.
     pub count_connected: u64,
-    /// Held identifiers that were last answered before this are given up.
+    /// The client is assumed to have forgotten the unreleased messages that were last answered before this time.
     pub given_up: u64,
     /// The value that `given_up` had when this connection began.
     pub given_up_earlier: u64,
 }
 
-/// A session's memory of its client's QoS 2 messages.
+/// What a session remembers of its client's QoS 2 messages, to distinguish repetitions from new messages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Deduplication {
-    /// The session's clock, and the moments that are noted on it.
+    /// The session's logical clock, and the times of past events on that clock.
     pub times: DeduplicationTimes,
-    /// How the client chooses identifiers.
+    /// Tracks whether the client chooses ascending packet identifiers.
     pub count: IdCount,
     /// The messages in doubt: the client has released them, but may not have read their PUBCOMP.
     pub released: PagedMap<PacketId, KnownMessage>,
     /// The released messages whose PUBCOMP was sent on this connection, in sending order. Derived from `released`.
-    unheard: PagedMap<u64, PacketId>,
+    unconfirmed: PagedMap<u64, PacketId>,
 }
 
 impl Deduplication {
-    /// Restores the memory.
+    /// Restores the deduplication state from its stored fields.
     #[must_use]
     pub fn new(
         times: DeduplicationTimes,
         count: IdCount,
         released: PagedMap<PacketId, KnownMessage>,
     ) -> Self {
-        let unheard = released.iter().filter(|(_, message)| message.answered > times.connected);
-        let unheard = unheard.map(|(packet_id, message)| (message.answered, *packet_id)).collect();
-        Self { times, count, released, unheard }
+        let unconfirmed = released.iter().filter(|(_, message)| message.answered > times.connected);
+        let unconfirmed = unconfirmed.map(|(packet_id, message)| (message.answered, *packet_id)).collect();
+        Self { times, count, released, unconfirmed }
     }
 
     fn tick(&mut self) -> u64 {
@@ -103,34 +109,37 @@ impl Deduplication {
         self.times.now
     }
 
-    /// A connection begins. With `skips_silent`, the one before does not count if the client sent nothing on it.
+    /// Records a new connection, and forgets the released messages that can no longer be repeated. If `skips_silent` is true, a previous
+    /// connection on which the client sent nothing is ignored.
     pub(crate) fn connect(&mut self, skips_silent: bool) {
         let last = self.times.connected;
         if !(skips_silent && self.times.now == last) {
-            // A program that keeps its messages in a store finishes them after a new start too. Only a fresh packet shows its count.
+            // A client with a persistent store resends old messages even after a restart. Only a new packet shows whether its packet
+            // identifiers continue or have restarted.
             let shows_count = self.times.fresh > last;
             self.released.retain(|_, message| message.answered > last && shows_count);
         }
-        self.unheard = PagedMap::default();
+        self.unconfirmed = PagedMap::default();
         self.times.connected = self.tick();
         self.times.given_up_earlier = self.times.given_up;
         self.count.connect();
     }
 
-    /// The client has sent DISCONNECT. Its next connection is probably a new start of its program.
+    /// Forgets the released messages after a DISCONNECT, because the next connection probably comes from a restarted client.
     pub(crate) fn disconnect(&mut self) {
-        (self.released, self.unheard) = Default::default();
+        (self.released, self.unconfirmed) = Default::default();
     }
 
-    /// Whether the client has given up a held identifier, so that a PUBLISH with it is new.
+    /// Whether the client has forgotten the unreleased message with this identifier, so that a PUBLISH with the
+    /// identifier is a new message.
     pub(super) fn is_given_up(&self, packet_id: PacketId, held: KnownMessage, dup: bool) -> bool {
-        // With DUP it may be a late part of what the client sends again at the start of this connection.
+        // A PUBLISH with DUP may be a late resend after the reconnect, so only evidence from earlier connections applies to it.
         let given_up = if dup { self.times.given_up_earlier } else { self.times.given_up };
         held.answered < given_up
             || held.answered < self.times.connected && self.count.has_come_round(packet_id, held.begun)
     }
 
-    /// A PUBLISH with a held identifier gets its PUBREC again.
+    /// Records that PUBREC is sent again for an unreleased message. Returns the updated record of the message.
     pub(super) fn answer_again(&mut self, held: KnownMessage) -> KnownMessage {
         let now = self.tick();
         KnownMessage {
@@ -139,24 +148,25 @@ impl Deduplication {
         }
     }
 
-    /// The released message that this PUBLISH repeats. It is held again then. `trusts_doubt` removes a guard, for tests.
+    /// If this PUBLISH repeats a released message, removes and returns that message, so that the caller can hold its identifier again.
+    /// `skips_count_check` plants a bug for mutation tests.
     pub(super) fn take_back(
         &mut self,
         packet_id: PacketId,
         content: NonZeroU64,
-        trusts_doubt: bool,
+        skips_count_check: bool,
     ) -> Option<KnownMessage> {
         let message = *self.released.get(&packet_id)?;
         let repeats = message.answered < self.times.connected
             && message.content == Some(content)
-            && (self.count.was_known_at(message.begun) || trusts_doubt);
+            && (self.count.was_known_at(message.begun) || skips_count_check);
         repeats.then(|| {
             self.released.remove(&packet_id);
             KnownMessage { answered: self.tick(), ..message }
         })
     }
 
-    /// The client has chosen an identifier for a new packet. Returns the time.
+    /// Records that the client chose this identifier for a new packet. Returns the time on the session's logical clock.
     pub(super) fn choose(&mut self, packet_id: PacketId, dup: bool) -> u64 {
         let now = self.tick();
         self.forget(packet_id);
@@ -173,15 +183,15 @@ impl Deduplication {
         now
     }
 
-    /// A QoS 1 PUBLISH, SUBSCRIBE or UNSUBSCRIBE uses an identifier.
+    /// Records the identifier of a QoS 1 PUBLISH, a SUBSCRIBE or an UNSUBSCRIBE, unless the packet may be a resend.
     pub(super) fn pass(&mut self, packet_id: PacketId, dup: bool) {
         if !(dup && self.count.may_be_open(packet_id)) || self.released.contains_key(&packet_id) {
             self.choose(packet_id, dup);
         }
     }
 
-    /// PUBREL comes for `held`, or for an identifier that is not held. The client has read all that was sent before its PUBREC.
-    /// `ignores_order` removes a guard, for tests.
+    /// Records a PUBREL. `held` is the message that it releases, or `None` if the identifier was not held. The PUBREL proves that the
+    /// client has read all packets before that message's PUBREC. `ignores_order` plants a bug for mutation tests.
     pub(super) fn release(
         &mut self,
         packet_id: PacketId,
@@ -193,23 +203,24 @@ impl Deduplication {
         let earlier = self.forget(packet_id);
         match held {
             Some(held) if ignores_order => self.count.know_free(packet_id, held.begun),
-            Some(held) => self.know(held.answered, faults),
+            Some(held) => self.confirm_pubcomps(held.answered, faults),
             None => {}
         }
         if let Some(message) = held.or(earlier)
             && self.released.len() < MAXIMUM_IN_DOUBT
         {
             self.released.insert(packet_id, KnownMessage { answered: now, ..message });
-            self.unheard.insert(now, packet_id);
+            self.unconfirmed.insert(now, packet_id);
         }
     }
 
-    /// The client has read all packets that were sent on this connection before `heard`.
-    fn know(&mut self, heard: u64, faults: &mut Faults) {
-        while let Some((&answered, &packet_id)) = self.unheard.first_key_value()
-            && answered < heard
+    /// Forgets the released messages whose PUBCOMP was sent on this connection before `read_until`, because the client
+    /// has read those packets.
+    fn confirm_pubcomps(&mut self, read_until: u64, faults: &mut Faults) {
+        while let Some((&answered, &packet_id)) = self.unconfirmed.first_key_value()
+            && answered < read_until
         {
-            self.unheard.remove(&answered);
+            self.unconfirmed.remove(&answered);
             if let Some(message) = faults.expect(self.released.remove(&packet_id), FaultKind::Index) {
                 self.count.know_free(packet_id, message.begun);
             }
@@ -218,7 +229,7 @@ impl Deduplication {
 
     fn forget(&mut self, packet_id: PacketId) -> Option<KnownMessage> {
         let message = self.released.remove(&packet_id)?;
-        self.unheard.remove(&message.answered);
+        self.unconfirmed.remove(&message.answered);
         Some(message)
     }
 

@@ -8,7 +8,11 @@ use crate::values::collections::small_map::SmallMap;
 use crate::values::digest::{DigestHasher, DigestKind, length};
 use crate::values::subscription::Subscription;
 
-/// Filters and their options. Copies share the map: a session may have a hundred thousand filters, and most changes do not concern them.
+/// Bytes that one level of a filter takes in the matching trie: about one node.
+const BYTES_PER_LEVEL: u64 = 128;
+
+/// A session's filters with their options. Clones share the map, because a session may have a hundred thousand filters, and most changes to
+/// the session leave them alone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Filters {
     by_filter: SmallMap<TopicFilter, Subscription>,
@@ -19,13 +23,10 @@ pub(crate) struct Filters {
     digest: u64,
 }
 
-/// Bytes that one level of a filter takes in the matching trie: about one node.
-const LEVEL: u64 = 128;
-
 /// Bytes that a filter counts towards the session's limit.
 pub(crate) fn cost(filter: &TopicFilter) -> u64 {
     let levels = filter.as_bytes().split(|byte| *byte == b'/').count();
-    length(filter.as_bytes().len()) + LEVEL * length(levels)
+    length(filter.as_bytes().len()) + BYTES_PER_LEVEL * length(levels)
 }
 
 impl Filters {
@@ -89,13 +90,13 @@ impl Filters {
 
     /// The shared filters.
     pub(crate) fn shared(&self) -> impl Iterator<Item = (&TopicFilter, &Subscription)> {
-        // They are neighbours: the byte after `/` is `0`.
+        // Shared filters are adjacent in the sorted map. `$share0` ends their range, because `0` is the byte after `/`.
         let bounds = (Included(b"$share/".as_slice()), Excluded(b"$share0".as_slice()));
         let range = (self.shared > 0).then(|| self.by_filter.range::<[u8]>(bounds));
         range.into_iter().flatten()
     }
 
-    /// The filters under `$SYS`, for which nothing is queued while the session is away.
+    /// The filters under `$SYS`. Nothing is queued for them while the client is offline.
     pub(crate) fn of_system(&self) -> impl Iterator<Item = (&TopicFilter, &Subscription)> {
         let bounds = (Included(b"$SYS/".as_slice()), Excluded(b"$SYS0".as_slice()));
         self.by_filter.range::<[u8]>(bounds)

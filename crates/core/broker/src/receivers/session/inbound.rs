@@ -1,4 +1,4 @@
-//! The receiving side of QoS 2: identifiers that the client has not released yet.
+//! The receiving side of QoS 2. A packet identifier is *held* from the client's PUBLISH until its PUBREL.
 //!
 //! ```text
 //!            PUBLISH: route once, PUBREC             the same PUBLISH again: PUBREC, nothing else [MQTT-4.3.3-10]
@@ -8,8 +8,8 @@
 //!    PUBREL while free: only PUBCOMP; success if its last message was accepted (`outcomes.rs`), else 0x92
 //! ```
 //!
-//! An identifier becomes free at PUBREL, never by time: a client may reuse it at once, and its new message must not be dropped as a
-//! duplicate. `deduplication.rs` decides where identifier and content are those of an earlier message.
+//! An identifier becomes free at PUBREL, never by a timeout: a client may reuse it at once, and the new message must not be dropped as a
+//! duplicate. `deduplication.rs` handles a PUBLISH whose identifier and content both equal those of an earlier message.
 
 pub(crate) mod compat;
 pub(crate) mod outcomes;
@@ -33,16 +33,16 @@ use crate::values::message::Message;
 use crate::values::mutants::Mutants;
 use crate::values::timestamp::LogIndex;
 
-/// The held identifiers: at most 65,535. The front end enforces our Receive Maximum.
+/// A client's incoming QoS 2 messages that wait for PUBREL, at most 65,535. The connection layer enforces the broker's Receive Maximum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Inbound {
     unreleased: PagedMap<PacketId, KnownMessage>,
     digest: u64,
     /// The deduplication state of cluster version 3. The first QoS 2 message under a later version deletes it.
     pub(crate) repetitions: Option<Box<Repetitions>>,
-    /// `None` before the first QoS 2 message, and for sessions that end with their connection.
+    /// The state that recognises repeated messages. `None` before the first QoS 2 message, and for sessions that end with their connection.
     pub(crate) deduplication: Option<Box<Deduplication>>,
-    /// Empty unless the setting `confirm_repeated_pubrel` is on, and the client has MQTT 5.0.
+    /// Whether the last message of each identifier was accepted. Only recorded for MQTT 5.0 clients, if `confirm_repeated_pubrel` is on.
     pub(crate) outcomes: Outcomes,
 }
 
@@ -56,24 +56,24 @@ impl Empty for Inbound {
     };
 }
 
-/// A QoS 2 PUBLISH, as far as it can be told from earlier ones.
+/// The facts about an incoming QoS 2 PUBLISH that decide whether it is new or a duplicate.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Arriving {
     pub(crate) packet_id: PacketId,
     pub(crate) content: NonZeroU64,
     pub(crate) dup: bool,
-    /// Whether the PUBLISH may be taken for the repetition of a released message.
+    /// Whether the settings and the DUP flag allow treating the PUBLISH as a repetition of a message that was already released.
     pub(crate) may_repeat: bool,
     /// Whether the session may be resumed by another connection.
     pub(crate) may_return: bool,
 }
 
-/// What a QoS 2 PUBLISH is.
+/// Whether an incoming QoS 2 PUBLISH is a duplicate or a new message.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Recognised {
-    /// The message of an open handshake.
+    /// A duplicate of a message that still waits for its PUBREL.
     Open,
-    /// A released message. Its identifier is held again.
+    /// A duplicate of a message that the client has already released. Its identifier now waits for a PUBREL again.
     Repeated,
     /// A new message. If it is accepted, [`hold`](Inbound::hold) its identifier.
     New(KnownMessage),
@@ -86,7 +86,7 @@ impl Inbound {
         self.unreleased.contains_key(&packet_id)
     }
 
-    /// Holds the identifier for this message; false if it was held already.
+    /// Reserves the identifier for this message until PUBREL. Returns false if the identifier was already held.
     pub(crate) fn hold(&mut self, packet_id: PacketId, message: KnownMessage) -> bool {
         let before = self.unreleased.insert(packet_id, message);
         self.digest ^= element(packet_id, message) ^ before.map_or(0, |before| element(packet_id, before));
@@ -99,16 +99,17 @@ impl Inbound {
         Some(held)
     }
 
-    /// From now on every PUBLISH is new. The identifiers stay held, so that their PUBRELs still succeed.
+    /// Forgets the content of all messages, so that no later PUBLISH is treated as their duplicate. The identifiers stay held, so that
+    /// their PUBRELs still succeed.
     pub(crate) fn forget_contents(&mut self) {
-        // No message has this hash, but by a chance of one in 2^64.
+        // A placeholder hash, which a real message matches only with a chance of one in 2^64.
         let unknown = KnownMessage { content: Some(NonZeroU64::MAX), ..KnownMessage::default() };
         for packet_id in core::mem::take(self).iter() {
             self.hold(packet_id, unknown);
         }
     }
 
-    /// Tells a new message from a known one.
+    /// Decides whether a QoS 2 PUBLISH is a new message or a duplicate, and updates the deduplication state.
     pub(crate) fn recognise(&mut self, arriving: Arriving, mutants: Mutants) -> Recognised {
         let Arriving { packet_id, content, dup, may_repeat, may_return } = arriving;
         self.repetitions = None;
@@ -140,7 +141,7 @@ impl Inbound {
         if self.free(packet_id).is_some() { Recognised::Replacing(message) } else { Recognised::New(message) }
     }
 
-    /// Frees the identifier; false if it was not held. `connected` is the entry that applied the CONNECT of the client's connection.
+    /// Frees an identifier at PUBREL. Returns false if it was not held. `connected` is the log index of the connection's CONNECT.
     pub(crate) fn release(
         &mut self,
         packet_id: PacketId,
@@ -158,6 +159,8 @@ impl Inbound {
         held.is_some()
     }
 
+    /// Records the identifier of a QoS 1 PUBLISH, a SUBSCRIBE or an UNSUBSCRIBE. Deduplication needs to see all
+    /// identifiers that a client uses.
     pub(crate) fn pass(&mut self, packet_id: PacketId, dup: bool, connected: LogIndex) {
         if let Some(repetitions) = &mut self.repetitions {
             repetitions.pass(packet_id, &self.unreleased, connected);
@@ -185,7 +188,7 @@ impl Inbound {
         self.deduplication = deduplication.map(Box::new);
     }
 
-    /// Number of held identifiers.
+    /// The number of packet identifiers that wait for PUBREL.
     pub(crate) fn len(&self) -> u16 {
         u16::try_from(self.unreleased.len()).unwrap_or(u16::MAX)
     }
@@ -199,23 +202,23 @@ impl Inbound {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.digest ^ self.memory_digest()
+        self.digest ^ self.deduplication_digest()
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        self.messages().fold(self.memory_digest(), |digest, (id, message)| digest ^ element(id, message))
+        self.messages().fold(self.deduplication_digest(), |digest, (id, message)| digest ^ element(id, message))
     }
 
     /// The deduplication state is hashed on demand, since it changes with each packet.
-    fn memory_digest(&self) -> u64 {
+    fn deduplication_digest(&self) -> u64 {
         self.repetitions().map_or(0, Repetitions::element)
             ^ self.deduplication().map_or(0, Deduplication::element)
             ^ self.outcomes.element()
     }
 }
 
-/// Hashes all of a message that a client must not change when it sends it again. The remaining expiry may change, and a topic alias is
-/// resolved by now. `seed` is the state's, which clients do not know.
+/// Hashes the parts of a message that a client must not change in a resend. The expiry interval may change, and a topic alias is already
+/// resolved. `seed` is the hash seed of the replicated state, which clients do not know.
 pub(crate) fn content(seed: u64, message: &Message) -> NonZeroU64 {
     let Message { topic, qos: _, retain, message_expiry: _, properties, payload, published_by: _, id: _ } =
         message;
@@ -229,6 +232,6 @@ pub(crate) fn content(seed: u64, message: &Message) -> NonZeroU64 {
 
 fn element(packet_id: PacketId, message: KnownMessage) -> u64 {
     let mixer = DigestHasher::new(DigestKind::Unreleased).word(u64::from(packet_id.get()));
-    // Left out where it is empty, so that older releases get the same digest.
+    // A default `message` is not hashed, so that older releases get the same digest.
     if message == KnownMessage::default() { mixer.finish() } else { message.mix(mixer).finish() }
 }

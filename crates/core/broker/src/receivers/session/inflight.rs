@@ -1,4 +1,4 @@
-//! A message in flight to a client, and the answer that it waits for.
+//! A message in flight to a client, and the acknowledgement that it waits for.
 
 use quartet_packet::PacketId;
 
@@ -7,14 +7,14 @@ use crate::values::delivery::Delivery;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::message::MessageHandle;
 
-/// The answer that a message in flight waits for.
+/// The acknowledgement that a message in flight waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Inflight {
-    /// QoS 1, sent.
+    /// A QoS 1 PUBLISH was sent.
     AwaitingPubAck(Delivery),
-    /// QoS 2, sent.
+    /// A QoS 2 PUBLISH was sent.
     AwaitingPubRec(Delivery),
-    /// QoS 2, received by the client: we send PUBREL until PUBCOMP comes. The message itself is released.
+    /// The client has sent PUBREC, and the broker has sent PUBREL. The session no longer keeps the message itself.
     AwaitingPubComp,
 }
 
@@ -28,7 +28,7 @@ impl Inflight {
         }
     }
 
-    /// Bytes of the message, while it is held.
+    /// The message's size in bytes. 0 after PUBREC, when the session no longer keeps the message.
     pub(crate) fn size(&self) -> u64 {
         self.delivery().map_or(0, |delivery| delivery.size.into())
     }
@@ -38,37 +38,38 @@ impl Inflight {
     }
 }
 
-/// A packet identifier in use.
+/// An outgoing QoS 1 or 2 message whose handshake is not complete.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct InflightMessage {
-    /// Counts first sends in the session: the original order ([MQTT-4.6.0-1]).
+    /// The message's number in the order in which the session first sent its messages. Resends keep this order ([MQTT-4.6.0-1]).
     pub sequence: u64,
-    /// Whether the message still waits to be sent again on this connection, whose window is smaller than the number of unfinished messages.
+    /// Whether the message still has to be resent after a reconnect, because the new send window was too small for all
+    /// unacknowledged messages.
     pub owed: bool,
-    /// The group that the message came from, until the client has received it.
+    /// The shared group that the message came from. `None` for other messages, and after the client's PUBREC.
     pub from: Option<GroupSource>,
-    /// The answer that the message waits for.
+    /// The acknowledgement that the message waits for.
     pub step: Inflight,
-    /// Whether the PUBREC came on an earlier connection. A program that has restarted since has forgotten the message.
+    /// Whether the PUBREC arrived on an earlier connection. A client that has restarted since then has forgotten the message.
     pub is_resumed: bool,
 }
 
 /// Sums over the messages in flight.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct HeldMessages {
-    /// The messages that the client has not confirmed.
+    /// The number of messages that wait for PUBACK or PUBREC.
     pub(crate) messages: u64,
     pub(crate) bytes: u64,
-    /// The number of messages that can go back to a group.
+    /// The number of QoS 1 messages that can return to a shared group.
     pub(crate) returnable: u64,
-    /// Jobs of work queues. They are not among `messages`, since their queues account for them.
+    /// The number of jobs from work queues. They are not included in `messages`, because their work queues account for them.
     pub(crate) jobs: u64,
     pub(crate) jobs_at_qos1: u64,
-    /// Their part of `bytes`.
+    /// The part of `bytes` that belongs to jobs.
     pub(crate) job_bytes: u64,
-    /// Handshakes that [are resumed](InflightMessage::is_resumed).
+    /// The number of [resumed](InflightMessage::is_resumed) handshakes, whose PUBREC arrived on an earlier connection.
     pub(crate) resumed: u64,
-    /// The other QoS 2 handshakes that this connection has seen.
+    /// The number of open QoS 2 handshakes, without those in `resumed` and those that still wait to be resent.
     pub(crate) at_qos2: u64,
 }
 
@@ -120,7 +121,7 @@ impl InflightMessage {
         !self.owed && !self.is_resumed && !matches!(self.step, Inflight::AwaitingPubAck(_))
     }
 
-    /// Whether the message is a QoS 1 message of a group.
+    /// Whether the message can return to a shared group: it came from a group, and was sent at QoS 1.
     pub(crate) fn is_returnable(&self) -> bool {
         self.from.is_some() && matches!(self.step, Inflight::AwaitingPubAck(_))
     }
@@ -136,7 +137,7 @@ impl InflightMessage {
             }
             None => mixer.optional(None),
         };
-        // Left out where it is false, so that older releases get the same digest.
+        // The flag is hashed only when it is set, so that older releases get the same digest.
         let mixer = if self.is_resumed { mixer.flag(true) } else { mixer };
         match &self.step {
             Inflight::AwaitingPubAck(delivery) => delivery.mix(mixer.word(1)).finish(),

@@ -1,7 +1,7 @@
 //! The sending side of QoS 1 and 2: a queue, and the window of messages in flight.
 //!
 //! ```text
-//!               free place in the window: choose an identifier, first send
+//!               free slot in the window: choose an identifier, first send
 //!   queue ──────────────────────┬──────────────────────────────────────┐
 //!     │ expired: dropped        ▼ QoS 1                                ▼ QoS 2
 //!     ▼                   AwaitingPubAck                         AwaitingPubRec ── PUBREC ≥ 0x80 ──► done
@@ -14,20 +14,20 @@
 //!   from any of the three: Discard (the front end could not deliver it), Withheld (the ACL denies it) ──► done
 //! ```
 //!
-//! Done frees the identifier and its place, and the next message is sent. An acknowledgement of the wrong type never counts. Identifiers
-//! are chosen here, inside `apply`, from 1 to 65,535 and again from 1, without those in use.
+//! A completed handshake frees its identifier and its window slot, and the next message is sent. An acknowledgement of the wrong type never
+//! advances a handshake. Identifiers are chosen inside `apply`. They ascend from 1 to 65,535, wrap around, and skip those in use.
 //!
-//! After a reconnect unfinished messages are sent again: PUBLISH with DUP, the same identifier and the original order, and every PUBREL at
-//! once, which no window may delay ([MQTT-4.9.0-3]). If the new window is too small for all, the rest is *owed*: it follows as places
-//! become free, before any new message.
+//! After a reconnect, each unacknowledged PUBLISH is resent with DUP and the same identifier, in the original order. Every PUBREL is resent
+//! at once, because the window must not delay it ([MQTT-4.9.0-3]). Messages that do not fit into the new window are *owed*: they are resent
+//! as slots become free, before any new message.
 //!
-//! `places.rs` says when the window has a free place.
+//! `outbound/window.rs` decides whether the window has a free slot.
 //!
-//! QoS 0 messages are queued only if the client is away, or behind others that were. They need no place in the window. At the front of the
-//! queue they are sent in batches (`qos0_batch.rs`) and removed.
+//! QoS 0 messages are queued only if the client is offline, or if earlier QoS 0 messages are still queued. They need no window slot. At the
+//! front of the queue they are sent in batches (`outbound/qos0_batch.rs`) and removed.
 //!
-//! A free place goes to the message that has waited longest, in the session's own queue or in one of its groups ([`Pulls`]). Replays of
-//! retained messages have places between the items of the queue (`replays.rs`); `replaying.rs` continues them.
+//! A free slot goes to the message that has waited longest, in the session's queue or in one of its shared groups ([`Pulls`]). Replays of
+//! retained messages have positions between the items of the queue (`replays.rs`), and `outbound/replaying.rs` sends them.
 
 pub(crate) mod acknowledgements;
 pub(crate) mod freeing;
@@ -69,14 +69,15 @@ use crate::values::timestamp::Timestamp;
 /// The sending half of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Outbound {
-    /// Most unacknowledged messages towards the current connection.
+    /// The size of the send window: the maximum number of unacknowledged messages on the current connection.
     window: u16,
     pub(crate) places: Places,
-    /// QoS 2 handshakes that have ended on a later connection than their PUBREC came on.
+    /// The number of QoS 2 handshakes whose PUBCOMP arrived on a later connection than their PUBREC.
     pub(crate) resumed_handshakes: u32,
     /// The identifier to try next.
     next_packet_id: PacketId,
-    /// How many identifiers the client may hold from before a fork (`freeing.rs`).
+    /// The number of packet identifiers that the client may still hold from before a fork, such as a restore from a backup
+    /// (`outbound/freeing.rs`).
     unfreed: u16,
     pub(crate) freeing_answers: FreeingAnswers,
     next_sequence: u64,
@@ -84,9 +85,9 @@ pub(crate) struct Outbound {
     replays: LazyBox<Replays>,
     pub(crate) cursors: Cursors,
     sent: LazyBox<SentMessages>,
-    /// Whether the session sends to the runner of a link.
+    /// Whether the session sends to a link (a bridge to another system) instead of an MQTT client.
     pub(super) is_link: bool,
-    /// Faults since the last change of the session; `Sessions` collects them.
+    /// The internal inconsistencies that were detected since `Sessions::change` last collected them.
     pub(crate) faults: Faults,
 }
 
@@ -96,9 +97,9 @@ struct SentMessages {
     inflight: PagedMap<PacketId, InflightMessage>,
     /// Messages that wait to be sent again, in the original order; derived from `inflight`.
     owed: BTreeMap<u64, PacketId>,
-    /// Derived from `inflight`.
+    /// Totals over the messages in `inflight`.
     held: HeldMessages,
-    /// The identifiers whose messages wait until the client has freed them.
+    /// The identifiers whose PUBLISH is held back until the client answers a PUBREL that frees the identifier (`outbound/freeing.rs`).
     freeing: LazyBox<BTreeSet<PacketId>>,
     digest: u64,
 }
@@ -154,7 +155,8 @@ impl Outbound {
         self.sent.shrink();
     }
 
-    /// Sends the message if there is a free place and nothing waits; otherwise queues it. QoS 0 messages are always queued here.
+    /// Sends the message if the window has a free slot and no other message waits. Otherwise queues it. QoS 0 messages
+    /// are always queued here.
     pub(crate) fn deliver(
         &mut self,
         delivery: Delivery,
@@ -170,7 +172,7 @@ impl Outbound {
         }
     }
 
-    /// The place of the next item: after the queue and all replays.
+    /// The queue position for a new item, which comes after all queued items and all replays.
     pub(crate) fn next_place(&self) -> u64 {
         self.queue
             .backlog()
@@ -178,22 +180,22 @@ impl Outbound {
             .max(self.replays.last_place())
     }
 
-    /// Whether the first replay is due: no queued item is before it.
+    /// Whether the first replay (of retained or stream messages) can be sent now, because no queued item comes before it.
     pub(crate) fn replay_is_due(&self) -> bool {
         self.replays.is_due(self.reached())
     }
 
-    /// All items before this place have left the queue.
+    /// The position of the first queued item, or `u64::MAX` if the queue is empty.
     pub(crate) fn reached(&self) -> u64 {
         self.queue.first_place().unwrap_or(u64::MAX)
     }
 
     /// Removes an expired message from the queue.
-    pub(crate) fn expire(&mut self, place: u64) -> Option<QueueItem> {
-        self.queue.remove(place)
+    pub(crate) fn expire(&mut self, position: u64) -> Option<QueueItem> {
+        self.queue.remove(position)
     }
 
-    /// See [`Queue::take_expiries`].
+    /// The updates for the expiry index since the last call. See [`Queue::take_expiries`].
     pub(crate) fn take_expiries(&mut self) -> Vec<ExpiryChange<u64>> {
         self.queue.take_expiries()
     }
@@ -205,7 +207,8 @@ impl Outbound {
         received.fold(0, |count, _| count + 1)
     }
 
-    /// Sends unfinished messages again on a new connection, as far as its window allows. The previous one must be detached.
+    /// Resends the unacknowledged messages on a new connection, as far as its window allows. The previous connection
+    /// must be detached first.
     pub(crate) fn resume(
         &mut self,
         terms: WindowTerms,
@@ -222,7 +225,7 @@ impl Outbound {
         order.sort_unstable();
         (self.window, self.places) = (terms.window, Places::new(terms, released));
         // The window may be smaller than before. PUBRELs do not wait for it.
-        let mut places =
+        let mut free_slots =
             (u64::from(terms.window) + u64::from(self.places.for_resumed)).saturating_sub(released);
         let mut at_qos2 = self.places.at_qos2.map_or(u16::MAX, NonZeroU16::get);
         for (_, packet_id) in order {
@@ -236,8 +239,8 @@ impl Outbound {
                     effects.push(send(to, ServerPacket::PubRel(packet_id, ReasonCode::Success)));
                 }
                 Inflight::AwaitingPubAck(delivery) | Inflight::AwaitingPubRec(delivery) => {
-                    if places > 0 && at_qos2 > 0 {
-                        places -= 1;
+                    if free_slots > 0 && at_qos2 > 0 {
+                        free_slots -= 1;
                         at_qos2 -= u16::from(delivery.qos == QoS::ExactlyOnce);
                         effects.send(to, || self.publish(packet_id, message.sequence, delivery, true, now));
                     } else {
@@ -249,7 +252,8 @@ impl Outbound {
         }
     }
 
-    /// The connection has ended. The next one decides again which messages are owed.
+    /// Resets the per-connection state after a disconnect. `resume` decides again which resends have to wait for the
+    /// next connection's window.
     pub(crate) fn detach(&mut self) {
         while let Some((_, packet_id)) = self.sent.owed.first_key_value() {
             let packet_id = *packet_id;
@@ -265,26 +269,26 @@ impl Outbound {
         self.freeing_answers.probe = None;
     }
 
-    /// Adds a replay for a filter after the queued items, in place of its earlier one. It shows retained messages with numbers below
-    /// `below`.
+    /// Schedules a replay of the retained messages that match a filter, after the queued items. It replaces the filter's earlier replay.
+    /// Only retained messages with a sequence number less than `below` are sent.
     pub(crate) fn replay(&mut self, filter: TopicFilter, below: u64) {
-        let place = self.next_place();
-        self.replays.put(filter, Replay { place, below, from: Vec::new(), reading: None }, &mut self.faults);
+        let replay = Replay { place: self.next_place(), below, from: Vec::new(), reading: None };
+        self.replays.put(filter, replay, &mut self.faults);
     }
 
-    /// Removes the replay of an unsubscribed filter; false if there was none.
+    /// Removes the replay of an unsubscribed filter. Returns false if the filter had no replay.
     pub(crate) fn end_replay(&mut self, filter: &TopicFilter) -> bool {
         self.cursors.leave(filter);
         self.replays.remove(filter, &mut self.faults)
     }
 
-    /// The connection has written the last batch of QoS 0 messages.
+    /// Records that the connection has written the last batch of QoS 0 messages, so that the next batch can be sent.
     pub(crate) fn replayed(&mut self) {
         self.replays.set_writing(false);
     }
 
-    /// Fills the free places: first with owed messages, then from due replays, then with those that have waited longest. Returns true if
-    /// the work budget ran out before everything was done.
+    /// Sends messages until the window is full: first pending resends, then replays that are due, then the messages that have waited
+    /// longest. Returns true if the work budget ran out first.
     pub(crate) fn pump(
         &mut self,
         to: ConnectionId,
@@ -292,9 +296,9 @@ impl Outbound {
         pulls: &mut Pulls<'_>,
         context: &mut PumpContext<'_>,
     ) -> bool {
-        let mut step = Qos0Batch::default();
-        let more = self.fill(to, subscriber, pulls, context, &mut step);
-        if step.is_empty() {
+        let mut batch = Qos0Batch::default();
+        let more = self.fill(to, subscriber, pulls, context, &mut batch);
+        if batch.is_empty() {
             return more;
         }
         context.effects.push(send(to, ServerPacket::Replaying));
@@ -302,13 +306,13 @@ impl Outbound {
         more && !self.awaits_writing()
     }
 
-    /// Whether the next message waits until the connection has written the last batch.
+    /// Whether the next message has to wait until the connection has written the previous batch of QoS 0 messages.
     pub(crate) fn awaits_writing(&self) -> bool {
-        let once = self.queue.front().is_some_and(QueueItem::is_qos0);
-        self.replays.is_writing() && (once || self.replay_is_due())
+        let is_qos0 = self.queue.front().is_some_and(QueueItem::is_qos0);
+        self.replays.is_writing() && (is_qos0 || self.replay_is_due())
     }
 
-    /// Whether QoS 0 messages are queued, so that later ones must go behind them.
+    /// Whether QoS 0 messages are queued. New QoS 0 messages must then be queued too, to keep their order.
     pub(crate) fn holds_qos0(&self) -> bool {
         self.queue.qos0() > 0 || self.queue.backlog().is_some_and(Backlog::holds_qos0)
     }
@@ -319,7 +323,7 @@ impl Outbound {
         subscriber: &Subscriber<'_>,
         pulls: &mut Pulls<'_>,
         context: &mut PumpContext<'_>,
-        step: &mut Qos0Batch,
+        batch: &mut Qos0Batch,
     ) -> bool {
         loop {
             if let Some((_, packet_id)) = self.sent.owed.first_key_value() {
@@ -346,13 +350,13 @@ impl Outbound {
                 continue;
             }
             if self.replay_is_due() {
-                match self.go_on_replaying(to, subscriber, context, step) {
+                match self.continue_replay(to, subscriber, context, batch) {
                     ReplayPause::Over => continue,
                     ReplayPause::Waits => return false,
                     ReplayPause::OutOfWork => return true,
                 }
             }
-            let once = self.queue.front().is_some_and(QueueItem::is_qos0);
+            let is_qos0 = self.queue.front().is_some_and(QueueItem::is_qos0);
             if self.has_place() {
                 match pulls.next(self.queue.front().map(QueueItem::handle), context) {
                     PullOutcome::Message(delivery, from) => {
@@ -362,7 +366,7 @@ impl Outbound {
                     PullOutcome::OutOfWork => return true,
                     PullOutcome::Nothing => {}
                 }
-            } else if !once {
+            } else if !is_qos0 {
                 return false;
             }
             if self.queue.front().and_then(QueueItem::delivery).is_some_and(|front| self.cursors.skips(front))
@@ -378,19 +382,19 @@ impl Outbound {
             }
             let (expired, size) = match self.queue.front() {
                 Some(QueueItem::Message(delivery)) => (delivery.expired(context.now), delivery.size),
-                // A backlog continues with its next refill.
+                // No item is left in memory. Items on disk are sent after the next refill.
                 None => return false,
             };
             if expired && context.work.left == 0 {
                 return true;
             }
-            if once && !expired && (self.replays.is_writing() || !step.takes(size)) {
+            if is_qos0 && !expired && (self.replays.is_writing() || !batch.fits(size)) {
                 return false;
             }
             match self.queue.pop().inspect(|QueueItem::Message(delivery)| self.cursors.pass(delivery)) {
-                Some(QueueItem::Message(delivery)) if once && !expired => {
+                Some(QueueItem::Message(delivery)) if is_qos0 && !expired => {
                     let handle = delivery.handle;
-                    step.send(to, delivery, context);
+                    batch.send(to, delivery, context);
                     context.messages.release(handle, context.effects);
                 }
                 Some(QueueItem::Message(delivery)) if expired => {
@@ -418,8 +422,8 @@ impl Outbound {
     }
 
     /// Restores the next item of the queue from its row.
-    pub(crate) fn restore_queued(&mut self, place: u64, item: QueueItem) {
-        self.queue.restore(place, item);
+    pub(crate) fn restore_queued(&mut self, position: u64, item: QueueItem) {
+        self.queue.restore(position, item);
     }
 
     pub(crate) fn replays(&self) -> &Replays {
@@ -430,7 +434,7 @@ impl Outbound {
         &self.sent.inflight
     }
 
-    /// The number of a message in flight among the first sends of this session.
+    /// The sequence number of the message in flight with this identifier. Messages are numbered in the order in which they were first sent.
     pub(crate) fn sequence_of(&self, packet_id: PacketId) -> Option<u64> {
         self.sent.inflight.get(&packet_id).map(|message| message.sequence)
     }
@@ -452,16 +456,16 @@ impl Outbound {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.seal(self.sent.digest, self.queue.digest(), self.replays.digest())
+        self.combine_digests(self.sent.digest, self.queue.digest(), self.replays.digest())
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
         let elements = self.sent.inflight.iter();
         let inflight = elements.fold(0, |digest, (id, message)| digest ^ message.element(*id));
-        self.seal(inflight, self.queue.recompute_digest(), self.replays.recompute_digest())
+        self.combine_digests(inflight, self.queue.recompute_digest(), self.replays.recompute_digest())
     }
 
-    fn seal(&self, inflight: u64, queue: u64, replays: u64) -> u64 {
+    fn combine_digests(&self, inflight: u64, queue: u64, replays: u64) -> u64 {
         self.cursors
             .mix(self.places.mix(self.mix_unfreed(DigestHasher::new(DigestKind::Inflight))))
             .word(u64::from(self.window))
@@ -473,7 +477,7 @@ impl Outbound {
             .finish()
     }
 
-    /// Whether a link's runner holds all the bytes that it may.
+    /// Whether this is a link that has reached its limit of unacknowledged bytes.
     pub(crate) fn is_full_of_bytes(&self) -> bool {
         self.is_link
             && self.sent.held.bytes >= LINK_WINDOW_BYTES
@@ -486,12 +490,12 @@ impl Outbound {
         self.sent.held
     }
 
-    /// The QoS of a delivery. A link acknowledges every message.
+    /// The QoS at which a message is delivered. For a link it is at least 1, because a link acknowledges every message.
     pub(crate) fn qos(&self, published: QoS, granted: QoS) -> QoS {
         published.min(granted).max(if self.is_link { QoS::AtLeastOnce } else { QoS::AtMostOnce })
     }
 
-    /// The [`Delivery::link_time`] of a message that comes now.
+    /// The [`Delivery::link_time`] for a new message: `now` for a link, and 0 for a client.
     pub(crate) fn link_time(&self, now: Timestamp) -> Timestamp {
         if self.is_link { now } else { Timestamp(0) }
     }
@@ -523,8 +527,8 @@ impl Outbound {
         self.put(packet_id, message);
     }
 
-    /// The next identifier that is not in use. There always is one: the window is smaller than their number, and no new message is begun
-    /// while others are owed.
+    /// The next packet identifier that is not in use. One is always free: the window cannot exceed the number of identifiers, and no new
+    /// message is sent while resends are pending.
     pub(crate) fn free_packet_id(&self) -> PacketId {
         let mut chosen = self.next_packet_id;
         while self.sent.inflight.contains_key(&chosen) {

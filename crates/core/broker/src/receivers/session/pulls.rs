@@ -1,7 +1,7 @@
-//! Messages that a session can take from its groups, oldest first.
+//! Lets a session pull messages from the groups of its shared subscriptions, oldest first.
 //!
-//! Handles count up in publishing order, so the lowest first message has waited longest. Neither the session's own queue nor one of its
-//! groups can starve the others.
+//! Message handles ascend in publishing order, so the message with the lowest handle has waited longest. Always taking that message ensures
+//! that neither the session's own queue nor any group starves the others.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -18,83 +18,84 @@ use crate::values::faults::FaultKind;
 use crate::values::message::MessageHandle;
 use crate::values::receiver::{GroupId, SessionSlot};
 
-/// The groups of one session that have waiting messages.
+/// Finds and takes the oldest waiting messages of one session's shared groups.
 pub(crate) struct Pulls<'a> {
     slot: SessionSlot,
     groups: &'a mut Groups,
     subscriber: &'a Subscriber<'a>,
-    /// The first message of each group of the session. It is listed only when the index of all groups has proved to be the longer way.
+    /// The first message of each of the session's groups. The set is only built once searching the index of all groups
+    /// has become more expensive.
     fronts: Option<BTreeSet<(MessageHandle, GroupId)>>,
-    /// The groups of other sessions that may still be passed in that index.
-    patience: u32,
+    /// How many more unrelated groups the search may skip in the index of all groups, before it builds `fronts` instead.
+    skips_left: u32,
 }
 
-/// The result of a pull.
+/// The result of trying to take a message from a session's shared groups.
 #[derive(Debug)]
 pub(crate) enum PullOutcome {
     /// A message for this consumer.
     Message(Delivery, GroupSource),
-    /// There is none, or the session's own queue has waited longer.
+    /// No group has a message, or the first message of the session's own queue has waited longer.
     Nothing,
     /// An expired message is next, and the work budget is used up.
     OutOfWork,
 }
 
 impl<'a> Pulls<'a> {
-    /// Asks for the backlogs of the session's groups.
+    /// Prepares to pull messages for a session, and requests the on-disk messages of its shared groups.
     pub(crate) fn new(slot: SessionSlot, subscriber: &'a Subscriber<'a>, groups: &'a mut Groups) -> Self {
-        let patience = subscriber.filters.shared_len();
-        let pulls = Self { slot, groups, subscriber, fronts: None, patience };
+        let skips_left = subscriber.filters.shared_len();
+        let pulls = Self { slot, groups, subscriber, fronts: None, skips_left };
         let unpulled = pulls.groups.unpulled();
         if !unpulled.is_empty() && pulls.groups.waiting().0 > 0 {
-            let own = if length(unpulled.len()) < patience.into() {
-                Vec::from_iter(unpulled.iter().copied().filter(|id| pulls.own_filter(*id).is_some()))
+            let subscribed = if length(unpulled.len()) < skips_left.into() {
+                Vec::from_iter(unpulled.iter().copied().filter(|id| pulls.subscribed_filter(*id).is_some()))
             } else {
-                Vec::from_iter(pulls.own_groups())
+                Vec::from_iter(pulls.subscribed_groups())
             };
-            own.into_iter().for_each(|id| pulls.groups.pull(id));
+            subscribed.into_iter().for_each(|id| pulls.groups.pull(id));
         }
         pulls
     }
 
-    /// The groups whose messages wait for this session. `Settings::maximum_shared_subscriptions` bounds their number.
-    fn own_groups(&self) -> impl Iterator<Item = GroupId> {
+    /// The shared groups that the session subscribes to with QoS 1 or 2. `Settings::maximum_shared_subscriptions` bounds their number.
+    fn subscribed_groups(&self) -> impl Iterator<Item = GroupId> {
         let filters = self.subscriber.filters.shared().filter(|(_, subscription)| keeps(subscription));
         filters.filter_map(|(filter, _)| self.groups.find(filter))
     }
 
-    /// The filter of a group, if that is one of them.
-    fn own_filter(&self, id: GroupId) -> Option<&TopicFilter> {
+    /// The filter of a group, if the session subscribes to it with QoS 1 or 2.
+    fn subscribed_filter(&self, id: GroupId) -> Option<&TopicFilter> {
         let filter = &self.groups.get(id)?.filter;
         self.subscriber.filters.get(filter).is_some_and(keeps).then_some(filter)
     }
 
     fn may_take(&self, id: GroupId) -> bool {
-        self.own_filter(id).is_some_and(|filter| self.subscriber.may_share(filter))
+        self.subscribed_filter(id).is_some_and(|filter| self.subscriber.may_share(filter))
     }
 
     /// The message that has waited longest in the session's groups.
     fn oldest(&mut self) -> Option<(MessageHandle, GroupId)> {
         if self.fronts.is_none() {
             let mut all = self.groups.fronts().iter();
-            while self.patience > 0 {
+            while self.skips_left > 0 {
                 let front = all.next()?;
                 if self.may_take(front.1) {
                     return Some(*front);
                 }
-                self.patience -= 1;
+                self.skips_left -= 1;
             }
-            let fronts = self.own_groups().filter_map(|id| Some((self.groups.get(id)?.front()?.handle, id)));
+            let fronts = self.subscribed_groups().filter_map(|id| Some((self.groups.get(id)?.front()?.handle, id)));
             self.fronts = Some(fronts.filter(|(_, id)| self.may_take(*id)).collect());
         }
         self.fronts.as_ref()?.first().copied()
     }
 
-    /// Takes the message that has waited longest, if it has waited longer than `own`.
-    pub(crate) fn next(&mut self, own: Option<MessageHandle>, context: &mut PumpContext<'_>) -> PullOutcome {
+    /// Takes the oldest message of the session's groups, unless `queue_front`, the first message of the session's own queue, is older.
+    pub(crate) fn next(&mut self, queue_front: Option<MessageHandle>, context: &mut PumpContext<'_>) -> PullOutcome {
         let now = context.now;
         while let Some((handle, id)) = self.oldest() {
-            if own.is_some_and(|own| own < handle) {
+            if queue_front.is_some_and(|queue_front| queue_front < handle) {
                 return PullOutcome::Nothing;
             }
             let (slot, filters) = (self.slot, self.subscriber.filters);

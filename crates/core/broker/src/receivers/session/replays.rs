@@ -1,14 +1,14 @@
-//! The replays of a session: for each subscription that asked for retained messages, how many of them were sent.
+//! The replays of a session. A *replay* sends the matching retained messages, or the stored messages of a stream, to a new subscription.
 //!
-//! A replay is a cursor and contains no messages. It has a place in the queue: after everything that was queued before its SUBSCRIBE, and
-//! before everything later. It shows messages that were set before that SUBSCRIBE and not replaced since; messages that are set later are
-//! queued behind it.
+//! A replay is a cursor and contains no messages. It has a position in the queue: after everything that was queued before its SUBSCRIBE,
+//! and before everything later. It sends the messages that were retained before that SUBSCRIBE and not replaced since. Messages that are
+//! retained later are queued after the replay.
 //!
 //! ```text
 //!            SUBSCRIBE                 all before it in the queue is sent
-//!   (none) ─────────────► standing ──────────────────────────────────────► due ──────────────► over
-//!                            │                                              │ ▲ a place in the window (QoS 1, 2);
-//!                            │ UNSUBSCRIBE, or SUBSCRIBE anew               └─┘ the step before is written (QoS 0)
+//!   (none) ─────────────► waiting ───────────────────────────────────────► due ──────────────► over
+//!                            │                                              │ ▲ a slot in the window (QoS 1, 2);
+//!                            │ UNSUBSCRIBE, or SUBSCRIBE again              └─┘ the previous batch is written (QoS 0)
 //!                            ▼
 //!                          (none)
 //! ```
@@ -29,25 +29,26 @@ use crate::values::collections::lazy_box::Empty;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::faults::{FaultKind, Faults};
 
-/// One replay.
+/// The progress of sending retained messages, or the stored messages of a stream, to a new subscription.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Replay {
-    /// The replay's place in the queue, counted like [`passed`](crate::stored::parts::SessionPart::passed): it comes before the item there.
+    /// The replay is sent before the queue item at this position. Positions are numbered like
+    /// [`passed`](crate::stored::parts::SessionPart::passed).
     pub place: u64,
-    /// Only messages with a lower number are shown; others come through the subscription.
+    /// Only retained messages with a lower sequence number are replayed. Newer messages arrive live, through the subscription.
     pub below: u64,
-    /// The position of the walk over the retained topics; empty at the beginning.
+    /// Where the search through the retained topics continues. Empty at the start.
     pub from: Vec<u8>,
-    /// If set, the replay shows the past of a stream, and no retained messages.
+    /// If set, the replay sends the stored messages of a stream instead of retained messages.
     pub reading: Option<Box<Reading>>,
 }
 
 /// All replays of a session.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Replays {
-    /// The replays in order.
+    /// The replays in sending order, by queue position and filter.
     due: BTreeMap<(u64, TopicFilter), Replay>,
-    places: BTreeMap<TopicFilter, u64>,
+    positions: BTreeMap<TopicFilter, u64>,
     /// Whether the connection has not yet written the last batch of QoS 0 messages.
     writing: bool,
     digest: u64,
@@ -55,7 +56,7 @@ pub(crate) struct Replays {
 
 impl Empty for Replays {
     const EMPTY: &'static Self =
-        &Self { due: BTreeMap::new(), places: BTreeMap::new(), writing: false, digest: 0 };
+        &Self { due: BTreeMap::new(), positions: BTreeMap::new(), writing: false, digest: 0 };
 }
 
 impl Replays {
@@ -71,51 +72,52 @@ impl Replays {
     pub(crate) fn put(&mut self, filter: TopicFilter, replay: Replay, faults: &mut Faults) {
         self.remove(&filter, faults);
         self.digest ^= element(&filter, &replay);
-        self.places.insert(filter.clone(), replay.place);
+        self.positions.insert(filter.clone(), replay.place);
         self.due.insert((replay.place, filter), replay);
     }
 
-    /// Removes a filter's replay; false if there was none.
+    /// Removes a filter's replay. Returns false if the filter had no replay.
     pub(crate) fn remove(&mut self, filter: &TopicFilter, faults: &mut Faults) -> bool {
-        let Some(place) = self.places.remove(filter) else {
+        let Some(position) = self.positions.remove(filter) else {
             return false;
         };
-        let due = self.due.remove_entry(&(place, filter.clone()));
+        let due = self.due.remove_entry(&(position, filter.clone()));
         if let Some(((_, filter), replay)) = faults.expect(due, FaultKind::Index) {
             self.digest ^= element(&filter, &replay);
         }
-        self.spare_memory();
+        self.shrink_if_empty();
         true
     }
 
-    /// Removes and returns the first replay, if it is due when the queue has reached `passed`.
-    pub(crate) fn take_due(&mut self, passed: u64, faults: &mut Faults) -> Option<(TopicFilter, Replay)> {
-        let entry = self.due.first_entry().filter(|entry| entry.key().0 <= passed)?;
+    /// Removes and returns the first replay, if its position is at or before `queue_front`, the position of the first queued item.
+    pub(crate) fn take_due(&mut self, queue_front: u64, faults: &mut Faults) -> Option<(TopicFilter, Replay)> {
+        let entry = self.due.first_entry().filter(|entry| entry.key().0 <= queue_front)?;
         let ((_, filter), replay) = entry.remove_entry();
-        faults.expect(self.places.remove(&filter), FaultKind::Index);
+        faults.expect(self.positions.remove(&filter), FaultKind::Index);
         self.digest ^= element(&filter, &replay);
-        self.spare_memory();
+        self.shrink_if_empty();
         Some((filter, replay))
     }
 
-    /// An empty `BTreeMap` keeps its last node. These two have 1.5 kB, more than the rest of a session.
-    fn spare_memory(&mut self) {
+    /// Frees both maps if they are empty. An emptied `BTreeMap` keeps its last node, which here adds up to 1.5 kB, more
+    /// than the rest of a session.
+    fn shrink_if_empty(&mut self) {
         if self.due.is_empty() {
-            (self.due, self.places) = Default::default();
+            (self.due, self.positions) = Default::default();
         }
     }
 
-    /// Whether the first replay is due when the queue has reached `passed`.
-    pub(crate) fn is_due(&self, passed: u64) -> bool {
-        self.due.first_key_value().is_some_and(|((place, _), _)| *place <= passed)
+    /// Whether the first replay's position is at or before `queue_front`, the position of the first queued item.
+    pub(crate) fn is_due(&self, queue_front: u64) -> bool {
+        self.due.first_key_value().is_some_and(|((position, _), _)| *position <= queue_front)
     }
 
-    /// The place of the last replay.
+    /// The queue position of the last replay, or 0 if there is no replay.
     pub(crate) fn last_place(&self) -> u64 {
-        self.due.last_key_value().map_or(0, |((place, _), _)| *place)
+        self.due.last_key_value().map_or(0, |((position, _), _)| *position)
     }
 
-    /// Whether the connection has not yet written the last batch.
+    /// Whether the connection has not yet written the last batch of QoS 0 messages.
     pub(crate) fn is_writing(&self) -> bool {
         self.writing
     }
@@ -137,13 +139,13 @@ impl Replays {
         self.due.iter().map(|((_, filter), replay)| (filter, replay))
     }
 
-    /// Whether both indexes agree.
+    /// Whether the maps `due` and `positions` are consistent.
     pub(crate) fn is_indexed(&self) -> bool {
         let found = |(filter, replay): (&TopicFilter, &Replay)| {
-            self.places.get(filter) == Some(&replay.place)
+            self.positions.get(filter) == Some(&replay.place)
                 && self.due.contains_key(&(replay.place, filter.clone()))
         };
-        self.places.len() == self.due.len() && self.iter().all(found)
+        self.positions.len() == self.due.len() && self.iter().all(found)
     }
 
     pub(crate) fn digest(&self) -> u64 {

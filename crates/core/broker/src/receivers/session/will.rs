@@ -1,17 +1,17 @@
 //! A session's will: the message that is published when its connection ends without DISCONNECT (MQTT 5.0, 3.1.2.5).
 //!
 //! ```text
-//!             CONNECT with a will             ends so, with delay or expiry 0; or the session ends
+//!             CONNECT with a will             connection lost, delay or expiry 0; or the session ends
 //!   (none) ────────────────────────► armed ──────────────────────────────────────────────────────► published
 //!     ▲                               │ │                                                             ▲
-//!     │ DISCONNECT 0x00               │ │ ends so                               due_at, or the        │
+//!     │ DISCONNECT 0x00               │ │ connection lost                       due_at, or the        │
 //!     ├───────────────────────────────┘ └──────────────► delayed ─────────────────────────────────────┘
 //!     │                       CONNECT resumes before due_at │                      session's end
 //!     └─────────────────────────────────────────────────────┘
 //! ```
 //!
-//! Each arrow is one step of `apply`, and all but the first remove the will from the session. So it is published at most once, whichever
-//! nodes fail.
+//! "Connection lost" means any end without DISCONNECT 0x00. Each arrow is one step of `apply`. The step that publishes the will also
+//! removes it from the session. So the will is published at most once, whichever nodes fail.
 
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::message::stored::StoredMessage;
@@ -20,12 +20,12 @@ use crate::values::timestamp::Timestamp;
 /// The will of a session.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SessionWill {
-    /// The message.
+    /// The message to publish.
     pub message: StoredMessage,
     /// Will Delay Interval, in seconds.
     pub delay_interval: u32,
-    /// When the will is published; `None` while the session is attached. It is the end of the delay or of the session, whichever is earlier
-    /// ([MQTT-3.1.3-9]; MQTT 5.0, 3.1.3.2.2).
+    /// When the will is published: at the end of the delay or of the session, whichever is earlier ([MQTT-3.1.3-9]; MQTT 5.0, 3.1.3.2.2).
+    /// `None` while the client is connected.
     pub due_at: Option<Timestamp>,
 }
 

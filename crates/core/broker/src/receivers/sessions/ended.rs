@@ -1,7 +1,8 @@
-//! Clients whose session has ended, and the index of their last CONNECT: to refuse CONNECTs that were delayed in a slow node.
+//! Remembers the log index of the last CONNECT of clients whose session has ended. An older CONNECT that a slow node
+//! has delayed can then be rejected.
 //!
-//! The memory is bounded. Clients that connected longest ago are forgotten first, and raise the *horizon*: a CONNECT of an unknown
-//! client is accepted only if it was read at or after the horizon.
+//! The table is bounded. The clients that connected longest ago are forgotten first. The *horizon* is the highest log index that was
+//! forgotten. A CONNECT of an unknown client is accepted only if its node read it at or after the horizon.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::mem;
@@ -12,19 +13,19 @@ use crate::values::digest::{DigestHasher, DigestKind, length};
 use crate::values::faults::{FaultKind, Faults};
 use crate::values::timestamp::LogIndex;
 
-/// Ended sessions by client and by index.
+/// The log index of the last CONNECT of each client whose session has ended.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EndedSessions {
     last_connect: BTreeMap<Utf8String, LogIndex>,
     by_index: BTreeSet<(LogIndex, Utf8String)>,
     horizon: LogIndex,
     digest: u64,
-    /// Changes since the last checkpoint: what is remembered of each client now.
+    /// The clients that changed since the last checkpoint, with their new value. `None` means that the client was removed.
     changed: BTreeMap<Utf8String, Option<LogIndex>>,
     pub(crate) faults: Faults,
 }
 
-/// Changes that are not written yet do not matter.
+/// Equality ignores which changes still have to be written to a checkpoint.
 impl PartialEq for EndedSessions {
     fn eq(&self, other: &Self) -> bool {
         self.last_connect == other.last_connect && self.horizon == other.horizon
@@ -38,7 +39,8 @@ impl EndedSessions {
         Self { horizon, ..Self::default() }
     }
 
-    /// Whether a CONNECT that was read at `read_at` is too late, for a client without a session.
+    /// Whether a delayed CONNECT must be rejected, because the client may have connected again after log index
+    /// `read_at`. Only for clients without a session.
     pub(crate) fn supersedes(&self, client_id: &[u8], read_at: LogIndex) -> bool {
         match self.last_connect.get(client_id) {
             Some(last_connect) => *last_connect > read_at,
@@ -46,7 +48,7 @@ impl EndedSessions {
         }
     }
 
-    /// The client's session ended.
+    /// Remembers the last CONNECT of a client whose session has ended.
     pub(crate) fn remember(&mut self, client_id: Utf8String, last_connect: LogIndex) {
         self.remove(client_id.as_bytes());
         self.digest ^= element(&client_id, last_connect);
@@ -66,12 +68,12 @@ impl EndedSessions {
         self.changed.len()
     }
 
-    /// The unwritten changes, which count as written from now on.
+    /// Returns the changes since the last checkpoint, and treats them as written from now on.
     pub(crate) fn take_changed(&mut self) -> BTreeMap<Utf8String, Option<LogIndex>> {
         mem::take(&mut self.changed)
     }
 
-    /// The client has a new session, which knows its last CONNECT.
+    /// Forgets a client. This is safe when the client has a new session, because a session records its last CONNECT itself.
     pub(crate) fn remove(&mut self, client_id: &[u8]) {
         if let Some((client_id, last_connect)) = self.last_connect.remove_entry(client_id) {
             self.digest ^= element(&client_id, last_connect);
@@ -81,9 +83,9 @@ impl EndedSessions {
         }
     }
 
-    /// Forgets one client if there are more than `most`; false if there are not.
-    pub(crate) fn forget_beyond(&mut self, most: u32) -> bool {
-        if length(self.last_connect.len()) <= u64::from(most) {
+    /// Forgets the client that connected longest ago, if more than `max` are remembered. Returns whether a client was forgotten.
+    pub(crate) fn forget_beyond(&mut self, max: u32) -> bool {
+        if length(self.last_connect.len()) <= u64::from(max) {
             return false;
         }
         if let Some((last_connect, client_id)) =
@@ -109,7 +111,7 @@ impl EndedSessions {
         self.last_connect.iter().map(|(client_id, last_connect)| (client_id, *last_connect))
     }
 
-    /// Whether both orders hold the same clients at the same indexes.
+    /// Whether `by_index` is consistent with `last_connect`.
     pub(crate) fn is_indexed(&self) -> bool {
         let indexed =
             |(client_id, at): (&Utf8String, LogIndex)| self.by_index.contains(&(at, client_id.clone()));

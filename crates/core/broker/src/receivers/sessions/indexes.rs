@@ -1,4 +1,4 @@
-//! Indexes and sums over all sessions. They follow from a few properties of each session, compared before and after a change.
+//! Indexes and totals over all sessions. They are updated by comparing a few properties of a session before and after each change.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 
@@ -32,13 +32,13 @@ pub(crate) struct Totals {
     pub(crate) shared: u64,
     pub(crate) wills: u64,
     pub(crate) replays: u64,
-    /// Messages of streams that were read for their readers, and are not sent yet.
+    /// The number of stream messages that have been read from disk but not sent to their readers yet.
     pub(crate) found: u64,
 }
 
-/// The properties that indexes and sums depend on. The default is that of no session.
+/// The properties of a session that the indexes and totals depend on. The default value represents a session that does not exist.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Facets {
+pub(super) struct IndexedProperties {
     connection: Option<ConnectionId>,
     expires_at: Option<Timestamp>,
     pub(super) ending: bool,
@@ -49,7 +49,7 @@ pub(super) struct Facets {
     size_class: u32,
     will_due_at: Option<Timestamp>,
     consumer_away_since: Option<Timestamp>,
-    /// `None` if the session has ended and is no consumer of a group.
+    /// The session's state as a consumer of shared subscriptions. `None` if the session has ended.
     pub(super) consumer_state: Option<ConsumerState>,
     user: u64,
     tenant: Option<TenantId>,
@@ -57,7 +57,7 @@ pub(super) struct Facets {
     totals: Totals,
 }
 
-impl Facets {
+impl IndexedProperties {
     #[inline]
     pub(super) fn of(session: &Session) -> Self {
         let outbound = &session.outbound;
@@ -97,7 +97,7 @@ impl Facets {
         }
     }
 
-    /// What the session counts towards its user's limits. Ended sessions count nothing.
+    /// The usage that is charged to the session's user. An ended session is not charged.
     fn usage(&self) -> UserUsage {
         if self.consumer_state.is_none() {
             return UserUsage::default();
@@ -106,19 +106,20 @@ impl Facets {
         UserUsage::of_session(queued, self.connection.is_some())
     }
 
-    /// What the session adds to its tenant. The ledger measures streams and work queues itself.
+    /// The usage that is charged to the session's tenant. The sizes of streams and work queues are left out, because `Ledger` adds them.
     fn contribution(&self) -> Contribution {
         let usage = if self.is_link { UserUsage::default() } else { self.usage() };
         let UserUsage { sessions, connections, queued, .. } = usage;
         Contribution {
             counts: SessionCounts { slots: self.tenant.is_some().into(), sessions, connections },
-            // Short queues that are read count too. Else a tenant with many stalled readers would never give way.
+            // Unlike `by_size`, this includes short queues of connected clients. Otherwise nothing would ever be evicted from a tenant with
+            // many stalled readers.
             queue: (queued, weight_class(queued.weight())),
             is_collector: self.is_link && !self.ending,
         }
     }
 
-    /// The session's key in the index of sizes by user, if it is there.
+    /// The session's key in `by_user_and_size`. `None` if the session is anonymous, or its queue is too small to be indexed.
     fn user_size(&self, slot: SessionSlot) -> Option<(u64, bool, u32, SessionSlot)> {
         (self.size_class > 0 && self.user != ANONYMOUS).then_some((
             self.user,
@@ -129,11 +130,11 @@ impl Facets {
     }
 }
 
-/// Sessions by owner, by deadline and by the work that waits for them.
+/// Indexes of the sessions by connection, deadline, size and pending background work.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Indexes {
     attached: BTreeMap<ConnectionId, SessionSlot>,
-    /// The attached sessions of each user.
+    /// The connected sessions, by the hash of their user name.
     connected: BTreeSet<(u64, SessionSlot)>,
     pub(crate) deadlines: BTreeSet<(Timestamp, SessionSlot)>,
     wills: BTreeSet<(Timestamp, SessionSlot)>,
@@ -157,14 +158,14 @@ impl Indexes {
         self.attached.get(&connection).copied()
     }
 
-    /// The first session that is owned by a connection of this boot.
+    /// The first session that is connected to `origin`, which is one run of a node's process.
     pub(crate) fn first_of_boot(&self, origin: Origin) -> Option<SessionSlot> {
         let of = |serial| ConnectionId { node: origin.node, boot: origin.boot, serial };
         let mut owned = self.attached.range(of(0)..=of(u64::MAX));
         owned.next().map(|(_, slot)| *slot)
     }
 
-    /// The first attached session of a user, from this slot on.
+    /// The first connected session of a user, at slot `from` or later.
     pub(crate) fn connected_of(&self, user: u64, from: SessionSlot) -> Option<SessionSlot> {
         self.connected.range((user, from)..=(user, SessionSlot(u32::MAX))).next().map(|(_, slot)| *slot)
     }
@@ -179,7 +180,7 @@ impl Indexes {
         self.wills.first().copied()
     }
 
-    /// The consumer that has been away longest with messages of a group, and since when.
+    /// The consumer that has been offline longest with unacknowledged messages of a shared group, and when it disconnected.
     pub(crate) fn first_consumer_away(&self) -> Option<(Timestamp, SessionSlot)> {
         self.consumers_away.first().copied()
     }
@@ -192,11 +193,13 @@ impl Indexes {
         self.unpumped.first().copied()
     }
 
-    /// The unpumped session whose turn it is in this entry. Multiples of the golden ratio spread evenly, and need no cursor in the state.
+    /// Chooses which of the sessions with pending sends is served in this log entry. The choice is the log index times the golden ratio,
+    /// which spreads evenly over the slots and needs no stored cursor.
     pub(crate) fn unpumped_at(&self, index: LogIndex) -> Option<SessionSlot> {
         let (first, last) = (self.unpumped.first()?.0, self.unpumped.last()?.0);
         let fraction = index.0.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
-        // The first one has no slots before it, so it gets as many as the others have on average.
+        // A session's chance is proportional to the gap before its slot. The first session has no such gap, so add a
+        // gap of average size for it.
         let span = u64::from(last - first);
         let circle = span + span / (length(self.unpumped.len()) - 1).max(1);
         let from =
@@ -204,17 +207,17 @@ impl Indexes {
         self.unpumped.range(SessionSlot(from)..).next().copied().or(Some(SessionSlot(first)))
     }
 
-    /// The sessions whose readers need items from disk.
+    /// The sessions whose queues need to be refilled from disk.
     pub(crate) fn needing_refill(&self) -> &BTreeSet<SessionSlot> {
         &self.needing_refill
     }
 
-    /// The sessions that need messages of a stream's past.
+    /// The sessions that need stored messages of a stream to be read from disk.
     pub(crate) fn reading(&self) -> &BTreeSet<SessionSlot> {
         &self.reading
     }
 
-    /// The attached sessions whose windows are full of resumed handshakes.
+    /// The connected sessions whose send windows are filled by QoS 2 handshakes from earlier connections.
     pub(crate) fn stuck(&self) -> &BTreeSet<SessionSlot> {
         &self.stuck
     }
@@ -224,14 +227,14 @@ impl Indexes {
         &self.by_size
     }
 
-    /// The connected or the absent sessions of a user, the longest queue first.
+    /// A user's connected or offline sessions, as `is_connected` selects, with the largest queue first.
     pub(crate) fn of_user_by_size(&self, user: u64, is_connected: bool) -> impl Iterator<Item = SessionSlot> {
         let all =
             (user, is_connected, 0, SessionSlot(0))..=(user, is_connected, u32::MAX, SessionSlot(u32::MAX));
         self.by_user_and_size.range(all).rev().map(|(.., slot)| *slot)
     }
 
-    /// The number of sessions with an owner.
+    /// The number of connected sessions.
     pub(crate) fn attached(&self) -> usize {
         self.attached.len()
     }
@@ -266,13 +269,13 @@ impl Indexes {
         &self.wills
     }
 
-    /// The sessions that are ending, and those that are unpumped.
+    /// The sessions that need background work: first the ended sessions to release, then the sessions with pending sends.
     pub(crate) fn marked(&self) -> (&BTreeSet<SessionSlot>, &BTreeSet<SessionSlot>) {
         (&self.ending, &self.unpumped)
     }
 
-    /// Follows the change of one session.
-    pub(super) fn follow(&mut self, slot: SessionSlot, before: Facets, after: Facets, faults: &mut Faults) {
+    /// Updates all indexes and totals after one session has changed.
+    pub(super) fn follow(&mut self, slot: SessionSlot, before: IndexedProperties, after: IndexedProperties, faults: &mut Faults) {
         if before.connection != after.connection {
             if let Some(connection) = before.connection {
                 faults.expect(self.attached.remove(&connection), FaultKind::Index);
@@ -282,29 +285,29 @@ impl Indexes {
                 faults.require(other.is_none(), FaultKind::Index);
             }
         }
-        let is_connected = |facets: &Facets| facets.connection.is_some() && facets.user != ANONYMOUS;
+        let is_connected = |properties: &IndexedProperties| properties.connection.is_some() && properties.user != ANONYMOUS;
         replace(
             &mut self.connected,
-            [before, after].map(|facets| is_connected(&facets).then_some((facets.user, slot))),
+            [before, after].map(|properties| is_connected(&properties).then_some((properties.user, slot))),
         );
         let ends = reschedule(&mut self.deadlines, slot, before.expires_at, after.expires_at);
         let wills = reschedule(&mut self.wills, slot, before.will_due_at, after.will_due_at);
         let away =
             reschedule(&mut self.consumers_away, slot, before.consumer_away_since, after.consumer_away_since);
         faults.require(ends && wills && away, FaultKind::Index);
-        consumer(&mut self.ending, slot, after.ending);
-        consumer(&mut self.unpumped, slot, after.unpumped);
-        consumer(&mut self.needing_refill, slot, after.needs_refill);
-        consumer(&mut self.stuck, slot, after.is_stuck);
-        consumer(&mut self.reading, slot, after.is_reading);
+        set_membership(&mut self.ending, slot, after.ending);
+        set_membership(&mut self.unpumped, slot, after.unpumped);
+        set_membership(&mut self.needing_refill, slot, after.needs_refill);
+        set_membership(&mut self.stuck, slot, after.is_stuck);
+        set_membership(&mut self.reading, slot, after.is_reading);
         let sizes =
-            [before, after].map(|facets| (facets.size_class > 0).then_some((facets.size_class, slot)));
+            [before, after].map(|properties| (properties.size_class > 0).then_some((properties.size_class, slot)));
         replace(&mut self.by_size, sizes);
         replace(&mut self.by_user_and_size, [before.user_size(slot), after.user_size(slot)]);
         if before.user == after.user {
             self.users.follow(after.user, before.usage(), after.usage());
         } else {
-            // The session was added, removed or claimed.
+            // The session was added or removed, or a user has claimed an imported session.
             self.users.follow(before.user, before.usage(), UserUsage::default());
             self.users.follow(after.user, UserUsage::default(), after.usage());
         }
@@ -335,8 +338,8 @@ impl Indexes {
     }
 }
 
-fn consumer(set: &mut BTreeSet<SessionSlot>, slot: SessionSlot, consumer: bool) {
-    if consumer {
+fn set_membership(set: &mut BTreeSet<SessionSlot>, slot: SessionSlot, is_member: bool) {
+    if is_member {
         set.insert(slot);
     } else if !set.is_empty() {
         set.remove(&slot);

@@ -10,17 +10,17 @@ use crate::values::receiver::SessionSlot;
 use crate::values::tenant::TenantId;
 use crate::values::tenant::sums::TenantSums;
 
-/// Numbers of sessions.
+/// The numbers of sessions and connections of one tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct SessionCounts {
-    /// All, also ended ones and those of streams and work queues.
+    /// All sessions, including ended sessions and the internal sessions of streams and work queues.
     pub(crate) slots: u64,
-    /// The living sessions of clients.
+    /// The sessions of clients, without those that have ended.
     pub(crate) sessions: u64,
     pub(crate) connections: u64,
 }
 
-/// What one session adds to its tenant.
+/// What one session adds to the totals of its tenant.
 #[derive(Clone, Copy)]
 pub(super) struct Contribution {
     pub(super) counts: SessionCounts,
@@ -36,7 +36,7 @@ pub(crate) struct TenantSessions {
     pub(crate) queues: TenantSums<SessionSlot>,
     /// The sessions of streams and work queues.
     pub(crate) collectors: BTreeSet<(TenantId, SessionSlot)>,
-    /// The hash of each user name with the tenants in which it has sessions.
+    /// Pairs of a user name's hash and a tenant in which that user has sessions.
     users: BTreeSet<(u64, TenantId)>,
 }
 
@@ -51,7 +51,7 @@ impl TenantSessions {
         self.users.range(all).map(|(_, tenant)| *tenant)
     }
 
-    /// Follows the change of one session.
+    /// Updates a tenant's totals after one session has changed. `both` is the session's contribution before and after the change.
     pub(super) fn follow(&mut self, tenant: TenantId, slot: SessionSlot, both: [Contribution; 2]) {
         self.queues.follow(tenant, slot, both.map(|one| one.queue));
         replace(&mut self.collectors, both.map(|one| one.is_collector.then_some((tenant, slot))));
@@ -67,7 +67,7 @@ impl TenantSessions {
         }
     }
 
-    /// Notes whether a user has sessions in a tenant. `user` is the hash that they have.
+    /// Records whether a user has sessions in a tenant. `user` is `Session::user`: the hash of the name, combined with the tenant.
     pub(super) fn follow_user(&mut self, tenant: TenantId, user: u64, has_sessions: bool) {
         let key = (in_tenant(user, Some(tenant)), tenant);
         replace(&mut self.users, [!has_sessions, has_sessions].map(|is_there| is_there.then_some(key)));

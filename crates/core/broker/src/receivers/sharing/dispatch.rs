@@ -1,4 +1,4 @@
-//! Work on groups: choosing a consumer, beginning a message with it, and left-over work.
+//! Chooses a consumer for each message of a shared group and sends the message. Also removes the groups that have no consumers left.
 
 use alloc::vec::Vec;
 use core::cell::RefCell;
@@ -19,7 +19,7 @@ use crate::values::receiver::{GroupId, QueueName, SessionSlot};
 use crate::values::undelivered::Undelivered;
 
 impl SharedGroups<'_> {
-    /// The consumer that gets the next message of this QoS. The group must have consumers.
+    /// Chooses the consumer for the group's next message with this QoS. The group must have consumers.
     pub(crate) fn choose_consumer(&mut self, id: GroupId, qos: QoS) -> ConsumerChoice {
         let found = self.receivers.find_consumer(self.cluster, self.rights, id, qos);
         let choice = found.map(|(choice, denied)| {
@@ -33,7 +33,8 @@ impl SharedGroups<'_> {
         self.counts.faults.expect(choice, FaultKind::Group).unwrap_or(ConsumerChoice::Nobody)
     }
 
-    /// Begins a group's message with a consumer that is free. Its reference to the message moves along.
+    /// Sends a group's message to a consumer with a free slot in its window. The consumer's session takes over the
+    /// reference to the message.
     pub(crate) fn begin_with_consumer(
         &mut self,
         id: GroupId,
@@ -60,7 +61,7 @@ impl SharedGroups<'_> {
         self.counts.faults.expect(begun.flatten(), FaultKind::Subscription);
     }
 
-    /// Removes an ended session from its groups.
+    /// Cleans up the shared groups of a session that has ended, because it may have been their last consumer.
     pub(crate) fn leave_groups(&mut self, slot: SessionSlot) {
         let session = self.receivers.sessions.get(slot);
         let filters = session.into_iter().flat_map(|session| session.filters.shared());
@@ -70,15 +71,16 @@ impl SharedGroups<'_> {
         }
     }
 
-    /// After a consumer left or lowered its QoS: abandons the group, with its messages, if no consumer is left that they can wait for.
+    /// Cleans up a group after a consumer left or lowered its QoS. If no QoS 1 or 2 consumer remains, the waiting messages are given up. If
+    /// no consumer remains at all, the group is removed too.
     pub(crate) fn settle_group(&mut self, filter: &TopicFilter) {
         let consumers = self.receivers.sessions.consumers().of(filter);
-        let (consumers, keeping) = consumers.map_or((0, 0), |consumers| consumers.counts());
+        let (consumers, acknowledging) = consumers.map_or((0, 0), |consumers| consumers.counts());
         let Some(id) = self.counts.faults.expect(self.receivers.groups.find(filter), FaultKind::Group) else {
             return;
         };
         let waits = self.receivers.groups.get(id).is_some_and(|group| group.waits());
-        if keeping > 0 || (consumers > 0 && !waits) {
+        if acknowledging > 0 || (consumers > 0 && !waits) {
             return;
         }
         self.receivers.groups.change(id, |group| {
@@ -98,13 +100,13 @@ impl SharedGroups<'_> {
         self.receivers.full_queues.forget(QueueName::Group(id));
     }
 
-    /// Begins messages that were returned to groups, one unit of the budget each.
+    /// Background work: sends the waiting messages of groups to consumers that are ready. Each message uses one unit of `budget`.
     pub(crate) fn pump_groups(&mut self, budget: &mut u32, effects: &mut Effects) {
         while let Some(id) = self.receivers.groups.first_unpumped() {
             loop {
                 let now = self.cluster.time;
                 let front = self.receivers.groups.get(id).and_then(|group| group.front());
-                // Consumers have taken all messages that are in memory.
+                // If no message is left in memory, ask for more from disk.
                 let Some(expired) = front.map(|front| front.expired(now)) else {
                     self.receivers.groups.pull(id);
                     break;
@@ -133,7 +135,7 @@ impl SharedGroups<'_> {
         }
     }
 
-    /// Drops the messages of groups without consumers, one unit of the budget each.
+    /// Background work: drops the messages of groups without consumers. Each message in memory uses one unit of `budget`.
     pub(crate) fn release_abandoned(&mut self, budget: &mut u32, effects: &mut Effects) {
         while let Some(id) = self.receivers.groups.first_abandoned() {
             let on_disk = self.queues().drop_from_backlog(QueueName::Group(id), Queue::drop_backlog);
@@ -156,7 +158,8 @@ impl SharedGroups<'_> {
 }
 
 impl Receivers {
-    /// The next consumer, and those that were found denied. `None` if the group does not exist or has no consumers.
+    /// Returns the choice for a group's next message, and the consumers that were skipped because they lack the right to read it. `None` if
+    /// the group does not exist or has no consumers.
     pub(crate) fn find_consumer(
         &self,
         cluster: &ClusterState,
@@ -167,16 +170,16 @@ impl Receivers {
         let group = self.groups.get(id)?;
         let consumers = self.sessions.consumers().of(&group.filter)?.candidates(rights.version);
         let (alive, denied) = (|origin| cluster.proposal_cursors.alive(origin), RefCell::new(Vec::new()));
-        let may = |slot| {
-            let may =
+        let is_allowed = |slot| {
+            let is_allowed =
                 self.sessions.get(slot).is_some_and(|session| rights.shares(session.client(), &group.filter));
-            denied.borrow_mut().extend((!may).then_some(slot));
-            may
+            denied.borrow_mut().extend((!is_allowed).then_some(slot));
+            is_allowed
         };
         let choice = match qos {
-            QoS::AtMostOnce => consumers.choose_once(group.cursor, alive, may),
+            QoS::AtMostOnce => consumers.choose_once(group.cursor, alive, is_allowed),
             QoS::AtLeastOnce | QoS::ExactlyOnce => {
-                consumers.choose(group.cursor, alive, may, |slot| self.sessions.load(slot))
+                consumers.choose(group.cursor, alive, is_allowed, |slot| self.sessions.load(slot))
             }
         };
         Some((choice, denied.into_inner()))

@@ -1,9 +1,9 @@
-//! Messages of a shared subscription that go to another consumer than the one that they were sent to.
+//! Reassigns a message of a shared subscription from the consumer that was first chosen to another consumer.
 //!
-//! - A consumer that stays away gives back its QoS 1 messages. It may have received them, so they can arrive twice. QoS 2 messages stay
-//!   with it ([MQTT-4.8.2-4]).
-//! - A message that is too large for its consumer goes to one that takes it. It does not go back into the group: at the front of that queue
-//!   it would hold up the consumers that cannot take it.
+//! - The QoS 1 messages of a consumer that stays offline return to the group. The consumer may have received them, so they can arrive
+//!   twice. QoS 2 messages stay with the consumer ([MQTT-4.8.2-4]).
+//! - A message that is too large for its consumer goes directly to a consumer that accepts its size. At the front of the group's queue,
+//!   it would block the consumers that cannot accept it.
 
 use quartet_packet::TopicFilter;
 
@@ -21,7 +21,7 @@ use crate::values::timestamp::{NEVER, Timestamp};
 use crate::values::undelivered::Undelivered;
 
 impl Receivers {
-    /// The consumer that has to give back its messages first, and when.
+    /// The offline consumer whose unacknowledged messages return to their groups next, and when that is due.
     pub(crate) fn next_return(&self, cluster: &ClusterState) -> Option<(Timestamp, SessionSlot)> {
         let (left_at, slot) = self.sessions.indexes().first_consumer_away()?;
         let seconds = cluster.settings.return_shared_messages_after;
@@ -31,7 +31,7 @@ impl Receivers {
 }
 
 impl SharedGroups<'_> {
-    /// Gives the messages of consumers that stay away back to their groups, one unit of the budget each.
+    /// Returns the unacknowledged messages of consumers that stay offline to their groups. Each message uses one unit of `budget`.
     pub(crate) fn return_shared_messages(&mut self, budget: &mut u32) {
         while *budget > 0
             && let Some((at, slot)) = self.receivers.next_return(self.cluster)
@@ -46,7 +46,8 @@ impl SharedGroups<'_> {
         }
     }
 
-    /// Finds another consumer for a message that was too large for the one in `slot`. Its reference moves along.
+    /// Reassigns a message that was too large for the consumer in `slot`, together with its reference. Drops it if no
+    /// other consumer can take it.
     pub(crate) fn pass_on(
         &mut self,
         slot: SessionSlot,
@@ -55,10 +56,10 @@ impl SharedGroups<'_> {
         effects: &mut Effects,
     ) {
         let size = delivery.size;
-        // So no consumer gets it twice, whatever its CONNECT said.
+        // Lower the consumer's size limit, whatever its CONNECT declared, so that it is not chosen for this message again.
         self.receivers.sessions.change(slot, |session| {
             session.set_maximum_packet_size(Some(
-                session.maximum_packet_size().map_or(size, |most| most.min(size)),
+                session.maximum_packet_size().map_or(size, |max| max.min(size)),
             ));
         });
         let (receiver, reason) = match large_enough(size, |size| self.consumer_above(id, size)) {
@@ -71,29 +72,30 @@ impl SharedGroups<'_> {
         self.store.messages.release(delivery.handle, effects);
     }
 
-    /// A consumer that takes packets above this size, and whether it has a free place.
+    /// A consumer that accepts packets larger than `size` bytes. The bool is true if the consumer can be sent a message at once.
     fn consumer_above(&self, id: GroupId, size: u32) -> Option<(SessionSlot, bool)> {
         let group = self.receivers.groups.get(id).filter(|group| !group.abandoned)?;
         let consumers = self.receivers.sessions.consumers().of(&group.filter)?;
         let alive = |origin| self.cluster.proposal_cursors.alive(origin);
-        let may = |slot| self.takes_share(slot, &group.filter, size);
-        match consumers.choose(group.cursor, alive, may, |slot| self.receivers.sessions.load(slot)) {
+        let is_allowed = |slot| self.takes_share(slot, &group.filter, size);
+        match consumers.choose(group.cursor, alive, is_allowed, |slot| self.receivers.sessions.load(slot)) {
             ConsumerChoice::Begin(slot) => Some((slot, true)),
             ConsumerChoice::Wait | ConsumerChoice::Once(_) | ConsumerChoice::Nobody => {
-                consumers.choose_to_queue(group.cursor, alive, may).map(|slot| (slot, false))
+                consumers.choose_to_queue(group.cursor, alive, is_allowed).map(|slot| (slot, false))
             }
         }
     }
 
-    /// Whether a consumer may read a shared subscription, and takes packets above this size.
+    /// Whether a consumer may read a shared subscription, and accepts packets larger than `size` bytes.
     pub(crate) fn takes_share(&self, slot: SessionSlot, filter: &TopicFilter, size: u32) -> bool {
         self.receivers.sessions.get(slot).is_some_and(|session| {
-            session.maximum_packet_size().is_none_or(|most| most > size)
+            session.maximum_packet_size().is_none_or(|max| max > size)
                 && self.rights.shares(session.client(), filter)
         })
     }
 
-    /// The connected consumer that gets a message at QoS 0 in place of `chosen`, if it is too large for that one. It cannot come back.
+    /// A connected consumer that accepts a QoS 0 message of `size` bytes, preferably `chosen`. The size is checked in advance, because a
+    /// QoS 0 message cannot be reassigned later.
     pub(crate) fn consumer_for_qos0(
         &self,
         id: GroupId,
@@ -103,18 +105,18 @@ impl SharedGroups<'_> {
         let group = self.receivers.groups.get(id)?;
         let consumers = self.receivers.sessions.consumers().of(&group.filter)?;
         large_enough(size, |size| {
-            let may = |slot| self.takes_share(slot, &group.filter, size);
-            if may(chosen) {
+            let is_allowed = |slot| self.takes_share(slot, &group.filter, size);
+            if is_allowed(chosen) {
                 return Some(chosen);
             }
-            match consumers.choose_once(chosen, |origin| self.cluster.proposal_cursors.alive(origin), may) {
+            match consumers.choose_once(chosen, |origin| self.cluster.proposal_cursors.alive(origin), is_allowed) {
                 ConsumerChoice::Once(other) => Some(other),
                 ConsumerChoice::Begin(_) | ConsumerChoice::Wait | ConsumerChoice::Nobody => None,
             }
         })
     }
 
-    /// Puts a group's message into a consumer's own queue; false if that is full.
+    /// Puts a group's message into a consumer's own queue. Returns false if that queue is full.
     fn queue_for_consumer(
         &mut self,
         id: GroupId,

@@ -1,37 +1,39 @@
-//! [`UsedPositions`]: where a stream begins that is added again.
+//! [`UsedPositions`]: lets a stream that is removed and added again continue after its old positions.
 //!
-//! A reader may have saved a position of the removed stream. If the new one began at 1, that reader would skip messages up to there.
+//! A reader may have saved a position of the removed stream. If the new stream started at 1, that reader would skip all
+//! messages up to there.
 
 use alloc::collections::BTreeMap;
 
-use crate::receivers::stream::behind_gap;
+use crate::receivers::stream::position_after_gap;
 use crate::values::digest::{DigestHasher, DigestKind};
 
-/// Most names that are remembered. Each checkpoint writes all of them.
-const MOST_NAMES: usize = 1024;
+/// The maximum number of removed streams that are remembered by name, because each checkpoint writes them all.
+const MAX_NAMES: usize = 1024;
 
-/// The ends of removed streams.
+/// The positions at which removed streams ended, so that a new stream with the same name reuses no position.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct UsedPositions {
-    /// The next position for each name, by the name's hash. Two names with one hash would only skip more.
+    /// The next position of each removed stream, by the hash of its name. A hash collision only makes a stream skip more positions.
     pub by_name: BTreeMap<u64, u64>,
-    /// The next position for all other names: those that are not remembered, and those that a restore has undone.
+    /// The lowest first position of any new stream. It covers the streams that were evicted from `by_name`, or lost in
+    /// a restore from a backup.
     pub of_others: u64,
 }
 
 impl UsedPositions {
-    /// The first position of a new stream.
+    /// Returns the first position for a new stream, and forgets the removed stream of that name.
     pub(crate) fn take(&mut self, name: &str) -> u64 {
         self.by_name.remove(&hash(name)).unwrap_or(0).max(self.of_others).max(1)
     }
 
-    /// A stream is removed, and would have used `next` for its next message.
+    /// Remembers a removed stream. `next` is the position that its next message would have had.
     pub(crate) fn keep(&mut self, name: &str, next: u64) {
         if next > self.of_others.max(1) {
             let known = self.by_name.entry(hash(name)).or_default();
             *known = next.max(*known);
         }
-        if self.by_name.len() > MOST_NAMES
+        if self.by_name.len() > MAX_NAMES
             && let Some((name, lowest)) =
                 self.by_name.iter().map(|(name, next)| (*name, *next)).min_by_key(|(_, next)| *next)
         {
@@ -40,13 +42,13 @@ impl UsedPositions {
         }
     }
 
-    /// The cluster of a backup may have added streams in so many milliseconds after it.
+    /// Skips all positions of streams that the original cluster may have added in the `milliseconds` since the backup was taken.
     pub(crate) fn leave_gap(&mut self, milliseconds: u64) {
         let highest = core::mem::take(&mut self.by_name).into_values().fold(self.of_others, u64::max);
-        self.of_others = behind_gap(highest, milliseconds);
+        self.of_others = position_after_gap(highest, milliseconds);
     }
 
-    /// 0 while it is empty, so that older releases get the same digest.
+    /// The hash of the remembered positions. It is 0 if there are none, so that older releases get the same digest.
     pub(crate) fn digest(&self) -> u64 {
         if *self == Self::default() {
             return 0;

@@ -1,7 +1,8 @@
-//! A *crowd* is the subscribers of a filter that has many. Its offline sessions are kept apart, so a QoS 0 message does not visit them.
+//! A *crowd* is the set of subscribers of a filter that has many subscribers. The offline sessions of a crowd are stored separately, so
+//! that a QoS 0 message can skip them all at once.
 //!
-//! What they miss is counted once for the filter. A session notes the sum of its filters' counts when its client leaves, and has missed
-//! what that sum has grown by.
+//! The messages that these sessions miss are counted once per filter, not per session. When a client disconnects, its session records the
+//! sum of its filters' counters. The later growth of that sum is the number of messages that the session has missed.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -13,41 +14,46 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::receiver::SessionSlot;
 use crate::values::subscription::Subscription;
 
-/// So many subscribers are a crowd. Fewer cost less than the message itself.
+/// The number of subscribers at which a filter's offline sessions are stored separately. Visiting fewer sessions costs
+/// less than handling the message itself.
 pub(super) const CROWD: usize = 64;
 
-/// Most filters with counts, since each checkpoint writes them all. For further ones each session is visited and counted.
-const MOST_COUNTED: usize = 16_384;
+/// The maximum number of filters with counters of missed messages, because each checkpoint writes all counters. For further filters, each
+/// offline session is visited and counts its missed messages itself.
+const MAX_COUNTED_FILTERS: usize = 16_384;
 
-/// Where a filter ends in the trie, and whether a `#` follows.
+/// Identifies a crowd by its filter: the trie node at which the filter ends, and whether a `#` follows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CrowdId(pub(super) NodeIndex, pub(super) bool);
 
-/// The messages that offline subscribers have missed, by the hash of their filter: those with QoS 0, and those with a higher one.
+/// The number of messages that offline subscribers have missed, by the hash of their filter. The first counter is for subscribers with QoS
+/// 0, the second for subscribers with QoS 1 or 2.
 pub type MissedByCrowds = BTreeMap<u64, [u64; 2]>;
 
-/// Sessions with their subscriptions of one filter.
+/// The sessions that subscribe to one filter, each with its subscription options.
 type Members = BTreeMap<SessionSlot, Subscription>;
 
 #[derive(Clone, Debug)]
 struct Crowd {
     /// The hash of the filter.
     filter: u64,
-    /// The offline subscribers with QoS 0, and those with a higher one.
+    /// The offline subscribers: index 0 has those with QoS 0, index 1 those with QoS 1 or 2.
     offline: [Members; 2],
 }
 
-/// All crowds. Only `missed` is part of the state: whether a small crowd exists depends on when the state was loaded.
+/// The offline sessions of all filters with many subscribers. Only `missed` is replicated state. The rest can differ between nodes: a crowd
+/// that has shrunk still exists on a running node, but may not be rebuilt when the state is loaded.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Crowds {
     by_id: BTreeMap<CrowdId, Crowd>,
     by_session: BTreeSet<(SessionSlot, CrowdId)>,
-    /// By slot.
+    /// Whether each session is offline, indexed by its slot.
     is_offline: Vec<bool>,
     pub(crate) missed: MissedByCrowds,
 }
 
-/// How many of the two kinds of offline subscribers get nothing of a message with this QoS.
+/// How many of the two sets in `Crowd::offline` miss a message with this QoS. Both sets miss a QoS 0 message. Only the QoS 0 subscribers
+/// miss other messages.
 fn kinds_that_miss(qos: QoS) -> usize {
     if qos == QoS::AtMostOnce { 2 } else { 1 }
 }
@@ -57,7 +63,7 @@ impl Crowds {
         self.is_offline.get(session.index()) == Some(&true)
     }
 
-    /// Returns whether that is news.
+    /// Records whether a session is offline. Returns true if the value has changed.
     pub(super) fn set_offline(&mut self, session: SessionSlot, is_offline: bool) -> bool {
         self.is_offline.resize(self.is_offline.len().max(session.index() + 1), false);
         core::mem::replace(&mut self.is_offline[session.index()], is_offline) != is_offline
@@ -71,7 +77,7 @@ impl Crowds {
         self.by_id.remove(&id).and_then(|crowd| self.missed.remove(&crowd.filter));
     }
 
-    /// Adds a member. Returns true if it is offline, so that its subscription is kept here.
+    /// Adds a session to a crowd. Returns true if the session is offline: then the crowd stores the subscription, and the caller must not.
     pub(super) fn join(&mut self, id: CrowdId, session: SessionSlot, subscription: Subscription) -> bool {
         self.by_session.insert((session, id));
         let (is_offline, kind) =
@@ -80,7 +86,7 @@ impl Crowds {
         crowd.map(|crowd| crowd.offline[kind].insert(session, subscription)).is_some()
     }
 
-    /// Removes a member, and returns its subscription if that was kept here.
+    /// Removes a session from a crowd. Returns its subscription if the session was stored among the offline members.
     pub(super) fn leave(&mut self, id: CrowdId, session: SessionSlot) -> Option<Subscription> {
         self.by_session.remove(&(session, id));
         self.by_id.get_mut(&id)?.offline.iter_mut().find_map(|members| members.remove(&session))
@@ -96,15 +102,16 @@ impl Crowds {
         self.by_id.get(&id).map_or(&[], |crowd| &crowd.offline)
     }
 
-    /// The offline members that a message with this QoS passes over, and those that it has to visit.
+    /// Splits a crowd's offline sessions into two parts: the sessions that a message with this QoS skips, and the
+    /// sessions that it must visit.
     pub(crate) fn split(&self, id: CrowdId, qos: QoS) -> (&[Members], &[Members]) {
         let Some(Crowd { filter, offline }) = self.by_id.get(&id) else { return (&[], &[]) };
-        let (passed, visited) = offline.split_at(kinds_that_miss(qos));
-        let can_count = self.missed.len() < MOST_COUNTED || self.missed.contains_key(filter);
-        if can_count && count(passed) >= CROWD { (passed, visited) } else { (&[], offline) }
+        let (skipped, visited) = offline.split_at(kinds_that_miss(qos));
+        let can_count = self.missed.len() < MAX_COUNTED_FILTERS || self.missed.contains_key(filter);
+        if can_count && count(skipped) >= CROWD { (skipped, visited) } else { (&[], offline) }
     }
 
-    /// Counts a message with this QoS for the members that it has passed over.
+    /// Increments a crowd's counters of missed messages, after a message with this QoS has skipped its offline sessions.
     pub(crate) fn miss(&mut self, id: CrowdId, qos: QoS) {
         if let Some(crowd) = self.by_id.get(&id) {
             let counts = self.missed.entry(crowd.filter).or_default();
@@ -112,7 +119,7 @@ impl Crowds {
         }
     }
 
-    /// The sum of the counts of an offline session's filters.
+    /// The sum of the missed-message counters of all filters of an offline session.
     pub(crate) fn missed_by(&self, session: SessionSlot) -> u64 {
         let of_crowd = |id| {
             let crowd = self.by_id.get(&id)?;
@@ -122,7 +129,7 @@ impl Crowds {
         self.of(session).filter_map(of_crowd).sum()
     }
 
-    /// 0 without counts, so that older releases get the same digest.
+    /// The hash of the missed-message counters. It is 0 if there are none, so that older releases get the same digest.
     pub(crate) fn digest(&self) -> u64 {
         self.missed.iter().fold(0, |digest, (filter, [at_qos0, above])| {
             digest
@@ -135,7 +142,7 @@ impl Crowds {
     }
 }
 
-/// The number of these members.
+/// The total number of sessions in these sets.
 pub(crate) fn count(members: &[Members]) -> usize {
     members.iter().map(Members::len).sum()
 }

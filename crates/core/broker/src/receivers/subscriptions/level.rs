@@ -2,14 +2,14 @@
 
 use alloc::boxed::Box;
 
-/// The most bytes that fit beside the tag and the length in two words.
+/// The longest name that is stored inline, in bytes. With the enum's tag and the length, it fills 16 bytes.
 const INLINE: usize = 14;
 
-/// Most levels are short, and need no allocation.
+/// The name of a topic level. Most names are short and are stored inline, without an allocation.
 #[derive(Clone, Debug)]
 pub(super) enum Level {
     Short(u8, [u8; INLINE]),
-    /// Boxed twice, since the pointer to a slice has two words itself.
+    /// Boxed twice to keep the enum at 16 bytes: a pointer to a slice alone takes 16 bytes.
     Long(Box<Box<[u8]>>),
 }
 
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_name_of_any_length_is_kept() {
+    fn level_name_of_any_length_round_trips() {
         for length in [0, 1, INLINE, INLINE + 1, 256, 257] {
             let name = "x".repeat(length);
             assert_eq!(Level::new(name.as_bytes()).as_bytes(), name.as_bytes());

@@ -1,7 +1,7 @@
-//! A bound for the subscriptions that one message can match.
+//! An upper bound for the number of subscriptions that one message can match.
 //!
-//! Filters have the same *shape* if they have as many levels, and wildcards in the same places. A topic matches one filter of each shape at
-//! most. So a million devices that each subscribe to `devices/ID/#` add one to the bound, not a million.
+//! Two filters have the same *shape* if they have the same number of levels, and the same wildcards at the same levels. A topic matches at
+//! most one filter of each shape. So a million devices that each subscribe to `devices/ID/#` add one to the bound, not a million.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -12,10 +12,11 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::receiver::MAXIMUM_COLLECTORS;
 use crate::values::stream_request::STREAM_PREFIX;
 
-/// The subscribers of the most popular filter of each shape, added up. It guides how work is divided, and never changes the state.
+/// An upper bound for the subscriptions that one message matches. For each filter shape (pattern of wildcards), it adds the subscribers of
+/// the most popular filter. The bound only guides how work is divided, and never affects the replicated state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Reach {
-    /// By shape and number of subscribers: how many filters have them.
+    /// The number of filters for each pair of shape (hash of the wildcard pattern) and subscriber count.
     filters: BTreeMap<(u64, usize), usize>,
     sum: usize,
     /// The number of readers of each stream.
@@ -31,7 +32,7 @@ impl Reach {
         self.readers.keys().take(MAXIMUM_COLLECTORS).map(|name| name.as_bytes())
     }
 
-    /// The number of a filter's subscribers has changed.
+    /// Updates the bound after the number of a filter's subscribers has changed from `before` to `now`.
     pub(super) fn changed(&mut self, filter: &TopicFilter, before: usize, now: usize) {
         if let Some(name) =
             filter.as_str().strip_prefix(STREAM_PREFIX).and_then(|rest| rest.split('/').next())
@@ -40,7 +41,7 @@ impl Reach {
             self.readers.extend((readers > 0).then(|| (name.into(), readers)));
         }
         let shape = shape(filter);
-        self.sum -= self.most(shape);
+        self.sum -= self.max_subscribers(shape);
         if let Some(count) = self.filters.get_mut(&(shape, before)) {
             *count -= 1;
             if *count == 0 {
@@ -50,11 +51,11 @@ impl Reach {
         if now > 0 {
             *self.filters.entry((shape, now)).or_default() += 1;
         }
-        self.sum += self.most(shape);
+        self.sum += self.max_subscribers(shape);
     }
 
-    fn most(&self, shape: u64) -> usize {
-        self.filters.range((shape, 0)..=(shape, usize::MAX)).next_back().map_or(0, |((_, most), _)| *most)
+    fn max_subscribers(&self, shape: u64) -> usize {
+        self.filters.range((shape, 0)..=(shape, usize::MAX)).next_back().map_or(0, |((_, max_subscribers), _)| *max_subscribers)
     }
 }
 

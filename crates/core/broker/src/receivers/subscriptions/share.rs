@@ -1,8 +1,8 @@
-//! The consumers of one shared subscription in the trie, and the turn for QoS 0 messages.
+//! The consumers of one shared subscription in the trie, and their round-robin order for QoS 0 messages.
 //!
-//! Two subscriptions share if both share name *and* pattern are equal (MQTT 5.0, 4.8.2), so a share is found by its whole filter. The turn
-//! is not part of the replicated state: QoS 0 messages bypass the log, and each publishing node chooses connected consumers in turn.
-//! `apply` never reads it.
+//! Two subscriptions belong to the same group if both share name *and* pattern are equal (MQTT 5.0, 4.8.2), so the whole filter is the key.
+//! The round-robin position is not replicated, and `apply` never reads it: QoS 0 messages bypass the log, and each publishing node rotates
+//! through the connected consumers by itself.
 
 use alloc::collections::BTreeMap;
 use core::ops::Bound::{Excluded, Unbounded};
@@ -11,7 +11,10 @@ use core::sync::atomic::{AtomicU32, Ordering};
 use crate::values::receiver::SessionSlot;
 use crate::values::subscription::Subscription;
 
-/// One share.
+/// The maximum bytes of a PUBLISH besides topic, properties and payload: header, lengths, identifiers, expiry and topic alias.
+const PACKET_OVERHEAD: u32 = 32;
+
+/// The consumers of one shared subscription.
 #[derive(Debug, Default)]
 pub(crate) struct Share {
     pub(crate) consumers: BTreeMap<SessionSlot, Subscription>,
@@ -20,7 +23,7 @@ pub(crate) struct Share {
 }
 
 impl Share {
-    /// The next consumer in turn for which `connected` returns something.
+    /// Chooses the next consumer, in round-robin order, for which `connected` returns `Some`.
     pub(crate) fn next<T>(
         &self,
         connected: impl Fn(SessionSlot) -> Option<T>,
@@ -42,11 +45,8 @@ impl Clone for Share {
     }
 }
 
-/// The most that a PUBLISH has beside topic, properties and payload: header, lengths, identifiers, expiry and topic alias.
-const PACKET_OVERHEAD: u32 = 32;
-
-/// Asks `above` for a consumer that takes packets above a size: first for one that surely takes a message of this size, then for one that
-/// may.
+/// Finds a consumer whose Maximum Packet Size allows a message of `size` bytes. `above(n)` returns a consumer whose limit exceeds `n`. The
+/// first try adds the worst-case packet overhead, so the message is sure to fit. The second try does not, so the message only may fit.
 pub(crate) fn large_enough<T>(size: u32, above: impl FnMut(u32) -> Option<T>) -> Option<T> {
     [size.saturating_add(PACKET_OVERHEAD), size].into_iter().find_map(above)
 }

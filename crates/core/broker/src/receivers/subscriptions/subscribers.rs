@@ -15,25 +15,25 @@ use crate::values::subscription::Subscription;
 /// The subscribers of one pattern.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Subscribers {
-    /// All of them, or the online ones of a crowd.
+    /// The subscribed sessions. If `crowd` is set, only the online sessions are here, and `Crowds` stores the offline sessions.
     pub(super) sessions: SmallMap<SessionSlot, Subscription>,
     pub(super) crowd: Option<CrowdId>,
     pub(super) shares: BTreeMap<TopicFilter, Share>,
 }
 
 impl Subscribers {
-    /// The number of sessions.
+    /// The number of subscribed sessions, online or offline. Consumers of shared subscriptions are not included.
     pub(super) fn len(&self, crowds: &Crowds) -> usize {
         self.sessions.len() + self.crowd.map_or(0, |id| count(crowds.offline(id)))
     }
 
-    /// Visits all sessions.
+    /// Visits each subscribed session, online or offline.
     pub(super) fn each(&self, crowds: &Crowds, mut visit: impl FnMut(SessionSlot, &Subscription)) {
         let offline = self.crowd.into_iter().flat_map(|id| crowds.offline(id)).flatten();
         self.sessions.iter().chain(offline).for_each(|(session, subscription)| visit(*session, subscription));
     }
 
-    /// Adds a session that is not among them.
+    /// Adds a session, which must not be subscribed yet.
     pub(super) fn add(&mut self, session: SessionSlot, subscription: Subscription, crowds: &mut Crowds) {
         if !self.crowd.is_some_and(|id| crowds.join(id, session, subscription)) {
             self.sessions.insert(session, subscription);
@@ -46,7 +46,7 @@ impl Subscribers {
             .or_else(|| Some(self.sessions.remove_entry(&session)?.1))
     }
 
-    /// `filter` is the hash of their filter.
+    /// Moves the offline sessions into `crowds`, so that QoS 0 messages can skip them. `filter` is the hash of the topic filter.
     pub(super) fn become_crowd(&mut self, id: CrowdId, filter: u64, crowds: &mut Crowds) {
         crowds.begin(id, filter);
         self.crowd = Some(id);
@@ -56,8 +56,8 @@ impl Subscribers {
     }
 }
 
-/// The subscribers of a node's two patterns: the one that ends there, and the one with a `#` after it (`multi`).
-/// In a fleet nearly every node has one subscriber or none.
+/// The subscribers of the two patterns of a trie node, such as `a/b` and `a/b/#`. `multi` selects the pattern with `#`. In a fleet of
+/// devices nearly every node has one subscriber or none, so these cases need no allocation.
 #[derive(Clone, Debug, Default)]
 pub(super) enum NodeSubscribers {
     #[default]
@@ -67,7 +67,7 @@ pub(super) enum NodeSubscribers {
         session: SessionSlot,
         subscription: Subscription,
     },
-    /// Indexed by `multi`.
+    /// Index 0 has the subscribers of the pattern without a final `#`, index 1 those of the pattern with it.
     Many(Box<[Subscribers; 2]>),
 }
 
@@ -76,17 +76,17 @@ impl NodeSubscribers {
         matches!(self, Self::None)
     }
 
-    /// Shows the subscribers of one pattern, if there may be any.
-    pub(super) fn show(&self, multi: bool, show: impl FnOnce(&Subscribers)) {
+    /// Calls `visit` with the subscribers of the pattern that `multi` selects. The call may be skipped if there are no subscribers.
+    pub(super) fn visit(&self, multi: bool, visit: impl FnOnce(&Subscribers)) {
         match *self {
-            Self::One { multi: own, session, subscription } if own == multi => {
-                show(&Subscribers {
+            Self::One { multi: stored, session, subscription } if stored == multi => {
+                visit(&Subscribers {
                     sessions: SmallMap::One(session, subscription),
                     crowd: None,
                     shares: BTreeMap::new(),
                 });
             }
-            Self::Many(ref both) => show(&both[usize::from(multi)]),
+            Self::Many(ref both) => visit(&both[usize::from(multi)]),
             Self::None | Self::One { .. } => {}
         }
     }

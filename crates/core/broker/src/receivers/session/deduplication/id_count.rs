@@ -1,111 +1,115 @@
-//! Whether a client counts its packet identifiers up, as far as its packets show.
+//! Detects from a client's packets whether it chooses ascending packet identifiers. A series of such identifiers is called a *count*.
 //!
 //! ```text
 //!   … 4 5 6   [ 7  8  9  10  11  _  13 ]   17  15  16 …
 //!                  └ `idle`          └ the top when this connection began
 //! ```
-//! Identifiers are kept as *places*, which go on rising where identifiers wrap from 65,535 to 1. A new packet continues the count if its
-//! place was not chosen yet and lies above the first one that the client knows to be free. Gaps and order do not matter: QoS 0 uses up
-//! identifiers in some libraries, and others send in any order. Every other packet shows that the count has begun again.
+//! Identifiers are stored as *positions*, which keep rising when the identifiers wrap from 65,535 to 1. A new packet continues the count if
+//! its position is unused, and is above the first position that the client knows to be free. Gaps and order do not matter: some libraries
+//! use up identifiers for QoS 0, and others send in any order. Any other packet shows that the count has restarted.
 //!
-//! A client that knew a lower identifier to be free when it chose this one counts. It uses the free one before it uses this one again.
+//! A client that chooses a higher identifier although it knows a lower one to be free is counting upwards. It will reuse the lower
+//! identifier before it reuses the higher one.
 
 use quartet_packet::PacketId;
 
 use crate::values::digest::DigestHasher;
 
-/// The number of identifiers.
+/// The number of valid packet identifiers, after which a client's counter wraps around.
 const LAP: u64 = 65_535;
 
-/// The largest step upwards. A library may have thousands of messages from an outage to send, in any order.
-const FAR: u64 = LAP / 4;
+/// The largest jump between packet identifiers that is still treated as ascending. After an outage, a library may send thousands of
+/// messages in any order.
+const MAX_JUMP: u64 = LAP / 4;
 
-/// This many rising identifiers are not chance, even with gaps: one series of eight in 40,320 rises.
-const MANY: u64 = 8;
+/// This many ascending identifiers are unlikely to be chance, even with gaps: only one in 40,320 random series of eight ascends.
+const MIN_LENGTH_WITH_GAPS: u64 = 8;
 
-/// A client that has used an identifier twice on one connection takes them from a few. It counts only after so many without that.
-const MANY_AFTER_REUSE: u64 = 1024;
+/// A client that reuses an identifier on one connection probably draws from a small pool. It is trusted to count upwards only after this
+/// many identifiers without a reuse.
+const MIN_LENGTH_AFTER_REUSE: u64 = 1024;
 
-/// The highest place, and which of the 64 up to it were chosen.
+/// A sliding window over the 64 packet identifiers up to the highest that the client has used.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RecentIds {
-    /// The highest place; 0 if there is none.
+    /// The highest identifier, as a position that keeps rising when identifiers wrap around. 0 if no identifier was used.
     pub top: u64,
-    /// The lowest bit stands for the highest place.
+    /// A bitmap of the used identifiers: bit `n` is set if the client has used position `top - n`.
     pub chosen: u64,
 }
 
 impl RecentIds {
-    /// `None` if the place is too far below to know.
-    fn has(self, place: u64) -> Option<bool> {
-        match self.top.checked_sub(place) {
+    /// Whether the client has used this position. `None` if the position is too far below `top` to be in the bitmap.
+    fn has(self, position: u64) -> Option<bool> {
+        match self.top.checked_sub(position) {
             None => Some(false),
             Some(below @ ..64) => Some(self.chosen >> below & 1 == 1),
             Some(_) => None,
         }
     }
 
-    fn add(&mut self, place: u64) {
+    fn add(&mut self, position: u64) {
         let shifted = |bits: u64, by: u64| if by < 64 { bits << by } else { 0 };
-        let top = self.top.max(place);
-        self.chosen = shifted(self.chosen, top - self.top) | shifted(1, top - place);
+        let top = self.top.max(position);
+        self.chosen = shifted(self.chosen, top - self.top) | shifted(1, top - position);
         self.top = top;
     }
 }
 
-/// The present count. Times are values of the clock of [`Deduplication`](crate::receivers::session::deduplication::Deduplication).
+/// The client's current series of ascending packet identifiers. All times are on the logical clock of
+/// [`Deduplication`](crate::receivers::session::deduplication::Deduplication).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct IdCount {
-    /// The most recent identifiers of the count.
+    /// The most recent packet identifiers of the series.
     pub now: RecentIds,
-    /// The value of `now` when this connection began; empty if the count began later.
+    /// The value of `now` when the current connection began. Empty if the series began later.
     pub before: RecentIds,
-    /// The number of the count's places.
+    /// The number of packet identifiers in the series.
     pub length: u64,
-    /// When the count began.
+    /// When the series began, on the session's logical clock.
     pub since: u64,
-    /// The first place that the client knows to be free.
+    /// The position of the first identifier of the series whose PUBCOMP the client is known to have read.
     pub idle: Option<u64>,
-    /// Since when the client is known to count.
+    /// Since when the client is known to choose ascending identifiers. `None` while there is too little evidence.
     pub known_since: Option<u64>,
-    /// Whether the client has used an identifier twice on one connection, and has not counted for long since.
+    /// Whether the client has reused an identifier within one connection. A long series without a reuse clears the flag.
     pub has_reused: bool,
 }
 
 impl IdCount {
-    fn place(&self, packet_id: PacketId) -> u64 {
+    fn position(&self, packet_id: PacketId) -> u64 {
         let up = (u64::from(packet_id.get()) + LAP - self.now.top % LAP) % LAP;
-        (self.now.top + up).saturating_sub(if up <= FAR { 0 } else { LAP })
+        (self.now.top + up).saturating_sub(if up <= MAX_JUMP { 0 } else { LAP })
     }
 
-    fn is_above_idle(&self, place: u64) -> bool {
-        self.idle.is_none_or(|idle| place > idle)
+    fn is_above_idle(&self, position: u64) -> bool {
+        self.idle.is_none_or(|idle| position > idle)
     }
 
-    fn continues_with(&self, place: u64) -> bool {
-        let is_unused = self.before.has(place) == Some(false) && self.now.has(place) != Some(true);
-        self.length > 0 && is_unused && self.is_above_idle(place)
+    fn continues_with(&self, position: u64) -> bool {
+        let is_unused = self.before.has(position) == Some(false) && self.now.has(position) != Some(true);
+        self.length > 0 && is_unused && self.is_above_idle(position)
     }
 
-    /// A connection begins.
+    /// Records which identifiers were used before the connection that begins now.
     pub(super) fn connect(&mut self) {
         self.before = self.now;
     }
 
-    /// The client chooses an identifier for a new packet. Returns false if the count begins again with it.
+    /// Records the identifier of a new packet. Returns false if it does not continue the ascending series, and so starts a new series.
     pub(super) fn choose(&mut self, packet_id: PacketId, now: u64) -> bool {
-        let place = self.place(packet_id);
-        if !self.continues_with(place) {
-            let reuses = self.now != self.before && self.now.has(place) != Some(false);
+        let position = self.position(packet_id);
+        if !self.continues_with(position) {
+            let reuses = self.now != self.before && self.now.has(position) != Some(false);
             *self = Self { length: 1, since: now, has_reused: self.has_reused || reuses, ..Self::default() };
             self.now.add(LAP + u64::from(packet_id.get()));
             return false;
         }
-        self.now.add(place);
+        self.now.add(position);
         self.length += 1;
-        self.has_reused &= self.length < MANY_AFTER_REUSE;
-        let is_no_chance = self.length >= MANY || self.now.chosen == (1 << self.length) - 1;
-        if self.idle.is_some() && is_no_chance && !self.has_reused {
+        self.has_reused &= self.length < MIN_LENGTH_AFTER_REUSE;
+        let is_significant = self.length >= MIN_LENGTH_WITH_GAPS || self.now.chosen == (1 << self.length) - 1;
+        if self.idle.is_some() && is_significant && !self.has_reused {
             self.known_since.get_or_insert(now);
         }
         true
@@ -113,25 +117,25 @@ impl IdCount {
 
     /// Whether a packet of an earlier connection may have had this identifier and may still be unanswered.
     pub(super) fn may_be_open(&self, packet_id: PacketId) -> bool {
-        let place = self.place(packet_id);
-        self.before.has(place) != Some(false) && self.is_above_idle(place)
+        let position = self.position(packet_id);
+        self.before.has(position) != Some(false) && self.is_above_idle(position)
     }
 
-    /// The client knows that this identifier, which it chose at `begun`, is free.
+    /// Records that the client has read the PUBCOMP for this identifier, which it chose at time `begun`.
     pub(super) fn know_free(&mut self, packet_id: PacketId, begun: u64) {
         if begun >= self.since && self.idle.is_none() {
-            self.idle = Some(self.place(packet_id));
+            self.idle = Some(self.position(packet_id));
         }
     }
 
-    /// Whether the client was known to count at `begun`, and has not begun again since.
+    /// Whether the client was known to choose ascending identifiers at time `begun`, and has not restarted its series since.
     pub(super) fn was_known_at(&self, begun: u64) -> bool {
         self.known_since.is_some_and(|since| since <= begun)
     }
 
-    /// Whether the count has gone round to an identifier that it chose at `begun`, on an earlier connection.
+    /// Whether the client's counter has wrapped around to an identifier that it chose at time `begun`, on an earlier connection.
     pub(super) fn has_come_round(&self, packet_id: PacketId, begun: u64) -> bool {
-        self.known_since.is_some() && begun >= self.since && self.place(packet_id) > self.before.top
+        self.known_since.is_some() && begun >= self.since && self.position(packet_id) > self.before.top
     }
 
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
@@ -154,7 +158,7 @@ mod tests {
         PacketId::new(packet_id).expect("not 0")
     }
 
-    /// The count after these identifiers, whose first is known to be free before the third. 0 begins a connection.
+    /// The state after a client has used these identifiers. The first is known to be free before the third is used. A 0 means a reconnect.
     fn after(ids: impl IntoIterator<Item = u16>) -> IdCount {
         let (mut count, mut first) = (IdCount::default(), None);
         for (packet_id, now) in ids.into_iter().zip(1..) {
@@ -168,22 +172,22 @@ mod tests {
     }
 
     #[test]
-    fn gaps_order_and_the_wrap_continue_a_count() {
-        let goes_on: [&[u16]; 5] = [
+    fn id_series_continues_across_gaps_reordering_and_wraparound() {
+        let continuing: [&[u16]; 5] = [
             &[7, 8, 9],
             &[7, 8, 9, 12, 10, 11],
             &[7, 8, 9, 11, 0, 5000, 12, 10, 3000],
             &[65_533, 65_534, 65_535, 1, 2],
             &[65_532, 65_533, 65_534, 0, 900, 65_535, 1],
         ];
-        for ids in goes_on {
+        for ids in continuing {
             assert_eq!(after(ids.iter().copied()).known_since, Some(3), "{ids:?}");
         }
         assert_eq!(after((1..=u16::MAX).chain(1..=u16::MAX)).known_since, Some(3));
     }
 
     #[test]
-    fn a_used_or_a_lower_identifier_begins_it_again() {
+    fn reused_or_lower_packet_id_restarts_the_series() {
         let ends: [&[u16]; 5] =
             [&[7, 8, 9, 8], &[7, 8, 9, 6], &[7, 8, 9, 0, 9], &[7, 8, 9, 500, 0, 100], &[7, 8, 9, 0, 30_000]];
         for ids in ends {
@@ -192,20 +196,20 @@ mod tests {
     }
 
     #[test]
-    fn a_few_with_gaps_may_be_chance() {
+    fn id_series_with_gaps_is_trusted_only_after_eight_ids() {
         assert_eq!(after([5, 9, 17, 20, 21, 22, 23]).known_since, None);
         assert_eq!(after([5, 9, 17, 20, 21, 22, 23, 30]).known_since, Some(8));
     }
 
     #[test]
-    fn a_client_that_goes_round_a_few_does_not_count() {
+    fn client_cycling_through_a_small_id_pool_is_not_treated_as_ascending() {
         assert_eq!(after((1..=100).chain(1..=100)).known_since, None);
         assert!(after((1..=100).chain(1..=1024)).known_since.is_some());
         assert!(after((1..=100).chain(0..=3)).known_since.is_some(), "a program that starts again does");
     }
 
     #[test]
-    fn it_comes_round_to_an_identifier_after_a_lap() {
+    fn wraparound_is_detected_after_a_full_cycle_of_packet_ids() {
         assert!(!after((1..=9).chain([0]).chain(10..=40_000)).has_come_round(id(9), 9));
         assert!(after((1..=9).chain([0]).chain(10..=u16::MAX).chain(1..=8)).has_come_round(id(9), 9));
     }

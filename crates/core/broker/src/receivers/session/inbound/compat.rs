@@ -1,5 +1,5 @@
-//! How cluster versions 1 to 3 tell a new QoS 2 message from a known one: by the held identifier alone, and then by `repetitions.rs`. Old
-//! logs and clusters with nodes of 0.3.0 need it as it is.
+//! How cluster versions 1 to 3 detect a duplicate QoS 2 message: by the held identifier alone, and in version 3 also by `repetitions.rs`.
+//! This behaviour must not change, because old logs and clusters with 0.3.0 nodes depend on it.
 
 pub(crate) mod repetitions;
 
@@ -13,8 +13,8 @@ use crate::receivers::session::inbound::compat::repetitions::{ContentHash, Repet
 use crate::values::timestamp::LogIndex;
 
 impl Inbound {
-    /// Checks a PUBLISH whose identifier is free. Returns true if it repeats a released message; its identifier is held again then.
-    /// `content` is the message's hash. Without it repetitions are not recognised, and the memory for them is cleared.
+    /// Checks a PUBLISH whose identifier is free. If it repeats a released message, holds the identifier again and returns true. `content`
+    /// is the message's hash. `None` turns the check off, and clears the remembered messages.
     pub(crate) fn take_back(
         &mut self,
         packet_id: PacketId,
@@ -36,7 +36,7 @@ impl Inbound {
         repeated
     }
 
-    /// Holds the identifier of a new message.
+    /// Reserves the identifier of a new QoS 2 message until PUBREL, and remembers the message's hash if there is one.
     pub(crate) fn take(&mut self, packet_id: PacketId, content: Option<ContentHash>) {
         if let (Some(repetitions), Some(content)) = (&mut self.repetitions, content) {
             repetitions.hold(packet_id, content);
@@ -44,7 +44,7 @@ impl Inbound {
         self.hold(packet_id, KnownMessage::default());
     }
 
-    /// A PUBLISH with a held identifier gets the same answer again.
+    /// Records that PUBREC is sent again for a message that still waits for its PUBREL.
     pub(crate) fn answer_again(&mut self, packet_id: PacketId, connected: LogIndex) {
         if let Some(repetitions) = &mut self.repetitions {
             repetitions.answer_again(packet_id, connected);

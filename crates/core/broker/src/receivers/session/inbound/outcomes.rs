@@ -1,7 +1,7 @@
 //! [`Outcomes`]: whether the last QoS 2 message under an identifier was accepted, after its handshake has ended.
 //!
-//! paho sends PUBREL also after a PUBREC that refuses, and tells its program only the code of PUBCOMP. So that code has to differ for an
-//! accepted message whose first PUBCOMP was lost.
+//! paho sends PUBREL even after a PUBREC with an error code, and reports only the code of PUBCOMP to the application. So that code must
+//! distinguish a rejected message from an accepted message whose first PUBCOMP was lost.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -10,14 +10,16 @@ use quartet_packet::PacketId;
 
 use crate::values::digest::{DigestHasher, DigestKind};
 
-/// A bit for each identifier would cost every publisher 8 KiB. Refusals are rare, so only they are exact. An identifier that lies between
-/// accepted ones and was never used counts as accepted; no client sends a PUBREL for it.
+/// Whether the last QoS 2 message of each packet identifier was accepted or rejected.
+///
+/// A bit per identifier would cost 8 KiB per publisher. So accepted identifiers are stored as one range, and only the rare rejections are
+/// exact. An unused identifier within the range appears accepted, which is harmless because no client sends a PUBREL for it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outcomes {
     /// The lowest and the highest identifier of an accepted message.
     pub accepted: Option<(PacketId, PacketId)>,
-    /// The identifiers whose last message was refused: a word of bits for each 64 of them, unless it is 0.
-    /// Boxed, since few sessions have any.
+    /// A sparse bitmap of the identifiers whose last message was rejected. The key is the identifier divided by 64, and words that are 0
+    /// are omitted. Boxed, because few sessions have rejections.
     pub refused: Option<Box<BTreeMap<u16, u64>>>,
 }
 
@@ -27,7 +29,7 @@ impl Outcomes {
     pub(crate) fn accept(&mut self, packet_id: PacketId) {
         let (lowest, highest) = self.accepted.unwrap_or((packet_id, packet_id));
         self.accepted = Some((lowest.min(packet_id), highest.max(packet_id)));
-        let (word, bit) = place(packet_id);
+        let (word, bit) = word_and_bit(packet_id);
         let Some(refused) = &mut self.refused else { return };
         if let Some(bits) = refused.remove(&word).map(|bits| bits & !bit).filter(|bits| *bits != 0) {
             refused.insert(word, bits);
@@ -35,23 +37,23 @@ impl Outcomes {
         self.refused.take_if(|refused| refused.is_empty());
     }
 
-    /// The words of `refused`, each with its number.
+    /// The 64-bit words of the bitmap `refused`, each with its index.
     pub fn refused_words(&self) -> impl Iterator<Item = (&u16, &u64)> {
         self.refused.iter().flat_map(|refused| refused.iter())
     }
 
     pub(crate) fn refuse(&mut self, packet_id: PacketId) {
-        let (word, bit) = place(packet_id);
+        let (word, bit) = word_and_bit(packet_id);
         *self.refused.get_or_insert_default().entry(word).or_default() |= bit;
     }
 
     pub(crate) fn is_accepted(&self, packet_id: PacketId) -> bool {
-        let (word, bit) = place(packet_id);
+        let (word, bit) = word_and_bit(packet_id);
         self.accepted.is_some_and(|(lowest, highest)| (lowest..=highest).contains(&packet_id))
             && self.refused.as_ref().and_then(|refused| refused.get(&word)).is_none_or(|bits| bits & bit == 0)
     }
 
-    /// 0 while it is empty, so that older releases get the same digest.
+    /// The hash of the outcomes. It is 0 if none are recorded, so that older releases get the same digest.
     pub(super) fn element(&self) -> u64 {
         if *self == Self::NONE {
             return 0;
@@ -63,6 +65,6 @@ impl Outcomes {
     }
 }
 
-fn place(packet_id: PacketId) -> (u16, u64) {
+fn word_and_bit(packet_id: PacketId) -> (u16, u64) {
     (packet_id.get() / 64, 1 << (packet_id.get() % 64))
 }

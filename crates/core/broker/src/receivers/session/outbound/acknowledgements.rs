@@ -1,4 +1,4 @@
-//! Acknowledgements: how the client's answers, and the front end's, change the window.
+//! Removes messages from the send window: when the client acknowledges them, when they cannot be delivered, or when the session ends.
 
 use alloc::vec::Vec;
 
@@ -24,18 +24,18 @@ pub(crate) enum AckOutcome {
     ReceivedBefore,
     /// The identifier is not in flight.
     Unknown,
-    /// The message in flight waits for another answer.
+    /// The message in flight waits for a different type of acknowledgement.
     WrongType,
 }
 
-/// Something that a session has released.
+/// What the caller has to clean up after an item was removed from a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Released {
-    /// One reference to this message.
+    /// Release one reference to this message.
     Message(MessageHandle),
-    /// A message that goes back to its group, with its reference.
+    /// Return this message to its shared group, which takes over the reference.
     Back(GroupId, Delivery),
-    /// Something without a message.
+    /// The removed item did not refer to a message.
     Nothing,
 }
 
@@ -81,13 +81,13 @@ impl Outbound {
         }
     }
 
-    /// Whether the handshake with this identifier [is resumed](InflightMessage::is_resumed).
+    /// Whether this handshake [is resumed](InflightMessage::is_resumed): its PUBREC arrived on an earlier connection.
     pub(crate) fn is_resumed(&self, packet_id: PacketId) -> bool {
         self.sent.held.resumed > 0
             && self.sent.inflight.get(&packet_id).is_some_and(|message| message.is_resumed)
     }
 
-    /// Frees the identifier, whatever answer its message waits for.
+    /// Removes a message from the window and frees its identifier, whichever acknowledgement it waits for.
     pub(crate) fn discard(&mut self, packet_id: PacketId) -> AckOutcome {
         match self.take(packet_id) {
             Some(message) => AckOutcome::Done(message.step.handle()),
@@ -95,7 +95,7 @@ impl Outbound {
         }
     }
 
-    /// Frees the identifier of a message that was not sent in the end. One from a group goes back there.
+    /// Removes a message that was withheld from the client from the window. A message from a shared group has to return to that group.
     pub(crate) fn withheld(&mut self, packet_id: PacketId) -> Option<Released> {
         let InflightMessage { from, step, .. } = self.take(packet_id)?;
         Some(match (step, from) {
@@ -109,17 +109,18 @@ impl Outbound {
         })
     }
 
-    /// The group that a message in flight came from, and the message as it would wait there again.
+    /// The shared group of a message in flight, and the message with its published QoS and RETAIN. `None` if it is not from a group.
     pub(crate) fn for_its_group(&self, packet_id: PacketId) -> Option<(GroupId, Delivery)> {
         let InflightMessage { from, step, .. } = self.sent.inflight.get(&packet_id)?;
         let from = (*from)?;
         Some((from.group, step.delivery()?.clone().for_group(from)))
     }
 
-    /// Gives up to `most` QoS 1 messages back to their groups, and returns their number. Those whose group has ended stay here for good.
-    pub(crate) fn return_to_groups(&mut self, most: u32, groups: &mut Groups) -> u32 {
+    /// Returns up to `max` QoS 1 messages to their shared groups. A message whose group has ended stays in this session instead. The result
+    /// is the number of messages handled.
+    pub(crate) fn return_to_groups(&mut self, max: u32, groups: &mut Groups) -> u32 {
         let returnable = self.sent.inflight.iter().filter(|(_, message)| message.is_returnable());
-        let due: Vec<_> = (1..=most).zip(returnable.map(|(packet_id, _)| *packet_id)).collect();
+        let due: Vec<_> = (1..=max).zip(returnable.map(|(packet_id, _)| *packet_id)).collect();
         for (_, packet_id) in &due {
             match self.take(*packet_id) {
                 Some(InflightMessage {
@@ -134,8 +135,9 @@ impl Outbound {
         due.last().map_or(0, |(count, _)| *count)
     }
 
-    /// Marks the messages in flight from a group as first attempts. Returns each with its identifier and its QoS here.
-    /// One at QoS 1 that this connection has not got yet leaves the window instead, with its reference.
+    /// Turns the messages in flight from a shared group into first attempts of jobs. Returns the packet identifier, delivery QoS and
+    /// message of each job. A QoS 1 message that still waits to be resent is removed from the window instead: its identifier is `None`, and
+    /// the caller takes over its reference.
     pub(crate) fn make_jobs_of(&mut self, group: GroupId) -> Vec<(Option<PacketId>, QoS, Delivery)> {
         let of_group = self
             .sent
@@ -159,14 +161,14 @@ impl Outbound {
         jobs
     }
 
-    /// Takes the QoS 1 jobs out of the window, since they go to other workers. Returns their references.
+    /// Removes the QoS 1 jobs from the window, because they go to other workers. The caller takes over the returned message references.
     pub(crate) fn drop_jobs_at_qos1(&mut self) -> Vec<MessageHandle> {
         let jobs = self.sent.inflight.iter().filter(|(_, message)| message.is_job_at_qos1());
         let jobs = Vec::from_iter(jobs.map(|(packet_id, _)| *packet_id));
         jobs.into_iter().filter_map(|packet_id| self.take(packet_id)?.step.handle()).collect()
     }
 
-    /// Whether the message with this identifier is a job.
+    /// Whether the message with this identifier is a job from a work queue.
     pub(crate) fn has_job(&self, packet_id: PacketId) -> bool {
         self.sent.held.jobs > 0 && self.sent.inflight.get(&packet_id).is_some_and(InflightMessage::is_job)
     }

@@ -1,12 +1,14 @@
-//! After a fork, a subscriber may hold any packet identifier: the lost cluster has sent it messages that this state does not know.
-//! It would drop a new message under such an identifier as a repetition (invariant 35). So each identifier is freed before its next use.
+//! Frees a subscriber's packet identifiers after a *fork*: the cluster continues from an older state, such as a backup.
+//!
+//! The lost cluster may have sent QoS 2 messages that this state does not know, so the subscriber may hold any identifier. It would drop a
+//! new message with such an identifier as a duplicate (invariant 35). So a PUBREL frees each identifier before its next use.
 //!
 //! ```text
 //!   PUBREL ─► PUBCOMP ─► PUBLISH ─► …        from the first QoS 2 message on, until all identifiers have had their turn
 //! ```
-//! Some libraries ignore a PUBREL that they do not expect, and some close at it. After a long silence one PUBLISH follows its PUBREL as a
-//! *probe*. That is safe for a slow client, which reads both in order. A client that answers only the probe, or that closes again and again,
-//! is served without PUBRELs. Its identifiers then come from the far side of their circle, which is a guess.
+//! Some libraries ignore an unexpected PUBREL, and some disconnect. After a long silence, one PUBLISH is sent without waiting for the
+//! PUBCOMP, as a *probe*. That is safe for a slow client, which reads both packets in order. A client that answers only the probe, or that
+//! keeps disconnecting, gets no more such PUBRELs. The broker then jumps far ahead in the identifiers, and *guesses* that those are free.
 
 use alloc::vec::Vec;
 
@@ -21,25 +23,28 @@ use crate::values::effect::{ServerPacket, send};
 use crate::values::message::id::Era;
 use crate::values::timestamp::Timestamp;
 
-/// The stored form: how many identifiers are left, and those whose PUBCOMP is awaited.
+/// The stored progress of freeing a client's packet identifiers after a fork (such as a restore): the number of identifiers still to free,
+/// and the identifiers whose PUBREL is unanswered.
 pub type UnfreedIds = (u16, Vec<PacketId>);
 
-/// So many connections in a row may end without an answer. A few are usual on a bad network.
-const CLOSES: u8 = 5;
+/// After this many consecutive connections end with an unanswered PUBREL, the broker stops freeing the client's identifiers. A few such
+/// disconnects are normal on a bad network.
+const MAX_CLOSES: u8 = 5;
 
-/// The same for a client that has answered before. It may have answered only for the identifiers that it held, but a bad network is likelier.
-const CLOSES_AFTER_ANSWER: u8 = 20;
+/// Replaces `MAX_CLOSES` for a client that has answered such a PUBREL before. The client may answer only for identifiers that it holds, but
+/// a bad network is the likelier cause.
+const MAX_CLOSES_AFTER_ANSWER: u8 = 20;
 
-/// How a client has met the PUBRELs after a fork.
+/// How a client has responded to the PUBRELs that free its packet identifiers after a fork, such as a restore from a backup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FreeingAnswers {
-    /// The connections that have ended with an open PUBREL since it last answered one.
+    /// The number of connections that have ended with an unanswered PUBREL since the client last answered a PUBREL.
     pub closes: u8,
-    /// Whether it has freed any identifier.
+    /// Whether the client has answered any PUBREL that frees an identifier.
     pub has_answered: bool,
-    /// The message that this connection has got as a probe.
+    /// The identifier of the PUBLISH that was sent on this connection despite its unanswered PUBREL, to probe whether the client responds.
     pub probe: Option<PacketId>,
-    /// Whether the client is served without these PUBRELs.
+    /// Whether the broker has stopped freeing identifiers with PUBREL, and uses identifiers that are probably free instead.
     pub is_guessed: bool,
 }
 
@@ -53,12 +58,12 @@ impl Outbound {
         awaited.into_iter().for_each(|packet_id| _ = self.sent.freeing.insert(packet_id));
     }
 
-    /// Decides whether a new message has to wait until its identifier is free.
+    /// Decides whether a PUBREL must free the identifier before a new message is sent. If so, adds the identifier to `freeing`.
     pub(super) fn free_first(&mut self, packet_id: PacketId, qos: QoS) {
         let waits = match self.unfreed {
-            // It must not overtake the last ones that wait.
+            // All identifiers have had their PUBREL, but this message must not overtake messages that still wait for a PUBCOMP.
             0 => self.sent.freeing.iter().any(|other| self.sent.inflight.contains_key(other)),
-            // A client that never gets QoS 2 may not know PUBREL.
+            // Start only at the first QoS 2 message, because a client that never gets QoS 2 may not understand PUBREL.
             u16::MAX => qos == QoS::ExactlyOnce,
             _ => true,
         };
@@ -66,7 +71,7 @@ impl Outbound {
             self.unfreed = self.unfreed.saturating_sub(1);
             self.sent.freeing.insert(packet_id);
         } else {
-            // A message may have left the window before its PUBCOMP came.
+            // Clear stale entries: a message may have left the window before its PUBCOMP arrived.
             self.sent.freeing = Default::default();
         }
     }
@@ -75,7 +80,7 @@ impl Outbound {
         self.sent.freeing.contains(&packet_id)
     }
 
-    /// The client has freed the identifier. Returns the PUBLISH, if that is to be sent now.
+    /// Handles the PUBCOMP that frees an identifier. Returns the PUBLISH that waited for it, or `None` if nothing is to be sent now.
     pub(crate) fn freed(&mut self, packet_id: PacketId, now: Timestamp) -> Option<ServerPacket> {
         self.sent.freeing.remove(&packet_id);
         self.sent.freeing.shrink();
@@ -85,7 +90,8 @@ impl Outbound {
         self.first_publish(packet_id, now)
     }
 
-    /// The PUBLISH of the first message that waits for its identifier, unless a probe is under way.
+    /// Returns the first held-back PUBLISH, to probe a client that does not answer its PUBREL. `None` if no message is held back, or the
+    /// probe was already sent.
     pub(crate) fn probe(&mut self, now: Timestamp) -> Option<ServerPacket> {
         let first =
             *self.waiting_for_ids().first().filter(|first| self.freeing_answers.probe != Some(**first))?;
@@ -93,19 +99,21 @@ impl Outbound {
         self.first_publish(first, now)
     }
 
-    /// Whether a PUBREL is open that the client may not expect. It may have finished a resumed handshake with the lost cluster.
+    /// Whether the client may be surprised by a PUBREL that it has not answered yet. This includes a PUBREL that is resent after a restore,
+    /// because the client may have completed that handshake with the lost cluster.
     pub(crate) fn has_unexpected_pubrel(&self) -> bool {
         (self.unfreed > 0 && self.sent.held.resumed > 0) || !self.waiting_for_ids().is_empty()
     }
 
-    /// Counts a connection that has ended at such a PUBREL. Returns whether it is time to guess.
+    /// Counts a connection that ended with an unexpected PUBREL unanswered. Returns true if the caller should give up and call `guess_ids`.
     pub(crate) fn count_close(&mut self) -> bool {
         self.freeing_answers.closes = self.freeing_answers.closes.saturating_add(1);
         self.freeing_answers.closes
-            >= if self.freeing_answers.has_answered { CLOSES_AFTER_ANSWER } else { CLOSES }
+            >= if self.freeing_answers.has_answered { MAX_CLOSES_AFTER_ANSWER } else { MAX_CLOSES }
     }
 
-    /// Ends the freeing, and sends what has waited for it. Returns the old and the new identifier of each QoS 2 message.
+    /// Stops freeing identifiers with PUBREL, jumps to identifiers that are probably free, and sends the held-back messages. Returns the
+    /// old and the new identifier of each QoS 2 message.
     pub(crate) fn guess_ids(
         &mut self,
         era: Option<Era>,
@@ -116,7 +124,8 @@ impl Outbound {
         let (waiting, probe) = (self.waiting_for_ids(), self.freeing_answers.probe.filter(|_| to.is_some()));
         (self.unfreed, self.sent.freeing) = Default::default();
         self.freeing_answers = FreeingAnswers { is_guessed: true, ..FreeingAnswers::default() };
-        // The distance differs with the era. Otherwise a second fork would lead to the identifiers of the first guess, or to those before it.
+        // The jump depends on the era, which changes at each fork. With a fixed jump, a second fork could land on the identifiers that were
+        // used just before or after the first jump.
         let [low, high, ..] = era.map_or(0, |era| era.0.get()).to_le_bytes();
         let distance = (1 << 14) + u16::from_le_bytes([low, high]) / 2;
         self.next_packet_id =
@@ -125,7 +134,7 @@ impl Outbound {
         for old in waiting.into_iter().filter(|old| Some(*old) != probe) {
             let Some(message) = self.take(old) else { continue };
             let mut new = old;
-            // No client takes a message at QoS 1 for a repetition.
+            // Only QoS 2 messages need a new identifier, because clients never drop a QoS 1 message as a duplicate.
             if matches!(message.step, Inflight::AwaitingPubRec(_)) {
                 new = self.free_packet_id();
                 self.next_packet_id = following(new);
@@ -139,7 +148,7 @@ impl Outbound {
         moved
     }
 
-    /// The identifiers of the messages that wait for a PUBCOMP before they are sent, in their order.
+    /// The identifiers of the messages that are held back until a PUBCOMP frees their identifier, in sending order.
     fn waiting_for_ids(&self) -> Vec<PacketId> {
         let waits = |id: &PacketId| {
             self.sent.inflight.get(id).is_some_and(|message| message.step.delivery().is_some())
@@ -154,7 +163,8 @@ impl Outbound {
         Some(self.publish(packet_id, message.sequence, message.step.delivery()?, false, now))
     }
 
-    /// Adds nothing without a fork, so that older releases get the same digest.
+    /// Adds the progress of freeing identifiers to a hash. Adds nothing if freeing never started, so that older
+    /// releases get the same digest.
     pub(super) fn mix_unfreed(&self, mixer: DigestHasher) -> DigestHasher {
         let FreeingAnswers { closes, has_answered, probe, is_guessed } = self.freeing_answers;
         let mixer = match self.freeing_answers == FreeingAnswers::default() {

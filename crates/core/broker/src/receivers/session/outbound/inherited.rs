@@ -1,4 +1,4 @@
-//! Handshakes that another broker has begun, in an imported session.
+//! Takes over the open handshakes of a session that was imported from another broker.
 
 use quartet_packet::PacketId;
 
@@ -6,12 +6,12 @@ use crate::receivers::session::inflight::{Inflight, InflightMessage};
 use crate::receivers::session::outbound::Outbound;
 
 impl Outbound {
-    /// Whether this identifier is free, and another one stays free.
+    /// Whether an imported handshake can use this identifier. It must be free, and at least one other identifier must stay free.
     pub(crate) fn can_inherit(&self, packet_id: PacketId) -> bool {
         !self.sent.inflight.contains_key(&packet_id) && self.sent.inflight.len() + 1 < usize::from(u16::MAX)
     }
 
-    /// Continues a handshake, after those that it has.
+    /// Adds an imported handshake to the window, after the messages that are already in flight.
     pub(crate) fn inherit(&mut self, packet_id: PacketId, step: Inflight) {
         self.put(
             packet_id,

@@ -1,4 +1,4 @@
-//! Sends what a reading has found in the past of its stream.
+//! Sends the stored messages of a stream to a subscriber that is catching up. A `Reading` holds the subscriber's progress.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -13,32 +13,43 @@ use crate::receivers::session::pump_context::PumpContext;
 use crate::receivers::session::replays::Replay;
 use crate::values::connection_id::ConnectionId;
 use crate::values::delivery::Delivery;
+use crate::values::digest::length;
 use crate::values::effect::Effect;
 use crate::values::subscription::Subscription;
 use crate::values::tenant::namespace::Namespace;
 
+/// The subscription that gets the stored messages of a stream.
+#[derive(Clone, Copy)]
+pub(super) struct StreamReader<'a> {
+    pub(super) filter: &'a TopicFilter,
+    pub(super) subscription: &'a Subscription,
+    /// The namespace of the client's tenant. Notices show names as that tenant sees them.
+    pub(super) namespace: Option<Namespace<'a>>,
+}
+
 impl Outbound {
-    /// Adds a reading for a filter after the queued items.
+    /// Schedules the stored messages of a stream for a subscription. They are sent after the items that are queued now.
     pub(crate) fn read(&mut self, filter: TopicFilter, reading: Box<Reading>) {
         let replay = Replay { place: self.next_place(), below: 0, from: Vec::new(), reading: Some(reading) };
         self.replays.put(filter, replay, &mut self.faults);
     }
 
-    /// The reading whose turn it is, with its filter.
+    /// The stream subscription whose stored messages are next to be sent, as its filter and its progress. `None` if
+    /// anything else comes first.
     pub(crate) fn due_reading(&self) -> Option<(&TopicFilter, &Reading)> {
         let (filter, replay) = self.replays.iter().next()?;
         Some((filter, replay.reading.as_deref().filter(|_| self.replay_is_due())?))
     }
 
-    /// The number of a stream's messages that wait in memory for the window. Only the first reading has any.
+    /// The number of stream messages that have been read from disk and wait for the send window. Only the first reading buffers messages.
     pub(crate) fn found(&self) -> u64 {
         if self.replays.is_empty() {
             return 0;
         }
-        self.due_reading().map_or(0, |(_, reading)| crate::values::digest::length(reading.ahead.len()))
+        self.due_reading().map_or(0, |(_, reading)| length(reading.ahead.len()))
     }
 
-    /// Changes that reading.
+    /// Changes the reading that `due_reading` returns. `None` if no reading is due.
     pub(crate) fn change_reading<R>(&mut self, change: impl FnOnce(&mut Reading) -> R) -> Option<R> {
         let reached = self.reached();
         let (filter, mut replay) = self.replays.take_due(reached, &mut self.faults)?;
@@ -47,18 +58,20 @@ impl Outbound {
         result
     }
 
-    pub(super) fn walk_past(
+    /// Sends a reading's buffered messages and notices, until the send window or the QoS 0 batch is full.
+    pub(super) fn send_history(
         &mut self,
         to: ConnectionId,
-        (filter, subscription): (&TopicFilter, &Subscription),
-        (reading, reader): (&mut Reading, Option<Namespace<'_>>),
+        reader: StreamReader<'_>,
+        reading: &mut Reading,
         context: &mut PumpContext<'_>,
-        step: &mut Qos0Batch,
+        batch: &mut Qos0Batch,
     ) -> ReplayPause {
+        let StreamReader { filter, subscription, namespace } = reader;
         let qos = self.qos(QoS::ExactlyOnce, subscription.options.qos);
         while let Some(next) = reading.ahead.front() {
             let size = if let Past::Message(delivery) = next { delivery.size } else { 0 };
-            if !(if qos == QoS::AtMostOnce { step.takes(size) } else { self.has_place() }) {
+            if !(if qos == QoS::AtMostOnce { batch.fits(size) } else { self.has_place() }) {
                 return ReplayPause::Waits;
             }
             let is_end = matches!(next, Past::CaughtUp(_));
@@ -66,8 +79,9 @@ impl Outbound {
                 Some(Past::Message(delivery)) => {
                     Some(delivery).filter(|delivery| !delivery.expired(context.now))
                 }
-                // The target of a link would take a notice for a message. The accounts and the log tell its operator.
-                other => other.filter(|_| !self.is_link).and_then(|past| past.notice(filter, reader)).map(
+                // A link gets no notices, because its target would mistake them for data. The operator sees a gap in
+                // the counters and the log.
+                other => other.filter(|_| !self.is_link).and_then(|past| past.notice(filter, namespace)).map(
                     |message| {
                         let (handle, size) = (context.messages.name(), message.size());
                         context.effects.push(Effect::Store { handle, message });
@@ -83,7 +97,7 @@ impl Outbound {
             context.work.replayed += 1;
             context.messages.refer(handle, delivery.size, 1);
             if qos == QoS::AtMostOnce {
-                step.send(to, delivery, context);
+                batch.send(to, delivery, context);
                 context.messages.release(handle, context.effects);
             } else {
                 self.begin(delivery, None, to, context.now, context.effects);

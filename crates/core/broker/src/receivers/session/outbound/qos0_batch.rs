@@ -9,13 +9,14 @@ use crate::values::connection_id::ConnectionId;
 use crate::values::delivery::Delivery;
 use crate::values::effect::{ServerPacket, send};
 
-/// Most messages of one batch: well below the size of a mailbox, and enough that the confirmation through the log costs little.
-const STEP_MESSAGES: u32 = 256;
+/// The maximum number of messages in a batch. It is well below the capacity of a connection's mailbox, yet large enough that confirming
+/// each batch through the log costs little.
+const MAX_BATCH_MESSAGES: u32 = 256;
 
-/// Most bytes of one batch, for the same reason; one message always fits.
-const STEP_BYTES: u64 = 1 << 20;
+/// The maximum bytes of a batch, so that it fits into a connection's mailbox. The first message of a batch may be larger.
+const MAX_BATCH_BYTES: u64 = 1 << 20;
 
-/// The QoS 0 messages that one call has sent.
+/// Counts the QoS 0 messages that one call of `Outbound::pump` has sent.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Qos0Batch {
     messages: u32,
@@ -27,9 +28,9 @@ impl Qos0Batch {
         self.messages == 0
     }
 
-    pub(super) fn takes(self, size: u32) -> bool {
-        let fits = self.bytes.saturating_add(u64::from(size)) <= STEP_BYTES;
-        self.is_empty() || (self.messages < STEP_MESSAGES && fits)
+    pub(super) fn fits(self, size: u32) -> bool {
+        let has_free_bytes = self.bytes.saturating_add(u64::from(size)) <= MAX_BATCH_BYTES;
+        self.is_empty() || (self.messages < MAX_BATCH_MESSAGES && has_free_bytes)
     }
 
     /// Sends one message. The caller keeps the reference to it.

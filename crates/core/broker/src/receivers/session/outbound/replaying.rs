@@ -3,6 +3,7 @@
 use quartet_packet::{QoS, TopicFilter};
 
 use crate::receivers::session::outbound::Outbound;
+use crate::receivers::session::outbound::past::StreamReader;
 use crate::receivers::session::outbound::qos0_batch::Qos0Batch;
 use crate::receivers::session::pump_context::{PumpContext, Subscriber};
 use crate::receivers::session::replays::Replay;
@@ -14,25 +15,25 @@ use crate::values::faults::FaultKind;
 use crate::values::mark::Mark;
 use crate::values::subscription::Subscription;
 
-/// Why a replay stops in this call.
+/// Why a replay of retained or stream messages has stopped sending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReplayPause {
     /// The replay is complete.
     Over,
-    /// The replay waits for a free place in the window, or until the connection has written the last batch.
+    /// The replay waits for a free slot in the window, for the connection to write the last QoS 0 batch, or for messages from disk.
     Waits,
-    /// The work budget of this entry is used up.
+    /// The work budget of this log entry is used up.
     OutOfWork,
 }
 
 impl Outbound {
-    /// Continues the first replay, which is due.
-    pub(super) fn go_on_replaying(
+    /// Sends more messages of the first replay, which must have reached the front of the queue.
+    pub(super) fn continue_replay(
         &mut self,
         to: ConnectionId,
         subscriber: &Subscriber<'_>,
         context: &mut PumpContext<'_>,
-        step: &mut Qos0Batch,
+        batch: &mut Qos0Batch,
     ) -> ReplayPause {
         if self.replays.is_writing() {
             return ReplayPause::Waits;
@@ -41,50 +42,45 @@ impl Outbound {
         let Some((filter, mut replay)) = self.replays.take_due(reached, &mut self.faults) else {
             return ReplayPause::Over;
         };
-        let replayed = self.walk(to, &filter, &mut replay, subscriber, context, step);
+        let replayed = self.send_replay(to, &filter, &mut replay, subscriber, context, batch);
         if replayed != ReplayPause::Over {
             self.replays.put(filter, replay, &mut self.faults);
         }
         replayed
     }
 
-    fn walk(
+    fn send_replay(
         &mut self,
         to: ConnectionId,
         filter: &TopicFilter,
         replay: &mut Replay,
         subscriber: &Subscriber<'_>,
         context: &mut PumpContext<'_>,
-        step: &mut Qos0Batch,
+        batch: &mut Qos0Batch,
     ) -> ReplayPause {
-        // A replay ends with its subscription.
+        // The subscription must exist, because unsubscribing removes its replay.
         let subscription = subscriber.filters.get(filter);
         let Some(subscription) = self.faults.expect(subscription, FaultKind::Subscription) else {
             return ReplayPause::Over;
         };
         if let Some(reading) = &mut replay.reading {
-            return self.walk_past(
-                to,
-                (filter, subscription),
-                (reading, subscriber.client.namespace()),
-                context,
-                step,
-            );
+            let reader = StreamReader { filter, subscription, namespace: subscriber.client.namespace() };
+            return self.send_history(to, reader, reading, context, batch);
         }
-        let stock = context.retained;
+        let all_retained = context.retained;
         loop {
             if context.work.left == 0 {
                 return ReplayPause::OutOfWork;
             }
-            match (context.search)(stock, filter.as_bytes(), &replay.from) {
+            match (context.search)(all_retained, filter.as_bytes(), &replay.from) {
                 LookupStep::Over => return ReplayPause::Over,
                 LookupStep::Leap(to) => replay.from = to,
                 LookupStep::Match { retained, next } => {
                     let due = retained.number < replay.below
                         && !retained.expired(context.now)
-                        && !subscriber.refuses(subscription, retained)
+                        && !subscriber.is_excluded_by_no_local(subscription, retained)
                         && subscriber.may_receive(&next);
-                    if due && !self.show(to, retained, subscription, context, step) {
+                    if due && !self.send_retained(to, retained, subscription, context, batch) {
                         return ReplayPause::Waits;
                     }
                     replay.from = next;
@@ -94,15 +90,15 @@ impl Outbound {
         }
     }
 
-    /// Sends one retained message, if there is room. RETAIN is always 1 here, whatever the subscription's options say (MQTT 5.0 section
-    /// 3.3.1.3).
-    fn show(
+    /// Sends one retained message. Returns false if the window or the QoS 0 batch is full. RETAIN is always 1 here, regardless of the
+    /// subscription's options (MQTT 5.0 section 3.3.1.3).
+    fn send_retained(
         &mut self,
         to: ConnectionId,
         retained: &RetainedMessage,
         subscription: &Subscription,
         context: &mut PumpContext<'_>,
-        step: &mut Qos0Batch,
+        batch: &mut Qos0Batch,
     ) -> bool {
         let identifiers = subscription.identifier.iter().map(|id| id.get());
         let delivery = Delivery {
@@ -119,10 +115,10 @@ impl Outbound {
         };
         match delivery.qos {
             QoS::AtMostOnce => {
-                if !step.takes(retained.size) {
+                if !batch.fits(retained.size) {
                     return false;
                 }
-                step.send(to, delivery, context);
+                batch.send(to, delivery, context);
             }
             QoS::AtLeastOnce | QoS::ExactlyOnce => {
                 if !self.has_place() {

@@ -1,14 +1,15 @@
-//! When a session's window has a free place.
+//! Decides whether a session's send window has a free slot for another message.
 //!
-//! Four limits hold together:
+//! Four limits apply together:
 //!
-//! - The client's Receive Maximum counts each open handshake.
-//! - Our own `maximum_inflight` does not count the [resumed](crate::receivers::session::inflight::InflightMessage::is_resumed) ones. A program that has restarted may never
-//!   answer their PUBRELs, and would get no message again.
-//! - The limit for QoS 2 follows the reader. The client's node measures it (`connection/reader_window.rs`), and sends it with
-//!   [`Acknowledge`](crate::commands::acknowledge::Acknowledge). It does not hold up the jobs of a queue whose window an operator has set.
-//! - A tenant's sessions share out its quota of stored bytes. Messages in flight cannot give way, so if they counted as stored, one dead
-//!   client would shut out its whole tenant. Jobs count in their queues.
+//! - The client's Receive Maximum counts every open handshake.
+//! - The broker's `maximum_inflight` does not count [resumed](crate::receivers::session::inflight::InflightMessage::is_resumed)
+//!   handshakes. A client that has restarted may never answer their PUBRELs, and would then never get another message.
+//! - The *adaptive limit* for QoS 2 follows the client's speed. The client's node measures it (`connection/reader_window.rs`), and reports
+//!   it with [`Acknowledge`](crate::commands::acknowledge::Acknowledge). It does not delay the jobs of a work queue whose window an
+//!   operator has set.
+//! - Each session of a tenant may have an equal share of the tenant's storage quota in flight. Messages in flight cannot be evicted, so if
+//!   they were charged as stored bytes, one dead client could block its whole tenant. Jobs are charged to their work queues instead.
 
 use core::num::NonZeroU16;
 
@@ -18,27 +19,28 @@ use crate::values::capability::Capability;
 use crate::values::digest::{DigestHasher, length};
 use crate::values::tenant::{Quota, Tenant};
 
-/// The QoS 2 handshakes that a window which follows its reader begins with, and never falls below.
+/// The initial and minimum number of open QoS 2 handshakes in a send window that adapts to the client's speed.
 pub const SMALLEST_READER_WINDOW: NonZeroU16 = NonZeroU16::new(20).expect("not 0");
 
-/// Most resumed handshakes that take no place. Each CONNECT sends all their PUBRELs in one entry.
-const MOST_RESUMED: u16 = 8192;
+/// The maximum number of handshakes from earlier connections that take no window slot. It is bounded because a CONNECT resends all their
+/// PUBRELs in one log entry.
+const MAX_RESUMED: u16 = 8192;
 
-/// The unit and the smallest size of a window in bytes. Less would slow a reader of small messages.
+/// The unit and the minimum of a send window's byte limit. A lower limit would slow down even a reader of small messages.
 const BYTE_UNIT: u64 = 64 << 10;
 
-/// What changes the window of one connection. It is empty while the session has none.
+/// Adjustments to the send window of one connection. All fields have their default value while the session is offline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Places {
-    /// So many resumed handshakes take no place.
+    /// The number of extra window slots for QoS 2 handshakes whose PUBREC arrived on an earlier connection.
     pub for_resumed: u16,
-    /// Most open QoS 2 handshakes, if the window follows its reader.
+    /// The maximum number of open QoS 2 handshakes, which adapts to the client's speed. `None` if the window does not adapt.
     pub at_qos2: Option<NonZeroU16>,
-    /// No further message is begun while so many times 64 KiB are unacknowledged.
+    /// The limit for unacknowledged bytes, in units of 64 KiB. No new message is sent at or above it. `None` means no limit.
     pub byte_units: Option<NonZeroU16>,
 }
 
-/// The window of a new connection.
+/// The parameters of the send window of a new connection.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct WindowTerms {
     pub(crate) window: u16,
@@ -49,7 +51,7 @@ pub(crate) struct WindowTerms {
 }
 
 impl WindowTerms {
-    /// The terms for a client.
+    /// The window parameters for an MQTT client, from its Receive Maximum, the cluster's settings and its tenant's quota.
     pub(crate) fn new(cluster: &ClusterState, receive_maximum: u16, tenant: Option<&Tenant>) -> Self {
         let notes_resumed = cluster.has(Capability::ResumedHandshakes);
         let follows_reader = notes_resumed && cluster.settings.window_follows_reader;
@@ -62,7 +64,7 @@ impl WindowTerms {
         }
     }
 
-    /// The terms for the runner of a link, which forgets no handshake.
+    /// A window of fixed size, for a link. A link never forgets a handshake, so it needs no extra slots after a reconnect.
     pub(crate) fn fixed(window: u16) -> Self {
         Self {
             window,
@@ -74,16 +76,16 @@ impl WindowTerms {
     }
 }
 
-/// One session's share of its tenant's quota.
+/// One session's share of its tenant's storage quota, in units of `BYTE_UNIT`. `None` if the tenant has no such quota.
 fn byte_units(tenant: &Tenant) -> Option<NonZeroU16> {
     let share = tenant.quota(Quota::StoredBytes)? / tenant.quota(Quota::Sessions).unwrap_or(1).max(1);
     NonZeroU16::new(u16::try_from(share / BYTE_UNIT).unwrap_or(u16::MAX).max(1))
 }
 
 impl Places {
-    /// `released` handshakes wait for PUBCOMP.
+    /// The adjustments for a new connection. `released` is the number of handshakes that still wait for PUBCOMP.
     pub(super) fn new(terms: WindowTerms, released: u64) -> Self {
-        let spare = terms.receive_maximum.saturating_sub(terms.window).min(MOST_RESUMED);
+        let spare = terms.receive_maximum.saturating_sub(terms.window).min(MAX_RESUMED);
         let resumed = if terms.notes_resumed { u16::try_from(released).unwrap_or(u16::MAX) } else { 0 };
         Self {
             for_resumed: spare.min(resumed),
@@ -92,7 +94,7 @@ impl Places {
         }
     }
 
-    /// Adds nothing while it is empty, so that older releases get the same digest.
+    /// Adds the adjustments to a hash. Adds nothing for the default value, so that older releases get the same digest.
     pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
         let mixer =
             self.byte_units.map(|units| u64::from(units.get())).into_iter().fold(mixer, DigestHasher::word);
@@ -104,20 +106,21 @@ impl Places {
 }
 
 impl Outbound {
-    /// The free places for such jobs. Owed messages take none until they are sent again. More may be in flight than the window allows, if it has
-    /// become smaller.
-    fn places_for_jobs(&self) -> u64 {
+    /// The free window slots, ignoring the adaptive QoS 2 limit. Messages that wait to be resent take no slot. The subtraction saturates
+    /// because the window may have shrunk below the number of messages in flight.
+    fn free_slots_for_jobs(&self) -> u64 {
         let window = u64::from(self.window) + self.sent.held.resumed.min(self.places.for_resumed.into());
         window.saturating_sub(length(self.sent.inflight.len() - self.sent.owed.len()))
     }
 
-    /// The free places for other messages. One at QoS 1 waits for the reader too, since it must not overtake.
-    fn free_places(&self) -> u64 {
-        let of_reader = |most: NonZeroU16| u64::from(most.get()).saturating_sub(self.sent.held.at_qos2);
-        self.places_for_jobs().min(self.places.at_qos2.map_or(u64::MAX, of_reader))
+    /// The free window slots for ordinary messages. The adaptive QoS 2 limit also holds back QoS 1 messages, so that they do not overtake.
+    fn free_slots(&self) -> u64 {
+        let free_at_qos2 = |max: NonZeroU16| u64::from(max.get()).saturating_sub(self.sent.held.at_qos2);
+        self.free_slots_for_jobs().min(self.places.at_qos2.map_or(u64::MAX, free_at_qos2))
     }
 
-    /// What a window in bytes has left. Owed messages count already, and must not wait for themselves.
+    /// The bytes left under the window's byte limit. `None` if there is no limit, or if resends are pending: their bytes are already
+    /// counted, so the limit could block them for ever.
     fn free_bytes(&self) -> Option<u64> {
         let units = self.places.byte_units.filter(|_| self.sent.owed.is_empty())?;
         Some(
@@ -126,8 +129,9 @@ impl Outbound {
         )
     }
 
+    /// Whether all limits of the send window allow another message.
     pub(crate) fn has_place(&self) -> bool {
-        self.free_places() > 0 && !self.is_full_of_bytes() && self.free_bytes() != Some(0)
+        self.free_slots() > 0 && !self.is_full_of_bytes() && self.free_bytes() != Some(0)
     }
 
     pub(crate) fn nothing_waits(&self) -> bool {
@@ -142,44 +146,45 @@ impl Outbound {
     /// How many of `count` new messages of this size would have to wait.
     pub(crate) fn would_wait(&self, count: u64, size: u32) -> u64 {
         let by_bytes = self.free_bytes().map_or(u64::MAX, |free| free.div_ceil(size.max(1).into()));
-        if self.sends_at_once() { count.saturating_sub(self.free_places().min(by_bytes)) } else { count }
+        if self.sends_at_once() { count.saturating_sub(self.free_slots().min(by_bytes)) } else { count }
     }
 
-    /// The messages that the client is at work on, if another one could be begun at once.
+    /// The number of messages that the client is working on. `None` if it cannot be sent another message now.
     pub(crate) fn load(&self) -> Option<u64> {
         self.sends_at_once().then(|| self.at_work())
     }
 
-    /// The same without the limit that follows the reader.
+    /// Like `load`, but for a job of a work queue: the adaptive QoS 2 limit and the byte limits do not apply.
     pub(crate) fn load_for_job(&self) -> Option<u64> {
-        (self.nothing_waits() && self.places_for_jobs() > 0).then(|| self.at_work())
+        (self.nothing_waits() && self.free_slots_for_jobs() > 0).then(|| self.at_work())
     }
 
-    /// Whether a worker with so many jobs, `at_qos2` of them at QoS 2, has a place for another. While its other messages wait, jobs get half
-    /// of each limit.
+    /// Whether a worker can be sent another job. It has `jobs` open jobs, of which `at_qos2` use QoS 2. While other messages wait for the
+    /// worker, jobs may use only half of each limit.
     pub(crate) fn takes_job(&self, jobs: u64, at_qos2: u64, follows_reader: bool) -> bool {
-        let most_at_qos2 = self.places.at_qos2.map_or(u64::MAX, |most| most.get().into());
+        let max_at_qos2 = self.places.at_qos2.map_or(u64::MAX, |max| max.get().into());
         let is_below = match self.nothing_waits() {
-            true => !follows_reader || at_qos2 < most_at_qos2,
+            true => !follows_reader || at_qos2 < max_at_qos2,
             false => {
-                self.sent.owed.is_empty() && jobs < u64::from(self.window / 2) && at_qos2 < most_at_qos2 / 2
+                self.sent.owed.is_empty() && jobs < u64::from(self.window / 2) && at_qos2 < max_at_qos2 / 2
             }
         };
-        is_below && self.places_for_jobs() > 0
+        is_below && self.free_slots_for_jobs() > 0
     }
 
+    /// The number of messages in flight, without the handshakes whose PUBREC arrived on an earlier connection.
     pub(crate) fn at_work(&self) -> u64 {
         length(self.sent.inflight.len()) - self.sent.held.resumed
     }
 
-    /// Whether resumed handshakes alone fill the window, so that the client gets no message until it answers one.
+    /// Whether QoS 2 handshakes from earlier connections fill the whole window. The client then gets no message until it sends a PUBCOMP.
     pub(crate) fn is_stuck(&self) -> bool {
         let resumed = self.sent.held.resumed;
         resumed > 0 && resumed >= u64::from(self.window) + u64::from(self.places.for_resumed)
     }
 
-    /// Takes the limit that the client's node has measured. Returns whether it has risen.
-    pub(crate) fn follow_reader(&mut self, most: NonZeroU16) -> bool {
-        self.places.at_qos2.as_mut().is_some_and(|before| core::mem::replace(before, most) < most)
+    /// Sets the adaptive QoS 2 limit to the value that the client's node has measured. Returns true if the limit has risen.
+    pub(crate) fn follow_reader(&mut self, max: NonZeroU16) -> bool {
+        self.places.at_qos2.as_mut().is_some_and(|before| core::mem::replace(before, max) < max)
     }
 }

@@ -1,6 +1,5 @@
-//! The rule of cluster version 3 for a QoS 2 PUBLISH that its client repeats although it has released the message already. It loses
-//! messages of programs that start again. `deduplication.rs` replaces it, and it stays as it is for old logs and for clusters with nodes of
-//! 0.3.0.
+//! How cluster version 3 recognises a QoS 2 PUBLISH that a client repeats after its PUBREL. This rule can lose messages of clients that
+//! restart, so `deduplication.rs` replaces it. It must not change, because old logs and clusters with 0.3.0 nodes depend on it.
 //!
 //! When PUBCOMP did not reach the client, it must repeat PUBREL ([MQTT-4.4.0-1]). Some libraries repeat the PUBLISH instead:
 //! `paho.mqtt.golang`, and `paho-mqtt` after a failed attempt to reconnect. The identifier is free by then, so the message would be
@@ -18,10 +17,10 @@
 //!
 //! - no new QoS 2 message has come before it on its connection,
 //! - its identifier is in doubt, and its content is the same,
-//! - its client counts its identifiers up, and knew a lower one to be free when it chose this one ([`PacketIdRun`]).
+//! - the client chooses ascending identifiers, and knew a lower identifier to be free when it chose this one ([`PacketIdRun`]).
 //!
-//! Not recognised, and published again: the first two messages of a session and after identifiers begin again at 1, the first eight if the
-//! client leaves out identifiers, and all repetitions of clients that do not count.
+//! Some repetitions are not recognised, and are published again. This affects the first two messages of a session, and the first two after
+//! the identifiers restart at 1 (eight if the client skips identifiers). It also affects all clients whose identifiers do not ascend.
 
 pub(crate) mod packet_id_run;
 
@@ -38,46 +37,46 @@ use crate::values::faults::{FaultKind, Faults};
 use crate::values::message::Message;
 use crate::values::timestamp::LogIndex;
 
-/// Most messages remembered for one session, about 64 KiB: as many as a client may have unreleased with the default `receive_maximum`.
-/// Messages in doubt were all unreleased at the same time, so there are never more. Further messages are published, but their repetitions
-/// are not recognised.
+/// The maximum number of messages that one session remembers (about 64 KiB), equal to the default `receive_maximum`.
+/// That is enough, because the remembered messages were all unreleased at the same time. Further messages are
+/// published, but their repetitions are not recognised.
 pub(crate) const MAXIMUM_REMEMBERED: usize = 1024;
 
-/// The memory of a client's QoS 2 messages.
+/// What a session remembers of its client's QoS 2 messages under cluster version 3, in order to recognise repetitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Repetitions {
-    /// Counts the client's packets from 1. Times below are values of this clock.
+    /// A logical clock that counts the client's packets from 1. All times in this state are values of this clock.
     pub clock: u64,
-    /// The entry that applied the CONNECT of the client's last connection.
+    /// The log index of the CONNECT of the client's last connection.
     pub connected: LogIndex,
-    /// Whether no new message has come on that connection.
+    /// True until the first new QoS 2 message arrives on the client's last connection. Repetitions are only recognised until then.
     pub opening: bool,
-    /// Messages that are held or in doubt.
+    /// The messages that wait for PUBREL, or whose PUBCOMP the client may not have read.
     pub messages: PagedMap<PacketId, RememberedMessage>,
-    /// How the client chooses identifiers.
+    /// Tracks whether the client chooses ascending packet identifiers.
     pub counting: PacketIdRun,
-    /// Messages in doubt whose PUBCOMP was sent on this connection, in sending order. Derived from `messages`.
-    unheard: PagedMap<u64, PacketId>,
+    /// The released messages whose PUBCOMP was sent on this connection, in sending order. Derived from `messages`.
+    unconfirmed: PagedMap<u64, PacketId>,
 }
 
 /// The 128-bit hash of a message's content, so that different messages do not get the same one by chance.
 pub(crate) type ContentHash = [u64; 2];
 
-/// A remembered message.
+/// An incoming QoS 2 message that is remembered in order to recognise its repetition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RememberedMessage {
     /// Hash of the message's topic, payload, properties and RETAIN.
     pub content: ContentHash,
     /// When the message was published, on the session's logical clock.
     pub begun: u64,
-    /// Whether the client has released it, so that it is in doubt.
+    /// Whether the client has sent PUBREL for the message. It may not have read the PUBCOMP yet.
     pub released: bool,
-    /// When the first PUBREC or, after its release, the last PUBCOMP was sent on this connection; 0 if none was.
+    /// When the message's first PUBREC was sent on this connection or, after PUBREL, its last PUBCOMP. 0 if neither was sent.
     pub answered: u64,
 }
 
 impl Repetitions {
-    /// Restores the memory.
+    /// Restores the deduplication state from its stored fields.
     #[must_use]
     pub fn new(
         clock: u64,
@@ -86,29 +85,29 @@ impl Repetitions {
         messages: PagedMap<PacketId, RememberedMessage>,
         counting: PacketIdRun,
     ) -> Self {
-        let unheard = unheard(&messages);
-        Self { clock, connected, opening, messages, counting, unheard }
+        let unconfirmed = unconfirmed(&messages);
+        Self { clock, connected, opening, messages, counting, unconfirmed }
     }
 
-    /// An empty memory, before the first message, which uses `packet_id`.
+    /// Creates the empty state for a session whose first QoS 2 message uses `packet_id`.
     pub(crate) fn before(packet_id: PacketId) -> Self {
         Self::new(0, LogIndex(0), true, PagedMap::default(), PacketIdRun::new(packet_id, 0, None))
     }
 
-    /// Notes a packet of the client; `connected` is the entry that applied its connection's CONNECT.
-    fn hear(&mut self, connected: LogIndex) {
+    /// Advances the clock for a packet of the client, and detects a reconnect. `connected` is the log index of the connection's CONNECT.
+    fn record_packet(&mut self, connected: LogIndex) {
         self.clock += 1;
         if self.connected != connected {
             self.connected = connected;
             self.opening = true;
             self.messages.values_mut().for_each(|message| message.answered = 0);
-            self.unheard = PagedMap::default();
+            self.unconfirmed = PagedMap::default();
         }
     }
 
-    /// A PUBLISH with a held identifier gets its PUBREC again.
+    /// Records that PUBREC is sent again for a message that still waits for its PUBREL.
     pub(crate) fn answer_again(&mut self, packet_id: PacketId, connected: LogIndex) {
-        self.hear(connected);
+        self.record_packet(connected);
         let clock = self.clock;
         if let Some(message) = self.messages.get_mut(&packet_id)
             && message.answered == 0
@@ -117,14 +116,14 @@ impl Repetitions {
         }
     }
 
-    /// Whether this PUBLISH repeats a released message, which is held again then.
+    /// Returns true if this PUBLISH repeats a released message. The message then waits for a PUBREL again.
     pub(crate) fn take_back(
         &mut self,
         packet_id: PacketId,
         content: ContentHash,
         connected: LogIndex,
     ) -> bool {
-        self.hear(connected);
+        self.record_packet(connected);
         let (clock, opening, counting) = (self.clock, self.opening, &self.counting);
         let Some(message) = self.messages.get_mut(&packet_id) else { return false };
         let repeated = opening
@@ -132,13 +131,13 @@ impl Repetitions {
             && message.content == content
             && counting.has_passed(packet_id, message.begun);
         if repeated {
-            self.unheard.remove(&message.answered);
+            self.unconfirmed.remove(&message.answered);
             (message.released, message.answered) = (false, clock);
         }
         repeated
     }
 
-    /// A new QoS 2 message comes. If it is accepted, call [`hold`](Self::hold).
+    /// Records the identifier of a new QoS 2 message. If the message is accepted, call [`hold`](Self::hold) next.
     pub(crate) fn begin(&mut self, packet_id: PacketId, unreleased: &PagedMap<PacketId, KnownMessage>) {
         if core::mem::take(&mut self.opening) {
             // The client repeats its messages before it sends new ones ([MQTT-4.6.0-1]).
@@ -147,7 +146,7 @@ impl Repetitions {
         self.choose(packet_id, unreleased);
     }
 
-    /// Remembers the message that has just [begun](Self::begin).
+    /// Remembers the content of the accepted message that was just passed to [`begin`](Self::begin).
     pub(crate) fn hold(&mut self, packet_id: PacketId, content: ContentHash) {
         if self.messages.len() < MAXIMUM_REMEMBERED {
             let (begun, released, answered) = (self.clock, false, self.clock);
@@ -155,14 +154,14 @@ impl Repetitions {
         }
     }
 
-    /// Another packet uses an identifier: a QoS 1 PUBLISH, which may be a repetition, SUBSCRIBE or UNSUBSCRIBE.
+    /// Records the identifier of a SUBSCRIBE, an UNSUBSCRIBE or a QoS 1 PUBLISH. The PUBLISH may be a resend.
     pub(crate) fn pass(
         &mut self,
         packet_id: PacketId,
         unreleased: &PagedMap<PacketId, KnownMessage>,
         connected: LogIndex,
     ) {
-        self.hear(connected);
+        self.record_packet(connected);
         if self.opening && self.counting.may_repeat(packet_id) {
             self.forget(packet_id);
         } else {
@@ -170,35 +169,36 @@ impl Repetitions {
         }
     }
 
-    /// PUBREL comes. It ends the doubt about messages whose PUBCOMP the client must have read before.
+    /// Records a PUBREL, and forgets the messages whose PUBCOMP the client must have read before it sent this PUBREL.
     pub(crate) fn release(&mut self, packet_id: PacketId, connected: LogIndex, faults: &mut Faults) {
-        self.hear(connected);
+        self.record_packet(connected);
         let clock = self.clock;
-        // Not all messages are remembered.
+        // The message may be unknown, for example because `MAXIMUM_REMEMBERED` was reached.
         let Some(message) = self.messages.get_mut(&packet_id) else { return };
         let before =
             core::mem::replace(message, RememberedMessage { released: true, answered: clock, ..*message });
         if before.released {
-            self.unheard.remove(&before.answered);
+            self.unconfirmed.remove(&before.answered);
         } else {
-            self.know(before.answered, faults);
+            self.confirm_pubcomps(before.answered, faults);
         }
-        self.unheard.insert(clock, packet_id);
+        self.unconfirmed.insert(clock, packet_id);
     }
 
-    /// The client has read all packets that were sent on this connection before `heard`.
-    fn know(&mut self, heard: u64, faults: &mut Faults) {
-        while let Some((&answered, &packet_id)) = self.unheard.first_key_value()
-            && answered < heard
+    /// Forgets the released messages whose PUBCOMP was sent on this connection before `read_until`, because the client
+    /// has read those packets.
+    fn confirm_pubcomps(&mut self, read_until: u64, faults: &mut Faults) {
+        while let Some((&answered, &packet_id)) = self.unconfirmed.first_key_value()
+            && answered < read_until
         {
-            self.unheard.remove(&answered);
+            self.unconfirmed.remove(&answered);
             if let Some(message) = faults.expect(self.messages.remove(&packet_id), FaultKind::Index) {
                 self.counting.know_free(packet_id, message.begun, self.clock);
             }
         }
     }
 
-    /// The client has chosen an identifier for a new packet.
+    /// Records the identifier of a new packet. Starts a new series if the identifier does not continue the ascending series.
     fn choose(&mut self, packet_id: PacketId, unreleased: &PagedMap<PacketId, KnownMessage>) {
         self.forget(packet_id);
         if !self.counting.choose(packet_id) {
@@ -214,13 +214,13 @@ impl Repetitions {
         if let Some(message) = self.messages.remove(&packet_id)
             && message.released
         {
-            self.unheard.remove(&message.answered);
+            self.unconfirmed.remove(&message.answered);
         }
     }
 
-    /// Whether `unheard` agrees with the messages.
+    /// Whether the index `unconfirmed` is consistent with `messages`.
     pub(crate) fn is_indexed(&self) -> bool {
-        self.unheard == unheard(&self.messages)
+        self.unconfirmed == unconfirmed(&self.messages)
     }
 
     /// The hash of this deduplication state in the digest.
@@ -239,12 +239,12 @@ impl Repetitions {
     }
 }
 
-fn unheard(messages: &PagedMap<PacketId, RememberedMessage>) -> PagedMap<u64, PacketId> {
-    let unheard = messages.iter().filter(|(_, message)| message.released && message.answered > 0);
-    unheard.map(|(packet_id, message)| (message.answered, *packet_id)).collect()
+fn unconfirmed(messages: &PagedMap<PacketId, RememberedMessage>) -> PagedMap<u64, PacketId> {
+    let unconfirmed = messages.iter().filter(|(_, message)| message.released && message.answered > 0);
+    unconfirmed.map(|(packet_id, message)| (message.answered, *packet_id)).collect()
 }
 
-/// Hashes the content of a message. `seed` is the state's.
+/// Hashes the content of a message. `seed` is the hash seed of the replicated state.
 pub(crate) fn content(seed: u64, message: &Message) -> ContentHash {
     let Message { topic, qos: _, retain, message_expiry, properties, payload, published_by: _, id: _ } =
         message;

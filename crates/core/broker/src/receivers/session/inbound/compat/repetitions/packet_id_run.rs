@@ -1,4 +1,4 @@
-//! Whether a client counts its packet identifiers up, as far as its packets show.
+//! How cluster version 3 detects from a client's packets whether it chooses ascending packet identifiers.
 //!
 //! ```text
 //!                 first                      top
@@ -8,22 +8,23 @@
 //! A *run* is a series of ascending identifiers, each chosen once. Neighbours may arrive in the wrong order. It ends with the first
 //! identifier that does not fit: one that was chosen before, a lower one, or one that was in use when the run began.
 //!
-//! Within a run an identifier that is known to be free stays free. A client that passes it and chooses a higher one counts, and uses the
-//! free one before it uses the higher one again.
+//! Within a run, an identifier that is known to be free stays free. A client that chooses a higher identifier instead is counting upwards.
+//! It will reuse the free identifier before it reuses the higher one.
 
 use quartet_packet::PacketId;
 
 use crate::values::digest::DigestHasher;
 
-/// Largest distance between neighbours, the number of bits of [`PacketIdRun::seen`]. Identifiers are missing if packets were lost with
-/// their connection, and late if a program sends from several threads. A random identifier of 65,535 is that close to another once in five
-/// hundred times, and a run needs three.
-const NEAR: u16 = 64;
+/// Successive identifiers of an ascending run must be closer than this, which is the number of bits in [`PacketIdRun::seen`]. Gaps arise
+/// when packets are lost with their connection, and reordering when a client sends from several threads. Two random identifiers are this
+/// close once in 500 times, and a run needs three identifiers.
+const DISTANCE_LIMIT: u16 = 64;
 
-/// This many ascending identifiers are not chance, even with gaps: one series of eight in 40,320 ascends. A shorter run must have no gaps.
-const MANY: u32 = 8;
+/// This many ascending identifiers are unlikely to be chance, even with gaps: only one in 40,320 random series of eight ascends. A shorter
+/// run is trusted only if it has no gaps.
+const MIN_LENGTH_WITH_GAPS: u32 = 8;
 
-/// The current run.
+/// The client's current run: a series of ascending packet identifiers, each used once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PacketIdRun {
     /// The run's first identifier.
@@ -32,11 +33,11 @@ pub struct PacketIdRun {
     pub top: PacketId,
     /// The identifier that was chosen last.
     pub last: PacketId,
-    /// Which of the 64 identifiers up to the highest were chosen; the lowest bit stands for the highest identifier.
+    /// A bitmap of the used identifiers: bit `n` is set if the client has used `top - n`.
     pub seen: u64,
-    /// When the run began.
+    /// When the run began, on the session's logical clock.
     pub since: u64,
-    /// The lowest identifier above the first one that was in use then.
+    /// The lowest identifier above `first` that was still in use when the run began. The run ends when it reaches this identifier.
     pub open: Option<PacketId>,
     /// An identifier that the client knows to be free, and since when.
     pub idle: Option<(PacketId, u64)>,
@@ -48,13 +49,13 @@ impl PacketIdRun {
         Self { first, top, last, seen: 1, since, open, idle: None }
     }
 
-    /// The client chooses an identifier. False if that ends the run.
+    /// Records the identifier of a new packet. Returns false if the identifier does not continue the ascending run.
     pub(super) fn choose(&mut self, packet_id: PacketId) -> bool {
-        // A lower one does not rise.
+        // `rise` is 0 for an identifier at or below `top`.
         let rise = packet_id.get().saturating_sub(self.top.get());
         let fits = match rise {
             0 => packet_id > self.first && self.was_chosen(packet_id) == Some(false),
-            _ => rise < NEAR && self.open.is_none_or(|open| packet_id < open),
+            _ => rise < DISTANCE_LIMIT && self.open.is_none_or(|open| packet_id < open),
         };
         if fits {
             self.top = self.top.max(packet_id);
@@ -64,36 +65,37 @@ impl PacketIdRun {
         fits
     }
 
-    /// Whether this may be the repetition of an earlier packet, rather than a new choice.
+    /// Whether a packet with this identifier may be a resend: the identifier was used in this run, and is not known to be free.
     pub(super) fn may_repeat(&self, packet_id: PacketId) -> bool {
         self.was_chosen(packet_id) == Some(true) && self.idle.is_none_or(|(idle, _)| idle != packet_id)
     }
 
-    /// The client knows that this identifier, which it chose at `begun`, is free.
+    /// Records that the client has read the PUBCOMP for this identifier, which it chose at time `begun`.
     pub(super) fn know_free(&mut self, packet_id: PacketId, begun: u64, now: u64) {
         if begun >= self.since && self.idle.is_none() {
             self.idle = Some((packet_id, now));
         }
     }
 
-    /// Whether the client passed a free identifier when it chose this one at `begun`, and would use the free one first.
+    /// Whether the client knew a lower identifier to be free when it chose `packet_id` at time `begun`. Such a client counts upwards, so it
+    /// would reuse the lower identifier first.
     pub(super) fn has_passed(&self, packet_id: PacketId, begun: u64) -> bool {
         let passed = |(idle, since)| idle < packet_id && since < begun;
-        packet_id <= self.last && self.idle.is_some_and(passed) && self.is_sure()
+        packet_id <= self.last && self.idle.is_some_and(passed) && self.is_significant()
     }
 
-    fn is_sure(&self) -> bool {
+    fn is_significant(&self) -> bool {
         let has_gaps = self.seen & self.seen.wrapping_add(1) != 0;
-        !has_gaps || self.seen.count_ones() >= MANY
+        !has_gaps || self.seen.count_ones() >= MIN_LENGTH_WITH_GAPS
     }
 
-    /// `None` if that was too long ago, or the identifier is above the run.
+    /// Whether the client has used this identifier in the run. `None` if the identifier is outside the bitmap `seen`.
     fn was_chosen(&self, packet_id: PacketId) -> Option<bool> {
         let bit = self.bit(packet_id);
         (bit != 0).then_some(self.seen & bit != 0)
     }
 
-    /// 0 for an identifier above the highest, or too far below it.
+    /// The identifier's bit in `seen`. 0 if the identifier is above `top`, or too far below it.
     fn bit(&self, packet_id: PacketId) -> u64 {
         let below = self.top.get().checked_sub(packet_id.get());
         below.and_then(|below| 1_u64.checked_shl(u32::from(below))).unwrap_or(0)
@@ -116,16 +118,16 @@ mod tests {
         PacketId::new(packet_id).expect("not 0")
     }
 
-    /// The run after these choices; `None` if one of them ended it.
+    /// The run after a client has used the identifiers in `choices`. `None` if any identifier ended the run.
     fn run(open: Option<u16>, choices: &[u16]) -> Option<PacketIdRun> {
         let mut counting = PacketIdRun::new(id(choices[0]), 1, open.map(id));
         choices[1..].iter().all(|choice| counting.choose(id(*choice))).then_some(counting)
     }
 
     #[test]
-    fn a_run_goes_up_and_has_each_identifier_once() {
-        for goes_on in [&[7, 8, 9][..], &[7, 9, 8], &[7, 8, 12, 10, 11, 13], &[7, 70, 100, 160, 101]] {
-            assert!(run(None, goes_on).is_some(), "{goes_on:?}");
+    fn run_continues_only_with_nearby_unused_ids_above_its_first() {
+        for continuing in [&[7, 8, 9][..], &[7, 9, 8], &[7, 8, 12, 10, 11, 13], &[7, 70, 100, 160, 101]] {
+            assert!(run(None, continuing).is_some(), "{continuing:?}");
         }
         for ends in [&[7, 7][..], &[7, 6], &[7, 8, 9, 8], &[7, 9, 8, 8], &[7, 71], &[7, 70, 100, 160, 90]] {
             assert!(run(None, ends).is_none(), "{ends:?}");
@@ -136,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn only_later_choices_above_a_free_identifier_count() {
+    fn id_proves_counting_only_if_chosen_after_a_lower_id_was_freed() {
         let mut counting = run(None, &[7, 8, 9]).expect("it rises");
         assert!(!counting.has_passed(id(9), 5), "none is known to be free");
         counting.know_free(id(8), 4, 10);
