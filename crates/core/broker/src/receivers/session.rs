@@ -170,8 +170,7 @@ impl Session {
         self.maximum_packet_size = size.and_then(NonZeroU32::new);
     }
 
-    /// Frees the memory of empty tables. Only called for offline sessions, because a connected session would soon
-    /// allocate the tables again.
+    /// Frees the memory of empty tables. `Sessions::change` skips this for a connected session, which would soon need them again.
     pub(crate) fn shrink(&mut self) {
         self.inbound.shrink();
         self.outbound.shrink();
