@@ -1,4 +1,4 @@
-//! Floor 2: the tables of the state that belong to no receiver, such as retained messages, users and the ACL.
+//! The tables of the replicated state that belong to no session or other receiver, such as retained messages, users and the ACL.
 
 pub(crate) mod acl;
 pub(crate) mod budget;

@@ -1,7 +1,7 @@
-//! The ACL in force, and every question that commands ask it.
+//! The cluster's ACL, and the authorization checks that commands make against it.
 //!
-//! The cluster has one list. It is part of the replicated state and changed only by [`LoadAccess`](crate::commands::cluster::LoadAccess), so it holds
-//! for every later command of the log, on all nodes:
+//! The cluster has one ACL. It is part of the replicated state, and only [`LoadAccess`](crate::commands::cluster::LoadAccess) changes it.
+//! So a new ACL applies to every later command of the log, on all nodes. These are the checks for a client:
 //!
 //! ```text
 //!   CONNECT with a will ──► may it publish there?            else 0x87, and the session is unchanged
@@ -10,20 +10,20 @@
 //!   a due will ──► may it still publish there?               else it is dropped
 //!   each delivery, retained ones too ──► may it receive?     else the session does not get it
 //! ```
-//! Subscriptions survive a list that denies them, but deliver nothing. A client that resumes its session does not subscribe
-//! again: if a list that was wrong for a minute removed subscriptions, it would silence devices for good.
+//! A subscription that a new ACL denies is kept, but delivers nothing. A client that resumes its session does not subscribe again. So if
+//! subscriptions were removed, an ACL that was wrong for a minute would cut devices off permanently.
 //!
 //! The core knows only the handle of a queued message, not its topic. Messages before [`checked_from`](AccessState::checked_from) were
-//! published under an earlier list. The front end checks each of them before sending it, and withdraws a denied one through the log
-//! ([`AckKind::Withheld`](crate::values::ack::AckKind::Withheld)).
+//! published under an earlier ACL. The subscriber's node checks each of them before sending it, and reports a denied message through the
+//! log ([`AckKind::Withheld`](crate::values::ack::AckKind::Withheld)).
 //!
 //! Two settings leave out the checks at CONNECT and SUBSCRIBE, as Mosquitto does: `when_will_denied` and `when_subscription_denied`.
 //!
-//! A change of a user's groups counts like a new list.
+//! A change of a user's groups is treated like a new ACL.
 //!
-//! Without a list everything is allowed.
+//! Without an ACL everything is allowed.
 //!
-//! A connection's [`Grants`] are a second list. Whatever a client does or gets needs both.
+//! A connection may also have [`Grants`]: a second list of rules, from its JWT or login service. Then both lists must allow an action.
 
 pub(crate) mod client_rights;
 pub(crate) mod grants;
@@ -51,11 +51,11 @@ use crate::values::tenant::TenantId;
 use crate::values::tenant::namespace::Namespace;
 use crate::values::timestamp::LogIndex;
 
-/// Steps that the filters of one entry may cost together, about ten milliseconds. Further filters are granted unchecked, since each
-/// delivery is checked anyway.
+/// The maximum number of ACL matching steps for all SUBSCRIBE filters in one log entry: about ten milliseconds. Further filters are
+/// granted unchecked, which is safe because each delivery is checked too.
 pub(crate) const FILTER_STEPS: usize = 100_000;
 
-/// What `%u` and `%c` stand for while this cluster version is in force.
+/// Returns how `%u` (user name) and `%c` (client id) are substituted in ACL patterns at this cluster version.
 #[must_use]
 pub fn substitution_in(cluster_version: u16) -> Substitution {
     if Capability::NamesAsText.is_in(cluster_version) {
@@ -65,30 +65,31 @@ pub fn substitution_in(cluster_version: u16) -> Substitution {
     }
 }
 
-/// The ACL in force, and since when.
+/// The stored part of the ACL: the current rules, when they were loaded, and earlier versions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AccessState {
-    /// The list. If empty, everything is allowed.
+    /// The current rules. If no list is loaded, everything is allowed.
     pub list: AccessList,
     /// The entry that loaded the ACL; 0 if none was ever loaded.
     pub loaded_at: LogIndex,
-    /// Messages from here on were matched under this list. Earlier ones are checked before they are sent.
+    /// The first message that was routed under this ACL. Earlier messages are checked again before they are sent.
     pub checked_from: MessageHandle,
-    /// [Digest](crate::values::digest::text_digest) of the last list that came from a node's file: a file counts only when it has changed.
+    /// The [digest](crate::values::digest::text_digest) of the last ACL that came from a node's file, if any. A file is loaded again only
+    /// when it has changed.
     pub file: Option<u64>,
     /// The earlier ACLs.
     pub history: AccessHistory,
 }
 
-/// The ACL as a part of the state.
+/// The stored ACL, with the bookkeeping for digests, checkpoints and rechecks.
 #[derive(Clone, Debug)]
 pub(crate) struct Acl {
     pub(crate) access: AccessState,
     /// Hash of the ACL's text.
     pub(crate) access_text: u64,
-    /// Whether the ACL still has to be written to its row.
+    /// Whether the ACL has changed since the last checkpoint.
     pub(crate) access_changed: bool,
-    /// The first group that has not been checked since the ACL changed.
+    /// The next shared subscription whose waiting messages must be offered again after an ACL change. `None` if all are done.
     pub(crate) recheck_from: Option<GroupId>,
 }
 
@@ -104,33 +105,50 @@ impl AccessState {
             .finish()
     }
 
-    /// Whether a message must be checked before it is sent, since it was published under an earlier list.
+    /// Whether a message must be authorized again before it is sent, because it was published under an earlier ACL.
     #[must_use]
     pub fn needs_check(&self, handle: MessageHandle) -> bool {
         handle < self.checked_from && self.list.is_loaded()
     }
 }
 
-/// The ACL with the groups of the users.
+impl Acl {
+    /// Borrows the parts of the state that are needed to authorize clients.
+    pub(crate) fn rights<'a>(&'a self, registry: &'a Registry, cluster: &ClusterState) -> Rights<'a> {
+        let has_certificates = cluster.settings.sparkplug_aware && cluster.has(Capability::Grants);
+        Rights {
+            has_certificates,
+            list: &self.access.list,
+            users: &registry.users,
+            tenants: &registry.tenants,
+            cluster_version: cluster.cluster_version,
+            version: self.access_text ^ registry.digest() ^ u64::from(has_certificates),
+        }
+    }
+}
+
+/// Everything needed to authorize a client: the ACL, the users with their groups, and the tenants.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rights<'a> {
     pub(crate) list: &'a AccessList,
     pub(crate) users: &'a UserTable,
     pub(crate) tenants: &'a Tenants,
     pub(crate) cluster_version: u16,
-    /// Whether the cluster makes Sparkplug certificates, and members of a group need the right to their births.
+    /// Whether the cluster publishes Sparkplug certificates (retained copies of birth messages). If so, `reads_births` applies.
     has_certificates: bool,
-    /// A hash that changes with all of the above.
+    /// A hash of the ACL, the registry and `has_certificates`. Cached decisions are discarded when it changes.
     pub(crate) version: u64,
 }
 
 impl<'a> Rights<'a> {
+    /// Whether the client may publish to this topic. A tenant's client may publish only within its tenant.
     pub(crate) fn publishes(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
         client.namespace().is_none_or(|namespace| namespace.contains(topic))
             && self.allow(client, |rights| rights.publish(topic).allowed)
     }
 
-    /// Whether a tenant's filter reaches beyond the tenant, or another client would join a tenant's shared subscription.
+    /// Whether the filter breaks tenant isolation: a tenant's client subscribes outside its tenant, or a client without a tenant joins a
+    /// tenant's shared subscription.
     pub(crate) fn crosses_tenants(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
         match client.namespace() {
             Some(namespace) => namespace.seen_filter(filter).is_none(),
@@ -138,22 +156,25 @@ impl<'a> Rights<'a> {
         }
     }
 
+    /// Whether the client may receive a message with this topic.
     pub(crate) fn receives(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
         self.allow(client, |rights| rights.receive(topic).allowed)
     }
 
-    /// Whether no rule denies a client the stream with this name.
+    /// Whether the client may read the named stream. It may, unless a rule denies that name or the stream is outside its tenant.
     pub(crate) fn reads(self, client: ClientIdentity<'a>, stream: &str) -> bool {
         self.allow(client, |rights| rights.reads_stream(stream))
     }
 
-    /// Whether a client may take messages of this shared subscription in place of its other consumers.
+    /// Whether the client may be a consumer of this shared subscription.
     pub(crate) fn shares(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
         self.allow(client, |rights| rights.share(filter).allowed) && self.reads_births(client, filter)
     }
 
-    /// Whether a member may read all births behind the certificates of its group. Else the gate out would withhold a certificate, and
-    /// the group would choose the same member again.
+    /// Whether the client may read the original birth message of every Sparkplug certificate (a retained copy) that `filter` matches.
+    ///
+    /// A consumer of a shared subscription needs this right. Otherwise the check before sending would withhold a certificate, and the
+    /// group would choose the same consumer again.
     pub(crate) fn reads_births(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
         let of_tenants =
             || tenant_births_behind(filter).filter(|_| client.tenant.is_none() && !self.tenants.is_empty());
@@ -164,7 +185,8 @@ impl<'a> Rights<'a> {
             })
     }
 
-    /// Whether a client may take the jobs of a work queue. Before cluster version 5 it did not need all of its topics.
+    /// Whether the client may take the jobs of a work queue. With `needs_all` (since cluster version 5) the client must be allowed to
+    /// receive every topic of `filter`.
     pub(crate) fn works(
         self,
         client: ClientIdentity<'a>,
@@ -178,13 +200,13 @@ impl<'a> Rights<'a> {
         })
     }
 
-    /// Whether the ACL or a token can deny this client anything.
+    /// Whether any rules can restrict this client: an ACL is loaded, or its token has grants.
     #[inline]
     pub(crate) fn limits(self, client: ClientIdentity<'a>) -> bool {
         self.list.is_loaded() || client.grants.is_some()
     }
 
-    /// Asks the ACL, and the client's grants.
+    /// Returns true if `allows` accepts both the ACL and the client's grants. A missing list allows everything.
     #[inline]
     fn allow(self, client: ClientIdentity<'a>, allows: impl Fn(StoredRights<'a>) -> bool) -> bool {
         let of_grants = |grants: &'a Grants| ClientRights {
@@ -196,7 +218,7 @@ impl<'a> Rights<'a> {
             && client.grants.map(of_grants).map(StoredRights).is_none_or(&allows)
     }
 
-    /// `None` if no ACL applies.
+    /// The client's rights under the ACL. `None` if no ACL is loaded, or if this kind of receiver is exempt (a link, for example).
     pub(crate) fn of(self, client: ClientIdentity<'a>) -> Option<StoredRights<'a>> {
         (self.list.is_loaded() && client.kind.is_of_clients()).then(|| {
             StoredRights(ClientRights {
@@ -213,7 +235,7 @@ impl<'a> Rights<'a> {
     }
 }
 
-/// The client that the list is asked about. Made into a [`Subject`] only where there is a list, since that reads both strings.
+/// The client to authorize. It is converted to a [`Subject`] only if there are rules to check, because that reads both strings.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ClientIdentity<'a> {
     pub(crate) principal: &'a Principal,
@@ -224,24 +246,10 @@ pub(crate) struct ClientIdentity<'a> {
 }
 
 impl<'a> ClientIdentity<'a> {
-    /// The names of the client's tenant.
+    /// The namespace of the client's tenant. `None` without a tenant, and for receivers that are not clients.
     #[inline]
     pub(crate) fn namespace(self) -> Option<Namespace<'a>> {
         self.tenant.filter(|_| self.kind.is_of_clients())?;
         Some(Namespace::split_client_id(self.client_id)?.0)
-    }
-}
-
-impl Acl {
-    pub(crate) fn rights<'a>(&'a self, registry: &'a Registry, cluster: &ClusterState) -> Rights<'a> {
-        let has_certificates = cluster.settings.sparkplug_aware && cluster.has(Capability::Grants);
-        Rights {
-            has_certificates,
-            list: &self.access.list,
-            users: &registry.users,
-            tenants: &registry.tenants,
-            cluster_version: cluster.cluster_version,
-            version: self.access_text ^ registry.digest() ^ u64::from(has_certificates),
-        }
     }
 }

@@ -1,7 +1,10 @@
-//! The budget: how much disk waiting messages may use, and how much they do.
+//! The disk budget: how much disk space the backlogs (the on-disk parts of queues) may use, and how much they use now.
 //!
-//! `apply` never looks at a disk. Nodes report their room, and `apply` counts the bytes that it adds. It cannot count what readers free,
-//! since a message may wait for others too. So nodes also measure what is alive, and the count continues from the newest measure.
+//! `apply` never looks at a disk. Nodes report their capacity, and `apply` counts the bytes that it adds. It cannot count the bytes that
+//! deliveries free, because another queue may hold the same message. So nodes also measure the live bytes, and the count continues from
+//! the newest measurement.
+//!
+//! When the budget is used up, an *eviction search* looks for queued messages whose removal would free space.
 
 pub(crate) mod basis;
 
@@ -15,62 +18,66 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::{LogIndex, Timestamp};
 
-/// While so many tenants pause, no other one is searched. That bounds the time that goes into searches in vain.
-const PAUSING_TENANTS: usize = 8;
+/// The maximum number of tenants whose eviction searches are paused individually. At this number the searches of all tenants pause, which
+/// bounds the time spent on searches that find nothing.
+const MAX_PAUSED_TENANTS: usize = 8;
 
-/// The size of all backlogs after one entry. It is the same on every node.
+/// The measured size of all backlogs (the on-disk parts of queues) after one log entry. It is the same on every node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct BacklogMeasure {
-    /// The entry.
+    /// The log entry after which the size was measured.
     pub index: LogIndex,
-    /// Bytes of the items, and of their messages counted once.
+    /// The bytes of all queue items and their messages. A message in several queues is counted once.
     pub live: u64,
-    /// [`Room::balance`] at that entry.
+    /// The value of [`Room::balance`] at `index`.
     pub balance: u64,
 }
 
-/// What one node has reported.
+/// The disk and memory capacity that one node has reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NodeRoom {
-    /// Bytes that backlogs could use on the node's disk, with those that they use.
+    /// The bytes available to on-disk queues on this node, including the bytes that they already use.
     pub disk: u64,
-    /// Whether the node is far above its memory mark.
+    /// Whether the node's memory use is far above its soft limit (the memory mark).
     pub short_of_memory: bool,
-    /// That mark in bytes; 0 if the node has none, and before cluster version 6.
+    /// The node's soft memory limit in bytes; 0 if the node has none, and before cluster version 6.
     pub memory: u64,
 }
 
-/// The part of the state that the budget follows from.
+/// The replicated state from which the disk budget and its usage are computed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Room {
-    /// The number of backlogs that there have been.
+    /// The number of backlogs (on-disk parts of queues) ever created, which is also the last id assigned.
     pub backlogs: u64,
-    /// Bytes that were added to backlogs, less those that were dropped. It wraps: only differences count.
+    /// The bytes added to on-disk queues minus the bytes dropped from them. The value wraps, so only differences are meaningful.
     pub balance: u64,
-    /// The newest measure.
+    /// The newest measurement of the on-disk queues.
     pub measure: BacklogMeasure,
-    /// The last report of each member. A node that is down keeps its place, since it has to hold everything when it returns.
+    /// The last report of each member. The report of a node that is down is kept, because that node must store everything when it
+    /// returns.
     pub nodes: BTreeMap<NodeId, NodeRoom>,
-    /// See [`Ledger::budget_basis`](crate::receivers::ledger::Ledger::budget_basis).
+    /// The disk space of which the budget is a share. Read it through
+    /// [`Ledger::budget_basis`](crate::receivers::ledger::Ledger::budget_basis).
     pub basis: Option<BudgetBasis>,
-    /// The pause after the last long search for room that found none.
+    /// The pause after the last long search that found no messages to evict.
     pub search_pause: Option<SearchPause>,
-    /// The same for searches within tenants. A search that fails in one tenant says nothing about another.
+    /// Like `search_pause`, for searches within one tenant. A search that fails in one tenant may still succeed in another.
     pub tenant_pauses: BTreeMap<TenantId, SearchPause>,
 }
 
-/// A long search for drops that free room has found none. Without a pause it would be repeated for each copy of each message.
+/// A pause after a long search that found no messages to evict. Without it, the search would be repeated for each copy of each message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SearchPause {
     /// When the pause ends.
     pub until: Timestamp,
-    /// A search that may take from receivers below this weight does not pause.
+    /// A search still runs if it may evict from queues smaller than this many bytes, because the failed search did not cover those.
     pub from_weight: u64,
-    /// Whether a search for a queue that keeps pauses too.
+    /// Whether the pause also applies to searches on behalf of a queue that rejects publishers rather than drop messages.
     pub holds_for_keeping: bool,
 }
 
 impl Room {
+    /// Allocates the id of a new backlog (the on-disk part of a queue).
     pub(crate) fn name_backlog(&mut self) -> BacklogId {
         self.backlogs += 1;
         BacklogId(self.backlogs)
@@ -80,22 +87,22 @@ impl Room {
         self.balance = self.balance.wrapping_add(bytes);
     }
 
-    /// Counts dropped items and their bytes as freed. For bytes that may be shared see `samples.rs`.
+    /// Subtracts dropped queue items from the disk usage. `samples.rs` handles the bytes that several queues share.
     pub(crate) fn free(&mut self, dropped: Amount) {
         self.balance = self.balance.wrapping_sub(dropped.weight());
     }
 
-    /// The lowest memory mark that a node has reported.
+    /// The lowest soft memory limit of any node, in bytes. `None` if no node has reported one.
     pub(crate) fn smallest_memory(&self) -> Option<u64> {
         self.nodes.values().map(|room| room.memory).filter(|memory| *memory > 0).min()
     }
 
-    /// The pause that holds now for searches in this tenant, or outside all tenants.
+    /// The active pause of eviction searches in this tenant, or cluster-wide if `tenant` is `None`. Returns `None` if searches may run.
     pub(crate) fn pause(&self, tenant: Option<TenantId>, now: Timestamp) -> Option<SearchPause> {
-        let holds = |pause: &SearchPause| now < pause.until;
-        let Some(tenant) = tenant else { return self.search_pause.filter(holds) };
-        self.tenant_pauses.get(&tenant).copied().filter(holds).or_else(|| {
-            let last = self.tenant_pauses.values().copied().filter(holds).nth(PAUSING_TENANTS - 1)?;
+        let is_active = |pause: &SearchPause| now < pause.until;
+        let Some(tenant) = tenant else { return self.search_pause.filter(is_active) };
+        self.tenant_pauses.get(&tenant).copied().filter(is_active).or_else(|| {
+            let last = self.tenant_pauses.values().copied().filter(is_active).nth(MAX_PAUSED_TENANTS - 1)?;
             Some(SearchPause { from_weight: 0, holds_for_keeping: true, ..last })
         })
     }
@@ -108,6 +115,7 @@ impl Room {
         }
     }
 
+    /// The estimated bytes of all on-disk queues: the last measurement, plus the change since then.
     pub(crate) fn estimate(&self) -> u64 {
         self.measure.live.saturating_add_signed(self.balance.wrapping_sub(self.measure.balance).cast_signed())
     }

@@ -1,4 +1,4 @@
-//! What the state knows of the cluster: boots and their numbered streams, time, cluster version, settings and votes.
+//! The replicated state of the cluster itself: time, version, settings, digest votes, and each node's applied proposals.
 
 pub(crate) mod command_stream;
 pub(crate) mod sites;
@@ -21,7 +21,7 @@ use crate::values::mutants::Mutants;
 use crate::values::settings::Settings;
 use crate::values::timestamp::{LogIndex, Timestamp};
 
-/// The part of the state that all others read.
+/// Cluster-wide values, such as time and settings, which all other parts of the state read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClusterState {
     pub(crate) seed: u64,
@@ -30,18 +30,19 @@ pub(crate) struct ClusterState {
     pub(crate) index: LogIndex,
     pub(crate) time: Timestamp,
     pub(crate) calendar: Calendar,
-    /// The first part of the ids of new messages.
+    /// The prefix of new message ids. It changes with each restore, recovery or promotion. `None` before cluster version 6.
     pub(crate) era: Option<Era>,
     pub(crate) proposal_cursors: ProposalCursors,
-    /// Boots that have ended while sessions still name them as owner, and when they ended.
+    /// The boots (runs of a node) that have ended while sessions still refer to their connections, each with its end time.
     pub(crate) ended_boots: BTreeMap<Origin, Timestamp>,
     pub(crate) votes: Votes,
     pub(crate) sites: SiteState,
-    /// Guards removed by a test.
+    /// The bugs that a test has planted.
     pub(crate) mutants: Mutants,
 }
 
 impl ClusterState {
+    /// The wall-clock date that corresponds to the current replicated time.
     pub(crate) fn date(&self) -> Timestamp {
         self.calendar.due_date(self.time)
     }
@@ -50,14 +51,14 @@ impl ClusterState {
         capability.is_in(self.cluster_version)
     }
 
-    /// The id of a message that is first stored under this handle.
+    /// The id of a new message that is stored under this handle. `None` before cluster version 6.
     pub(crate) fn message_id(&self, handle: MessageHandle) -> Option<MessageId> {
         self.era
             .filter(|_| !mutant!(self.mutants, IdFollowsHandle))
             .map(|era| MessageId { era, number: handle.number() })
     }
 
-    /// `now` tells two restores of one backup apart.
+    /// Chooses a new era (the prefix of message ids). `now` is hashed in, so that two restores of one backup get different eras.
     pub(crate) fn begin_era(&mut self, now: Timestamp) {
         if self.has(Capability::LastingIds) && (self.era.is_none() || !mutant!(self.mutants, IdsReused)) {
             let earlier = self.era.map(|era| era.0.get());

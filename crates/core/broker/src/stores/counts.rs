@@ -1,28 +1,28 @@
-//! [`Counts`]: what `apply` counts as it goes.
+//! [`Counts`]: the counters that `apply` updates.
 
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::faults::Faults;
 use crate::values::limit::LimitCounts;
 use crate::values::undelivered::{UndeliveredCounts, mix_counts};
 
-/// Events, faults, and the work of the present entry.
+/// Event counters, internal faults, and the work budgets of the current log entry.
 #[derive(Clone, Debug)]
 pub(crate) struct Counts {
     pub(crate) counters: EventCounters,
-    /// Faults found here; the parts count their own.
+    /// Internal inconsistencies found by commands. Some tables, such as the sessions, count their faults separately.
     pub(crate) faults: Faults,
-    /// Work units left in this entry for work that no single command causes; reset by each entry.
+    /// The work units left in this log entry for background work. Each entry resets it.
     pub(crate) spare: u32,
-    /// Steps that the filters of this entry may still cost.
+    /// The ACL matching steps left in this log entry for checking SUBSCRIBE filters.
     pub(crate) filter_steps: usize,
-    /// The copies of messages that this entry has made, or has noted for later.
+    /// The number of message copies that this log entry has made for receivers, or has scheduled.
     pub(crate) copies: u64,
 }
 
 /// Events counted in the replicated state, the same on every node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct EventCounters {
-    /// Messages that were not queued because of the limits of a session or a shared subscription, also of those that are gone.
+    /// Messages dropped because the queue of a session or shared subscription was full. Includes queues that no longer exist.
     pub overflowed: u64,
     /// Queued messages that expired before their first send.
     pub expired: u64,
@@ -32,9 +32,9 @@ pub struct EventCounters {
     pub poisoned: u64,
     /// CONNECTs refused because a later one of the same client id had been applied already.
     pub superseded: u64,
-    /// CONNECTs refused because of another principal, the will's topic or a limit.
+    /// CONNECTs rejected because the session belongs to another user, the will's topic is denied, or a limit is reached.
     pub refused: u64,
-    /// Commands of connections that owned no session any more.
+    /// Commands ignored because their connection no longer owned a session.
     pub fenced: u64,
     /// Sessions that expired.
     pub sessions_expired: u64,
@@ -52,9 +52,9 @@ pub struct EventCounters {
     pub reached: LimitCounts,
     /// Events that are counted since cluster version 3.
     pub newer: NewerCounters,
-    /// New QoS 2 messages under an identifier that was held for an earlier one. Since cluster version 4.
+    /// New QoS 2 messages that reused the packet identifier of an earlier, unreleased message. Counted since cluster version 4.
     pub held_identifiers_reused: u64,
-    /// What has become of messages. Since cluster version 4.
+    /// How many message copies were routed, delivered and dropped. Counted since cluster version 4.
     pub accounts: Accounts,
 }
 
@@ -88,7 +88,7 @@ impl EventCounters {
             Some(self.reached.of_tenants()).filter(|counts| counts.iter().any(|count| *count > 0));
         let mixer = of_tenants.into_iter().flatten().copied().fold(mixer, DigestHasher::word);
         let mixer = self.accounts.mix(mixer);
-        // Left out while all are 0, so that older releases get the same digest.
+        // The newer counters are left out while all are 0, so that older releases get the same digest.
         if self.newer == NewerCounters::default() {
             return mixer.finish();
         }
@@ -101,7 +101,7 @@ impl EventCounters {
 pub struct NewerCounters {
     /// QoS 2 PUBLISHes that clients repeated after PUBREL, recognised and not published again.
     pub repetitions: u64,
-    /// Messages of clients before 5.0 that were acknowledged and dropped, since the ACL denies them.
+    /// Messages from MQTT 3 clients that were acknowledged but dropped, because the ACL denied them.
     pub publishes_denied: u64,
     /// Messages refused because a session's queue was full.
     pub refused_for_full_queue: u64,
@@ -122,10 +122,10 @@ impl NewerCounters {
     }
 }
 
-/// The accounts of the cluster.
+/// Cluster-wide totals of message copies. Each matched copy is delivered, undelivered, or still waiting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Accounts {
-    /// Copies for sessions, links and shared subscriptions.
+    /// The number of copies that were routed to sessions, links and shared subscriptions.
     pub matched: u64,
     /// The number of copies that were delivered.
     pub delivered: u64,
@@ -134,13 +134,13 @@ pub struct Accounts {
 }
 
 impl Accounts {
-    /// The number of messages that must be waiting.
+    /// The number of copies that should still be waiting. `None` if it would be negative, which is a bug.
     #[must_use]
     pub fn balance(&self) -> Option<u64> {
         self.matched.checked_sub(self.delivered + self.undelivered.total())
     }
 
-    /// Adds nothing while the accounts are empty, so that older releases get the same digest.
+    /// Hashes the totals. Adds nothing while they are 0, so that older releases get the same digest.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         match self.matched {
             0 => mixer,

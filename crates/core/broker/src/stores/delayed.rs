@@ -1,4 +1,4 @@
-//! The rows of delayed messages, with their indexes.
+//! The table of delayed messages (published to `$delayed/…` and not yet due), with its indexes. Their payloads are on disk.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
@@ -15,29 +15,34 @@ use crate::values::tenant::TenantId;
 use crate::values::tenant::sums::TenantSums;
 use crate::values::timestamp::Timestamp;
 
+/// The maximum number of delayed messages of one user. The limit for all users together is an eighth higher. Each message takes about 200
+/// bytes of memory on every node.
+pub const MAXIMUM_DELAYED: usize = 1_000_000;
+
 /// One delayed message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DelayedMessage {
-    /// The message's number in the store of backlogs.
+    /// The number under which the message is stored on disk.
     pub number: u64,
     /// When the message is published.
     pub due: Timestamp,
-    /// Whether that is a date, and no replicated time.
+    /// True if `due` is a wall-clock date, false if it is replicated (elapsed) time.
     pub is_date: bool,
     /// Topic, properties and payload, in bytes.
     pub size: u32,
-    /// The hash of the message's key and its topic.
+    /// The hash of the publisher's key and the topic, if a key was given. A later message with the same hash replaces this one.
     pub key: Option<[u64; 2]>,
     /// The message's publisher; `None` before cluster version 5.
     pub by: Option<Arc<DelayedBy>>,
 }
 
-/// Who has handed over a delayed message.
+/// The publisher of a delayed message, kept for its limits and to check its rights again when the message is due.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct DelayedBy {
-    /// The publisher's user, who owns the message. It is empty for all publishers without one.
+    /// The user whose limits the message counts towards. Empty for anonymous publishers.
     pub user: Arc<str>,
-    /// [`User::added`](crate::stores::registry::user::User::added), if the cluster had this user. That tells it from a later one of the same name.
+    /// [`User::added`](crate::stores::registry::user::User::added), if the user was in the registry. It distinguishes the user from a
+    /// later one with the same name.
     pub added: Option<u32>,
     /// The client's address, for bans.
     pub address: Option<IpAddr>,
@@ -52,19 +57,19 @@ pub struct DelayedMessages {
     /// Two indexes: messages that are due at a replicated time, and messages that are due at a date.
     by_time: [BTreeSet<(Timestamp, u64)>; 2],
     by_key: BTreeMap<[u64; 2], u64>,
-    /// The sum of each user, and its last publisher. The next message of that publisher shares this copy.
+    /// The total size of each user's messages, and the user's latest publisher record. Messages of the same publisher share that `Arc`.
     by_user: BTreeMap<Arc<str>, (Amount, Arc<DelayedBy>)>,
-    /// The users by their bytes.
+    /// The users, ordered by the total bytes of their delayed messages.
     by_size: BTreeSet<(u64, Arc<str>)>,
     size: Amount,
     tenants: TenantSums<u64>,
-    /// 0 without any, so that older releases get the same digest.
+    /// The digest of all messages. It is 0 for an empty table, so that older releases get the same digest.
     digest: u64,
-    /// Since the last checkpoint.
+    /// The changes since the last checkpoint.
     changed: DelayedChanges,
 }
 
-/// Rows to write, or to delete.
+/// The rows to write, by message number. `None` deletes the row.
 pub(crate) type DelayedChanges = BTreeMap<u64, Option<DelayedMessage>>;
 
 impl DelayedMessage {
@@ -80,6 +85,7 @@ impl DelayedMessage {
         if self.is_date { calendar.due_time(self.due) } else { self.due }
     }
 
+    /// The name of the publisher's user; empty if it is anonymous or unknown.
     pub(crate) fn owner(&self) -> &str {
         self.by.as_ref().map_or("", |by| &by.user)
     }
@@ -106,7 +112,7 @@ impl DelayedMessages {
         self.by_number.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no delayed messages.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_number.is_empty()
@@ -118,21 +124,22 @@ impl DelayedMessages {
         self.by_number.get(&number)
     }
 
-    /// The messages after this [`due_time`](DelayedMessage::due_time) and number, in the order in which they are due.
+    /// Iterates over the messages in the order in which they are due. Starts after `position`, which is a
+    /// [`due_time`](DelayedMessage::due_time) and a message number, or at the first message for `None`.
     pub fn after<'a>(
         &'a self,
-        place: Option<(Timestamp, u64)>,
+        position: Option<(Timestamp, u64)>,
         calendar: &'a Calendar,
     ) -> impl Iterator<Item = &'a DelayedMessage> {
-        let later = |index: &'a BTreeSet<(Timestamp, u64)>, place: Option<(Timestamp, u64)>| {
+        let later = |index: &'a BTreeSet<(Timestamp, u64)>, position: Option<(Timestamp, u64)>| {
             index
-                .range((place.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
+                .range((position.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
                 .filter_map(|(_, number)| self.get(*number))
                 .peekable()
         };
         let mut both = [
-            later(&self.by_time[0], place),
-            later(&self.by_time[1], place.map(|(time, number)| (calendar.due_date(time), number))),
+            later(&self.by_time[0], position),
+            later(&self.by_time[1], position.map(|(time, number)| (calendar.due_date(time), number))),
         ];
         core::iter::from_fn(move || {
             let firsts = both.iter_mut().filter_map(|one| Some((*one.peek()?, one)));
@@ -148,6 +155,7 @@ impl DelayedMessages {
         self.size
     }
 
+    /// The number of the message with this key, if there is one.
     pub(crate) fn with_key(&self, key: [u64; 2]) -> Option<u64> {
         self.by_key.get(&key).copied()
     }
@@ -158,9 +166,9 @@ impl DelayedMessages {
         self.changed.insert(number, self.get(number).cloned());
     }
 
-    /// Adds one that counts as written.
+    /// Inserts a message without marking it for the next checkpoint.
     pub(crate) fn restore(&mut self, mut message: DelayedMessage) {
-        self.follow_user(&message, Amount::default(), message.amount());
+        self.update_totals(&message, Amount::default(), message.amount());
         if let Some(((_, last), by)) = self.by_user.get_mut(message.owner()).zip(message.by.as_mut()) {
             if by == last { *by = Arc::clone(last) } else { *last = Arc::clone(by) }
         }
@@ -171,8 +179,8 @@ impl DelayedMessages {
         self.by_number.insert(message.number, message);
     }
 
-    /// Replaces a part of the sums of a message's user and tenant.
-    fn follow_user(&mut self, message: &DelayedMessage, before: Amount, after: Amount) {
+    /// Updates the totals of the message's user and tenant: subtracts `before` and adds `after`.
+    fn update_totals(&mut self, message: &DelayedMessage, before: Amount, after: Amount) {
         if let Some(tenant) = message.by.as_ref().and_then(|by| by.tenant) {
             self.tenants.follow(
                 tenant,
@@ -201,7 +209,7 @@ impl DelayedMessages {
         self.by_user.get(user).map(|(sum, _)| *sum).unwrap_or_default()
     }
 
-    /// The users, the one with the most bytes first.
+    /// The users with delayed messages, in descending order of bytes.
     pub(crate) fn largest_users(&self) -> impl Iterator<Item = &Arc<str>> {
         self.by_size.iter().rev().map(|(_, user)| user)
     }
@@ -211,17 +219,18 @@ impl DelayedMessages {
         self.by_time[usize::from(message.is_date)].remove(&(message.due, number));
         message.key.inspect(|key| _ = self.by_key.remove(key));
         self.size.follow(message.amount(), Amount::default());
-        self.follow_user(&message, message.amount(), Amount::default());
+        self.update_totals(&message, message.amount(), Amount::default());
         self.digest ^= message.element();
         self.changed.insert(number, None);
         Some(message)
     }
 
+    /// The number of rows that the next checkpoint must write or delete.
     pub(crate) fn changed(&self) -> usize {
         self.changed.len()
     }
 
-    /// The unwritten changes, which count as written from now on.
+    /// Takes the changes since the last checkpoint. The caller must write them.
     pub(crate) fn take_changed(&mut self) -> DelayedChanges {
         mem::take(&mut self.changed)
     }
@@ -234,6 +243,3 @@ impl DelayedMessages {
         self.iter().fold(0, |digest, message| digest ^ message.element())
     }
 }
-
-/// Most delayed messages of one user. All users together have an eighth more. Each takes about 200 bytes of memory on every node.
-pub const MAXIMUM_DELAYED: usize = 1_000_000;

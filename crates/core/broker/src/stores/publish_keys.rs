@@ -1,6 +1,7 @@
 //! Idempotency keys: a message whose key was used before is acknowledged, and not published again.
 //!
-//! `keyed.rs` says what a key covers, `table.rs` how long it lasts, `slots.rs` how it is kept in memory, and `batch.rs` on disk.
+//! `gate/idempotency.rs` checks a message's key. `table.rs` decides how long a key is kept. `slots.rs` stores the keys in memory, and
+//! `batch.rs` on disk.
 
 pub(crate) mod batch;
 mod compat;
@@ -16,38 +17,38 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::message::key::PublishKey;
 use crate::values::timestamp::Timestamp;
 
-/// Seconds that a key is remembered if there is room: programs repeat a request within minutes, job queues within hours.
+/// How long a key is kept if memory allows, in seconds. Programs retry a request within minutes, and job queues within hours.
 pub(crate) const REMEMBERED: u32 = 24 * 60 * 60;
 
-/// Seconds before which no key is forgotten. A new key is refused instead.
+/// The minimum time for which a key is kept, in seconds. If the table is full of younger keys, a new key is rejected.
 pub(crate) const PROMISED: u32 = 10 * 60;
 
-/// What is remembered of a key.
+/// The record of an idempotency key that a message has used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct UsedKey {
-    /// The hash of the key's message.
+    /// The hash of the message that was published with the key.
     pub content: u64,
     /// When the message was published.
     pub at: Timestamp,
-    /// The hash of the key's user, if it has one.
+    /// The hash of the publisher's user name. `None` if the publisher has no user.
     pub user: Option<NonZeroU64>,
 }
 
-/// What keys have brought about since the cluster has had version 6.
+/// Counters of the outcomes of idempotency checks, since cluster version 6.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct KeyCounts {
-    /// Messages that were acknowledged and not published.
+    /// Duplicates: messages that were acknowledged but not published again.
     pub repeated: u64,
     /// Messages whose key was used for other content.
     pub conflicts: u64,
-    /// Times that a new key found no room.
+    /// How often a new key was rejected because the table was full.
     pub refused: u64,
 }
 
-/// Keys from before cluster version 6 that were added or forgotten, in that order.
+/// Changes to the keys from before cluster version 6, oldest first. `None` deletes the key.
 pub(crate) type KeyChanges = Vec<(PublishKey, Option<UsedKey>)>;
 
-/// The remembered keys.
+/// All idempotency keys that the cluster remembers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PublishKeys {
     pub(crate) table: KeyTable,
@@ -56,7 +57,7 @@ pub(crate) struct PublishKeys {
 }
 
 impl UsedKey {
-    /// A key from before cluster version 6 has no holder.
+    /// The key's hash in the state digest. `holder` is the hash of its client, or `None` for a key from before cluster version 6.
     pub(crate) fn element(self, key: PublishKey, holder: Option<NonZeroU64>) -> u64 {
         let mixer =
             DigestHasher::new(DigestKind::PublishKey).bytes(&key.0).word(self.content).word(self.at.0);
@@ -73,12 +74,12 @@ impl PartialEq for PublishKeys {
 }
 
 impl PublishKeys {
-    /// Number of rows to write or to delete.
+    /// The number of rows that the next checkpoint must write or delete.
     pub(crate) fn changed(&self) -> usize {
         self.table.changed.0.len() + self.earlier.changed.len()
     }
 
-    /// 0 without keys, so that older releases get the same digest.
+    /// The digest is 0 without keys and counts, so that older releases get the same digest.
     pub(crate) fn digest(&self) -> u64 {
         self.table.digest() ^ self.earlier.digest() ^ self.digest_of_counts()
     }

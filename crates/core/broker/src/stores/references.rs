@@ -1,9 +1,10 @@
-//! Counts the references of the state to each stored message.
+//! Reference counts of stored messages.
 //!
-//! A store outside keeps the bytes. It follows the effects: `Store` once, before the first delivery, and `Release` after the last
-//! reference. The counts are derived from the sessions when a state is loaded; only the next handle is stored.
+//! The node keeps the messages' bytes outside the core, as effects instruct it: `Store` once before the first delivery, and `Release`
+//! after the last reference is gone. The counts are rebuilt when a state is loaded; only the next handle is stored.
 //!
-//! Items on disk are not counted. A message of a backlog is counted while it is in a head or a window, and is never released.
+//! Queue items on disk are not counted. A message from a backlog (the on-disk part of a queue) is counted only while its item is in
+//! memory or in flight, and it never causes a `Release`.
 
 use crate::values::collections::paged_map::PagedMap;
 use crate::values::effect::Effect;
@@ -11,7 +12,7 @@ use crate::values::effect::effects::Effects;
 use crate::values::faults::{FaultKind, Faults};
 use crate::values::message::MessageHandle;
 
-/// Handles and their reference counts: bounded by the limits of the sessions' queues and windows.
+/// The reference count of each stored message. The limits on queues and in-flight messages bound this table.
 #[derive(Clone, Debug)]
 pub(crate) struct Messages {
     next: MessageHandle,
@@ -20,7 +21,7 @@ pub(crate) struct Messages {
     pub(crate) faults: Faults,
 }
 
-/// A stored message.
+/// The reference count and the size of one message.
 #[derive(Clone, Copy, Debug)]
 struct Stored {
     references: u32,
@@ -38,14 +39,14 @@ impl Messages {
         self.next
     }
 
-    /// Uses up the next handle.
+    /// Allocates the handle for a new message.
     pub(crate) fn name(&mut self) -> MessageHandle {
         let handle = self.next;
         self.next = MessageHandle(handle.0 + 1);
         handle
     }
 
-    /// Adds references to a message of this size.
+    /// Adds `references` to a message's count. `size` is the message's size in bytes.
     pub(crate) fn refer(&mut self, handle: MessageHandle, size: u32, references: u32) {
         if let Some(stored) = self.stored.get_mut(&handle) {
             stored.references += references;

@@ -3,10 +3,11 @@
 //! ```text
 //!   ChangeRegistry ─► users, bans, tokens, sign-outs ─► a record in the audit trail, and its event
 //!                          │
-//!                          ├─► admission.rs    a CONNECT is judged again when it is applied
-//!                          └─► withdrawal.rs   connections that are no longer admitted are closed
+//!                          ├─► admission.rs                      a CONNECT is checked again when it is applied
+//!                          └─► commands/registry/revocation.rs   connections that are no longer admitted are closed
 //! ```
-//! The core never sees a secret. Nodes hash and check them, and a CONNECT names the hash that it has matched ([`Login`](crate::stores::registry::admission::Login)).
+//! The core never sees a secret. Nodes hash and verify secrets, and the CONNECT command says which stored hash matched
+//! ([`Login`](crate::stores::registry::admission::Login)).
 
 pub(crate) mod admission;
 pub(crate) mod annotation;
@@ -39,7 +40,7 @@ use crate::values::connection_id::ConnectionId;
 use crate::values::digest::DigestHasher;
 use crate::values::timestamp::{LogIndex, Timestamp};
 
-/// Users, tenants, bans, tokens of the API, and the audit trail. It changes only through its rows (`rows.rs`).
+/// Users, tenants, bans, API tokens and the audit trail. Every change puts or deletes a row (`registry/rows.rs`).
 #[derive(Clone, Debug, Default)]
 pub struct Registry {
     pub(crate) head: RegistryHead,
@@ -49,28 +50,39 @@ pub struct Registry {
     /// The hashes of the names of removed users that had a tenant, by the date of their removal.
     former_members: Expiring<u64, ()>,
     pub(crate) tokens: BTreeMap<Box<str>, ApiToken>,
-    /// Cookies that were signed out, until they would have expired.
+    /// The console cookies that were signed out. Each is kept until it would have expired.
     pub(crate) sign_outs: Expiring<CookieId, ()>,
-    /// The answers to recent requests, as long as a copy of one could still count.
+    /// The results of recent change requests, by request id. Each is kept as long as a duplicate of its request could still be applied.
     answers: Expiring<u64, Answer>,
     pub(crate) audit: AuditTrail,
     annotations: BTreeMap<AnnotationKey, Box<str>>,
-    /// By their hash.
+    /// The hashes of recently used user names and client ids, which a scoped API token must not assign (`registry/used_names.rs`).
     used_names: Expiring<u64, ()>,
     journal: Journal,
 }
 
-/// The small parts of the registry.
+/// The registry's flags and counters, which are stored together in one row.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct RegistryHead {
-    /// Whether there ever was a user. From then on user names are checked, so that removing the last user opens nothing.
+    /// Whether a user was ever added. From then on user names are checked, so that removing the last user does not admit everyone.
     pub has_had_users: bool,
     /// The last entry that changed the groups of a user with sessions.
     pub regrouped_at: LogIndex,
-    /// The search for connections that are no longer admitted.
+    /// The running scan for connections whose access was revoked. `None` if no scan is running.
     pub sweep: Option<Sweep>,
     /// How many tenants were ever added.
     pub tenants_added: u32,
+}
+
+/// The progress of a scan over all connections, which closes those that the registry no longer admits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Sweep {
+    /// The next connection to check.
+    pub next: ConnectionId,
+    /// The log entry of the earliest registry change that this scan enforces.
+    pub since: LogIndex,
+    /// The log entry of the first registry change during this scan, if any. Such a change requires another scan.
+    pub again: Option<LogIndex>,
 }
 
 impl Registry {
@@ -103,25 +115,25 @@ impl Registry {
         self.sign_outs.get(cookie).is_some()
     }
 
-    /// The answer to a recent request.
+    /// The result of the change request with this id. `None` if it is not applied yet, or its result has expired.
     #[must_use]
     pub fn answer(&self, request: u64) -> Option<Answer> {
         self.answers.get(request).map(|(_, answer)| *answer)
     }
 
-    /// What operators have done.
+    /// The audit trail of operators' changes.
     #[must_use]
     pub fn audit(&self) -> &AuditTrail {
         &self.audit
     }
 
-    /// The small parts.
+    /// The registry's flags and counters.
     #[must_use]
     pub fn head(&self) -> RegistryHead {
         self.head
     }
 
-    /// When the next user, secret or ban expires. Other rows wait for any later entry: nothing depends on when they are deleted.
+    /// When the next user, secret or ban expires. Other expiring rows need no deadline: any later log entry may delete them.
     pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
         let user = self.users.first_deadline().map(|(at, _)| at);
         user.into_iter().chain(self.bans.first_deadline().map(|(at, _)| at)).min()
@@ -132,17 +144,6 @@ impl PartialEq for Registry {
     fn eq(&self, other: &Self) -> bool {
         self.rows().eq(other.rows())
     }
-}
-
-/// A pass over all connections.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct Sweep {
-    /// The first connection that is not judged yet.
-    pub next: ConnectionId,
-    /// The first entry that the sweep is for.
-    pub since: LogIndex,
-    /// The first entry that came during the pass, and needs another.
-    pub again: Option<LogIndex>,
 }
 
 impl Sweep {

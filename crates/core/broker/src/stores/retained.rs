@@ -10,13 +10,13 @@
 //!
 //! An operator can remove one too ([`RemoveRetained`](crate::commands::cluster::RemoveRetained)).
 //!
-//! Every retained message gets the next number. A SUBSCRIBE notes the number that comes next, and its replay shows only lower numbers:
-//! later messages come through the subscription itself, so each comes once. (The entry's index would not do, since one entry holds many
-//! commands; nor would the handle, since a will gets its handle long before it is published.)
+//! Every retained message gets a sequence number. A SUBSCRIBE records the next number, and only messages with lower numbers are replayed
+//! to it. Later messages arrive through the subscription itself, so each arrives once. The log index cannot serve as this number, because
+//! one entry holds many commands. Nor can the handle, because a will gets its handle long before it is published.
 //!
-//! Over the limits a message is refused at QoS 1 and 2 with 0x97 and published to nobody. Before 5.0 the only refusal is a close, so there,
-//! and at QoS 0 and for wills, it is published but not retained, and the topic loses its old value.
-//! A message that replaces a larger one is always kept.
+//! A QoS 1 or 2 message that exceeds the limits is rejected with 0x97 and not published. MQTT 3 can only reject by closing the
+//! connection. So for MQTT 3, for QoS 0 and for wills, the message is published but not retained, and the topic loses its old value. A
+//! message that replaces a larger one is always kept.
 
 pub(crate) mod lookup;
 mod tenants;
@@ -42,11 +42,10 @@ use crate::values::message::MessageHandle;
 use crate::values::settings::Settings;
 use crate::values::timestamp::Timestamp;
 
-/// Replaces `/` in keys. It is below every byte of a topic and in none of them ([MQTT-1.5.4-2]), so a level sorts before longer levels that
-/// begin with it.
+/// Replaces `/` in keys. No topic contains NUL ([MQTT-1.5.4-2]) and NUL sorts first, so `a` and all of `a/…` sort before `a!`.
 const SEPARATOR: u8 = 0;
 
-/// A topic in the map's order.
+/// A topic with each `/` replaced by `SEPARATOR`, so that topics sort level by level.
 type Key = Arc<[u8]>;
 
 /// One retained message.
@@ -60,11 +59,11 @@ pub struct RetainedMessage {
     pub expires_at: Option<Timestamp>,
     /// Topic, properties and payload, in bytes.
     pub size: u32,
-    /// The message's number, counted over all retained messages of the cluster.
+    /// The message's sequence number among all retained messages of the cluster.
     pub number: u64,
-    /// Hash of the publisher's client id under the state's seed, for No Local ([MQTT-3.8.3-3]).
+    /// The seeded hash of the publisher's client id, for No Local ([MQTT-3.8.3-3]).
     pub publisher: u64,
-    /// Hash of the publisher's user, for the limits of one user; 0 without a user.
+    /// The hash of the publisher's user name, for per-user limits; 0 for an anonymous publisher.
     pub user: u64,
 }
 
@@ -97,13 +96,13 @@ impl RetainedMessage {
     }
 }
 
-/// All retained messages. Bounded by `Settings::maximum_retained_messages` and `maximum_retained_bytes`; those of `$SYS` by the number of
-/// its values.
+/// All retained messages. `Settings::maximum_retained_messages` and `maximum_retained_bytes` bound them. `$SYS` messages are exempt, but
+/// the number of `$SYS` topics bounds those.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RetainedMessages {
     by_topic: BTreeMap<Key, RetainedMessage>,
     /// The keys by the hash of their last level, for filters such as `devices/+/command`.
-    by_ending: BTreeSet<(u64, Key)>,
+    by_last_level: BTreeSet<(u64, Key)>,
     deadlines: BTreeSet<(Timestamp, Key)>,
     /// Bytes of the messages that count towards the limits.
     bytes: u64,
@@ -114,12 +113,12 @@ pub(crate) struct RetainedMessages {
     pub(crate) tenants: TenantRetained,
     next_number: u64,
     digest: u64,
-    /// Changes since the last checkpoint: what each topic retains now.
+    /// The topics that changed since the last checkpoint, each with its new message or `None` if it was deleted.
     changed: BTreeMap<Key, Option<RetainedMessage>>,
     pub(crate) faults: Faults,
 }
 
-/// Changes that are not written yet do not matter.
+/// Equality ignores the derived indexes, and which changes a checkpoint has written.
 impl PartialEq for RetainedMessages {
     fn eq(&self, other: &Self) -> bool {
         self.by_topic == other.by_topic && self.next_number == other.next_number
@@ -138,15 +137,15 @@ impl RetainedMessages {
         self.next_number
     }
 
-    /// Takes the next number.
+    /// Allocates the sequence number for a new retained message.
     pub(crate) fn number(&mut self) -> u64 {
         let number = self.next_number;
         self.next_number += 1;
         number
     }
 
-    /// The limit that forbids to retain a message of this size and user, if one does. A message no larger than the one that it replaces is
-    /// always allowed.
+    /// Returns the limit that retaining this message would exceed, or `None` if it fits. A message no larger than the one that it
+    /// replaces always fits, unless it moves the topic to a user who is at a limit.
     pub(crate) fn limit(&self, topic: &Topic, size: u32, user: u64, settings: &Settings) -> Option<Limit> {
         if is_system(topic.as_bytes(), b'/') {
             return None;
@@ -154,11 +153,11 @@ impl RetainedMessages {
         let size = u64::from(size);
         let fits = |replaced: Option<&RetainedMessage>,
                     (count, bytes): (u64, u64),
-                    (most, most_bytes): (u32, u64)| {
+                    (max, max_bytes): (u32, u64)| {
             let replaced = replaced.map(|old| u64::from(old.size));
-            let few = replaced.is_some() || count < u64::from(most);
-            let small = bytes - replaced.unwrap_or(0) + size <= most_bytes;
-            few && (small || replaced.is_some_and(|replaced| size <= replaced))
+            let count_fits = replaced.is_some() || count < u64::from(max);
+            let bytes_fit = bytes - replaced.unwrap_or(0) + size <= max_bytes;
+            count_fits && (bytes_fit || replaced.is_some_and(|replaced| size <= replaced))
         };
         let old = self.get(topic);
         if let Some(Account { used, quota }) = self.tenants.account_of(topic)
@@ -170,17 +169,17 @@ impl RetainedMessages {
         {
             return Some(Limit::TenantRetained);
         }
-        let most = (settings.maximum_retained_messages, settings.maximum_retained_bytes);
-        if !fits(old, (length(self.len() - self.system), self.bytes), most) {
+        let max = (settings.maximum_retained_messages, settings.maximum_retained_bytes);
+        if !fits(old, (length(self.len() - self.system), self.bytes), max) {
             return Some(Limit::Retained);
         }
         if user == ANONYMOUS {
             return None;
         }
         let usage = self.users.of(user);
-        let most = (settings.maximum_user_retained_messages, settings.maximum_user_retained_bytes);
+        let max = (settings.maximum_user_retained_messages, settings.maximum_user_retained_bytes);
         let own = old.filter(|old| old.user == user);
-        (!fits(own, (usage.retained, usage.retained_bytes), most)).then_some(Limit::UserRetained)
+        (!fits(own, (usage.retained, usage.retained_bytes), max)).then_some(Limit::UserRetained)
     }
 
     /// Whether a message of this size takes more space than the topic's current one.
@@ -195,7 +194,7 @@ impl RetainedMessages {
             Some((key, handle)) => (key, Some(handle)),
             None => {
                 let key = Key::from(wanted);
-                self.by_ending.insert((ending(&key, SEPARATOR), Arc::clone(&key)));
+                self.by_last_level.insert((last_level_hash(&key, SEPARATOR), Arc::clone(&key)));
                 (key, None)
             }
         };
@@ -217,24 +216,24 @@ impl RetainedMessages {
         replaced
     }
 
-    /// Restores a message from its row; false if the topic has one already.
+    /// Restores a message from its stored row. Returns false if the topic already had a message.
     pub(crate) fn restore(&mut self, topic: &Topic, retained: RetainedMessage) -> bool {
         let replaced = self.set(topic, retained);
         self.changed.clear();
         replaced.is_none()
     }
 
-    /// Number of topics with unwritten changes.
+    /// The number of topics that changed since the last checkpoint.
     pub(crate) fn changed(&self) -> usize {
         self.changed.len()
     }
 
-    /// The unwritten changes, which count as written from now on.
+    /// Takes the changes since the last checkpoint. The caller must write them.
     pub(crate) fn take_changed(&mut self) -> ChangedTopics {
         ChangedTopics(mem::take(&mut self.changed))
     }
 
-    /// All messages as changes to an empty store.
+    /// Returns all messages as rows to write, for a full copy of the state.
     pub(crate) fn all(&self) -> ChangedTopics {
         let all = self.by_topic.iter();
         ChangedTopics(all.map(|(key, retained)| (Arc::clone(key), Some(retained.clone()))).collect())
@@ -245,7 +244,7 @@ impl RetainedMessages {
         self.remove_key(&key(topic))
     }
 
-    /// Removes and returns a topic's message if it still has this number. Messages of `$SYS` stay.
+    /// Removes and returns a topic's message if it still has this sequence number. Never removes a `$SYS` message.
     pub(crate) fn remove_numbered(&mut self, topic: &Topic, number: u64) -> Option<MessageHandle> {
         let same = self.get(topic).is_some_and(|retained| retained.number == number);
         (same && !is_system(topic.as_bytes(), b'/')).then(|| self.remove(topic)).flatten()
@@ -264,12 +263,12 @@ impl RetainedMessages {
 
     fn remove_key(&mut self, key: &[u8]) -> Option<MessageHandle> {
         let (key, handle) = self.take(key)?;
-        let indexed = self.by_ending.remove(&(ending(&key, SEPARATOR), key));
+        let indexed = self.by_last_level.remove(&(last_level_hash(&key, SEPARATOR), key));
         self.faults.require(indexed, FaultKind::Index);
         Some(handle)
     }
 
-    /// Takes a message out of everything but `by_ending`, which a new value of the topic does not change.
+    /// Removes a message from the map, the totals and all indexes except `by_last_level`. That index stays valid if the message is replaced.
     fn take(&mut self, key: &[u8]) -> Option<(Key, MessageHandle)> {
         let (key, old) = self.by_topic.remove_entry(key)?;
         self.digest ^= old.element(&key);
@@ -341,7 +340,7 @@ impl RetainedMessages {
         entries.fold(0, |digest, (key, retained)| digest ^ retained.element(key))
     }
 
-    /// The sums of the sizes, computed from scratch: of messages that count towards the limits, and of `$SYS`.
+    /// Recomputes the total bytes from scratch. Returns the bytes of ordinary messages, and the bytes of `$SYS` messages.
     pub(crate) fn recompute_bytes(&self) -> (u64, u64) {
         self.by_topic.iter().fold((0, 0), |(bytes, system), (key, retained)| {
             let size = u64::from(retained.size);
@@ -350,7 +349,7 @@ impl RetainedMessages {
     }
 }
 
-/// Topics that changed, and what they retain now.
+/// The topics that changed, each with its new retained message or `None` if it was deleted.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ChangedTopics(BTreeMap<Key, Option<RetainedMessage>>);
 
@@ -361,7 +360,7 @@ impl ChangedTopics {
     }
 }
 
-/// A client id as in [`RetainedMessage::publisher`].
+/// Hashes a client id for [`RetainedMessage::publisher`].
 pub(crate) fn publisher(seed: u64, client_id: &[u8]) -> u64 {
     let mut hasher = SipHasher13::new_with_keys(seed, length(client_id.len()));
     hasher.write(client_id);
@@ -373,8 +372,8 @@ fn is_system(topic: &[u8], separator: u8) -> bool {
     topic.strip_prefix(b"$SYS").is_some_and(|below| below.first() == Some(&separator))
 }
 
-/// The hash of the last level of a key or a filter. Levels with one hash only cost a search some steps.
-fn ending(text: &[u8], separator: u8) -> u64 {
+/// The hash of the last level of a key or a filter. A collision is harmless: it only adds steps to a search.
+fn last_level_hash(text: &[u8], separator: u8) -> u64 {
     let level = text.rsplit(|byte| *byte == separator).next().unwrap_or(text);
     DigestHasher::new(DigestKind::Retained).bytes(level).finish()
 }
@@ -389,18 +388,18 @@ fn topic(key: &[u8]) -> Topic {
     Topic::from_bytes(Bytes::from(bytes)).expect("keys are made of topics")
 }
 
-/// A position of a walk as text, from which [`position`] continues it.
+/// Converts a search position to text, for paging. [`position`] is the inverse.
 pub(crate) fn position_text(position: &[u8]) -> String {
-    // Positions consist of whole levels, so of whole characters.
+    // Nothing is lost: a position consists of whole topic levels, so it is valid UTF-8.
     String::from_utf8_lossy(position).replace(char::from(SEPARATOR), "/")
 }
 
-/// The position that a text describes; any text is valid.
+/// Converts the text of a paging cursor to a search position. Any text is valid.
 pub(crate) fn position(text: &str) -> Vec<u8> {
     text.bytes().map(|byte| if byte == b'/' { SEPARATOR } else { byte }).collect()
 }
 
-/// The topic of a match; `next` is the position after it.
+/// Recovers the matched topic from the `next` position of a `LookupStep::Match`.
 pub(crate) fn topic_before(next: &[u8]) -> Topic {
     topic(next.strip_suffix(&[SEPARATOR]).unwrap_or(next))
 }

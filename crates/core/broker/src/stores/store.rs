@@ -1,4 +1,4 @@
-//! [`Store`]: the messages that the state knows, apart from their places in queues.
+//! [`Store`]: the tables about messages that are independent of any single queue.
 
 use alloc::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::stores::retained::RetainedMessages;
 use crate::stores::samples::Samples;
 use crate::values::tenant::TenantId;
 
-/// Which messages are stored, and how much room they take. Their bytes are with the node.
+/// Tracks which messages are stored, and how much space they take. The node keeps the payloads outside the core.
 #[derive(Clone, Debug)]
 pub(crate) struct Store {
     pub(crate) messages: Messages,

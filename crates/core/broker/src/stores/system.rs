@@ -1,10 +1,10 @@
 //! `$SYS`: values about the cluster, as retained messages that `apply` publishes from its own state.
 //!
 //! ```text
-//!   each node, at intervals        ReportNode: its counts since its process began ─► totals, its own branch
-//!   the leader, at intervals       PublishSystem ─► the current tree ─► changed values are due
-//!   a boot ends or first reports   the same at once
-//!   the end of each entry          a bounded step of what is due: set, retained, fanned out (work.rs)
+//!   each node, at intervals        ReportNode: its counters since its process began ─► totals, and the node's topics
+//!   the leader, at intervals       PublishSystem ─► compute all values ─► changed values become due
+//!   a node stops or first reports  the same, immediately
+//!   the end of each entry          a bounded number of due values is retained and published (commands/system.rs)
 //! ```
 //!
 //! The log carries reports, not values. Values are derived from the state, so they are the same on every node, survive a change of leader,
@@ -13,8 +13,8 @@
 //! Totals over all nodes grow by the difference between two reports of one process, so they neither fall when a node restarts nor count
 //! anything twice. What a process counted after its last report is lost with it.
 //!
-//! `$SYS` values are not queued for a session that is away: a forgotten dashboard would fill its queue with old values. When the session is
-//! resumed it gets the current ones, as after a SUBSCRIBE. They count towards no limit of retained messages. The front end decides who
+//! `$SYS` values are not queued for an offline session, because a forgotten dashboard would fill its queue with old values. A resumed
+//! session gets the current values, as after a SUBSCRIBE. They count towards no limit of retained messages. The client's node decides who
 //! may read them.
 
 pub(crate) mod load;
@@ -29,7 +29,8 @@ use crate::values::connection_id::{Boot, NodeId};
 use crate::values::digest::{DigestHasher, DigestKind, length};
 use crate::values::timestamp::Timestamp;
 
-/// Counters of a node's process. Packets are control packets of all types, bytes are those of sockets, payloads those of PUBLISH packets.
+/// The traffic counters of a node's process. "Packets" are MQTT packets of all types, "bytes" are counted at the socket, and "payloads"
+/// are those of PUBLISH packets.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct NodeCounts {
     /// Packets received from clients.
@@ -125,55 +126,56 @@ pub struct NodeGauges {
     pub clients: u64,
     /// Memory that the node holds, in bytes.
     pub heap: u64,
-    /// The most memory that the node ever held, in bytes.
+    /// The node's peak memory use, in bytes.
     pub heap_maximum: u64,
 }
 
 /// The newest report of a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeReport {
-    /// The boot that sent the report.
+    /// The boot (run of the node) that sent the report.
     pub boot: Boot,
-    /// The first boot of the node's process.
+    /// The first boot number of the node's process. It identifies the process, which may use several boot numbers.
     pub since: Boot,
-    /// The report's number within that process.
+    /// The report's sequence number within the process.
     pub number: u64,
     /// The node's name.
     pub name: Utf8String,
     /// The version of the node's software.
     pub version: Utf8String,
-    /// Sums since `since`.
+    /// The traffic counters since the process started.
     pub counts: NodeCounts,
     /// The node's gauges at the time of the report.
     pub gauges: NodeGauges,
 }
 
-/// The source of `$SYS` besides the rest of the state. Grows by one report for each node id.
+/// The state that is kept only for the `$SYS` topics. It grows by one report per node id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SysState {
-    /// The highest term in which a leader has updated the tree.
+    /// The highest Raft term in which a leader has updated the `$SYS` topics.
     pub term: u64,
     /// The leader of `term`.
     pub leader: NodeId,
-    /// Milliseconds until the leader updates the tree again; 0: the tree is turned off.
+    /// The interval between updates of `$SYS`, in milliseconds; 0 if `$SYS` is turned off.
     pub interval: u32,
     /// Since when the cluster has been up.
     pub online_since: Timestamp,
-    /// The most clients that were ever connected at the same time.
+    /// The peak number of connected clients.
     pub clients_maximum: u64,
-    /// Sums over all nodes that ever existed.
+    /// The traffic counters, summed over all nodes that ever existed.
     pub totals: NodeCounts,
     /// The newest report of each node.
     pub nodes: BTreeMap<NodeId, NodeReport>,
-    /// Events per minute.
+    /// The moving averages of the traffic, in events per minute.
     pub loads: LoadAverages,
-    /// The published values.
+    /// The last published payload of each `$SYS` topic.
     pub published: BTreeMap<Topic, Bytes>,
-    /// Values that are still to be published; those without a payload are to be deleted.
+    /// The values that still have to be published. An empty payload deletes its topic.
     pub due: BTreeMap<Topic, Bytes>,
 }
 
 impl SysState {
+    /// The hash of this value in the state digest.
     pub(crate) fn element(&self) -> u64 {
         let mut mixer = DigestHasher::new(DigestKind::System)
             .word(self.term)
@@ -198,10 +200,8 @@ impl SysState {
         }
         mixer.finish()
     }
-}
 
-impl SysState {
-    /// Marks exactly those values as due that differ from the published ones.
+    /// Schedules the values in `tree` that differ from the published ones, and the deletion of topics that `tree` no longer has.
     pub(crate) fn owe(&mut self, tree: BTreeMap<Topic, Bytes>) {
         self.due = self
             .published

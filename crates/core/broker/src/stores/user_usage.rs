@@ -1,7 +1,8 @@
-//! Usage of each user, for the limits of one user: sums over its sessions and over the retained messages that it published.
+//! The usage that per-user limits apply to: totals over a user's sessions, and over the retained messages that the user published.
 //!
-//! A user is a [`Principal`](crate::values::principal::Principal), identified by a keyed hash, so that retained messages need not keep its name. Anonymous
-//! clients have no limits as a user. All of it is derived from sessions and retained messages, so it is not stored.
+//! A user is a [`Principal`](crate::values::principal::Principal), identified by a keyed hash so that retained messages need not keep its
+//! name. Per-user limits do not apply to anonymous clients. The usage is derived from sessions and retained messages, so it is not
+//! stored.
 
 use alloc::collections::BTreeMap;
 use core::hash::Hasher;
@@ -18,11 +19,11 @@ pub(crate) const ANONYMOUS: u64 = 0;
 /// The usage of one user.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct UserUsage {
-    /// Living sessions.
+    /// The number of sessions that have not ended.
     pub(crate) sessions: u64,
-    /// Living sessions with an owner.
+    /// The number of sessions with a connection.
     pub(crate) connections: u64,
-    /// Messages in the queues of its sessions.
+    /// The messages in the queues of the user's sessions.
     pub(crate) queued: Amount,
     /// The queued messages of sessions that have a connection.
     pub(crate) queued_connected: Amount,
@@ -38,7 +39,7 @@ impl UserUsage {
     }
 }
 
-/// Usage by user; users without any are left out.
+/// The usage of each user, by the hash of its name. Users that use nothing have no entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Users {
     by_user: BTreeMap<u64, UserUsage>,
@@ -49,7 +50,7 @@ impl Users {
         self.by_user.get(&user).copied().unwrap_or_default()
     }
 
-    /// Replaces a part of a user's usage.
+    /// Updates a user's totals: subtracts `before` and adds `after`.
     pub(crate) fn follow(&mut self, user: u64, before: UserUsage, after: UserUsage) {
         if user == ANONYMOUS || before == after {
             return;
@@ -77,7 +78,8 @@ pub(crate) fn user(seed: u64, name: &[u8]) -> u64 {
     hasher.finish().max(ANONYMOUS + 1)
 }
 
-/// The hash of a user within a tenant. Two tenants' tokens may name the same user, who must not share limits. A second call undoes the first.
+/// Combines a user's hash with its tenant. JWTs of two tenants may carry the same user name, and those users must not share limits. This
+/// is an XOR, so a second call returns the original hash.
 pub(crate) fn in_tenant(user: u64, tenant: Option<TenantId>) -> u64 {
     tenant.filter(|_| user != ANONYMOUS).map_or(user, |tenant| user ^ u64::from(tenant.0.get()))
 }

@@ -1,7 +1,7 @@
-//! [`ClientRights`]: what one list allows one client. The list is the ACL, or the grants of the client's token.
+//! [`ClientRights`]: authorizes one client against one list of rules. The list is the ACL, or the grants of the client's token.
 //!
-//! `$delayed/…`, `$stream/…` and `$queue/…` stand for other topics, and these real topics decide. A rule that denies the name itself
-//! denies too; a rule that allows it opens nothing.
+//! `$delayed/…`, `$stream/…` and `$queue/…` refer to other topics, and the client needs the right to those topics. A rule can also deny
+//! the `$` name itself, but a rule that allows the `$` name grants nothing.
 
 use alloc::format;
 
@@ -13,7 +13,7 @@ use crate::values::delay::Delay;
 use crate::values::receiver::QUEUE_PREFIX;
 use crate::values::stream_request::{SHARED_STREAM_PREFIX, STREAM_PREFIX, Start, StreamRequest};
 
-/// A list and the client that it is asked about.
+/// The rights of one client under one list of rules.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientRights<'a> {
     /// The ACL, or the client's grants.
@@ -24,7 +24,7 @@ pub struct ClientRights<'a> {
     pub cluster_version: u16,
 }
 
-/// The name of the work queue that a filter asks for, if a queue has that name.
+/// Returns NAME from a filter `$share/NAME/…` or `$queue/NAME…`. The caller checks whether a work queue has that name.
 #[must_use]
 pub fn queue_named_by(filter: &TopicFilter) -> Option<&str> {
     filter
@@ -44,7 +44,7 @@ impl ClientRights<'_> {
         }
     }
 
-    /// Whether the client may receive a message with this topic, in whatever way.
+    /// Whether the client may receive a message with this topic, through any kind of subscription.
     #[must_use]
     pub fn receive(self, topic: &Topic) -> Decision {
         self.list.decide(self.subject, Action::Receive, topic)
@@ -55,7 +55,7 @@ impl ClientRights<'_> {
         self.list.decide_whole_filter(self.subject, filter)
     }
 
-    /// Whether the client may subscribe. `jobs` is the filter of the work queue that `filter` asks for, if it asks for one.
+    /// Whether the client may subscribe to `filter`. If `filter` names a work queue, `jobs` is that queue's topic filter.
     #[must_use]
     pub fn subscribe(self, filter: &TopicFilter, jobs: Option<&TopicFilter>) -> Decision {
         let mut steps = usize::MAX;
@@ -72,7 +72,7 @@ impl ClientRights<'_> {
         if let Some((name, jobs)) = queue_named_by(filter).zip(jobs) {
             return self.work(name, jobs);
         }
-        // A connection rewrites this spelling, but an operator may ask about it.
+        // Connections replace `SHARED_STREAM_PREFIX` before the core sees it, but an operator who tests the ACL may still use it.
         let respelt = filter
             .as_str()
             .strip_prefix(SHARED_STREAM_PREFIX)
@@ -93,18 +93,20 @@ impl ClientRights<'_> {
         self.list.decide_filter(self.subject, filter)
     }
 
-    /// What denies the client a birth behind the Sparkplug certificates that a filter matches.
+    /// Checks the original birth topics of the Sparkplug certificates (retained copies) that a filter matches. Returns the first denial,
+    /// or `None` if the client may read them all.
     #[must_use]
     pub fn denied_birth(self, certificates: &TopicFilter) -> Option<Decision> {
         let mut decisions = sparkplug::births_behind(certificates).map(|births| self.receive_all(&births));
         decisions.find(|decision| !decision.allowed)
     }
 
-    /// Whether the client may be a worker. It takes jobs in place of others, so it needs all topics of the queue.
+    /// Whether the client may be a worker of a work queue. Each job goes to only one worker, so a worker needs all topics of the queue.
     pub(crate) fn work(self, queue: &str, jobs: &TopicFilter) -> Decision {
         self.rule_against(QUEUE_PREFIX, queue).unwrap_or_else(|| self.receive_all(jobs))
     }
 
+    /// Returns the denial if a rule denies the topic `$stream/NAME`.
     pub(crate) fn rule_against_stream(self, name: &str) -> Option<Decision> {
         self.rule_against(STREAM_PREFIX, name)
     }
@@ -113,7 +115,8 @@ impl ClientRights<'_> {
         self.denying_rule(Action::Receive, &format!("{prefix}{name}").as_str().try_into().ok()?)
     }
 
-    /// The default of a list does not count here. It would close these features to all lists that name only real topics.
+    /// Returns the denial if an explicit rule denies the topic. The list's default is ignored: otherwise every ACL that names only
+    /// ordinary topics would deny delayed messages, streams and work queues.
     fn denying_rule(self, action: Action, topic: &Topic) -> Option<Decision> {
         let decision = Capability::CommonGates
             .is_in(self.cluster_version)

@@ -1,7 +1,7 @@
-//! [`Grants`]: the topics that a connection's JWT or login service allows, beside the ACL.
+//! [`Grants`]: the topics that a connection's JWT or login service allows. They are checked in addition to the ACL.
 //!
-//! Grants end with their connection. So messages wait for an absent session whatever its last token allowed, and the gate out judges them
-//! by the next token.
+//! Grants end with their connection. So messages are queued for an offline session regardless of its last token. They are checked against
+//! the next connection's token before they are sent.
 
 use alloc::boxed::Box;
 
@@ -9,7 +9,7 @@ use quartet_acl::AccessList;
 
 use crate::values::digest::text_digest;
 
-/// The grants of a session's owner.
+/// The topic rules that came with the credentials of a session's current connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Grants {
     pub(crate) list: AccessList,
@@ -18,7 +18,7 @@ pub(crate) struct Grants {
 }
 
 impl Grants {
-    /// `None` without a list, which allows everything. Boxed, since most sessions have none.
+    /// Returns `None` if no list is loaded, which allows everything. The result is boxed because most sessions have no grants.
     pub(crate) fn new(list: AccessList) -> Option<Box<Self>> {
         list.is_loaded().then(|| Box::new(Self { digest: text_digest(list.text()), list }))
     }

@@ -1,15 +1,16 @@
-//! The ACLs that were in force before, so that an operator can bring one back.
+//! Earlier versions of the ACL, kept so that an operator can roll back.
 
 use alloc::sync::Arc;
 
 use crate::values::digest::{DigestHasher, text_digest};
 use crate::values::timestamp::{LogIndex, Timestamp};
 
-/// The most lists, and their most bytes. Every node holds them in memory, and writes them with each new list.
+/// The maximum number of earlier ACLs, and their maximum total size. Every node holds them in memory, and rewrites them with each new
+/// ACL.
 const MAXIMUM_LISTS: usize = 32;
 const MAXIMUM_BYTES: usize = 4 << 20;
 
-/// A list that was in force.
+/// An ACL that has been replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EarlierAccess {
     /// The ACL's text.
@@ -18,16 +19,16 @@ pub struct EarlierAccess {
     pub loaded_at: LogIndex,
     /// The date at which the ACL was replaced.
     pub until: Timestamp,
-    /// The [`text_digest`].
+    /// The [`text_digest`] of `text`.
     pub digest: u64,
 }
 
-/// The newest first.
+/// The earlier ACLs, newest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AccessHistory(pub Arc<[EarlierAccess]>);
 
 impl EarlierAccess {
-    /// Computes the digest.
+    /// Creates a history entry, and computes the digest of its text.
     #[must_use]
     pub fn new(text: Arc<str>, loaded_at: LogIndex, until: Timestamp) -> Self {
         Self { digest: text_digest(&text), text, loaded_at, until }
@@ -35,6 +36,7 @@ impl EarlierAccess {
 }
 
 impl AccessHistory {
+    /// Adds the ACL that was just replaced, and drops the oldest ones that exceed the limits.
     pub(crate) fn add(&mut self, newest: EarlierAccess) {
         let mut bytes = 0;
         let fits = |list: &EarlierAccess| {
@@ -45,7 +47,7 @@ impl AccessHistory {
             [newest].into_iter().chain(self.0.iter().cloned()).take(MAXIMUM_LISTS).take_while(fits).collect();
     }
 
-    /// Adds nothing if the history is empty, so that older releases get the same digest.
+    /// Hashes the history. An empty history adds nothing, so that older releases get the same digest.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         self.0
             .iter()
@@ -58,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_lists_are_forgotten() {
+    fn history_drops_the_oldest_acls_above_its_count_or_byte_limit() {
         for (bytes, kept) in [(1, MAXIMUM_LISTS), (1 << 20, 4)] {
             let (mut history, list) = (
                 AccessHistory::default(),

@@ -1,5 +1,6 @@
-//! [`StoredRights`]: asks [`ClientRights`] about the names that the state has. A list judges what its client sees, so the tenant is taken
-//! off first, and what the client cannot see is denied.
+//! [`StoredRights`]: applies [`ClientRights`] to names as the state stores them, with the tenant's prefix.
+//!
+//! ACL rules refer to names as the client sees them. So the prefix is removed first, and a name outside the client's tenant is denied.
 
 use quartet_acl::{Decision, Subject};
 use quartet_packet::{Topic, TopicFilter};
@@ -8,9 +9,9 @@ use crate::stores::acl::client_rights::ClientRights;
 use crate::values::tenant::TenantId;
 use crate::values::tenant::namespace::Namespace;
 
-const OUTSIDE: Decision = Decision { allowed: false, rule: None };
+const OUTSIDE_TENANT: Decision = Decision { allowed: false, rule: None };
 
-/// The client with this stored client id, as a list sees it.
+/// Builds the ACL's subject for a client. `client_id` is the stored form; its tenant prefix is removed.
 #[must_use]
 pub fn subject_of<'a>(user: &'a str, client_id: &'a str, tenant: Option<TenantId>) -> Subject<'a> {
     match tenant.and_then(|_| Namespace::split_client_id(client_id)) {
@@ -19,24 +20,24 @@ pub fn subject_of<'a>(user: &'a str, client_id: &'a str, tenant: Option<TenantId
     }
 }
 
-/// What one list allows one client, for stored topics, filters and names.
+/// The rights of one client, for topics, filters and names in their stored form (with the tenant's prefix).
 #[derive(Clone, Copy, Debug)]
 pub struct StoredRights<'a>(pub ClientRights<'a>);
 
 impl<'a> StoredRights<'a> {
-    /// See [`ClientRights::publish`].
+    /// Whether the client may publish to this topic ([`ClientRights::publish`]).
     #[must_use]
     pub fn publish(self, topic: &Topic) -> Decision {
         self.seen(topic, Namespace::seen_topic, |topic| self.0.publish(topic))
     }
 
-    /// See [`ClientRights::receive`].
+    /// Whether the client may receive a message with this topic ([`ClientRights::receive`]).
     #[must_use]
     pub fn receive(self, topic: &Topic) -> Decision {
         self.seen(topic, Namespace::seen_topic, |topic| self.0.receive(topic))
     }
 
-    /// See [`ClientRights::subscribe`].
+    /// Whether the client may subscribe to this filter ([`ClientRights::subscribe`]).
     #[must_use]
     pub fn subscribe(self, filter: &TopicFilter, jobs: Option<&TopicFilter>) -> Decision {
         let mut steps = usize::MAX;
@@ -57,10 +58,12 @@ impl<'a> StoredRights<'a> {
         })
     }
 
+    /// Whether the client may be a consumer of this shared subscription.
     pub(crate) fn share(self, filter: &TopicFilter) -> Decision {
         self.with_seen_filter(filter, |filter| self.0.share(filter))
     }
 
+    /// Whether the client may read the original birth messages of all Sparkplug certificates that the filter matches.
     pub(crate) fn reads_births(self, certificates: &TopicFilter) -> bool {
         let decide = |filter: &TopicFilter| {
             self.0.denied_birth(filter).unwrap_or(Decision { allowed: true, rule: None })
@@ -68,16 +71,17 @@ impl<'a> StoredRights<'a> {
         self.with_seen_filter(certificates, decide).allowed
     }
 
+    /// Whether the client may be a worker of the named work queue, whose topic filter is `jobs`.
     pub(crate) fn work(self, queue: &str, jobs: &TopicFilter) -> Decision {
         self.seen_name(queue)
-            .map_or(OUTSIDE, |queue| self.with_seen_filter(jobs, |jobs| self.0.work(queue, jobs)))
+            .map_or(OUTSIDE_TENANT, |queue| self.with_seen_filter(jobs, |jobs| self.0.work(queue, jobs)))
     }
 
     pub(crate) fn reads_stream(self, name: &str) -> bool {
         self.seen_name(name).is_some_and(|name| self.0.rule_against_stream(name).is_none())
     }
 
-    /// Decides about a filter in the form that the client sees.
+    /// Removes the tenant's prefix from `filter` and calls `decide`. A filter outside the client's tenant is denied.
     pub fn with_seen_filter(
         self,
         filter: &TopicFilter,
@@ -99,7 +103,7 @@ impl<'a> StoredRights<'a> {
     ) -> Decision {
         match self.0.subject.tenant {
             None => decide(stored),
-            Some(name) => translate(Namespace(name), stored).as_ref().map_or(OUTSIDE, decide),
+            Some(name) => translate(Namespace(name), stored).as_ref().map_or(OUTSIDE_TENANT, decide),
         }
     }
 }

@@ -1,21 +1,22 @@
-//! The disk space that the budget is a share of. It is found when the cluster forms, and only ever rises.
+//! The *basis*: the disk space of which the disk budget is a share. It is measured when the cluster forms, and can only rise.
 //!
-//! Queues drop messages at the budget. So no measurement may lower it: a disk that fills up refuses new messages at its reserve instead.
+//! Queues drop messages when the budget is used up, so a later measurement must not lower the budget. If a disk fills up, new messages
+//! are rejected instead, once its free space falls below the reserve.
 
 use crate::stores::budget::Room;
 use crate::values::connection_id::NodeId;
 
-/// The room that the smallest node had.
+/// The disk space of the node that had the least. The disk budget is a share of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BudgetBasis {
-    /// Bytes that backlogs could use on the node's disk.
+    /// The bytes available to on-disk queues on that node.
     pub disk: u64,
     /// The node whose disk was measured.
     pub node: NodeId,
 }
 
 impl Room {
-    /// At the upgrade, the budget in force becomes the lasting one.
+    /// Stores the smallest reported disk space as the permanent basis. Called at the upgrade, so that the budget stays as it was.
     pub(crate) fn keep_basis(&mut self) {
         self.basis = self.smallest_report().filter(|smallest| smallest.disk > 0);
     }

@@ -1,8 +1,8 @@
-//! The numbered stream of a node's proposals, and the boots that it belongs to.
+//! Applies each node's proposals exactly once, and in order.
 //!
-//! A timeout does not tell whether a proposal was committed: proposing again without a number may duplicate it, not proposing again may
-//! lose it. So a node numbers its proposals from 1 in each boot and repeats those that it does not see applied. The cursor decides what
-//! counts:
+//! After a timeout, a node does not know whether its proposal was committed. Proposing it again may duplicate it, and not doing so may
+//! lose it. So a node numbers its proposals from 1 in each *boot* (one run of the node), and resends those that it does not see applied.
+//! The *cursor* is the last number applied, and decides which command is accepted next:
 //!
 //! ```text
 //!            NodeUp above the highest boot known: cursor 0
@@ -16,8 +16,7 @@
 //!   any of them ── the node leaves the membership ──► ended(the highest possible boot)
 //! ```
 //!
-//! Commands of an unknown, ended or older boot are ignored: an unknown boot never counts as a new one. The highest boot of each node is
-//! kept for ever.
+//! Commands of an unknown, ended or older boot are ignored: only `NodeUp` starts a boot. The highest boot of each node is kept for ever.
 
 use alloc::collections::BTreeMap;
 
@@ -25,29 +24,29 @@ use crate::mutant;
 use crate::values::connection_id::{Boot, CommandNumber, NodeId, Origin};
 use crate::values::mutants::Mutants;
 
-/// The cursor's answer for a numbered command. Only [`Admission::Next`] is applied.
+/// The result of checking a command's sequence number. The command is applied only on [`Admission::Next`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Admission {
-    /// The next one: the cursor has moved, apply it.
+    /// The command has the expected number, and the cursor has advanced: apply it.
     Next,
     /// The command was applied before: skip it.
     Repeated,
-    /// An earlier command is missing: skip the rest of the segment. Its node will send it again.
+    /// An earlier command is missing: skip this command and the following ones of its node. The node will resend them.
     Gap,
-    /// The command's boot is unknown or has ended: skip it.
+    /// The boot (run of a node) that proposed the command is unknown or has ended: skip the command.
     NotAlive,
 }
 
-/// The stream of one node.
+/// The newest boot (run) of one node, and how many of its commands have been applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CommandStream {
-    /// The highest known boot. It never goes down and is never forgotten.
+    /// The highest known boot number of the node. It never decreases and is never forgotten.
     pub boot: Boot,
-    /// Whether that boot is alive.
+    /// Whether `boot` is still running.
     pub alive: bool,
-    /// The last applied number of that boot.
+    /// The number of the last command of `boot` that was applied; 0 if none was.
     pub cursor: CommandNumber,
-    /// Whether that boot reported that its disk has less free space than the reserve.
+    /// Whether the node has reported, during `boot`, that its free disk space is below the reserve.
     pub short_of_disk: bool,
 }
 
@@ -56,22 +55,23 @@ pub struct CommandStream {
 pub(crate) enum NodeUpOutcome {
     /// The `NodeUp` was late or repeated, and changed nothing.
     Stale,
-    /// The boot is alive now.
+    /// The node's new boot (run) is registered, and its commands are accepted from now on.
     Alive {
         /// The node's previous boot, if it was still alive and this command has ended it.
         ended: Option<Origin>,
     },
 }
 
-/// How far the proposals of each node are applied. Each node id that was ever given keeps its entry.
+/// Tracks the last applied proposal of each node. Entries are never deleted, not even for removed nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ProposalCursors {
     by_node: BTreeMap<NodeId, CommandStream>,
-    /// Derived: whether a live node is short of disk.
+    /// Whether any live node is short of disk space. Derived from `by_node`.
     short_of_disk: bool,
 }
 
 impl ProposalCursors {
+    /// Checks a command's sequence number, and advances the node's cursor if it is the expected one.
     pub(crate) fn admit(&mut self, origin: Origin, number: CommandNumber, mutants: Mutants) -> Admission {
         let Some(stream) =
             self.by_node.get_mut(&origin.node).filter(|stream| stream.alive && stream.boot == origin.boot)
@@ -94,7 +94,7 @@ impl ProposalCursors {
         Admission::Next
     }
 
-    /// Applies a NodeUp: boot and cursor change together.
+    /// Applies a `NodeUp`: registers the node's new boot (run), and resets its cursor to 0.
     pub(crate) fn begin(&mut self, origin: Origin, mutants: Mutants) -> NodeUpOutcome {
         let before = self.by_node.get(&origin.node).copied();
         let reopened = |stream: CommandStream| {
@@ -106,14 +106,14 @@ impl ProposalCursors {
         let fresh =
             CommandStream { boot: origin.boot, alive: true, cursor: CommandNumber(0), short_of_disk: false };
         self.by_node.insert(origin.node, fresh);
-        self.look_at_disks();
+        self.update_short_of_disk();
         let ended = before
             .filter(|stream| stream.alive && !mutant!(mutants, EarlierBootsKept))
             .map(|stream| Origin { node: origin.node, boot: stream.boot });
         NodeUpOutcome::Alive { ended }
     }
 
-    /// Applies a NodeDown; true if that boot was alive.
+    /// Applies a `NodeDown`. Returns true if the boot (run of a node) in `origin` was alive until now.
     pub(crate) fn end(&mut self, origin: Origin, mutants: Mutants) -> bool {
         let ended = match self.by_node.get_mut(&origin.node) {
             Some(stream) if stream.alive && stream.boot == origin.boot => {
@@ -125,11 +125,11 @@ impl ProposalCursors {
             }
             Some(_) | None => false,
         };
-        self.look_at_disks();
+        self.update_short_of_disk();
         ended
     }
 
-    /// Applies a live boot's report about its disk.
+    /// Records whether a node is short of disk space. A report from a boot (run) that has ended is ignored.
     pub(crate) fn report_disk(&mut self, origin: Origin, short: bool) {
         if let Some(stream) = self.by_node.get_mut(&origin.node)
             && stream.alive
@@ -137,7 +137,7 @@ impl ProposalCursors {
         {
             stream.short_of_disk = short;
         }
-        self.look_at_disks();
+        self.update_short_of_disk();
     }
 
     /// Whether a live node is short of disk.
@@ -145,11 +145,11 @@ impl ProposalCursors {
         self.short_of_disk
     }
 
-    fn look_at_disks(&mut self) {
+    fn update_short_of_disk(&mut self) {
         self.short_of_disk = self.by_node.values().any(|stream| stream.alive && stream.short_of_disk);
     }
 
-    /// Closes a node's stream for ever; returns its boot if it was alive.
+    /// Rejects all future commands of a removed node. Returns the boot (run) that this ends, if the node was alive.
     pub(crate) fn remove(&mut self, node: NodeId) -> Option<Boot> {
         let removed = CommandStream {
             boot: Boot::REMOVED,
@@ -158,7 +158,7 @@ impl ProposalCursors {
             short_of_disk: false,
         };
         let before = self.by_node.insert(node, removed);
-        self.look_at_disks();
+        self.update_short_of_disk();
         before.filter(|stream| stream.alive).map(|stream| stream.boot)
     }
 
@@ -174,10 +174,10 @@ impl ProposalCursors {
         self.by_node.iter().map(|(node, stream)| (*node, *stream))
     }
 
-    /// Restores a stream; false if the node has one already.
+    /// Restores a node's cursor from the stored state. Returns false if the node already had one.
     pub(crate) fn restore(&mut self, node: NodeId, stream: CommandStream) -> bool {
         let new = self.by_node.insert(node, stream).is_none();
-        self.look_at_disks();
+        self.update_short_of_disk();
         new
     }
 }
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_taken_once_and_in_order() {
+    fn command_numbers_are_admitted_once_and_in_order() {
         let mut cursors = ProposalCursors::default();
         assert_eq!(cursors.begin(origin(1), NONE()), NodeUpOutcome::Alive { ended: None });
         let mut admit = |number| cursors.admit(origin(1), CommandNumber(number), NONE());
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_ended_and_older_boots_are_not_alive() {
+    fn commands_of_unknown_ended_or_older_boots_are_rejected() {
         let mut cursors = ProposalCursors::default();
         let number = CommandNumber(1);
         assert_eq!(cursors.admit(origin(1), number, NONE()), Admission::NotAlive);
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_higher_boot_ends_the_earlier_one_and_starts_at_1() {
+    fn newer_boot_ends_the_previous_boot_and_restarts_numbering_at_1() {
         let mut cursors = ProposalCursors::default();
         cursors.begin(origin(1), NONE());
         cursors.admit(origin(1), CommandNumber(1), NONE());

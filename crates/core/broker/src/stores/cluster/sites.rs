@@ -1,4 +1,7 @@
-//! What the state knows of its own beginning as a fork, and of standbys that are behind.
+//! The replicated state for disaster recovery: the rank of this cluster among its forks, and the lag of standby nodes.
+//!
+//! A *fork* is a new cluster that starts from the state of another, by a restore, a recovery or the promotion of a standby site. If both
+//! clusters run, their *ranks* decide which one continues.
 
 use alloc::collections::BTreeMap;
 
@@ -7,51 +10,53 @@ use crate::values::connection_id::NodeId;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::timestamp::{LogIndex, Timestamp};
 
-/// It is empty in a cluster that was never forked and whose standbys keep up.
+/// The state for disaster recovery. It is empty if the cluster was never restored, recovered or promoted, and no standby lags.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SiteState {
-    /// How this cluster stands among its relatives.
+    /// The precedence of this cluster over others that descend from the same state.
     pub standing: Standing,
-    /// Tells which values a saved message may replace; `None` without a fork.
+    /// Decides which retained and delayed messages may be replaced by messages rescued from the old cluster. `None` if this cluster was
+    /// never forked (restored, recovered or promoted).
     pub values: Option<ValueDates>,
-    /// The standbys that are behind. Each member has at most one entry.
+    /// The standby nodes that lag behind the leader. Each member has at most one entry.
     pub gaps: BTreeMap<NodeId, StandbyGap>,
 }
 
-/// How a cluster stands among those that have the same origin. Only its `resolve` changes, and only once.
+/// The precedence of a cluster among its forks (clusters that descend from the same state). Only `resolve` changes, and only once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Standing {
-    /// The date of the fork, or more: it is above the ranks of all that it was forked from. It is 0 without a fork.
+    /// The date of the fork in milliseconds, raised if needed to exceed the ranks of all ancestors. 0 if the cluster was never forked.
     pub rank: u64,
-    /// The rank of the newest ancestor that stays. This state has what clients did there.
+    /// The rank of the newest ancestor cluster that had decided to stay. This state descends from what clients did there.
     pub inherited: u64,
-    /// Whether it may still yield.
+    /// Whether this cluster may still step down in favour of the cluster that it was forked from.
     pub resolve: Resolve,
 }
 
-/// Whether a cluster gives way to one of a lower rank.
+/// Whether a promoted cluster continues, or yields (steps down) to a lower-ranked cluster that turns out to be still running.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Resolve {
-    /// It never does.
+    /// The cluster continues, and never yields to a lower rank.
     #[default]
     Stays,
-    /// It is promoted, and nobody has used it.
+    /// The cluster was promoted, but no client or operator has used it yet. So it can still yield without losing anything.
     Undecided,
-    /// It has given way, and accepts no client and no change.
+    /// The cluster has stepped down, and accepts no clients and no changes.
     Yielded,
 }
 
-/// What a standby lacks.
+/// How far a standby node lags behind the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct StandbyGap {
-    /// Its last entry.
+    /// The last log entry that the standby has.
     pub reached: LogIndex,
-    /// The replicated time of the next one.
+    /// The replicated time of the first entry that the standby lacks.
     pub since: Timestamp,
 }
 
 impl Standing {
-    /// Each cluster of a lower rank is replaced by this one.
+    /// The rank that this cluster asserts: it replaces every cluster of a lower rank. Unless it has decided to stay, it asserts only its
+    /// ancestor's rank.
     #[must_use]
     pub fn claim(self) -> u64 {
         if self.resolve == Resolve::Stays { self.rank } else { self.inherited }
@@ -59,7 +64,7 @@ impl Standing {
 }
 
 impl Resolve {
-    /// Its number on disk and between nodes.
+    /// The number that encodes this value on disk and between nodes.
     #[must_use]
     pub fn number(self) -> u8 {
         match self {
@@ -77,7 +82,7 @@ impl Resolve {
 }
 
 impl SiteState {
-    /// 0 while it is empty, so that older releases get the same digest.
+    /// The digest is 0 for the default state, so that older releases get the same digest.
     pub(crate) fn digest(&self) -> u64 {
         if *self == Self::default() {
             return 0;

@@ -1,7 +1,10 @@
-//! [`ValueDates`]: which retained values and timers are newer than a saved message.
+//! [`ValueDates`]: keeps a rescued message from overwriting a newer retained or delayed message.
 //!
-//! A value has a number and no date. The number shows whether it was set after the fork. So dates are kept only for the values that have
-//! ended since, and for those that saved messages have set.
+//! After a *fork* (a restore, recovery or promotion), an operator can publish *saved messages*: those that only the old cluster had. A
+//! *value* is the retained message of a topic, or a *timer* (the delayed message with a given key).
+//!
+//! A value has a sequence number but no date. The number shows whether it was set after the fork. So dates are kept only for values that
+//! were removed since the fork, and for values that saved messages have set.
 
 use alloc::collections::BTreeMap;
 
@@ -11,13 +14,14 @@ use crate::stores::cluster::ClusterState;
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::timestamp::Timestamp;
 
-/// Most dates. Each checkpoint writes them all, about 230 kB. Beyond that, a saved message may bring back a value that has ended.
-const MOST: usize = 16_384;
+/// The maximum number of dates. Each checkpoint writes them all, about 230 kB. Beyond this limit, a message rescued from the old cluster
+/// may bring back a value that was deleted.
+const MAX_DATES: usize = 16_384;
 
-/// The dates are kept for a month after the fork, in milliseconds. A lost site is back by then, or never.
+/// How long dates are kept after the fork, in milliseconds. A lost site that is not back within a month is not expected to return.
 const KEPT_FOR: u64 = 30 * 86_400_000;
 
-/// What is known of the age of values since the last fork.
+/// Records when retained and delayed messages were set or removed, relative to the last fork (restore, recovery or promotion).
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValueDates {
     /// The date of the last entry before the fork.
@@ -26,11 +30,11 @@ pub struct ValueDates {
     pub first_retained: u64,
     /// The number of the first message after the fork.
     pub first_message: u64,
-    /// By the hash of the value's name.
+    /// When each value was removed, or the date of the rescued message that set it. The key is the hash of its `ValueName`.
     pub dates: BTreeMap<u64, Timestamp>,
 }
 
-/// Something of which only the newest one counts.
+/// Identifies a value that a newer message overwrites: the retained message of a topic, or the delayed message with a key.
 #[derive(Clone, Copy)]
 pub(crate) enum ValueName<'a> {
     Retained(&'a Topic),
@@ -57,24 +61,26 @@ impl ValueDates {
 }
 
 impl ClusterState {
-    /// Notes the date of a value or of its end. With `None` it is set now, which its number shows.
+    /// Records the date on which a retained or delayed message was set or removed. Pass `None` for a message that is set now: its
+    /// sequence number already shows that it is newer than the fork.
     pub(crate) fn date_value(&mut self, name: ValueName<'_>, date: Option<Timestamp>) {
-        let is_over = self.date().0 > self.sites.standing.rank.saturating_add(KEPT_FOR);
+        let has_expired = self.date().0 > self.sites.standing.rank.saturating_add(KEPT_FOR);
         let Some(ValueDates { dates, .. }) = &mut self.sites.values else { return };
-        if is_over {
+        if has_expired {
             return dates.clear();
         }
         let hash = name.hash(self.seed);
         dates.remove(&hash);
-        dates.extend(date.filter(|_| dates.len() < MOST).map(|date| (hash, date)));
+        dates.extend(date.filter(|_| dates.len() < MAX_DATES).map(|date| (hash, date)));
     }
 
-    /// Notes that a value has ended now.
+    /// Records that a retained or delayed message was removed now.
     pub(crate) fn end_value(&mut self, name: ValueName<'_>) {
         self.date_value(name, Some(self.date()));
     }
 
-    /// A timer with this number is due, and soon gone with its number. If it was set after the fork, a date has to say so.
+    /// Called when a delayed message with a key becomes due. Its sequence number is about to be deleted with it. So if the message was
+    /// set after the fork, a date is recorded to preserve that fact.
     pub(crate) fn fire_timer(&mut self, key: [u64; 2], number: u64) {
         let name = ValueName::Timer(key);
         if self.sites.values.as_ref().is_some_and(|values| {
@@ -84,7 +90,8 @@ impl ClusterState {
         }
     }
 
-    /// Whether the value, or its end, may be newer than `date`. `number` is that of the present value.
+    /// Whether the retained or delayed message may have been set or removed after `date`. `number` is the sequence number of the current
+    /// message, if there is one.
     pub(crate) fn has_newer_value(&self, name: ValueName<'_>, number: Option<u64>, date: Timestamp) -> bool {
         let Some(values) = &self.sites.values else { return number.is_some() };
         let first = match name {

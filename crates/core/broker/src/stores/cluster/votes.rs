@@ -1,7 +1,7 @@
-//! The votes of nodes on the digest of the state.
+//! Detects diverged replicas: each node *votes* with the digest of its state at a given log index.
 //!
-//! The core only counts them, and the replica acts on the result: a minority that differs stops and is rebuilt from its peers. Without a
-//! majority there is an alarm, and no node stops.
+//! The core only counts the votes, and the replica acts on the result. Nodes that differ from the majority stop and are rebuilt from
+//! their peers. Without a majority an alarm is raised, and no node stops.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,10 +12,10 @@ use crate::values::timestamp::LogIndex;
 /// Number of indexes whose votes are kept. Votes are seconds apart and decided within a round trip, so a few are enough.
 pub(crate) const INDEXES_KEPT: usize = 16;
 
-/// Most votes for one index: no cluster has more voters.
+/// The maximum number of votes for one log index. No cluster has more voters.
 pub(crate) const VOTES_KEPT: usize = 64;
 
-/// The result of the votes for one index.
+/// The result of comparing the nodes' state digests at one log index.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum DigestVerdict {
     /// Not enough votes yet.
@@ -33,7 +33,7 @@ pub enum DigestVerdict {
     Split,
 }
 
-/// Votes by index.
+/// The state digest that each node has reported, by log index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Votes {
     by_index: BTreeMap<LogIndex, BTreeMap<NodeId, u64>>,
@@ -76,7 +76,7 @@ impl Votes {
                 DigestVerdict::Waiting
             };
         };
-        // Learners do not count towards the majority, but one that differs is wrong too.
+        // Learners do not count towards the majority, but a learner with a different digest has diverged too.
         let differing: Vec<NodeId> =
             votes.iter().filter(|(_, digest)| **digest != majority).map(|(node, _)| *node).collect();
         if differing.is_empty() {
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_of_the_voters_decides() {
+    fn majority_of_voters_decides_the_correct_digest() {
         assert_eq!(verdict(&[]), DigestVerdict::Waiting);
         assert_eq!(verdict(&[(1, 5)]), DigestVerdict::Waiting);
         assert_eq!(verdict(&[(1, 5), (2, 6)]), DigestVerdict::Waiting);
@@ -126,19 +126,19 @@ mod tests {
     }
 
     #[test]
-    fn a_learner_has_no_vote_and_may_still_differ() {
+    fn learner_does_not_count_for_the_majority_but_is_reported_if_it_differs() {
         assert_eq!(verdict(&[(1, 5), (9, 5)]), DigestVerdict::Waiting);
         let minority = DigestVerdict::Minority { majority: 5, differing: Vec::from([NodeId(9)]) };
         assert_eq!(verdict(&[(1, 5), (3, 5), (9, 6)]), minority);
     }
 
     #[test]
-    fn the_first_vote_counts() {
+    fn second_vote_of_a_node_is_ignored() {
         assert_eq!(verdict(&[(1, 5), (1, 6), (2, 5)]), DigestVerdict::Agreed(5));
     }
 
     #[test]
-    fn only_the_newest_indexes_are_kept() {
+    fn votes_are_bounded_and_kept_only_for_the_newest_indexes() {
         let mut votes = Votes::default();
         for index in 1..=100 {
             votes.record(NodeId(1), LogIndex(index), 5);

@@ -1,7 +1,7 @@
 //! [`KeyBatch`]: the row in which idempotency keys are stored.
 //!
-//! Rows are in the order of time, so the database appends them and seldom writes one again. With a row for each key, under its hash, keys
-//! would cost more processor time than their messages.
+//! Rows are ordered by time, so the database appends them and seldom rewrites one. With one row per key, ordered by hash, the keys would
+//! cost more processor time than their messages.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -12,16 +12,16 @@ use crate::stores::publish_keys::UsedKey;
 use crate::values::message::key::PublishKey;
 use crate::values::timestamp::Timestamp;
 
-/// Names a [`KeyBatch`].
+/// Identifies a [`KeyBatch`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyBatchId {
     /// When the keys were used.
     pub at: Timestamp,
-    /// The hash of their user and client id.
+    /// The hash of the publisher's user name and client id.
     pub holder: NonZeroU64,
 }
 
-/// The keys that one client has used in one millisecond. They are forgotten together.
+/// The idempotency keys that one client has used in one millisecond. They are stored in one row and expire together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyBatch {
     /// The client and the millisecond.
@@ -32,7 +32,7 @@ pub struct KeyBatch {
     pub keys: Vec<(PublishKey, u64)>,
 }
 
-/// Batches to write, and `None` for those to delete.
+/// The batches that changed since the last checkpoint. `None` deletes the batch's row.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BatchChanges(pub(crate) BTreeMap<KeyBatchId, Option<KeyBatch>>);
 
@@ -43,7 +43,8 @@ impl BatchChanges {
         self.0.entry(id).or_default().get_or_insert_with(empty).keys.push((key, used.content));
     }
 
-    /// Takes the changes for a checkpoint. The batches of the present millisecond also stay, since the next entry may add to them.
+    /// Takes the changes for a checkpoint. Keeps a copy of the current millisecond's batches, because the next log entry may add keys to
+    /// them.
     pub(crate) fn take(&mut self, now: Timestamp) -> Self {
         let open = self.0.range(KeyBatchId { at: now, holder: NonZeroU64::MIN }..);
         let open = Self(open.map(|(id, batch)| (*id, batch.clone())).collect());

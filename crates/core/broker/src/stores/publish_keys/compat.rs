@@ -7,13 +7,13 @@ use crate::stores::publish_keys::{KeyChanges, PROMISED, REMEMBERED, UsedKey};
 use crate::values::message::key::PublishKey;
 use crate::values::timestamp::Timestamp;
 
-/// Most keys of operators, and most keys of users. Each costs about a hundred bytes of memory on every node.
+/// The maximum number of keys, for operators and for users separately. Each key costs about 100 bytes of memory on every node.
 const MAXIMUM_KEYS: usize = 1_000_000;
 
 const OF_OPERATORS: usize = 0;
 const OF_USERS: usize = 1;
 
-/// The remembered keys.
+/// The idempotency keys that were used before cluster version 6.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct EarlierKeys {
     by_key: BTreeMap<PublishKey, UsedKey>,
@@ -30,7 +30,8 @@ impl EarlierKeys {
         self.by_key.get(&key).copied()
     }
 
-    /// Makes room for a key of this user; false if there is none. A user may have as many keys as are still free, so none takes all.
+    /// Returns whether this user may add a key, and evicts an old key if necessary. A user may hold only as many keys as there are free
+    /// slots, so that no user fills the table.
     pub(crate) fn make_room(&mut self, user: NonZeroU64, now: Timestamp) -> bool {
         self.count_by_user.get(&user).unwrap_or(&0) + self.by_age[OF_USERS].len() < MAXIMUM_KEYS
             || self.forget_older(OF_USERS, PROMISED, now)
@@ -55,22 +56,22 @@ impl EarlierKeys {
         }
     }
 
-    /// Forgets keys that are too old, one unit of the budget each.
+    /// Removes expired keys. Each costs one unit of the work `budget`.
     pub(crate) fn expire(&mut self, now: Timestamp, budget: &mut u32) {
         while *budget > 0
-            && [OF_OPERATORS, OF_USERS].into_iter().any(|whose| self.forget_older(whose, REMEMBERED, now))
+            && [OF_OPERATORS, OF_USERS].into_iter().any(|owners| self.forget_older(owners, REMEMBERED, now))
         {
             *budget -= 1;
         }
     }
 
-    /// Forgets the oldest key, if it is so many seconds old.
-    fn forget_older(&mut self, whose: usize, seconds: u32, now: Timestamp) -> bool {
-        let oldest = self.by_age[whose].first().filter(|(at, _)| at.plus_seconds(seconds) <= now);
+    /// Removes the oldest key in `by_age[owners]` if it is at least `seconds` old. Returns whether a key was removed.
+    fn forget_older(&mut self, owners: usize, seconds: u32, now: Timestamp) -> bool {
+        let oldest = self.by_age[owners].first().filter(|(at, _)| at.plus_seconds(seconds) <= now);
         let Some((key, used)) = oldest.and_then(|(_, key)| self.by_key.remove_entry(key)) else {
             return false;
         };
-        self.by_age[whose].pop_first();
+        self.by_age[owners].pop_first();
         self.digest ^= used.element(key, None);
         self.changed.push((key, None));
         if let Some(user) = used.user
@@ -89,7 +90,7 @@ impl EarlierKeys {
         self.by_key.len()
     }
 
-    /// 0 without keys, so that older releases get the same digest.
+    /// The digest is 0 without keys, so that older releases get the same digest.
     pub(crate) fn digest(&self) -> u64 {
         self.digest
     }
@@ -100,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_user_at_its_bound_is_refused_and_others_are_not() {
+    fn key_limit_of_one_user_does_not_affect_other_users() {
         let (mut keys, busy, start) = (EarlierKeys::default(), NonZeroU64::MIN, Timestamp(0));
         let mut count = 0_u128;
         while keys.make_room(busy, start.plus_seconds(PROMISED - 1)) {

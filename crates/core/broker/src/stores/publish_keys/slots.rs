@@ -1,7 +1,7 @@
-//! [`Slots`]: millions of keys at 44 bytes each, found by their hash and linked in the order of their age.
+//! [`Slots`]: a compact hash table for millions of idempotency keys, at 44 bytes each. The keys are also linked in lists by age.
 //!
-//! A library's hash table with a second index for the age costs more than twice that, and stops `apply` while it doubles. This one grows by
-//! one bucket for each key (linear hashing). The keys are hashes under the state's seed, so no client can choose its bucket.
+//! A library's hash table with a second index by age needs more than twice the memory, and blocks `apply` while it doubles. This table
+//! grows by one bucket per key (linear hashing). The keys are hashed with the cluster's seed, so a client cannot choose its bucket.
 
 use alloc::vec::Vec;
 
@@ -9,24 +9,24 @@ use crate::values::collections::prefetch::prefetch;
 use crate::values::message::key::PublishKey;
 use crate::values::timestamp::Timestamp;
 
-/// The end of a chain or list.
+/// The slot index that marks the end of a bucket's chain or of a list.
 const NONE: u32 = u32::MAX;
 
-/// Slots are allocated so many at a time.
-const PAGE: usize = 1024;
+/// The number of slots in one separately allocated page.
+const SLOTS_PER_PAGE: usize = 1024;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Slot {
     pub(super) key: PublishKey,
     pub(super) content: u64,
     pub(super) at: Timestamp,
-    /// The next slot of its bucket.
+    /// The index of the next slot in the same hash bucket.
     chain: u32,
-    /// The next slot of its [`List`], or the next free one.
+    /// The index of the next slot in the same [`List`], or in the free list if this slot is unused.
     next: u32,
 }
 
-/// Some slots, the oldest first.
+/// A linked list of slots, oldest first.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct List {
     first: u32,
@@ -116,13 +116,13 @@ impl Slots {
         self.slot_mut(index).chain = core::mem::replace(&mut self.buckets[bucket], index);
     }
 
-    /// Adds a bucket, which takes about half the keys of an earlier one.
+    /// Adds a bucket, and moves about half the keys of an existing bucket into it.
     fn split(&mut self) {
         let new = self.buckets.len();
         self.buckets.push(NONE);
         let Some(bit) = new.checked_ilog2() else { return };
         let old = new - (1 << bit);
-        // Buckets are split in their order, so the slots of the next ones can be requested now.
+        // Buckets are split in order, so prefetch the slots that the next two splits will read.
         let first_of = |bucket: usize| self.slot(*self.buckets.get(bucket)?);
         first_of(old + 2).inspect(|first| prefetch(*first));
         first_of(old + 1).and_then(|first| self.slot(first.chain)).inspect(|second| prefetch(*second));
@@ -134,7 +134,7 @@ impl Slots {
     }
 
     fn bucket(&self, key: PublishKey) -> usize {
-        let hash = wide(u32::from_le_bytes([key.0[0], key.0[1], key.0[2], key.0[3]]));
+        let hash = to_usize(u32::from_le_bytes([key.0[0], key.0[1], key.0[2], key.0[3]]));
         let mask = self.buckets.len().next_power_of_two() - 1;
         if hash & mask < self.buckets.len() { hash & mask } else { hash & (mask >> 1) }
     }
@@ -145,24 +145,24 @@ impl Slots {
             *self.slot_mut(index) = slot;
             return index;
         }
-        // Without a free slot, all before this one are in use.
+        // The free list is empty, so all existing slots are in use and the new slot goes at the end.
         let index = self.len - 1;
-        if index.is_multiple_of(PAGE) {
+        if index.is_multiple_of(SLOTS_PER_PAGE) {
             self.pages.push(Vec::new());
         }
-        self.pages[index / PAGE].push(slot);
+        self.pages[index / SLOTS_PER_PAGE].push(slot);
         u32::try_from(index).unwrap_or(NONE)
     }
 
     fn slot(&self, index: u32) -> Option<&Slot> {
-        self.pages.get(wide(index) / PAGE)?.get(wide(index) % PAGE)
+        self.pages.get(to_usize(index) / SLOTS_PER_PAGE)?.get(to_usize(index) % SLOTS_PER_PAGE)
     }
 
     fn slot_mut(&mut self, index: u32) -> &mut Slot {
-        &mut self.pages[wide(index) / PAGE][wide(index) % PAGE]
+        &mut self.pages[to_usize(index) / SLOTS_PER_PAGE][to_usize(index) % SLOTS_PER_PAGE]
     }
 }
 
-fn wide(number: u32) -> usize {
+fn to_usize(number: u32) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }

@@ -1,9 +1,10 @@
-//! [`KeyTable`]: which keys are remembered, within a room in bytes.
+//! [`KeyTable`]: decides which idempotency keys are kept, within a capacity in bytes.
 //!
-//! A key lasts a day if there is room, and never less than ten minutes. When room is needed, the client that holds most gives up its oldest
-//! keys. So a publisher that was down for an hour is still recognised beside busy ones.
+//! A key is kept for a day if the capacity allows, and never for less than ten minutes. After those ten minutes it is *evictable*. When
+//! the table is full, the *holder* (client) with the most keys loses its oldest ones. So busy publishers do not push out the keys of a
+//! publisher that was down for an hour.
 //!
-//! A client's keys of one millisecond go together, since they share a row.
+//! The keys that a client used in the same millisecond are removed together, because they share a row.
 
 #[cfg(test)]
 mod tests;
@@ -15,32 +16,37 @@ use core::ops::Bound::{Excluded, Included, Unbounded};
 use crate::stores::publish_keys::batch::{BatchChanges, KeyBatch, KeyBatchId};
 use crate::stores::publish_keys::slots::{List, Slots};
 use crate::stores::publish_keys::{PROMISED, REMEMBERED, UsedKey};
+use crate::values::collections::index::replace;
+use crate::values::digest::length;
 use crate::values::message::key::PublishKey;
 use crate::values::timestamp::Timestamp;
 
-/// The memory of one key, with its share of the buckets.
+/// The bytes of memory that one key takes, including its share of the hash buckets.
 pub const KEY_BYTES: u64 = 46;
 
-/// The memory of a client that holds keys, in all indexes.
+/// The bytes of memory that all indexes take for each client with keys.
 const HOLDER_BYTES: u64 = 128;
 
-/// A user leaves so small a part of what it holds free for the others. So nobody takes all room.
-const LEFT_FOR_OTHERS: u64 = 32;
+/// A user must leave free 1/32 of the bytes that it holds, so that no user can fill the table alone.
+const HEADROOM_DIVISOR: u64 = 32;
 
-/// While the clients with old keys have no more than this part of the room, they give up none for a client that holds more.
-const SPARED: u64 = 64;
+/// Protects quiet clients: while all clients with evictable keys together use at most 1/64 of the capacity, they lose no keys to a client
+/// that holds more.
+const PROTECTED_DIVISOR: u64 = 64;
 
-/// A new client's key costs as much as this many keys.
-const EVICTIONS: usize = 4;
+/// The maximum number of evictions for one new key. The first key of a new client takes about as much memory as four keys.
+const MAX_EVICTIONS: usize = 4;
 
-/// The holder of the keys that a node makes up for a request without one, since it may propose that request several times.
+/// The pseudo-client that holds generated keys. A node generates a key for a request that has none, because it may propose that request
+/// several times.
 pub(crate) const UNKEYED: NonZeroU64 = NonZeroU64::MAX;
 
-/// Seconds for which such a request counts: longer than it waits for its answer.
+/// How long a key that a node has generated is kept, in seconds. This is longer than a request waits for its answer.
 pub const UNKEYED_FOR: u32 = 60;
 
-/// Most of those keys, which take no room from real ones: 30,000 requests a second. Beyond it the oldest go early.
-const MOST_UNKEYED: u32 = 1_800_000;
+/// The maximum number of generated keys: enough for 30,000 requests a second. Beyond it the oldest are removed early. Generated keys do
+/// not count towards the table's capacity.
+const MAX_UNKEYED: u32 = 1_800_000;
 
 /// A client that holds keys.
 #[derive(Clone, Copy, Debug)]
@@ -54,16 +60,18 @@ pub(crate) struct KeyTable {
     slots: Slots,
     holders: BTreeMap<NonZeroU64, Holder>,
     unkeyed: List,
-    /// All holders, by their oldest key.
+    /// All clients with keys, ordered by the time of their oldest key.
     by_age: BTreeSet<(Timestamp, NonZeroU64)>,
-    /// The holders that have a key from `ripe_until` or before, by the number of their keys; and the sum of those numbers.
-    ripe: BTreeSet<(u32, NonZeroU64)>,
-    ripe_keys: u64,
-    /// It catches up before each decision, so the decision does not depend on when the state was loaded.
-    ripe_until: Option<Timestamp>,
+    /// The clients whose oldest key may be evicted, ordered by their number of keys.
+    evictable: BTreeSet<(u32, NonZeroU64)>,
+    /// The total number of keys of the clients in `evictable`.
+    evictable_keys: u64,
+    /// Keys used at or before this time may be evicted. It is updated before each decision, so that decisions do not depend on when the
+    /// state was loaded.
+    evictable_until: Option<Timestamp>,
     bytes: u64,
     bytes_by_user: BTreeMap<Option<NonZeroU64>, u64>,
-    /// When a key last gave way, and its age in milliseconds. It is only for the status, and no part of the state.
+    /// The time of the last eviction, and the evicted key's age in milliseconds. Only for statistics; not replicated.
     pub(crate) last_eviction: Option<(Timestamp, u64)>,
     digest: u64,
     /// Changes since the last checkpoint.
@@ -76,26 +84,26 @@ impl KeyTable {
         self.slots.get(key).map(|slot| slot.content)
     }
 
-    /// Makes room for one more key of this client; false if there is none.
+    /// Evicts old keys if necessary, so that one more key of this client fits in `capacity` bytes. Returns false if it does not fit.
     pub(crate) fn make_room(
         &mut self,
         user: Option<NonZeroU64>,
         holder: NonZeroU64,
-        room: u64,
+        capacity: u64,
         now: Timestamp,
     ) -> bool {
         let held = self.holders.get(&holder).map_or(0, |holder| holder.keys.len);
         let (before, cost) = (self.bytes, KEY_BYTES + if held == 0 { HOLDER_BYTES } else { 0 });
-        let left_free = self.bytes_by_user.get(&user).unwrap_or(&0) / LEFT_FOR_OTHERS;
-        // In a table that is too full, a key may still take the place of older ones.
-        let fits = |table: &Self| table.bytes + cost + left_free <= room || table.bytes + cost <= before;
+        let left_free = self.bytes_by_user.get(&user).unwrap_or(&0) / HEADROOM_DIVISOR;
+        // Even above the capacity, a new key is accepted if evictions have freed as many bytes as it takes.
+        let fits = |table: &Self| table.bytes + cost + left_free <= capacity || table.bytes + cost <= before;
         if holder == UNKEYED || fits(self) {
             return true;
         }
-        self.ripen(now);
-        for _ in 0..EVICTIONS {
-            let is_spared = |most: u32| most < held && self.ripe_keys * KEY_BYTES <= room / SPARED;
-            let Some((_, largest)) = self.ripe.last().copied().filter(|(most, _)| !is_spared(*most)) else {
+        self.update_evictable(now);
+        for _ in 0..MAX_EVICTIONS {
+            let is_protected = |count: u32| count < held && self.evictable_keys * KEY_BYTES <= capacity / PROTECTED_DIVISOR;
+            let Some((_, largest)) = self.evictable.last().copied().filter(|(count, _)| !is_protected(*count)) else {
                 break;
             };
             self.evict(largest, now);
@@ -108,14 +116,14 @@ impl KeyTable {
 
     /// Remembers a new key.
     pub(crate) fn insert(&mut self, key: PublishKey, used: UsedKey, holder: NonZeroU64) {
-        if holder == UNKEYED && self.unkeyed.len >= MOST_UNKEYED {
+        if holder == UNKEYED && self.unkeyed.len >= MAX_UNKEYED {
             self.forget_oldest(UNKEYED);
         }
         self.remember(key, used, holder);
         self.changed.add(key, used, holder);
     }
 
-    /// Restores a row of a state whose time is `now`. Rows come in their order.
+    /// Restores the keys of a stored row. `now` is the stored state's time. Rows must come in ascending order.
     pub(crate) fn restore(&mut self, batch: KeyBatch, now: Timestamp) {
         for (key, content) in batch.keys.iter().copied() {
             self.remember(key, UsedKey { content, at: batch.id.at, user: batch.user }, batch.id.holder);
@@ -125,7 +133,7 @@ impl KeyTable {
         }
     }
 
-    /// All keys as changes to an empty store.
+    /// Returns all keys as rows to write, for a full copy of the state.
     pub(crate) fn all(&self) -> BatchChanges {
         let mut all = BatchChanges::default();
         self.iter().for_each(|(key, used, holder)| all.add(key, used, holder));
@@ -139,9 +147,10 @@ impl KeyTable {
         });
     }
 
-    /// Forgets keys that are too old, and those beyond a room that has become smaller. One millisecond of a client is one unit of the budget.
-    pub(crate) fn expire(&mut self, room: u64, now: Timestamp, budget: &mut u32) {
-        self.ripen(now);
+    /// Removes expired keys, and evicts keys while the table exceeds `capacity`, which may have shrunk. Each batch (one client's keys of
+    /// one millisecond) costs one unit of the work `budget`.
+    pub(crate) fn expire(&mut self, capacity: u64, now: Timestamp, budget: &mut u32) {
+        self.update_evictable(now);
         while *budget > 0 {
             if self.slots.oldest(self.unkeyed).is_some_and(|at| at.plus_seconds(UNKEYED_FOR) < now) {
                 self.forget_oldest(UNKEYED);
@@ -149,7 +158,7 @@ impl KeyTable {
                 self.by_age.first().filter(|(at, _)| at.plus_seconds(REMEMBERED) <= now)
             {
                 self.forget_oldest(*holder);
-            } else if let Some((_, largest)) = self.ripe.last().filter(|_| self.bytes > room) {
+            } else if let Some((_, largest)) = self.evictable.last().filter(|_| self.bytes > capacity) {
                 self.evict(*largest, now);
             } else {
                 return;
@@ -158,17 +167,17 @@ impl KeyTable {
         }
     }
 
-    /// Notes the holders whose oldest key has had its promised time.
-    fn ripen(&mut self, now: Timestamp) {
+    /// Adds to `evictable` the clients whose oldest key has reached the minimum lifetime.
+    fn update_evictable(&mut self, now: Timestamp) {
         let Some(until) = now.0.checked_sub(u64::from(PROMISED) * 1000).map(Timestamp) else { return };
         let from = self
-            .ripe_until
+            .evictable_until
             .replace(until)
             .map_or(Unbounded, |from| Excluded((from.min(until), NonZeroU64::MAX)));
         for (_, holder) in self.by_age.range((from, Included((until, NonZeroU64::MAX)))) {
             let keys = self.holders.get(holder).map_or(0, |holder| holder.keys.len);
-            self.ripe.insert((keys, *holder));
-            self.ripe_keys += u64::from(keys);
+            self.evictable.insert((keys, *holder));
+            self.evictable_keys += u64::from(keys);
         }
     }
 
@@ -176,7 +185,7 @@ impl KeyTable {
         self.last_eviction = self.forget_oldest(holder).map(|at| (now, now.0 - at.0));
     }
 
-    /// Forgets the keys of a holder's oldest millisecond, and returns that.
+    /// Removes a client's oldest batch (its keys of one millisecond). Returns the batch's time, or `None` if the client has no keys.
     fn forget_oldest(&mut self, id: NonZeroU64) -> Option<Timestamp> {
         let mut digest = self.digest;
         let oldest = self.change(id, None, |slots, holder| {
@@ -193,7 +202,7 @@ impl KeyTable {
         oldest
     }
 
-    /// Changes the keys of a holder, and what follows from them. A new holder belongs to `user`.
+    /// Runs `change` on a client's keys, and updates the indexes and totals. An unknown client is added with `user` as its user.
     fn change<R>(
         &mut self,
         id: NonZeroU64,
@@ -213,18 +222,17 @@ impl KeyTable {
         if after.1 == 0 {
             self.holders.remove(&id);
         }
-        self.follow(id, user, [before, after]);
+        self.update_indexes(id, user, [before, after]);
         result
     }
 
-    /// Updates the indexes for a holder's oldest time and number of keys, before and after a change.
-    fn follow(&mut self, id: NonZeroU64, user: Option<NonZeroU64>, states: [(Option<Timestamp>, u32); 2]) {
-        use crate::values::collections::index::replace;
+    /// Updates the indexes and totals. `states` holds the time of the client's oldest key and its key count, before and after a change.
+    fn update_indexes(&mut self, id: NonZeroU64, user: Option<NonZeroU64>, states: [(Option<Timestamp>, u32); 2]) {
         replace(&mut self.by_age, states.map(|(oldest, _)| Some((oldest?, id))));
-        let ripe =
-            states.map(|(oldest, keys)| (oldest.is_some() && oldest <= self.ripe_until).then_some(keys));
-        replace(&mut self.ripe, ripe.map(|keys| Some((keys?, id))));
-        self.ripe_keys = self.ripe_keys + u64::from(ripe[1].unwrap_or(0)) - u64::from(ripe[0].unwrap_or(0));
+        let evictable =
+            states.map(|(oldest, keys)| (oldest.is_some() && oldest <= self.evictable_until).then_some(keys));
+        replace(&mut self.evictable, evictable.map(|keys| Some((keys?, id))));
+        self.evictable_keys = self.evictable_keys + u64::from(evictable[1].unwrap_or(0)) - u64::from(evictable[0].unwrap_or(0));
         let [before, after] =
             states.map(|(_, keys)| if keys == 0 { 0 } else { HOLDER_BYTES + u64::from(keys) * KEY_BYTES });
         self.bytes = self.bytes + after - before;
@@ -235,7 +243,7 @@ impl KeyTable {
         }
     }
 
-    /// Each key with its holder.
+    /// Iterates over all keys, each with its record and the hash of its client.
     pub(super) fn iter(&self) -> impl Iterator<Item = (PublishKey, UsedKey, NonZeroU64)> {
         let holders = self.holders.iter().map(|(id, holder)| (*id, *holder));
         holders.chain([(UNKEYED, Holder { user: None, keys: self.unkeyed })]).flat_map(
@@ -246,19 +254,19 @@ impl KeyTable {
         )
     }
 
-    /// When the oldest key of a publisher was used.
+    /// When the oldest key was used, ignoring keys that nodes have generated.
     pub(crate) fn oldest(&self) -> Option<Timestamp> {
         self.by_age.first().map(|(at, _)| *at)
     }
 
-    /// The bytes that count towards the room.
+    /// The bytes of memory that count towards the table's capacity.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// The number of the keys that publishers have given.
+    /// The number of keys, without those that nodes have generated.
     pub(crate) fn len(&self) -> u64 {
-        (self.bytes - HOLDER_BYTES * crate::values::digest::length(self.holders.len())) / KEY_BYTES
+        (self.bytes - HOLDER_BYTES * length(self.holders.len())) / KEY_BYTES
     }
 
     pub(super) fn digest(&self) -> u64 {

@@ -1,4 +1,5 @@
-//! Whether the registry admits a client. The same rule judges a CONNECT on its node, again in the log, and every connection after a change.
+//! Decides whether the registry admits a client. The same check runs on the node that receives a CONNECT, again when the CONNECT is
+//! applied, and on open connections after the registry has changed.
 
 use alloc::sync::Arc;
 use core::net::IpAddr;
@@ -11,19 +12,19 @@ use crate::values::tenant::namespace::Namespace;
 use crate::values::tenant::{Tenant, TenantId, TenantState};
 use crate::values::timestamp::Timestamp;
 
-/// How a client has come in.
+/// How a client logged in. It is kept so that the connection can be checked again after a ban or a change of its user.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Login {
     /// The client's address. Connections from before cluster version 4 have none.
     pub address: Option<IpAddr>,
-    /// The secret of the cluster's user that its node has checked. `None` if something else has proved its name.
+    /// Which of the user's secrets the client presented. `None` if it was authenticated outside the registry, such as by a certificate.
     pub secret: Option<SecretId>,
     /// The client's tenant. Its client id then begins with the tenant's name.
     pub tenant: Option<TenantId>,
 }
 
 impl Registry {
-    /// Why this client is refused at the time `now`.
+    /// Returns why a client with the user name `name` is rejected at the date `now`, or `None` if it is admitted.
     #[must_use]
     pub fn refusal(&self, client_id: &str, name: &str, login: Login, now: Timestamp) -> Option<Withdrawal> {
         if self.bans.of(client_id, name, login.address, now).is_some() {
@@ -40,13 +41,13 @@ impl Registry {
             }
         }
         let tenant = self.tenants.of_client(client_id);
-        let is_own =
+        let owns_client_id =
             |id| tenant.is_some_and(|tenant| tenant.id == id && tenant.state != TenantState::Removing);
         let fits_user = match user {
             Some(user) => user.tenant.is_none() || user.tenant == login.tenant,
             None => login.tenant.is_some() || !self.is_former_member(name),
         };
-        if !fits_user || !login.tenant.is_none_or(is_own) {
+        if !fits_user || !login.tenant.is_none_or(owns_client_id) {
             return Some(Withdrawal::WrongTenant);
         }
         let seen_id = login.seen_id(client_id);
@@ -58,10 +59,11 @@ impl Registry {
         tenant.filter(|tenant| tenant.state == TenantState::Disabled).map(|_| Withdrawal::TenantDisabled)
     }
 
-    /// The tenant of a client: that of its user, or the one that its listener or its credentials name.
+    /// Finds a client's tenant from its user and from `named`, the tenant names given by its listener and its credentials. Returns `None`
+    /// if none of them has a tenant.
     ///
     /// # Errors
-    /// They name different tenants, or one that does not exist.
+    /// The sources name different tenants, or a tenant that does not exist.
     pub fn tenant_for<'a>(
         &self,
         user: &str,
@@ -75,13 +77,13 @@ impl Registry {
 }
 
 impl Login {
-    /// A stored client id as its client sees it.
+    /// Removes the tenant's prefix from a stored client id, which gives the id that the client sent.
     #[must_use]
     pub fn seen_id(self, client_id: &str) -> &str {
         self.tenant.and_then(|_| Namespace::split_client_id(client_id)).map_or(client_id, |(_, seen)| seen)
     }
 
-    /// Adds nothing if the login is empty, so that older releases get the same digest.
+    /// Hashes the login. An empty login adds nothing, so that older releases get the same digest.
     pub(crate) fn mix(self, mixer: DigestHasher) -> DigestHasher {
         let mixer = self.address.into_iter().fold(TenantId::mix(self.tenant, mixer), DigestHasher::address);
         self.secret.iter().fold(mixer, |mixer, secret| mixer.word(secret.0))

@@ -1,4 +1,5 @@
-//! Annotations: what nodes remember about the origin of a user, a link or a limit. The core only deletes one together with its subject.
+//! Annotations: texts that nodes attach to a *subject*, such as a user, a link or a limit, mostly to record who created it. The core
+//! stores an annotation, and deletes it together with its subject.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -7,34 +8,35 @@ use crate::stores::registry::Registry;
 use crate::stores::registry::rows::{RegistryKey, RegistryRow};
 use crate::values::receiver::RuleHolder;
 
-/// Most annotations besides two for each user and one for each tenant: more than all links, streams, queues, limits and settings together.
-const BESIDE_USERS: usize = 65_536;
+/// How many annotations are allowed in addition to two per user and one per tenant. This exceeds the number of all links, streams,
+/// queues, limits and settings.
+const MAX_OTHER_ANNOTATIONS: usize = 65_536;
 
-/// What an annotation says. For each `Made…`, `quartet apply` has made the subject, and the text lists the owners of the files
-/// that name it.
+/// The kind of an annotation. The `Made…` kinds mark resources that `quartet apply` has created; their text lists the owners of the files
+/// that declare the resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum AnnotationKind {
-    /// The subject is a user.
+    /// Marks a user that `quartet apply` has created.
     MadeUser,
-    /// The subject is a link, or the link of a stream or a work queue.
+    /// Marks a link, a stream or a work queue that `quartet apply` has created.
     MadeLink,
-    /// The subject is the queue rule of a user.
+    /// Marks a user's queue limits that `quartet apply` has set.
     MadeUserRule,
-    /// The subject is the queue rule of a session.
+    /// Marks a session's queue limits that `quartet apply` has set.
     MadeSessionRule,
-    /// The subject is a setting.
+    /// Marks a setting that `quartet apply` has set.
     MadeSetting,
-    /// The subject is an owner, and the text is a hash of its file that was applied last.
+    /// Holds the hash of the last file that `quartet apply` has applied for the named owner.
     AppliedFile,
-    /// The subject is a user that a token for some groups has disabled, and no operator since.
+    /// Marks a user that was disabled by a scoped API token (one limited to some users), and not by an operator since.
     DisabledInScope,
-    /// The subject is a link, and the text lists the fields that its file treats as secrets.
+    /// Lists the fields of a link that its `quartet apply` file treats as secrets.
     SecretFields,
-    /// The subject is a tenant.
+    /// Marks a tenant that `quartet apply` has created.
     MadeTenant,
 }
 
-/// An annotation's kind, and the name of its subject.
+/// An annotation's kind, and the name of the annotated resource.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AnnotationKey(pub AnnotationKind, pub Box<str>);
 
@@ -52,7 +54,7 @@ impl AnnotationKind {
         Self::MadeTenant,
     ];
 
-    /// The key for the subject with this name.
+    /// The key of this kind of annotation on the resource `name`.
     #[must_use]
     pub fn of(self, name: &str) -> AnnotationKey {
         AnnotationKey(self, name.into())
@@ -81,18 +83,19 @@ impl Registry {
         self.annotations.get(key).map(|text| &**text)
     }
 
-    /// Gives the keys this text, or deletes them. Returns false, and changes nothing, if there is no room.
+    /// Sets the annotations `keys` to `text`, or deletes them for `None`. Returns false, and changes nothing, if the table would
+    /// overflow.
     pub(crate) fn annotate(&mut self, keys: Vec<AnnotationKey>, text: Option<&str>) -> bool {
         let Some(text) = text else {
             keys.into_iter().for_each(|key| self.delete_annotation(key));
             return true;
         };
-        let has_room =
-            self.annotations.len() + keys.len() <= 2 * self.users.len() + self.tenants.len() + BESIDE_USERS;
-        if has_room {
+        let fits =
+            self.annotations.len() + keys.len() <= 2 * self.users.len() + self.tenants.len() + MAX_OTHER_ANNOTATIONS;
+        if fits {
             keys.into_iter().for_each(|key| self.put(RegistryRow::Annotation(key, text.into())));
         }
-        has_room
+        fits
     }
 
     pub(crate) fn delete_annotation(&mut self, key: AnnotationKey) {

@@ -10,20 +10,8 @@ use crate::values::timestamp::LogIndex;
 pub struct Answer {
     /// The entry that applied the change.
     pub index: LogIndex,
-    /// What became of the change.
+    /// Whether the change was made or rejected.
     pub outcome: Result<Changed, Unchanged>,
-}
-
-impl Answer {
-    pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = mixer.word(self.index.0).flag(self.outcome.is_ok());
-        match self.outcome {
-            Ok(Changed { record, added }) => mixer.word(record).word(added.into()),
-            Err(Unchanged { why, edit }) => {
-                mixer.optional(Obstacle::ALL.iter().position(|one| *one == why).map(length)).word(edit.into())
-            }
-        }
-    }
 }
 
 /// A change that was made.
@@ -31,16 +19,16 @@ impl Answer {
 pub struct Changed {
     /// The change's number in the audit trail; 0 if it has none.
     pub record: u64,
-    /// How many users or bans are new.
+    /// The number of users or bans that the change has added.
     pub added: u32,
 }
 
 /// A change that was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Unchanged {
-    /// Why.
+    /// The reason for the rejection.
     pub why: Obstacle,
-    /// The place of the first edit that it concerns.
+    /// The index of the first rejected edit in the request.
     pub edit: u32,
 }
 
@@ -57,12 +45,37 @@ pub enum Obstacle {
     Full,
     /// A node is short of disk, so no user is added.
     ShortOfDisk,
-    /// The names of a new tenant are in use, or a tenant that is to be removed is not empty.
+    /// A client id or topic with a new tenant's prefix is already in use, or a tenant that is to be removed is not empty.
     InUse,
     /// The tenant is removed, or is being removed.
     NoTenant,
-    /// The token that asks may not do that to this user.
+    /// The requesting API token may not make this change to this user.
     OutOfScope,
+}
+
+/// An existing name that prevents adding a tenant, because it would fall into that tenant's namespace.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NameUse {
+    /// A session has this client id.
+    Session(String),
+    /// A user owns this client id.
+    OwnedClientId(String),
+    /// A client, a link, a stream or a work queue has a filter with this prefix.
+    Subscription(String),
+    /// This topic has a retained message.
+    Retained(String),
+}
+
+impl Answer {
+    pub(super) fn mix(self, mixer: DigestHasher) -> DigestHasher {
+        let mixer = mixer.word(self.index.0).flag(self.outcome.is_ok());
+        match self.outcome {
+            Ok(Changed { record, added }) => mixer.word(record).word(added.into()),
+            Err(Unchanged { why, edit }) => {
+                mixer.optional(Obstacle::ALL.iter().position(|one| *one == why).map(length)).word(edit.into())
+            }
+        }
+    }
 }
 
 impl Obstacle {
@@ -78,20 +91,8 @@ impl Obstacle {
         Self::OutOfScope,
     ];
 
-    pub(crate) fn unless(self, is_free: bool) -> Result<(), Unchanged> {
-        is_free.then_some(()).ok_or(Unchanged { why: self, edit: 0 })
+    /// Returns this obstacle as an error, unless `is_allowed` is true.
+    pub(crate) fn unless(self, is_allowed: bool) -> Result<(), Unchanged> {
+        is_allowed.then_some(()).ok_or(Unchanged { why: self, edit: 0 })
     }
-}
-
-/// Something that has a name which a new tenant would get.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NameUse {
-    /// A session has this client id.
-    Session(String),
-    /// A user owns this client id.
-    OwnedClientId(String),
-    /// A client, a link, a stream or a work queue has a filter that begins like this.
-    Subscription(String),
-    /// This topic has a retained message.
-    Retained(String),
 }

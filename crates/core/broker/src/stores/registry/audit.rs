@@ -1,4 +1,5 @@
-//! The audit trail: the newest changes by operators. Each is an event too, so a link can keep all of them.
+//! The audit trail: the most recent changes by operators. Each record is also published as an event, so that it can be archived
+//! elsewhere.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -7,19 +8,19 @@ use alloc::sync::Arc;
 use crate::values::digest::DigestHasher;
 use crate::values::timestamp::Timestamp;
 
-/// The records that are kept. Each takes up to some kilobytes on every node.
+/// The maximum number of audit records that are kept. Each takes up to a few kilobytes on every node.
 pub const AUDIT_RECORDS: usize = 10_000;
 
-/// Who has asked for a change, from where, and for what.
+/// An operator's action: who requested which change, and from where.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Deed {
-    /// The operator.
+    /// The operator's name.
     pub who: Box<str>,
-    /// What proved that name: `token`, `certificate`, or `none`.
+    /// How the operator was authenticated: `token`, `certificate`, or `none`.
     pub proof: Box<str>,
     /// The operator's address.
     pub from: Box<str>,
-    /// The node that was asked.
+    /// The node that received the request.
     pub node: Box<str>,
     /// The kind of change, such as `user disable`.
     pub action: Box<str>,
@@ -27,16 +28,16 @@ pub struct Deed {
     pub subject: Box<str>,
 }
 
-/// One change.
+/// One record of the audit trail.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct AuditRecord {
-    /// Counts from 1, without gaps.
+    /// The record's sequence number. Numbers start at 1 and have no gaps.
     pub number: u64,
     /// When the change was requested, by the clock of the node that took the request.
     pub time: Timestamp,
-    /// The change.
+    /// Who changed what.
     pub deed: Deed,
-    /// The change was recorded before it was tried, and then it failed.
+    /// Whether the change failed after it was recorded. Some changes are recorded before they are attempted.
     pub has_failed: bool,
 }
 
@@ -45,7 +46,7 @@ pub struct AuditRecord {
 pub struct AuditTrail(pub(crate) BTreeMap<u64, Arc<AuditRecord>>);
 
 impl AuditTrail {
-    /// The records with lower numbers than this, the newest first.
+    /// The records with numbers below `number`, newest first.
     pub fn before(&self, number: u64) -> impl Iterator<Item = &Arc<AuditRecord>> {
         self.0.range(..number).rev().map(|(_, record)| record)
     }
@@ -58,7 +59,7 @@ impl AuditTrail {
 }
 
 impl Deed {
-    /// The fields, in their order on disk, with their names in events.
+    /// Returns each field's name (as used in events) and value, in the order in which they are stored.
     #[must_use]
     pub fn fields(&self) -> [(&'static str, &str); 6] {
         let Self { who, proof, from, node, action, subject } = self;

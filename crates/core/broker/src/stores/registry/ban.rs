@@ -10,10 +10,10 @@ use crate::stores::registry::network::Network;
 use crate::values::digest::DigestHasher;
 use crate::values::timestamp::Timestamp;
 
-/// Most bans. Each takes up to a kilobyte on every node.
+/// The maximum number of bans. Each takes up to a kilobyte on every node.
 pub const MAXIMUM_BANS: usize = 100_000;
 
-/// Whom a ban refuses.
+/// The clients that a ban applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum BanTarget {
     /// The client with this id.
@@ -27,15 +27,15 @@ pub enum BanTarget {
 /// One ban.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Ban {
-    /// Whom the ban refuses.
+    /// The clients that are banned.
     pub target: BanTarget,
-    /// Why, for other operators.
+    /// The reason for the ban, as a note for other operators.
     pub reason: Box<str>,
     /// The operator who made the ban.
     pub by: Box<str>,
     /// When the ban was made.
     pub since: Timestamp,
-    /// When the ban expires.
+    /// When the ban expires. `None` if it is permanent.
     pub until: Option<Timestamp>,
 }
 
@@ -44,7 +44,7 @@ pub struct Ban {
 pub struct Bans {
     by_target: BTreeMap<BanTarget, Ban>,
     deadlines: BTreeSet<(Timestamp, BanTarget)>,
-    /// How many banned networks have each length of prefix. An address is looked up once for each length.
+    /// The number of banned networks for each prefix length. An address is looked up once per length in use.
     prefixes: BTreeMap<u8, u64>,
 }
 
@@ -87,20 +87,20 @@ impl Bans {
         self.by_target.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no bans.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_target.is_empty()
     }
 
-    /// The bans after that of this target, or all, ascending.
+    /// Iterates over the bans in the order of their targets. Starts after `target`, or at the first ban for `None`.
     pub fn after(&self, target: Option<&BanTarget>) -> impl Iterator<Item = &Ban> + use<'_> {
         self.by_target
             .range((target.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded))
             .map(|(_, ban)| ban)
     }
 
-    /// A ban that refuses this client at the time `now`.
+    /// Returns a ban that applies to this client at the date `now`, if there is one.
     #[must_use]
     pub fn of(&self, client_id: &str, user: &str, address: Option<IpAddr>, now: Timestamp) -> Option<&Ban> {
         if self.is_empty() {
@@ -118,7 +118,7 @@ impl Bans {
         self.deadlines.first().map(|(at, target)| (*at, target))
     }
 
-    /// Adds a ban whose target has none.
+    /// Adds a ban. Its target must not be banned already.
     pub(super) fn insert(&mut self, ban: Ban) {
         if let BanTarget::Address(network) = ban.target {
             *self.prefixes.entry(network.parts().1).or_default() += 1;

@@ -1,14 +1,14 @@
 //! The names of removed users that had a tenant.
 //!
-//! A certificate, a JWT or a password file may still prove such a name. Without its user the client would have no tenant, and so would see
-//! all tenants. It is refused instead, until the name has a user again.
+//! A certificate, a JWT or a password file may still authenticate such a name. Without its user record the client would have no tenant,
+//! and so would see the topics of all tenants. The client is rejected instead, until a user with that name is added again.
 
 use crate::stores::registry::Registry;
 use crate::stores::registry::rows::{RegistryKey, RegistryRow};
 use crate::stores::user_usage::user;
 use crate::values::timestamp::Timestamp;
 
-/// Most names, at about 70 bytes each. Beyond it the oldest is forgotten.
+/// The maximum number of names, at about 70 bytes each. Beyond this limit the oldest name is forgotten.
 const MAXIMUM_NAMES: usize = 1_000_000;
 
 impl Registry {
@@ -16,6 +16,7 @@ impl Registry {
         self.former_members.len() > 0 && self.former_members.get(hash(name)).is_some()
     }
 
+    /// Remembers that a tenant's user was removed on this date.
     pub(crate) fn add_former_member(&mut self, name: &str, date: Timestamp) {
         if let Some(oldest) =
             self.former_members.first().filter(|_| self.former_members.len() >= MAXIMUM_NAMES)

@@ -6,7 +6,7 @@ use core::fmt;
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use core::str::FromStr;
 
-/// All addresses with the same prefix.
+/// An IP network: all addresses with the same prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Network {
     /// The first address of the network.
@@ -16,42 +16,42 @@ pub struct Network {
 }
 
 impl Network {
-    /// The network of this address with a prefix of so many bits; `None` if the address is shorter.
+    /// The network that contains `address` and has a prefix of `prefix` bits. `None` if the address has fewer bits.
     #[must_use]
     pub fn of(address: IpAddr, prefix: u8) -> Option<Self> {
         first(address, prefix).map(|first| Self { first, prefix })
     }
 
-    /// The network's first address, and the bits of its prefix.
+    /// The network's first address, and its prefix length in bits.
     #[must_use]
     pub fn parts(self) -> (IpAddr, u8) {
         (self.first, self.prefix)
     }
 
-    /// Whether the address is in it.
+    /// Whether the address belongs to this network. An IPv4-mapped IPv6 address is treated as IPv4.
     #[must_use]
     pub fn contains(self, address: IpAddr) -> bool {
         first(address.to_canonical(), self.prefix) == Some(self.first)
     }
 }
 
-/// The first address with the same prefix; `None` if the prefix is longer than such an address.
+/// Clears all but the first `prefix` bits of an address. `None` if the address has fewer bits.
 fn first(address: IpAddr, prefix: u8) -> Option<IpAddr> {
-    let behind = |bits: u32| bits.checked_sub(prefix.into());
+    let host_bits = |bits: u32| bits.checked_sub(prefix.into());
     Some(match address {
         IpAddr::V4(address) => {
-            let mask = u32::MAX.checked_shl(behind(u32::BITS)?).unwrap_or(0);
+            let mask = u32::MAX.checked_shl(host_bits(u32::BITS)?).unwrap_or(0);
             Ipv4Addr::from_bits(address.to_bits() & mask).into()
         }
         IpAddr::V6(address) => {
-            let mask = u128::MAX.checked_shl(behind(u128::BITS)?).unwrap_or(0);
+            let mask = u128::MAX.checked_shl(host_bits(u128::BITS)?).unwrap_or(0);
             Ipv6Addr::from_bits(address.to_bits() & mask).into()
         }
     })
 }
 
 impl FromStr for Network {
-    /// What is wrong; empty if the text does not look like a network.
+    /// A hint for the user. It is empty if the text does not look like a network at all.
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -68,7 +68,7 @@ impl FromStr for Network {
         match first(address, prefix) {
             None => Err(format!("such an address has {longest} bits")),
             Some(first) if first != address => Err(format!("did you mean {first}/{prefix}?")),
-            // Clients are compared by their IPv4 address, also where a balancer writes it as IPv6.
+            // Client addresses are converted from IPv4-mapped IPv6 to IPv4 before they are compared, so convert the network too.
             Some(first) if first.to_canonical() != first => {
                 Ok(Self { first: first.to_canonical(), prefix: prefix.saturating_sub(96) })
             }
@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn networks_contain_their_addresses() {
+    fn network_is_parsed_and_contains_only_addresses_with_its_prefix() {
         for (network, inside, outside) in [
             ("10.0.0.0/8", "10.255.0.1", "11.0.0.0"),
             ("192.0.2.7", "192.0.2.7", "192.0.2.6"),

@@ -1,4 +1,4 @@
-//! The registry as rows. Every change is a row that is put or deleted, so indexes, digest and checkpoints cannot miss one.
+//! The registry as stored rows. Every change puts or deletes a row, so the indexes, the digest and checkpoints cannot miss a change.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,7 @@ use crate::values::timestamp::Timestamp;
 /// The key of a row of the registry.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RegistryKey {
-    /// The small parts.
+    /// The registry's flags and counters.
     Head,
     /// A user.
     User(Box<str>),
@@ -30,13 +30,13 @@ pub enum RegistryKey {
     Token(Box<str>),
     /// A cookie that was signed out.
     SignOut(CookieId),
-    /// The answer to a request.
+    /// The result of a change request, by request id.
     Answer(u64),
     /// A record of the audit trail.
     Audit(u64),
     /// An annotation.
     Annotation(AnnotationKey),
-    /// The hash of a name that somebody has used.
+    /// The hash of a recently used user name or client id.
     UsedName(u64),
     /// A tenant.
     Tenant(Box<str>),
@@ -47,7 +47,7 @@ pub enum RegistryKey {
 /// A row of the registry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegistryRow {
-    /// The small parts, unless they are empty.
+    /// The registry's flags and counters. This row is absent while they all have their default values.
     Head(RegistryHead),
     /// A user.
     User(Arc<User>),
@@ -55,15 +55,15 @@ pub enum RegistryRow {
     Ban(Box<Ban>),
     /// A token.
     Token(Box<ApiToken>),
-    /// A cookie that was signed out, and until when that is remembered.
+    /// A cookie that was signed out, and when this row expires.
     SignOut(CookieId, Timestamp),
-    /// The answer to a request, and until when it is remembered.
+    /// The id of a change request, when this row expires, and the request's result.
     Answer(u64, Timestamp, Answer),
     /// A record of the audit trail.
     Audit(Arc<AuditRecord>),
     /// An annotation with its text.
     Annotation(AnnotationKey, Box<str>),
-    /// The hash of a name that somebody has used, and until when it is remembered.
+    /// The hash of a recently used user name or client id, and when this row expires.
     UsedName(u64, Timestamp),
     /// A tenant.
     Tenant(Arc<Tenant>),
@@ -71,19 +71,19 @@ pub enum RegistryRow {
     FormerMember(u64, Timestamp),
 }
 
-/// A row to write, or to delete. They count in their order.
+/// Rows to write (`Ok`) and keys to delete (`Err`). They must be applied in order.
 pub(crate) type RegistryChanges = Vec<Result<RegistryRow, RegistryKey>>;
 
-/// What follows from all changes.
+/// The bookkeeping that every change of a row updates.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Journal {
-    /// 0 without rows, so that older releases get the same digest.
+    /// The digest of all rows. It is 0 without rows, so that older releases get the same digest.
     digest: u64,
-    /// Since the last checkpoint. Each was a part of a log entry, so the bytes of log between checkpoints bound them.
+    /// The changes since the last checkpoint. Each came from a log entry, so the log size between checkpoints bounds this list.
     unwritten: RegistryChanges,
 }
 
-/// Values that are forgotten at a time.
+/// A map whose entries each have an expiry time.
 #[derive(Clone, Debug)]
 pub(crate) struct Expiring<K, V> {
     by_key: BTreeMap<K, (Timestamp, V)>,
@@ -135,7 +135,7 @@ impl RegistryRow {
 }
 
 impl Registry {
-    /// Writes a row, in place of the one with its key.
+    /// Inserts a row, replacing any row with the same key.
     pub(crate) fn put(&mut self, row: RegistryRow) {
         self.take(&row.key());
         let row = self.restore(row);
@@ -149,6 +149,7 @@ impl Registry {
         was_there
     }
 
+    /// Updates the registry's flags and counters. Default values are stored as no row.
     pub(crate) fn set_head(&mut self, head: RegistryHead) {
         if head == RegistryHead::default() {
             self.delete(RegistryKey::Head);
@@ -157,7 +158,7 @@ impl Registry {
         }
     }
 
-    /// Adds a row whose key is free, and which counts as written. Returns it as it is kept.
+    /// Inserts a row without marking it for the next checkpoint. Its key must be unused. Returns a row that shares the stored data.
     pub(crate) fn restore(&mut self, row: RegistryRow) -> RegistryRow {
         self.journal.digest ^= row.element();
         match row {
@@ -180,6 +181,7 @@ impl Registry {
         row
     }
 
+    /// Removes a row without marking it for the next checkpoint. Returns whether the row existed.
     fn take(&mut self, key: &RegistryKey) -> bool {
         let row = match key {
             RegistryKey::Head => head_row(mem::take(&mut self.head)),
@@ -235,26 +237,28 @@ impl Registry {
             )
     }
 
-    /// Deletes bans, sign-outs, answers and used names that are over, one unit of the budget each.
+    /// Deletes expired rows, each for one unit of the work `budget`. Bans expire by the wall-clock `date`; sign-outs, answers and used
+    /// names by the replicated time `now`.
     pub(crate) fn forget(&mut self, now: Timestamp, date: Timestamp, budget: &mut u32) {
         while *budget > 0 {
             let ban = self.bans.first_deadline().filter(|(at, _)| *at <= date);
-            let over = ban
+            let expired = ban
                 .map(|(_, target)| RegistryKey::Ban(target.clone()))
-                .or_else(|| self.sign_outs.over(now).map(RegistryKey::SignOut))
-                .or_else(|| self.answers.over(now).map(RegistryKey::Answer))
-                .or_else(|| self.used_names.over(now).map(RegistryKey::UsedName));
-            let Some(key) = over else { return };
+                .or_else(|| self.sign_outs.first_expired(now).map(RegistryKey::SignOut))
+                .or_else(|| self.answers.first_expired(now).map(RegistryKey::Answer))
+                .or_else(|| self.used_names.first_expired(now).map(RegistryKey::UsedName));
+            let Some(key) = expired else { return };
             *budget -= 1;
             self.delete(key);
         }
     }
 
+    /// The number of rows that the next checkpoint must write or delete.
     pub(crate) fn changed(&self) -> usize {
         self.journal.unwritten.len()
     }
 
-    /// The unwritten changes, which count as written from now on.
+    /// Takes the changes since the last checkpoint. The caller must write them.
     pub(crate) fn take_changed(&mut self) -> RegistryChanges {
         mem::take(&mut self.journal.unwritten)
     }
@@ -289,7 +293,7 @@ impl<K: Copy + Ord, V> Expiring<K, V> {
         self.by_key.len()
     }
 
-    /// The key that is forgotten next.
+    /// The key that expires first.
     pub(super) fn first(&self) -> Option<K> {
         self.by_time.first().map(|(_, key)| *key)
     }
@@ -303,7 +307,7 @@ impl<K: Copy + Ord, V> Expiring<K, V> {
         self.by_key.remove(&key).inspect(|(until, _)| _ = self.by_time.remove(&(*until, key)))
     }
 
-    fn over(&self, now: Timestamp) -> Option<K> {
+    fn first_expired(&self, now: Timestamp) -> Option<K> {
         self.by_time.first().filter(|(until, _)| *until < now).map(|(_, key)| *key)
     }
 }

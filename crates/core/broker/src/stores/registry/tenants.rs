@@ -1,4 +1,4 @@
-//! [`Tenants`]: which tenants exist, and whose a stored name is.
+//! [`Tenants`]: the table of tenants. It also finds the tenant that owns a client id or topic, from the prefix of the stored name.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use quartet_packet::{Topic, TopicFilter};
 use crate::values::tenant::namespace::Namespace;
 use crate::values::tenant::{Quota, Tenant, TenantId, TenantState};
 
-/// Most tenants. Each request for the metrics looks at all of them.
+/// The maximum number of tenants. Each request for the metrics iterates over all of them.
 pub const MAXIMUM_TENANTS: usize = 100_000;
 
 /// All tenants, also those that are being removed.
@@ -20,7 +20,7 @@ pub struct Tenants {
     by_name: BTreeMap<Box<str>, Arc<Tenant>>,
     by_id: BTreeMap<TenantId, Arc<Tenant>>,
     removing: BTreeSet<TenantId>,
-    /// For each quota: how many tenants have it, and its sum.
+    /// For each kind of quota: the number of tenants that have such a limit, and the sum of their limits.
     quotas: BTreeMap<Quota, (usize, u128)>,
 }
 
@@ -31,7 +31,7 @@ impl Tenants {
         self.by_name.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no tenants.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_name.is_empty()
@@ -43,7 +43,7 @@ impl Tenants {
         self.by_name.get(name)
     }
 
-    /// The tenant with this number.
+    /// The tenant with this id.
     #[must_use]
     pub fn get(&self, id: TenantId) -> Option<&Arc<Tenant>> {
         self.by_id.get(&id)
@@ -55,52 +55,53 @@ impl Tenants {
         Some(&self.get(id?)?.name)
     }
 
-    /// The sum of a quota over all tenants; `None` if one has no limit.
+    /// The sum of a quota over all tenants. `None` if any tenant is unlimited.
     #[must_use]
     pub fn sum_of(&self, quota: Quota) -> Option<u64> {
         let (count, sum) = self.quotas.get(&quota).copied().unwrap_or_default();
         (count == self.len()).then(|| sum.try_into().unwrap_or(u64::MAX))
     }
 
-    /// The tenants whose names come after this one, ascending.
+    /// The tenants whose names sort after `name`, ascending.
     pub fn after(&self, name: &str) -> impl Iterator<Item = &Arc<Tenant>> + use<'_> {
         self.by_name.range::<str, _>((Bound::Excluded(name), Bound::Unbounded)).map(|(_, tenant)| tenant)
     }
 
-    /// The tenant that has this stored client id.
+    /// The tenant that owns a client id, found by the id's tenant prefix.
     #[must_use]
     pub fn of_client(&self, client_id: &str) -> Option<&Arc<Tenant>> {
         self.named(Namespace::split_client_id(client_id)?.0.0)
     }
 
-    /// The tenant that has this stored topic.
+    /// The tenant that owns a topic, found by the topic's tenant prefix.
     #[must_use]
     pub fn of_topic(&self, topic: &str) -> Option<&Arc<Tenant>> {
         self.named(Namespace::of_topic(topic)?.0)
     }
 
-    /// The tenant that has the stream, the work queue or the shared subscription with this stored name.
+    /// The tenant that owns a stream, a work queue or a shared subscription, found by the name's tenant prefix.
     #[must_use]
     pub fn of_name(&self, name: &str) -> Option<&Arc<Tenant>> {
         self.named(Namespace::split_name(name)?.0.0)
     }
 
-    /// The tenant that has a shared subscription.
+    /// The tenant that owns a shared subscription. `None` if the filter is not shared or has no tenant.
     pub(crate) fn of_share(&self, filter: &TopicFilter) -> Option<TenantId> {
         Some(self.of_name(filter.share()?.0)?.id)
     }
 
-    /// Reads a topic of Sparkplug, also that of a tenant.
+    /// Parses a Sparkplug topic, which may have a tenant prefix.
     #[must_use]
     pub fn sparkplug<'a>(&self, topic: &'a Topic) -> Option<SparkplugTopic<'a>> {
         SparkplugTopic::parse_with(topic.as_str(), |name| self.named(name).is_some())
     }
 
-    /// Whether a tenant's `#` may match this topic although the tenant cannot see it. Only the operator's clients publish to such topics.
+    /// Whether the topic has the form `NAME` or `NAME/$…` and so must be hidden from tenants. A tenant's `#` is stored as `NAME/#`, which
+    /// matches these topics although they are outside its namespace. Only clients without a tenant can publish to them.
     #[inline]
     pub(crate) fn is_hidden(&self, topic: &Topic) -> bool {
-        let mut behind_first_level = topic.as_bytes().iter().skip_while(|byte| **byte != b'/');
-        !self.is_empty() && matches!(behind_first_level.nth(1), None | Some(b'$'))
+        let mut after_first_level = topic.as_bytes().iter().skip_while(|byte| **byte != b'/');
+        !self.is_empty() && matches!(after_first_level.nth(1), None | Some(b'$'))
     }
 
     /// Whether the tenant exists and is not being removed.
@@ -109,15 +110,16 @@ impl Tenants {
         self.by_id.contains_key(&id) && !self.removing.contains(&id)
     }
 
+    /// The first tenant whose removal is in progress.
     pub(crate) fn first_removing(&self) -> Option<&Arc<Tenant>> {
         self.get(*self.removing.first()?)
     }
 
     pub(crate) fn insert(&mut self, tenant: &Arc<Tenant>) {
         self.by_name.insert(tenant.name.clone(), Arc::clone(tenant));
-        for (quota, most) in &tenant.quotas {
+        for (quota, limit) in &tenant.quotas {
             let (count, sum) = self.quotas.entry(*quota).or_default();
-            (*count, *sum) = (*count + 1, *sum + u128::from(*most));
+            (*count, *sum) = (*count + 1, *sum + u128::from(*limit));
         }
         self.by_id.insert(tenant.id, Arc::clone(tenant));
         self.removing.extend((tenant.state == TenantState::Removing).then_some(tenant.id));
@@ -125,9 +127,9 @@ impl Tenants {
 
     pub(crate) fn remove(&mut self, name: &str) -> Option<Arc<Tenant>> {
         let tenant = self.by_name.remove(name)?;
-        for (quota, most) in &tenant.quotas {
+        for (quota, limit) in &tenant.quotas {
             let (count, sum) = self.quotas.entry(*quota).or_default();
-            (*count, *sum) = (*count - 1, *sum - u128::from(*most));
+            (*count, *sum) = (*count - 1, *sum - u128::from(*limit));
         }
         self.removing.remove(&tenant.id);
         self.by_id.remove(&tenant.id)

@@ -9,18 +9,18 @@ use crate::values::digest::DigestHasher;
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::Timestamp;
 
-/// Most tokens. Each request is compared with all of them.
+/// The maximum number of API tokens. Each request's token is compared with all of them.
 pub const MAXIMUM_TOKENS: usize = 1000;
 
-/// Most cookies that are remembered as signed out: far more than people use while a cookie holds.
+/// The maximum number of signed-out cookies that are remembered. This is far more than people use within a cookie's lifetime.
 pub const MAXIMUM_SIGN_OUTS: usize = 65_536;
 
 /// What a token may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TokenRole {
-    /// Everything that changes nothing.
+    /// Read-only access.
     Read,
-    /// Everything.
+    /// Full access.
     Write,
     /// Manage users, and nothing else.
     Users,
@@ -33,23 +33,24 @@ pub struct ApiToken {
     pub name: Box<str>,
     /// What the token may do.
     pub role: TokenRole,
-    /// Checks the secret.
+    /// The hash that verifies the token's secret.
     pub digest: TokenDigest,
-    /// Checks the part of a cookie that only the secret gives, so that the state is not enough to make a cookie.
+    /// The hash that verifies a console cookie. A part of the cookie is derived from the secret, so a copy of the state is not enough to
+    /// forge a cookie.
     pub cookie_digest: TokenDigest,
     /// When the token was made.
     pub since: Timestamp,
-    /// When the token expires.
+    /// When the token expires. `None` if it never does.
     pub until: Option<Timestamp>,
-    /// With the role `users`: it manages only users that have no other groups. Empty: all users.
+    /// Limits a token with the role `users` to users whose groups are all in this list. Empty means no such limit.
     pub groups: Vec<Box<str>>,
-    /// With groups or a tenant: the names and client ids that it hands out begin with this.
+    /// For a token limited to groups or a tenant: the required prefix of the user names and client ids that it assigns.
     pub prefix: Box<str>,
-    /// With the role `users`: it manages only the users of this tenant.
+    /// Limits a token with the role `users` to the users of this tenant.
     pub tenant: Option<TenantId>,
 }
 
-/// A SHA-256 that is never shown.
+/// A SHA-256 hash that is hidden in `Debug` output.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct TokenDigest(pub [u8; 32]);
 

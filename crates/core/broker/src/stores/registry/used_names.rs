@@ -1,7 +1,8 @@
-//! The names and client ids that a token for some groups must not give to its devices, since somebody else has used them.
+//! Recently used user names and client ids. A *scoped* API token (limited to one tenant or to some groups) must not assign them to its
+//! devices, because they belong to somebody else.
 //!
-//! A session shows its client id and its user while it lasts. This table remembers them afterwards, and the users that only publish over
-//! HTTP. It grows only while there is such a token without a prefix.
+//! While a session exists, it shows that its client id and user name are taken. This table remembers them afterwards, and also remembers
+//! users that only publish over HTTP. It grows only while a scoped token without a name prefix exists.
 
 use crate::stores::cluster::ClusterState;
 use crate::stores::registry::Registry;
@@ -10,7 +11,7 @@ use crate::stores::registry::rows::{RegistryKey, RegistryRow};
 use crate::values::capability::Capability;
 use crate::values::digest::{DigestHasher, DigestKind};
 
-/// Most names: some megabytes. Beyond it, the one that was not used for the longest time is forgotten.
+/// The maximum number of names, which take a few megabytes. Beyond this limit the least recently used name is forgotten.
 const MAXIMUM_NAMES: usize = 65_536;
 
 /// A name's row is written again only after this many seconds.
@@ -19,10 +20,10 @@ const DAY: u32 = 86_400;
 /// Seconds for which a name is remembered: enough for a monthly job.
 const REMEMBERED: u32 = 35 * DAY;
 
-/// A name that somebody has used.
+/// A user name or client id that a client has used.
 #[derive(Clone, Copy, Debug)]
 pub enum UsedName<'a> {
-    /// A user that a file, a certificate, a JWT or a login service has proved.
+    /// A user name that was authenticated outside the registry: by a password file, a certificate, a JWT or a login service.
     User(&'a str),
     /// A client id.
     ClientId(&'a str),
@@ -39,12 +40,13 @@ impl UsedName<'_> {
 }
 
 impl Registry {
-    /// Whether a user that no token for some groups manages has used this name lately.
+    /// Whether this name was used recently by a user that no scoped API token manages.
     #[must_use]
     pub fn was_used(&self, name: UsedName<'_>) -> bool {
         self.used_names.get(name.hash()).is_some()
     }
 
+    /// Records a user name and client id as used, so that scoped API tokens cannot assign them. Skips users that such a token manages.
     pub(crate) fn note_use(
         &mut self,
         cluster: &ClusterState,
@@ -59,7 +61,7 @@ impl Registry {
             return;
         }
         let user = self.users.get(name);
-        // A removed user may be enrolled again.
+        // A missing user that logged in with a registry secret has been removed. Its name stays free, so that it can be added again.
         let is_managed =
             user.map_or(login.secret.is_some(), |user| scoped().any(|token| token.manages(user)));
         if is_managed {

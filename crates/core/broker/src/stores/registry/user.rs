@@ -11,60 +11,60 @@ use crate::values::principal::Withdrawal;
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::Timestamp;
 
-/// A user. A fleet has a million, so what few users have is apart.
+/// A user. A fleet may have a million users, so rarely used fields are boxed in `details`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct User {
     /// The user's name: the user name in CONNECT, or the name in a certificate or a JWT.
     pub name: Box<str>,
-    /// Without a secret the user needs a certificate or another source to connect.
+    /// The hash of the user's password. With `None` the user must authenticate in another way, such as by a certificate.
     pub secret: Option<SecretHash>,
     /// The user's groups in the ACL.
     pub groups: UserGroups,
-    /// A disabled user is refused, whatever proves its name.
+    /// A disabled user is rejected, however it authenticates.
     pub is_disabled: bool,
-    /// The user's only own client id is its name, as in most fleets. That case needs no `UserDetails`.
+    /// Whether the user's name is its only reserved client id. This is common in fleets, and the flag saves allocating `UserDetails`.
     pub owns_its_name: bool,
-    /// Whether the user may use no client ids but its own.
+    /// Whether the user may connect only with its reserved client ids.
     pub only_own_client_ids: bool,
     /// When the user was added, in seconds since the Unix epoch.
     pub added: u32,
-    /// The milliseconds of that second; 0 before cluster version 6. A script may remove a user and add it again within one second.
+    /// The millisecond part of `added`; 0 before cluster version 6. Needed because a script may remove and re-add a user within a second.
     pub added_milliseconds: u16,
-    /// The tenant of its clients. Its client ids are then those that the tenant sees.
+    /// The user's tenant, if any. The user's client ids are stored without the tenant's prefix.
     pub tenant: Option<TenantId>,
-    /// `None` if all of them are empty.
+    /// The rarely used fields. `None` if they all have their default values.
     pub details: Option<Box<UserDetails>>,
 }
 
-/// What few users have.
+/// The fields that few users have, kept apart to save memory.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct UserDetails {
-    /// From this time on it is refused.
+    /// When the user expires. `None` if it never does.
     pub until: Option<Timestamp>,
-    /// The user has expired, and its connections are closed.
+    /// Whether the user's expiry has been processed, which closes its connections.
     pub has_ended: bool,
-    /// The secret before the present one, while it still counts, and its end.
+    /// The previous secret, which stays valid during a rotation, and its expiry date if it has one.
     pub old_secret: Option<Box<(SecretHash, Option<Timestamp>)>>,
-    /// Client ids that no other user may use, ascending; none with [`User::owns_its_name`].
+    /// The client ids reserved for this user, ascending. Empty if [`User::owns_its_name`] is set.
     pub client_ids: Box<[Box<str>]>,
-    /// Text of the operator.
+    /// A free-text note from the operator.
     pub note: Box<str>,
 }
 
-/// What a node needs to check a secret. The core only compares it.
+/// The hash of a user's secret. Nodes verify passwords against it; the core only compares hashes.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum SecretHash {
-    /// SHA-256 of a secret that cannot be guessed.
+    /// The SHA-256 of a random secret, which cannot be guessed and so needs no slow hash.
     Digest([u8; 32]),
-    /// Any other hash, as the node writes it.
+    /// Any other password hash, in a text format that the node defines.
     Text(Box<str>),
 }
 
-/// Names a [`SecretHash`] among those that one user has had.
+/// A short fingerprint of a [`SecretHash`], which distinguishes the secrets of one user.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct SecretId(pub u64);
 
-/// The names of groups, ascending. Users with the same groups share them.
+/// The names of a user's groups, ascending. Users with the same groups share one allocation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UserGroups(Option<Arc<Vec<Box<str>>>>);
 
@@ -90,26 +90,26 @@ impl User {
         self.details.as_ref().map_or("", |details| &details.note)
     }
 
-    /// The secret before the present one, with its end.
+    /// The previous secret during a rotation, and its expiry date if it has one.
     #[must_use]
     pub fn old_secret(&self) -> Option<&(SecretHash, Option<Timestamp>)> {
         self.details.as_ref()?.old_secret.as_deref()
     }
 
-    /// The secrets that count at this time, the newer one first.
+    /// The secrets that are valid at the date `now`, the newer one first.
     pub fn secrets(&self, now: Timestamp) -> impl Iterator<Item = &SecretHash> {
         let old = self.old_secret().filter(|(_, until)| until.is_none_or(|until| now < until));
         self.secret.iter().chain(old.map(|(secret, _)| secret))
     }
 
-    /// Why the user is refused at this time, whatever its client is.
+    /// Returns why all clients of this user are rejected at the date `now`: the user is disabled or has expired. Otherwise `None`.
     #[must_use]
     pub fn withdrawal(&self, now: Timestamp) -> Option<Withdrawal> {
         let has_ended = self.until().is_some_and(|until| until <= now);
         self.is_disabled.then_some(Withdrawal::Disabled).or(has_ended.then_some(Withdrawal::Ended))
     }
 
-    /// Whether a secret that it had before is gone.
+    /// Whether any secret of `before`, an earlier version of this user, has been revoked.
     pub(crate) fn lacks_a_secret_of(&self, before: &Self) -> bool {
         let ever = Timestamp(0);
         before.secrets(ever).any(|had| self.secrets(ever).all(|has| has != had))
@@ -126,7 +126,7 @@ impl User {
         own.into_iter().chain(self.old_secret().and_then(|(_, until)| *until)).min()
     }
 
-    /// Returns the user without the deadlines that have passed.
+    /// Applies the expiry dates up to `now`: marks an expired user, and drops an expired previous secret.
     pub(crate) fn at(mut self, now: Timestamp) -> Self {
         if let Some(details) = &mut self.details {
             details.has_ended = details.until.is_some_and(|until| until <= now);
@@ -164,7 +164,7 @@ impl User {
 }
 
 impl SecretHash {
-    /// The secret's name in a [`Login`](crate::stores::registry::admission::Login).
+    /// The fingerprint by which a [`Login`](crate::stores::registry::admission::Login) refers to this secret.
     #[must_use]
     pub fn id(&self) -> SecretId {
         let bytes = match self {
@@ -188,7 +188,7 @@ impl fmt::Debug for SecretId {
 }
 
 impl UserGroups {
-    /// The names.
+    /// The group names, ascending.
     #[must_use]
     pub fn names(&self) -> &[Box<str>] {
         self.0.as_deref().map_or(&[], Vec::as_slice)
@@ -202,7 +202,7 @@ impl<T: Into<String>> FromIterator<T> for UserGroups {
     }
 }
 
-/// Names in order, each once.
+/// Sorts the names and removes duplicates.
 pub(super) fn sorted(names: impl IntoIterator<Item = impl Into<String>>) -> Vec<Box<str>> {
     let mut names: Vec<Box<str>> = names.into_iter().map(|name| name.into().into()).collect();
     names.sort_unstable();

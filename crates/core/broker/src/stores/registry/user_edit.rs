@@ -7,40 +7,40 @@ use crate::stores::registry::user::{SecretHash, User, UserGroups, sorted};
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::Timestamp;
 
-/// A change of one user. What is `None` stays.
+/// A change of one user. A field that is `None` is left unchanged.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct UserEdit {
-    /// The user.
+    /// The name of the user to add or change.
     pub name: Box<str>,
-    /// What has to be true before.
+    /// Whether the user must already exist, or must not.
     pub expects: Expects,
     /// What happens to the user's secrets.
     pub secret: Option<SecretEdit>,
-    /// All the user's groups.
+    /// Replaces the user's groups.
     pub groups: Option<UserGroups>,
     /// Whether the user is disabled.
     pub is_disabled: Option<bool>,
     /// When the user expires; `Some(None)` means never.
     pub until: Option<Option<Timestamp>>,
-    /// All client ids that only the user may use.
+    /// Replaces the client ids that are reserved for the user.
     pub client_ids: Option<Vec<Box<str>>>,
     /// Whether the user may use only its own client ids.
     pub only_own_client_ids: Option<bool>,
     /// The user's note.
     pub note: Option<Box<str>>,
-    /// The user's tenant; `Some(None)` means none.
+    /// The user's new tenant. `Some(None)` takes the user out of its tenant.
     pub tenant: Option<Option<TenantId>>,
 }
 
-/// Whether the user or the tenant has to exist.
+/// The precondition of an edit: whether the user or tenant must already exist.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Expects {
-    /// It is added or changed.
+    /// No precondition: the edit creates or updates.
     #[default]
     Either,
-    /// It is added.
+    /// The name must be unused: the edit only creates.
     Absent,
-    /// It is changed.
+    /// The user or tenant must exist: the edit only updates.
     Present,
 }
 
@@ -53,7 +53,7 @@ pub enum SecretEdit {
     Rotate(SecretHash, Option<Timestamp>),
     /// Sets this secret, unless the user has one.
     IfNone(SecretHash),
-    /// Revokes the old secret.
+    /// Revokes the previous secret, which completes a rotation.
     EndOld,
     /// Revokes all of the user's secrets.
     EndAll,
@@ -66,7 +66,7 @@ impl UserEdit {
         self.clone().applied_to(Some(user), now).at(now) != *user
     }
 
-    /// The user after the change. A new one counts as added at the time `now`.
+    /// Returns the edited user. If `user` is `None`, creates a user that is added at the date `now`.
     #[must_use]
     pub fn applied_to(self, user: Option<&User>, now: Timestamp) -> User {
         let added = u32::try_from(now.0 / 1000).unwrap_or(u32::MAX);
@@ -74,7 +74,7 @@ impl UserEdit {
         let mut details = user.details.take().map(|details| *details).unwrap_or_default();
         match self.secret {
             Some(SecretEdit::Replace(secret)) => (user.secret, details.old_secret) = (Some(secret), None),
-            // A request that is made twice must not push out the secret that the fleet still uses.
+            // A repeated rotation is ignored. It would otherwise revoke the previous secret, which devices still use.
             Some(SecretEdit::Rotate(secret, until)) if user.secret.as_ref() != Some(&secret) => {
                 details.old_secret = user.secret.replace(secret).map(|old| Box::new((old, until)));
             }

@@ -1,4 +1,4 @@
-//! All users, with the indexes that follow from them.
+//! The table of users, with its indexes.
 
 use alloc::borrow::Cow;
 use alloc::boxed::Box;
@@ -19,7 +19,8 @@ use crate::values::timestamp::Timestamp;
 #[derive(Clone, Debug, Default)]
 pub struct UserTable {
     by_name: BTreeSet<ByName>,
-    /// The owners of client ids. An id that is its owner's name is left out: most fleets have those, and `by_name` finds them.
+    /// The owner of each reserved client id. An id that equals its owner's name is left out: that case is common, and `by_name` covers
+    /// it.
     by_client_id: BTreeMap<Box<str>, Arc<User>>,
     deadlines: BTreeSet<(Timestamp, ByName)>,
     /// How many users have each set of groups, by tenant.
@@ -27,7 +28,7 @@ pub struct UserTable {
     by_tenant: BTreeMap<TenantId, BTreeSet<ByName>>,
 }
 
-/// A user as its own key, so that its name is stored once.
+/// Orders users by name, so that a set can look them up without a second copy of the name.
 #[derive(Clone, Debug)]
 struct ByName(Arc<User>);
 
@@ -44,18 +45,18 @@ impl UserTable {
         self.by_name.len()
     }
 
-    /// Whether there are none.
+    /// Whether there are no users.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.by_name.is_empty()
     }
 
-    /// The users whose names come after this one, ascending.
+    /// The users whose names sort after `name`, ascending.
     pub fn after(&self, name: &str) -> impl Iterator<Item = &Arc<User>> + use<'_> {
         self.by_name.range::<str, _>((Bound::Excluded(name), Bound::Unbounded)).map(|user| &user.0)
     }
 
-    /// The user that alone may use this client id, as the clients of `tenant` see it.
+    /// The user for whom this client id is reserved within `tenant`. `client_id` has no tenant prefix.
     #[must_use]
     pub fn owner_of(&self, tenant: Option<TenantId>, client_id: &str) -> Option<&Arc<User>> {
         let named = || {
@@ -64,7 +65,7 @@ impl UserTable {
         self.by_client_id.get(&*id_key(tenant, client_id)).or_else(named)
     }
 
-    /// A client id with this prefix that a user without a tenant owns.
+    /// Finds a client id that starts with `prefix` and is reserved for a user without a tenant.
     pub(crate) fn owned_id_with_prefix(&self, prefix: &str) -> Option<&str> {
         let mut named = self.after(prefix).take_while(|user| user.name.starts_with(prefix));
         let named = named.find(|user| self.owner_of(None, &user.name).is_some()).map(|user| &*user.name);
@@ -72,7 +73,7 @@ impl UserTable {
         named.or_else(|| others.next().map(|(id, _)| &**id).filter(|id| id.starts_with(prefix)))
     }
 
-    /// The users of a tenant whose names come after this one, ascending.
+    /// The users of a tenant whose names sort after `after`, ascending.
     pub fn of_tenant(&self, tenant: TenantId, after: &str) -> impl Iterator<Item = &Arc<User>> + use<'_> {
         let users = self
             .by_tenant
@@ -87,20 +88,20 @@ impl UserTable {
         length(self.by_tenant.get(&tenant).map_or(0, BTreeSet::len))
     }
 
-    /// The groups of a user; none if it is unknown.
+    /// The groups of a user. Empty if the user is unknown.
     #[must_use]
     pub fn groups_of(&self, name: &str) -> &[Box<str>] {
         let user = if self.groups.is_empty() { None } else { self.get(name) };
         user.map_or(&[], |user| user.groups.names())
     }
 
-    /// Each set of groups that some user has.
+    /// The distinct combinations of groups that users have.
     #[must_use]
     pub fn groups_in_use(&self) -> Vec<UserGroups> {
         self.groups.keys().cloned().collect()
     }
 
-    /// The number of a tenant's users whose groups pass the test. A test that passes the empty list has to pass every list.
+    /// Counts the users of `tenant` whose groups satisfy `test`. If `test` accepts the empty list, it must accept every list.
     pub fn count_where(&self, tenant: Option<TenantId>, test: impl Fn(&[Box<str>]) -> bool) -> u64 {
         if let Some(tenant) = tenant.filter(|_| test(&[])) {
             return self.count_in(tenant);
@@ -109,11 +110,12 @@ impl UserTable {
         passing.filter_map(|(_, by_tenant)| by_tenant.get(&tenant)).sum()
     }
 
+    /// The earliest expiry of a user or of a previous secret, with that user.
     pub(crate) fn first_deadline(&self) -> Option<(Timestamp, &Arc<User>)> {
         self.deadlines.first().map(|(at, user)| (*at, &user.0))
     }
 
-    /// Whether the indexes are those that the users give. For tests: it copies all of them.
+    /// Whether the indexes are consistent with the users. Only for tests, because it rebuilds the whole table.
     pub(crate) fn is_indexed(&self) -> bool {
         let mut fresh = Self::default();
         self.by_name.iter().for_each(|user| drop(fresh.insert(Arc::clone(&user.0))));
@@ -121,7 +123,7 @@ impl UserTable {
             == (&self.by_client_id, &self.deadlines, &self.groups, &self.by_tenant)
     }
 
-    /// Adds a user whose name is free. Returns it as it is kept.
+    /// Adds a user, whose name must be unused. Returns the stored user, which shares its group list with other users.
     pub(super) fn insert(&mut self, mut user: Arc<User>) -> Arc<User> {
         if !user.groups.names().is_empty() {
             if let Some((shared, _)) = self.groups.get_key_value(&user.groups) {
@@ -166,7 +168,7 @@ impl UserTable {
     }
 }
 
-/// The key of a client id. No client id has a NUL, so those of different tenants never meet.
+/// The key of a client id in `by_client_id`. Client ids cannot contain NUL, so the keys of different tenants never collide.
 fn id_key(tenant: Option<TenantId>, client_id: &str) -> Cow<'_, str> {
     tenant.map_or(client_id.into(), |tenant| format!("\0{}\0{client_id}", tenant.0).into())
 }

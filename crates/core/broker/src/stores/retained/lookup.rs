@@ -1,51 +1,51 @@
-//! Matches a filter against the retained topics, from one match to the next by leaps.
+//! Finds the retained topics that match a filter, and skips ranges of topics that cannot match.
 //!
 //! ```text
 //!   filter  a/+/x      topics  a/1/w  a/1/x  a/1/y/1 … a/1/y/900000  a/2/x  b
-//!                              └────►▲match └──── one leap ─────────►▲match └► over
+//!                              └────►▲match └──── one skip ─────────►▲match └► done
 //! ```
 //!
-//! One step looks at the first topic at or after a position. The topic matches, or shows where the next possible match begins. So a walk
-//! costs a few steps for each match, and one or two for each level at the place of a `+`; other topics cost nothing. A position is a few
-//! bytes, which stay valid whatever is set or deleted.
+//! One *step* examines the first topic at or after a position. The topic either matches, or shows where the next possible match begins.
+//! So a search costs a few steps per match, and one or two per distinct level under a `+`. Other topics cost nothing. A position is a
+//! short byte string, and stays valid when messages are set or deleted.
 
 use alloc::vec::Vec;
 use core::ops::Bound::{Included, Unbounded};
 
-use crate::stores::retained::{RetainedMessage, RetainedMessages, SEPARATOR, ending};
+use crate::stores::retained::{RetainedMessage, RetainedMessages, SEPARATOR, last_level_hash};
 
-/// The byte after [`SEPARATOR`], not above any other byte of a key. A level followed by it is the position after all keys below that level.
+/// The byte after [`SEPARATOR`]. Appending it to a key gives the first position after that key and all its subtopics.
 const AFTER: u8 = SEPARATOR + 1;
 
-/// The position after all topics that begin with `$`, which no filter that begins with a wildcard matches ([MQTT-4.7.2-1]).
+/// The position after all topics that begin with `$`. A filter that begins with a wildcard must skip them ([MQTT-4.7.2-1]).
 const AFTER_DOLLAR: u8 = b'$' + 1;
 
-/// The topics that one stride passes in a row. A leap costs about as much as ten of them.
-const STRIDE: usize = 128;
+/// The maximum number of consecutive topics that one call scans. A new look-up in the map costs about as much as scanning ten topics.
+const MAX_SCAN: usize = 128;
 
-/// The result of one step.
+/// The result of one step of a search for retained messages.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum LookupStep<'a> {
-    /// A match. The walk continues at `next`.
+    /// A topic matches. The search continues at `next`.
     Match {
         /// The message.
         retained: &'a RetainedMessage,
         /// The position after the match.
         next: Vec<u8>,
     },
-    /// No match. The next one is at or after this position.
+    /// No match yet. The search continues at this position.
     Leap(Vec<u8>),
     /// There are no more matches.
     Over,
 }
 
 impl RetainedMessages {
-    /// Looks at the first topic at or after `from` (empty: the beginning) for a filter, which must not be shared.
+    /// Compares `filter` with the first topic at or after the position `from`. An empty `from` starts the search. `filter` must have no
+    /// `$share` prefix.
     pub(crate) fn step(&self, filter: &[u8], from: &[u8]) -> LookupStep<'_> {
-        use core::ops::Bound::{Included, Unbounded};
         if from.is_empty() {
-            // The first leap needs no look: it goes to the beginning of the filter's own levels.
-            let start = literal_beginning(filter);
+            // Skip straight to the filter's levels before its first wildcard. This needs no look-up in the map.
+            let start = literal_prefix(filter);
             if !start.is_empty() {
                 return LookupStep::Leap(start);
             }
@@ -62,20 +62,20 @@ impl RetainedMessages {
                 next.push(SEPARATOR);
                 LookupStep::Match { retained, next }
             }
-            Compared::Leap(to) => LookupStep::Leap(to),
-            Compared::Over => LookupStep::Over,
+            Compared::SkipTo(to) => LookupStep::Leap(to),
+            Compared::Done => LookupStep::Over,
         }
     }
 
-    /// Like [`step`](Self::step), but it passes up to [`STRIDE`] topics that do not match. Where a `+` stands for many devices, leaps are
-    /// too short to pay.
+    /// Like [`step`](Self::step), but scans past up to [`MAX_SCAN`] topics that do not match. When a `+` covers many devices with few
+    /// topics each, scanning is cheaper than one look-up per device.
     pub(crate) fn stride(&self, filter: &[u8], from: &[u8]) -> LookupStep<'_> {
         let from = match self.step(filter, from) {
             LookupStep::Leap(to) if !from.is_empty() => to,
             other @ (LookupStep::Match { .. } | LookupStep::Leap(_) | LookupStep::Over) => return other,
         };
         let mut last = &from[..];
-        for (key, _) in self.by_topic.range::<[u8], _>((Included(last), Unbounded)).take(STRIDE) {
+        for (key, _) in self.by_topic.range::<[u8], _>((Included(last), Unbounded)).take(MAX_SCAN) {
             last = key;
             if may_match(filter, key) {
                 break;
@@ -84,7 +84,7 @@ impl RetainedMessages {
         self.step(filter, last)
     }
 
-    /// Like [`stride`](Self::stride), but where the filter names its last level, it looks only at the topics that end with that.
+    /// Like [`stride`](Self::stride), but if the filter's last level is not a wildcard, scans only the topics that end with that level.
     pub(crate) fn seek(&self, filter: &[u8], from: &[u8]) -> LookupStep<'_> {
         if matches!(filter.last(), Some(b'+' | b'#')) {
             return self.stride(filter, from);
@@ -93,15 +93,15 @@ impl RetainedMessages {
             LookupStep::Leap(to) if !from.is_empty() => to,
             other @ (LookupStep::Match { .. } | LookupStep::Leap(_) | LookupStep::Over) => return other,
         };
-        let wanted = ending(filter, b'/');
-        let keys = self.by_ending.range((wanted, from.into())..).take_while(|(ending, _)| *ending == wanted);
-        let found = keys.enumerate().find(|(passed, (_, key))| *passed == STRIDE || may_match(filter, key));
+        let wanted = last_level_hash(filter, b'/');
+        let keys = self.by_last_level.range((wanted, from.into())..).take_while(|(hash, _)| *hash == wanted);
+        let found = keys.enumerate().find(|(passed, (_, key))| *passed == MAX_SCAN || may_match(filter, key));
         found.map_or(LookupStep::Over, |(_, (_, key))| self.step(filter, key))
     }
 }
 
 /// The levels before the first wildcard, as a key.
-fn literal_beginning(filter: &[u8]) -> Vec<u8> {
+fn literal_prefix(filter: &[u8]) -> Vec<u8> {
     let mut start = Vec::new();
     for (depth, level) in filter.split(|byte| *byte == b'/').enumerate() {
         if matches!(level, b"+" | b"#") {
@@ -115,7 +115,8 @@ fn literal_beginning(filter: &[u8]) -> Vec<u8> {
     start
 }
 
-/// True for each key that matches. It leaves the end of the key, and `$`, to [`compare`].
+/// A quick pre-check that is true for every matching key. It may also accept keys that are too short or begin with `$`, which [`compare`]
+/// then rejects.
 fn may_match(filter: &[u8], key: &[u8]) -> bool {
     let mut key = key.iter().copied().peekable();
     for wanted in filter {
@@ -133,21 +134,21 @@ fn may_match(filter: &[u8], key: &[u8]) -> bool {
 
 enum Compared {
     Matches,
-    Leap(Vec<u8>),
-    Over,
+    SkipTo(Vec<u8>),
+    Done,
 }
 
-/// Compares a filter with a key, level by level. A leap always goes beyond the key.
+/// Compares a filter with a key, level by level. A returned position is always after the key, so the search makes progress.
 fn compare(filter: &[u8], key: &[u8]) -> Compared {
     let dollar = key.first() == Some(&b'$');
     let mut levels = filter.split(|byte| *byte == b'/').enumerate();
-    // How many bytes of the key are compared, and where the level at the last `+` ends.
+    // `at` is the offset of the key's next level. `last_plus` is the end offset of the level that the latest `+` matched.
     let mut at = 0_usize;
     let mut last_plus: Option<usize> = None;
     let mut ended = false;
     for (depth, wanted) in levels.by_ref() {
         if depth == 0 && dollar && matches!(wanted, b"+" | b"#") {
-            return Compared::Leap(Vec::from([AFTER_DOLLAR]));
+            return Compared::SkipTo(Vec::from([AFTER_DOLLAR]));
         }
         if wanted == b"#" {
             // The parent level itself matches too.
@@ -160,7 +161,7 @@ fn compare(filter: &[u8], key: &[u8]) -> Compared {
             if wanted != b"+" {
                 to.extend_from_slice(wanted);
             }
-            return Compared::Leap(to);
+            return Compared::SkipTo(to);
         }
         let rest = &key[at..];
         let end = rest.iter().position(|byte| *byte == SEPARATOR).map_or(key.len(), |length| at + length);
@@ -170,25 +171,25 @@ fn compare(filter: &[u8], key: &[u8]) -> Compared {
         } else if level < wanted {
             let mut to = Vec::from(&key[..at]);
             to.extend_from_slice(wanted);
-            return Compared::Leap(to);
+            return Compared::SkipTo(to);
         } else if level > wanted {
-            return beyond(key, last_plus);
+            return skip_subtree(key, last_plus);
         }
         ended = end == key.len();
         at = end + 1;
     }
-    if ended { Compared::Matches } else { beyond(key, last_plus) }
+    if ended { Compared::Matches } else { skip_subtree(key, last_plus) }
 }
 
-/// Nothing more can match within the level at the last `+`: leaps to the next level there.
-fn beyond(key: &[u8], last_plus: Option<usize>) -> Compared {
+/// After a mismatch, skips all remaining topics under the level that the last `+` matched. Without a `+` the search is finished.
+fn skip_subtree(key: &[u8], last_plus: Option<usize>) -> Compared {
     match last_plus {
         Some(end) => {
             let mut to = Vec::from(&key[..end]);
             to.push(AFTER);
-            Compared::Leap(to)
+            Compared::SkipTo(to)
         }
-        None => Compared::Over,
+        None => Compared::Done,
     }
 }
 
@@ -204,10 +205,10 @@ mod tests {
     use crate::values::timestamp::Timestamp;
 
     fn level(wild: bool) -> impl Strategy<Value = String> {
-        // Levels that are beginnings of each other, that sort around `/` and `$`, and an empty one.
+        // These levels include prefixes of each other, bytes that sort around `/` and `$`, and the empty level.
         let levels = ["", "a", "a!", "ab", "b", "$x", "!", "\u{1}", "~", "+"];
-        let most: usize = if wild { 10 } else { 9 };
-        (0..most).prop_map(move |choice| levels[choice].into())
+        let choices: usize = if wild { 10 } else { 9 };
+        (0..choices).prop_map(move |choice| levels[choice].into())
     }
 
     prop_compose! {
@@ -239,7 +240,7 @@ mod tests {
         }
     }
 
-    /// The matches of a walk, and its number of steps. Strides find the same.
+    /// Returns the handles that match and the number of steps taken. Asserts that all three search methods find the same messages.
     fn walk(messages: &RetainedMessages, filter: &str) -> (Vec<u64>, usize) {
         let by_steps = walk_by(|from| messages.step(filter.as_bytes(), from));
         assert_eq!(walk_by(|from| messages.stride(filter.as_bytes(), from)).0, by_steps.0);
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stride_passes_many_devices() {
+    fn search_across_many_devices_takes_few_steps() {
         let mut messages = RetainedMessages::default();
         let topics =
             (0..1000).map(|device| alloc::format!("dev/{device}/state")).chain(["dev/500/to/me".into()]);
@@ -280,9 +281,9 @@ mod tests {
     }
 
     proptest! {
-        /// After setting and deleting in any order, a walk finds the same as the plain matcher of section 4.7, each message once.
+        /// After any sequence of sets and deletes, a search finds the same messages as a plain matcher (MQTT section 4.7), each once.
         #[test]
-        fn a_walk_finds_what_the_plain_matcher_finds(
+        fn search_finds_the_same_topics_as_the_plain_matcher(
             changes in prop::collection::vec((topic(), 0_u8..4), 1..80),
             filters in prop::collection::vec(filter(), 1..20),
         ) {
@@ -318,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn other_topics_cost_no_steps() {
+    fn search_skips_subtrees_that_cannot_match() {
         let mut messages = RetainedMessages::default();
         let mut handle = 0;
         let mut set = |topic: &str| {
@@ -331,7 +332,7 @@ mod tests {
             }
         }
         set("5/last");
-        for (filter, matches, most_steps) in [
+        for (filter, matches, max_steps) in [
             ("5/17/value", 1, 4),
             ("5/+", 1, 2004),
             ("+/17/value", 10, 40),
@@ -344,7 +345,7 @@ mod tests {
         ] {
             let (found, steps) = walk(&messages, filter);
             assert_eq!(found.len(), matches, "{filter}");
-            assert!(steps <= most_steps, "{filter}: {steps} steps");
+            assert!(steps <= max_steps, "{filter}: {steps} steps");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The retained messages of each tenant: where they are, and their sums. A message counts for the tenant of its topic, whoever set it.
+//! Finds each tenant's retained messages, and keeps their totals. A message counts for the tenant of its topic, whoever published it.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -12,11 +12,12 @@ use crate::values::amount::Amount;
 use crate::values::tenant::namespace::Namespace;
 use crate::values::tenant::{Quota, Tenant};
 
-/// Follows from the retained messages and the registry, and is not stored.
+/// The tenants' usage and quotas of retained messages. Derived from the messages and the registry, and not stored.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TenantRetained {
     by_name: BTreeMap<Box<[u8]>, Account>,
-    /// The number of topics under each `$FIRST/SECOND`, by the second level and then the first. A tenant's name would be the second.
+    /// The number of topics under each `$FIRST/SECOND`, keyed by the second level and then the first. In a `$` topic the tenant's name is
+    /// the second level, so this index finds a tenant's `$` topics.
     dollar_topics: BTreeMap<Vec<u8>, u64>,
 }
 
@@ -27,6 +28,7 @@ pub(super) struct Account {
 }
 
 impl TenantRetained {
+    /// The number and the bytes of a tenant's retained messages.
     pub(crate) fn of(&self, tenant: &str) -> Amount {
         self.by_name.get(tenant.as_bytes()).map(|account| account.used).unwrap_or_default()
     }
@@ -40,7 +42,7 @@ impl TenantRetained {
         self.by_name.get(namespace.0.as_bytes()).copied()
     }
 
-    /// Follows a message that comes or goes.
+    /// Updates the totals when the message at `key` is added or removed: subtracts `before` and adds `after`.
     pub(super) fn follow(&mut self, key: &[u8], before: Amount, after: Amount) {
         let mut levels = key.split(|byte| *byte == SEPARATOR);
         let Some((mut name, second)) = levels.next().zip(levels.next()) else { return };
@@ -57,7 +59,7 @@ impl TenantRetained {
 }
 
 impl RetainedMessages {
-    /// Sets a tenant's quotas, and adds up its messages if it is not known here yet.
+    /// Sets a tenant's quotas for retained messages. The first call for a tenant also computes its usage.
     pub(crate) fn limit_tenant(&mut self, tenant: &Tenant) {
         let [messages, bytes] = [Quota::RetainedMessages, Quota::RetainedBytes]
             .map(|quota| tenant.quota(quota).unwrap_or(u64::MAX));
@@ -73,7 +75,7 @@ impl RetainedMessages {
             .insert(tenant.name.as_bytes().into(), Account { used, quota: Amount { messages, bytes } });
     }
 
-    /// The first topic that a tenant with this name has, or would have.
+    /// The first retained topic in the namespace of the tenant `name`. The tenant need not exist yet.
     pub(crate) fn first_of_tenant(&self, name: &str) -> Option<Topic> {
         self.of_tenant(name).next().map(|(key, _)| topic(key))
     }

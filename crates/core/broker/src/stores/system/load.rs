@@ -1,4 +1,4 @@
-//! Load averages: events per minute, averaged over 1, 5 and 15 minutes with fading weights, as Unix computes its own.
+//! Load averages: events per minute, as exponential moving averages over 1, 5 and 15 minutes, like those of Unix.
 //!
 //! ```text
 //!   load ← rate + e^(−t/T) · (load − rate)      t: time since the last update;  T: 1, 5, 15 minutes
@@ -9,26 +9,26 @@
 use crate::values::digest::DigestHasher;
 use crate::values::timestamp::Timestamp;
 
-/// The number of loads.
+/// The number of counters that have load averages.
 pub(crate) const LOADS: usize = 9;
 
-/// The factor 1.
+/// 1.0 in the fixed-point format of the decay factors, which has 60 fractional bits.
 const ONE: u128 = 1 << 60;
 
-/// e^(−1 ms ⁄ T) for 1, 5 and 15 minutes.
-const FADES: [u128; 3] = [1_152_902_289_408_563_959, 1_152_917_661_541_570_065, 1_152_920_223_583_664_648];
+/// The decay factors per millisecond, e^(−1 ms ⁄ T), for T = 1, 5 and 15 minutes.
+const DECAYS: [u128; 3] = [1_152_902_289_408_563_959, 1_152_917_661_541_570_065, 1_152_920_223_583_664_648];
 
-/// Shorter intervals, in milliseconds, are too short for a rate: their events count the next time.
-const SHORTEST: u64 = 500;
+/// The minimum interval for computing a rate, in milliseconds. Events of a shorter interval are included in the next update.
+const MIN_INTERVAL: u64 = 500;
 
 /// All load averages.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoadAverages {
     /// When the averages were last updated; `None` if never.
     pub at: Option<Timestamp>,
-    /// The counters at that time.
+    /// The counters at the last update.
     pub counts: [u64; LOADS],
-    /// Millionths per minute, averaged over 1, 5 and 15 minutes.
+    /// Each counter's rate in millionths of an event per minute, averaged over 1, 5 and 15 minutes.
     pub per_minute: [[u64; 3]; LOADS],
 }
 
@@ -40,15 +40,15 @@ impl LoadAverages {
             return;
         };
         let elapsed = now.0.saturating_sub(at.0);
-        if elapsed < SHORTEST {
+        if elapsed < MIN_INTERVAL {
             return;
         }
-        let fades = FADES.map(|fade| power(fade, elapsed));
+        let decays = DECAYS.map(|decay| power(decay, elapsed));
         for ((before, now), loads) in self.counts.iter().zip(counts).zip(&mut self.per_minute) {
             let counted = u128::from(now.saturating_sub(*before));
             let rate = counted * 60_000_000_000 / u128::from(elapsed);
-            for (load, fade) in loads.iter_mut().zip(fades) {
-                *load = faded(u128::from(*load), rate, fade);
+            for (load, decay) in loads.iter_mut().zip(decays) {
+                *load = decayed(u128::from(*load), rate, decay);
             }
         }
         (self.at, self.counts) = (Some(now), counts);
@@ -61,19 +61,19 @@ impl LoadAverages {
     }
 }
 
-/// The load, moved towards the rate.
-fn faded(load: u128, rate: u128, fade: u128) -> u64 {
-    // Far above real rates, and low enough that no product overflows.
+/// Moves an average towards the current rate: returns `rate + decay · (load − rate)`.
+fn decayed(load: u128, rate: u128, decay: u128) -> u64 {
+    // This cap is far above real rates, and low enough that the products below cannot overflow.
     let rate = rate.min(u128::from(u64::MAX));
     let load = if load >= rate {
-        rate + (((load - rate) * fade) >> 60)
+        rate + (((load - rate) * decay) >> 60)
     } else {
-        rate - (((rate - load) * fade) >> 60)
+        rate - (((rate - load) * decay) >> 60)
     };
     u64::try_from(load).unwrap_or(u64::MAX)
 }
 
-/// A factor to an integer power, by squaring.
+/// Raises a fixed-point factor to an integer power, by squaring.
 fn power(mut base: u128, mut exponent: u64) -> u128 {
     let mut result = ONE;
     while exponent > 0 {
@@ -98,10 +98,10 @@ mod tests {
     }
 
     #[test]
-    fn a_steady_rate_is_reached_from_below_and_fades_away() {
+    fn average_converges_to_a_steady_rate_and_decays_when_idle() {
         let mut loads = LoadAverages::default();
         after(&mut loads, 0, 0);
-        // 100 in ten seconds are 600 a minute. After one minute the average is 1 − 1/e of it.
+        // 100 events in ten seconds are 600 a minute. After one minute, the one-minute average is 600 · (1 − 1/e).
         for _ in 0..6 {
             after(&mut loads, 10, 100);
         }
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_add_up() {
+    fn many_short_updates_decay_like_one_long_update() {
         let (mut one, mut two) = (LoadAverages::default(), LoadAverages::default());
         for loads in [&mut one, &mut two] {
             after(loads, 0, 0);
@@ -125,14 +125,14 @@ mod tests {
         for _ in 0..60 {
             after(&mut one, 1, 0);
         }
-        let (stepped, leaped) = (one.per_minute[3], after(&mut two, 60, 0));
-        for (stepped, leaped) in stepped.into_iter().zip(leaped) {
-            assert!(stepped.abs_diff(leaped) < 1000, "{stepped} and {leaped}");
+        let (stepped, at_once) = (one.per_minute[3], after(&mut two, 60, 0));
+        for (stepped, at_once) in stepped.into_iter().zip(at_once) {
+            assert!(stepped.abs_diff(at_once) < 1000, "{stepped} and {at_once}");
         }
     }
 
     #[test]
-    fn short_intervals_wait_and_extremes_stay_in_range() {
+    fn short_intervals_are_deferred_and_extreme_counts_do_not_overflow() {
         let mut loads = LoadAverages::default();
         after(&mut loads, 0, 0);
         loads.advance(Timestamp(100), [50; LOADS]);

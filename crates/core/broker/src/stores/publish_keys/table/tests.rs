@@ -1,12 +1,12 @@
-//! The promises of the table, with a room of some thousand keys.
+//! Tests of key lifetimes and eviction, on a table with a capacity of a few thousand keys.
 
 use super::*;
 use crate::values::digest::{DigestHasher, DigestKind};
 
-/// 300 MB for 10,000 keys a second, in a thousandth of the size.
-const ROOM: u64 = 300_000;
+/// The capacity in bytes. It models 300 MB for 10,000 keys a second, scaled down by 1,000.
+const CAPACITY: u64 = 300_000;
 
-/// A user and its client.
+/// The hash of a user, and the hash of one of its clients.
 type Client = (u64, u64);
 const BUSY: Client = (1, 1);
 const QUIET: Client = (2, 2);
@@ -17,17 +17,17 @@ fn key(client: Client, number: u64) -> PublishKey {
     PublishKey((u128::from(half(1)) << 64 | u128::from(half(2))).to_le_bytes())
 }
 
-/// Whether the key was taken.
+/// Tries to add a key at the time `milliseconds`. Returns whether the table accepted it.
 fn publish(table: &mut KeyTable, client: Client, number: u64, milliseconds: u64) -> bool {
     let (user, holder, at) =
         (NonZeroU64::new(client.0), NonZeroU64::new(client.1).expect("not 0"), Timestamp(milliseconds));
-    table.expire(ROOM, at, &mut 256);
-    let has_room = table.make_room(user, holder, ROOM, at);
-    if has_room {
+    table.expire(CAPACITY, at, &mut 256);
+    let fits = table.make_room(user, holder, CAPACITY, at);
+    if fits {
         table.insert(key(client, number), UsedKey { content: number, at, user }, holder);
     }
-    assert!(table.bytes() <= ROOM);
-    has_room
+    assert!(table.bytes() <= CAPACITY);
+    fits
 }
 
 fn knows(table: &KeyTable, client: Client, number: u64) -> bool {
@@ -35,7 +35,7 @@ fn knows(table: &KeyTable, client: Client, number: u64) -> bool {
 }
 
 #[test]
-fn a_steady_rate_goes_on_for_ever_and_each_key_has_its_ten_minutes() {
+fn steady_publisher_is_never_rejected_and_its_keys_last_ten_minutes() {
     let mut table = KeyTable::default();
     for number in 0..40_000 {
         assert!(publish(&mut table, BUSY, number, number * 100), "key {number}");
@@ -50,7 +50,7 @@ fn assert_matches_ten_minutes(eviction: Option<(Timestamp, u64)>) {
 }
 
 #[test]
-fn a_publisher_that_is_too_fast_is_refused_and_others_are_not() {
+fn publisher_that_fills_the_table_is_rejected_but_others_are_not() {
     let mut table = KeyTable::default();
     let taken = (0..10_000).take_while(|number| publish(&mut table, BUSY, *number, *number)).count();
     assert!((6000..6500).contains(&taken), "{taken}");
@@ -59,8 +59,8 @@ fn a_publisher_that_is_too_fast_is_refused_and_others_are_not() {
 }
 
 #[test]
-fn a_publisher_that_was_down_for_an_hour_is_recognised_beside_busy_ones() {
-    // The last ones want more than there is room for.
+fn busy_publishers_do_not_evict_the_keys_of_a_quiet_publisher() {
+    // With a pause of 20 ms, the busy clients need more than the table's capacity.
     for (clients, pause) in [(1, 100), (5, 100), (1, 20), (5, 20)] {
         let mut table = KeyTable::default();
         (0..20).for_each(|number| assert!(publish(&mut table, QUIET, number, number)));
@@ -72,19 +72,19 @@ fn a_publisher_that_was_down_for_an_hour_is_recognised_beside_busy_ones() {
 }
 
 #[test]
-fn many_small_holders_give_way_to_a_busy_one() {
+fn old_keys_of_many_small_clients_are_evicted_for_a_busy_client() {
     let mut table = KeyTable::default();
     (0..1500).for_each(|device| assert!(publish(&mut table, (2, 100 + device), 0, device)));
     (0..5000).for_each(|number| assert!(publish(&mut table, BUSY, number, 700_000 + number), "key {number}"));
 }
 
 #[test]
-fn keys_end_after_a_day_and_made_up_ones_after_a_minute() {
+fn keys_expire_after_a_day_and_generated_keys_after_a_minute() {
     let (mut table, unkeyed) = (KeyTable::default(), (0, UNKEYED.get()));
     assert!(publish(&mut table, QUIET, 1, 0));
     (0..50_000).for_each(|number| assert!(publish(&mut table, unkeyed, number, 0)));
     let mut known_at = |milliseconds| {
-        table.expire(ROOM, Timestamp(milliseconds), &mut 256);
+        table.expire(CAPACITY, Timestamp(milliseconds), &mut 256);
         [knows(&table, QUIET, 1), knows(&table, unkeyed, 49_999)]
     };
     assert_eq!(
@@ -95,7 +95,7 @@ fn keys_end_after_a_day_and_made_up_ones_after_a_minute() {
 }
 
 #[test]
-fn a_table_from_its_rows_decides_as_the_one_that_wrote_them() {
+fn restored_table_makes_the_same_decisions_as_the_original() {
     let step = |table: &mut KeyTable, number: u64| {
         let random = key(BUSY, number).0;
         let client = u64::from(random[0]).pow(3) >> 19;
