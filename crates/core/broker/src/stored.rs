@@ -1,4 +1,4 @@
-//! The state outside the memory: as rows for checkpoints, as a digest for votes, and as the first state of a new cluster.
+//! Saves and loads the state as rows for checkpoints, and builds the first state of a new cluster from a backup or an import.
 
 pub(crate) mod builder;
 pub(crate) mod changes;

@@ -1,4 +1,4 @@
-//! Builds a state from its stored parts, with everything that is derived from them.
+//! Builds a state from its stored parts, and rebuilds the derived indexes and reference counts.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -27,8 +27,8 @@ use crate::stores::samples::Samples;
 use crate::values::receiver::{GroupId, SessionSlot, link_name};
 use crate::values::timestamp::LogIndex;
 
-/// Builds a state piece by piece, so that a reader needs no second copy of it. What was read counts as written: the next
-/// [`Changes`](crate::stored::changes::Changes) begin from there.
+/// Builds a state row by row, so that loading needs no second copy in memory. The loaded rows are not marked as changed, so the next
+/// [`Changes`](crate::stored::changes::Changes) contain only what changes afterwards.
 #[derive(Debug)]
 pub struct BrokerBuilder {
     broker: Broker,
@@ -38,7 +38,7 @@ pub struct BrokerBuilder {
     groups: BTreeMap<GroupId, Group>,
 }
 
-/// Counts the reference of a queue's item.
+/// Increments the reference count of a queue item's message.
 fn refer(messages: &mut Messages, item: &QueueItem) {
     match item {
         QueueItem::Message(delivery) => messages.refer(delivery.handle, delivery.size, 1),
@@ -46,10 +46,10 @@ fn refer(messages: &mut Messages, item: &QueueItem) {
 }
 
 impl BrokerBuilder {
-    /// Begins with the header.
+    /// Starts building a state from its header row.
     ///
     /// # Errors
-    /// [`Error::NodeTwice`].
+    /// [`Error::NodeTwice`] if the header lists a node twice.
     pub fn new(header: StateHeader) -> Result<Self, Error> {
         let expected = header.digest;
         let mut broker = Broker::new(header.seed, header.settings);
@@ -147,26 +147,26 @@ impl BrokerBuilder {
         self.broker.receivers.ends.restore(client_id, last_connect);
     }
 
-    /// Adds the next item to the queue of a session that was added.
+    /// Appends an item to a session's queue. The session must have been added before.
     ///
     /// # Errors
-    /// [`Error::QueuePlace`].
-    pub fn queued(&mut self, slot: SessionSlot, place: u64, item: QueueItem) -> Result<(), Error> {
+    /// [`Error::QueuePosition`] if the session is missing or the item is out of order.
+    pub fn queued(&mut self, slot: SessionSlot, position: u64, item: QueueItem) -> Result<(), Error> {
         let session = self.sessions.get_mut(&slot).and_then(Arc::get_mut);
         match session {
-            Some(session) if session.outbound.queue().places().end <= place => {
+            Some(session) if session.outbound.queue().places().end <= position => {
                 refer(&mut self.broker.store.messages, &item);
-                session.outbound.restore_queued(place, item);
+                session.outbound.restore_queued(position, item);
                 Ok(())
             }
-            Some(_) | None => Err(Error::QueuePlace { slot, place }),
+            Some(_) | None => Err(Error::QueuePosition { slot, position }),
         }
     }
 
-    /// Adds a group.
+    /// Adds the group of a shared subscription.
     ///
     /// # Errors
-    /// [`Error::GroupTwice`].
+    /// [`Error::GroupTwice`] if the group's id is taken.
     pub fn group(&mut self, part: GroupPart) -> Result<(), Error> {
         let id = part.id;
         for delivery in part.queue.iter().filter_map(|(_, item)| item.delivery()).chain(&part.returned) {
@@ -185,25 +185,25 @@ impl BrokerBuilder {
         }
     }
 
-    /// Adds the next item to the queue of a group that was added.
+    /// Appends an item to a shared subscription's queue. The group must have been added before.
     ///
     /// # Errors
-    /// [`Error::WaitingPlace`].
-    pub fn waiting(&mut self, id: GroupId, place: u64, item: QueueItem) -> Result<(), Error> {
+    /// [`Error::WaitingPosition`] if the group is missing or the item is out of order.
+    pub fn waiting(&mut self, id: GroupId, position: u64, item: QueueItem) -> Result<(), Error> {
         match self.groups.get_mut(&id) {
-            Some(group) if group.queue().places().end <= place => {
+            Some(group) if group.queue().places().end <= position => {
                 refer(&mut self.broker.store.messages, &item);
-                group.restore_queued(place, item);
+                group.restore_queued(position, item);
                 Ok(())
             }
-            Some(_) | None => Err(Error::WaitingPlace { id, place }),
+            Some(_) | None => Err(Error::WaitingPosition { id, position }),
         }
     }
 
     /// Adds a retained message.
     ///
     /// # Errors
-    /// [`Error::RetainedTwice`].
+    /// [`Error::RetainedTwice`] if the topic already has a message.
     pub fn retained(&mut self, part: RetainedPart) -> Result<(), Error> {
         let RetainedPart { topic, retained } = part;
         self.broker.store.messages.refer(retained.handle, retained.size, 1);
@@ -216,7 +216,7 @@ impl BrokerBuilder {
     /// Adds a session.
     ///
     /// # Errors
-    /// [`Error::SessionTwice`].
+    /// [`Error::SessionTwice`] if the session's slot is taken.
     pub fn session(&mut self, part: SessionPart) -> Result<(), Error> {
         let slot = part.slot;
         let mut session =
@@ -284,10 +284,10 @@ impl BrokerBuilder {
         }
     }
 
-    /// Returns the state, if it is the one that was written.
+    /// Completes the state, and verifies it against the digest in the header.
     ///
     /// # Errors
-    /// [`Error::GroupTwice`], [`Error::SessionTwice`], [`Error::Digest`].
+    /// [`Error::GroupTwice`] or [`Error::SessionTwice`] for a duplicate filter or client id, and [`Error::Digest`] if the digests differ.
     pub fn finish(mut self) -> Result<Broker, Error> {
         for tenant in Vec::from_iter(self.broker.registry.tenants.after("").cloned()) {
             self.broker.pass_on_quotas(&tenant);
@@ -313,31 +313,31 @@ impl BrokerBuilder {
 }
 
 impl Broker {
-    /// Builds a state that is equal to the frozen one.
+    /// Rebuilds a state from the parts of a copy that `freeze` has made.
     ///
     /// # Errors
-    /// The parts are not a valid state, or not the one that was written.
+    /// The parts are inconsistent, or do not match the digest in their header.
     pub fn thaw(parts: BrokerParts) -> Result<Self, Error> {
-        let mut thaw = BrokerBuilder::new(parts.header)?;
-        thaw.access(parts.access);
-        thaw.row(Row::QueueRules(parts.queue_rules))?;
+        let mut builder = BrokerBuilder::new(parts.header)?;
+        builder.access(parts.access);
+        builder.row(Row::QueueRules(parts.queue_rules))?;
         for group in parts.groups {
-            thaw.group(group)?;
+            builder.group(group)?;
         }
         for retained in parts.retained {
-            thaw.retained(retained)?;
+            builder.retained(retained)?;
         }
         for session in parts.sessions {
-            thaw.session(session)?;
+            builder.session(session)?;
         }
         for (client_id, last_connect) in parts.ends {
-            thaw.ended(client_id, last_connect);
+            builder.ended(client_id, last_connect);
         }
         for (key, used) in parts.publish_keys {
-            thaw.row(Row::UsedKey(key, used))?;
+            builder.row(Row::UsedKey(key, used))?;
         }
-        parts.registry.into_iter().try_for_each(|row| thaw.row(Row::Registry(row)))?;
-        parts.others.into_iter().try_for_each(|row| thaw.row(row))?;
-        thaw.finish()
+        parts.registry.into_iter().try_for_each(|row| builder.row(Row::Registry(row)))?;
+        parts.others.into_iter().try_for_each(|row| builder.row(row))?;
+        builder.finish()
     }
 }

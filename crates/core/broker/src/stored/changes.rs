@@ -1,15 +1,17 @@
 //! The rows that changed since the last checkpoint, collected at one index in bounded steps while `apply` continues.
 //!
 //! ```text
-//!   begin_changes ─► Changes ─┬─► drain: rows to write and to delete, away from apply
+//!   begin_changes ─► Changes ─┬─► drain: rows to write and to delete, outside apply
 //!        ▲                    │            │
 //!        │                    └─ more_changes (a bounded step between two entries), until there is no more
-//!        └── the next time
+//!        └── the next checkpoint
 //! ```
 //!
-//! [`begin_changes`](Broker::begin_changes) costs the same however many sessions have changed, and a pointer for each changed group
-//! (they are few). A step costs what it collects. Collected values are shared with the state; `apply` copies a shared session before it
-//! changes it. Everything collected counts as written: if writing fails, drop the state and load it again from the existing rows.
+//! The cost of [`begin_changes`](Broker::begin_changes) does not depend on the number of changed sessions. It copies one pointer per
+//! changed group, and groups are few. The cost of a step is proportional to the sessions that it collects. Collected sessions are shared
+//! with the state, and `apply` copies them on write.
+//!
+//! The state treats collected changes as written. So if writing fails, drop the state and load it again from the stored rows.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -26,7 +28,7 @@ use crate::receivers::link::notes::{LinkNote, NoteTable};
 use crate::receivers::queue::rows::QueueChange;
 use crate::receivers::queue::rules::QueueRules;
 use crate::receivers::sessions::marks::{FreedSlots, SessionChange};
-use crate::stored::frozen::{group_part, part};
+use crate::stored::frozen::{group_part, session_part};
 use crate::stored::parts::{RetainedPart, StateHeader};
 use crate::stored::rows::{Row, RowChange, RowKey, Rows};
 use crate::stores::acl::AccessState;
@@ -38,7 +40,7 @@ use crate::stores::retained::ChangedTopics;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::LogIndex;
 
-/// Changes that were collected and not drained yet.
+/// The changes that were collected for a checkpoint, until `drain` turns them into rows.
 #[derive(Clone, Debug)]
 pub struct Changes {
     header: Option<StateHeader>,
@@ -75,8 +77,8 @@ impl Broker {
             + self.receivers.notes.changed()
     }
 
-    /// Begins to collect the changes since the last time. Call [`more_changes`](Self::more_changes) until it returns false before you
-    /// call this again.
+    /// Starts collecting the changes since the last checkpoint. Call [`more_changes`](Self::more_changes) until it returns false before
+    /// you call this again.
     pub fn begin_changes(&mut self) -> Changes {
         Changes {
             header: Some(self.header()),
@@ -99,19 +101,19 @@ impl Broker {
         }
     }
 
-    /// Collects up to `most` further sessions, as they were at the beginning; false when there are no more.
-    pub fn more_changes(&mut self, most: usize, into: &mut Changes) -> bool {
-        self.receivers.sessions.fetch_due(most, &mut into.sessions)
+    /// Collects up to `limit` more changed sessions, as they were when `begin_changes` was called. Returns false when none are left.
+    pub fn more_changes(&mut self, limit: usize, into: &mut Changes) -> bool {
+        self.receivers.sessions.fetch_due(limit, &mut into.sessions)
     }
 
-    /// All changes since the last time, at once.
+    /// Collects all changes since the last checkpoint in one call.
     pub fn changes(&mut self) -> Changes {
         let mut changes = self.begin_changes();
         while self.more_changes(usize::MAX, &mut changes) {}
         changes
     }
 
-    /// The whole state as changes to an empty store. Does not affect the next changes.
+    /// Returns the whole state as rows to write. This does not affect what the next checkpoint collects.
     #[must_use]
     pub fn all_rows(&self) -> Changes {
         Changes {
@@ -151,7 +153,7 @@ impl Broker {
 }
 
 impl Changes {
-    /// Passes on the collected changes, in an order in which they can be applied, and forgets them.
+    /// Removes the collected changes and calls `each` for every one, in the order in which they must be applied.
     pub fn drain(&mut self, mut each: impl FnMut(RowChange)) {
         if let Some(header) = self.header.take() {
             each(RowChange::Put(Row::Header(header)));
@@ -177,15 +179,15 @@ impl Changes {
                 each(RowChange::Put(Row::Waiting { group: id, place, item: item.clone() }));
             }
         }
-        // Before the sessions: a new session may use the slot already.
-        for (slot, places) in mem::take(&mut self.freed) {
+        // Delete ended sessions before writing the others, because a new session may have reused a freed slot.
+        for (slot, positions) in mem::take(&mut self.freed) {
             each(RowChange::Delete(RowKey::Session(slot)));
-            delete_queued(slot, places, &mut each);
+            delete_queued(slot, positions, &mut each);
         }
         for SessionChange { slot, session, queue: QueueChange { passed, expired, from } } in
             mem::take(&mut self.sessions)
         {
-            each(RowChange::Put(Row::Session(part(slot, &session))));
+            each(RowChange::Put(Row::Session(session_part(slot, &session))));
             delete_queued(slot, passed, &mut each);
             expired.into_iter().for_each(|place| each(RowChange::Delete(RowKey::Queued(slot, place))));
             for (place, item) in session.outbound.queue().items_at(from) {
@@ -246,8 +248,8 @@ impl Changes {
     }
 }
 
-fn delete_queued(slot: SessionSlot, places: Range<u64>, each: &mut impl FnMut(RowChange)) {
-    if !places.is_empty() {
-        each(RowChange::DeleteQueued(slot, places));
+fn delete_queued(slot: SessionSlot, positions: Range<u64>, each: &mut impl FnMut(RowChange)) {
+    if !positions.is_empty() {
+        each(RowChange::DeleteQueued(slot, positions));
     }
 }

@@ -9,51 +9,51 @@ use crate::values::timestamp::LogIndex;
 /// Why stored parts are not a valid state. The node must not serve: the copy is damaged, or belongs to another log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Two sessions in one slot, or two living sessions of one client.
+    /// Two sessions have the same slot, or one client id has two sessions that have not ended.
     #[error(
         "session slot {} comes twice or its client id has two sessions; \
          the stored state is damaged: rebuild this node from its peers",
         slot.0
     )]
     SessionTwice {
-        /// The second one's slot.
+        /// The slot of the second session.
         slot: SessionSlot,
     },
     /// The rows do not begin with a header, or have a second one.
     #[error("the stored state has no header, or two; it is damaged: rebuild this node from its peers")]
     NoHeader,
-    /// An item does not follow the one before it in a session's queue.
+    /// An item of a session's queue is out of order, or its session is missing.
     #[error(
-        "place {place} of the queue of session slot {} does not follow the one before it; \
+        "place {position} of the queue of session slot {} does not follow the one before it; \
          the stored state is damaged: rebuild this node from its peers",
         slot.0
     )]
-    QueuePlace {
+    QueuePosition {
         /// The session.
         slot: SessionSlot,
-        /// The item's place.
-        place: u64,
+        /// The item's position in the queue.
+        position: u64,
     },
-    /// An item does not follow the one before it in a group's queue.
+    /// An item of a shared subscription's queue is out of order, or its group is missing.
     #[error(
-        "place {place} of the queue of group {} does not follow the one before it; \
+        "place {position} of the queue of group {} does not follow the one before it; \
          the stored state is damaged: rebuild this node from its peers",
         id.0
     )]
-    WaitingPlace {
+    WaitingPosition {
         /// The group.
         id: GroupId,
-        /// The item's place.
-        place: u64,
+        /// The item's position in the queue.
+        position: u64,
     },
-    /// Two groups with one id, or two with consumers for one shared subscription.
+    /// Two groups have the same id, or one shared subscription has two active groups.
     #[error(
         "group {} comes twice or its filter has two groups; \
          the stored state is damaged: rebuild this node from its peers",
         id.0
     )]
     GroupTwice {
-        /// The second one's id.
+        /// The id of the second group.
         id: GroupId,
     },
     /// Two retained messages of one topic.
@@ -73,7 +73,7 @@ pub enum Error {
     NodeTwice {
         /// The node.
         node: NodeId,
-        /// The second one's boot.
+        /// The boot number in the node's second entry.
         boot: Boot,
     },
     /// The state that was read is not the state that was written.
@@ -83,7 +83,7 @@ pub enum Error {
         index.0
     )]
     Digest {
-        /// The state's index.
+        /// The log index at which the state was stored.
         index: LogIndex,
         /// The digest that was written with the state.
         expected: u64,

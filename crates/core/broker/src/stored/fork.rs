@@ -1,7 +1,9 @@
-//! A *fork*: a state becomes that of a new cluster, though its old cluster may have gone on from it.
+//! A *fork* starts a new cluster from a copy of another cluster's state: by a restore, a recovery, or the promotion of a standby site.
 //!
-//! Clients have then seen identifiers and positions that this state has not. None of them may make a new message look old (invariant 35).
-//! This is not a command: it changes a state that no node holds yet.
+//! The old cluster may have continued after the copy was made. Clients have then seen message ids, packet identifiers and stream
+//! positions that the copy does not know. Reusing them would make a new message look like a duplicate (invariant 35).
+//!
+//! A fork is not a log command: it changes a state that no node runs yet.
 
 use alloc::vec::Vec;
 
@@ -12,17 +14,19 @@ use crate::stores::cluster::value_dates::ValueDates;
 use crate::values::capability::Capability;
 use crate::values::timestamp::Timestamp;
 
-/// The old cluster may serve on until it is fenced. Streams leave room for a day of that at full speed, in milliseconds.
-const UNFENCED: u64 = 24 * 3_600_000;
+/// How long the old cluster is assumed to keep serving until it is fenced: a day, in milliseconds. Streams skip as many positions as the
+/// old cluster could use in that time at full speed.
+const MAX_UNFENCED_TIME: u64 = 24 * 3_600_000;
 
-/// How a state goes back in time.
+/// The source of the state from which a new cluster is started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ForkKind {
     /// From a backup.
     Restore,
     /// From the disk of a stopped node.
     Recovery {
-        /// The rank of the cluster that has fenced the disk, or 0. The new one outranks it, whatever the clocks say.
+        /// The rank (precedence) of the cluster that has fenced this disk, or 0 if none has. The new cluster gets a higher rank, even if
+        /// the clocks are wrong.
         fenced_by: u64,
     },
     /// From a running node, for a standby site.
@@ -30,26 +34,28 @@ pub enum ForkKind {
 }
 
 impl Broker {
-    /// The one step of a restore, a recovery and a promotion, at the date `now`: new positions, message ids and packet identifiers.
+    /// Prepares this state to start a new cluster at the date `now`. Pauses the links, and avoids reusing the stream positions, message
+    /// ids and packet identifiers that the old cluster may have used since.
     pub fn fork(&mut self, now: Timestamp, kind: ForkKind) {
-        self.leave_gaps(now.0.saturating_sub(self.date().0).saturating_add(UNFENCED));
+        self.skip_stream_positions(now.0.saturating_sub(self.date().0).saturating_add(MAX_UNFENCED_TIME));
         self.cluster.begin_era(now);
         self.pause_links();
-        // No node has ever run the state of an import.
+        // A state without nodes comes from an import. No cluster has run it, so the remaining steps are not needed.
         if self.boots().next().is_none() {
             return;
         }
         if self.cluster.has(Capability::Sites)
             && !(kind == ForkKind::Restore && mutant!(self.cluster.mutants, RestoreReusesIds))
         {
-            self.doubt_packet_ids(kind);
+            self.mark_packet_ids_uncertain(kind);
         }
         if self.cluster.has(Capability::RankedForks) {
-            self.take_rank(now, kind);
+            self.assign_rank(now, kind);
         }
     }
 
-    fn take_rank(&mut self, now: Timestamp, kind: ForkKind) {
+    /// Gives the new cluster a rank above all its ancestors, and records the point of the fork.
+    fn assign_rank(&mut self, now: Timestamp, kind: ForkKind) {
         let before = self.cluster.sites.standing;
         let (above, resolve) = match kind {
             ForkKind::Promotion if !mutant!(self.cluster.mutants, UnusedPromotionStays) => {
@@ -72,13 +78,15 @@ impl Broker {
         };
     }
 
-    fn doubt_packet_ids(&mut self, kind: ForkKind) {
+    /// Marks the sessions' packet identifiers as uncertain, because clients may have used them with the old cluster.
+    fn mark_packet_ids_uncertain(&mut self, kind: ForkKind) {
         let mutants = self.cluster.mutants;
         let clients = self.receivers.sessions.iter().filter(|(_, session)| !session.ending);
         for slot in Vec::from_iter(clients.map(|(slot, _)| slot)) {
             self.receivers.sessions.change(slot, |session| {
-                // A publisher may have finished these handshakes, and sent the same content under the same identifier since.
-                // A backup also moves a cluster whose clients have stopped, and their handshakes must then end exactly once.
+                // A publisher may have finished its open QoS 2 handshakes with the old cluster, and then reused an identifier for equal
+                // content. So equal content no longer proves a duplicate. A restore is exempt: backups are also used to move a cluster
+                // whose clients have stopped, and their open handshakes must then complete exactly once.
                 if kind != ForkKind::Restore && !mutant!(mutants, ForkKeepsHeldIds) {
                     session.inbound.forget_contents();
                     session.inbound.shrink();
@@ -91,9 +99,9 @@ impl Broker {
         }
     }
 
-    /// Leaves out the positions that the old cluster can have used in so many milliseconds. A reader may have saved one of them, and
-    /// would skip new messages up to it.
-    fn leave_gaps(&mut self, milliseconds: u64) {
+    /// Skips the stream positions that the old cluster could have used within `milliseconds`. A reader may have saved such a position,
+    /// and would miss all new messages up to it.
+    fn skip_stream_positions(&mut self, milliseconds: u64) {
         if self.cluster.has(Capability::LastingIds) {
             self.receivers.collectors.used_positions.leave_gap(milliseconds);
         }

@@ -76,7 +76,7 @@ impl Broker {
         }
     }
 
-    /// All that is small, or changes with each entry.
+    /// Builds the header row: the fields that are small or change with every log entry.
     pub(crate) fn header(&self) -> StateHeader {
         StateHeader {
             seed: self.cluster.seed,
@@ -109,7 +109,7 @@ impl Broker {
 }
 
 impl FrozenBroker {
-    /// All that is small.
+    /// The header: settings, counters and other small fields.
     #[must_use]
     pub fn header(&self) -> &StateHeader {
         &self.header
@@ -121,10 +121,10 @@ impl FrozenBroker {
         &self.ends
     }
 
-    /// The groups in ascending ids, converted one by one.
+    /// The shared subscriptions, ordered by group id and converted lazily.
     pub fn groups(&self) -> impl Iterator<Item = GroupPart> {
         self.groups.iter().map(|(id, group)| {
-            let queue = placed(group.queue());
+            let queue = items_with_positions(group.queue());
             GroupPart { queue, ..group_part(*id, group) }
         })
     }
@@ -134,12 +134,12 @@ impl FrozenBroker {
         self.retained.iter()
     }
 
-    /// The sessions in ascending slots, converted one by one.
+    /// The sessions, ordered by slot and converted lazily.
     pub fn sessions(&self) -> impl Iterator<Item = SessionPart> {
         self.slots.iter().zip(0_u32..).filter_map(|(session, slot)| {
             let session = session.as_ref()?;
-            let queue = placed(session.outbound.queue());
-            Some(SessionPart { queue, ..part(SessionSlot(slot), session) })
+            let queue = items_with_positions(session.outbound.queue());
+            Some(SessionPart { queue, ..session_part(SessionSlot(slot), session) })
         })
     }
 
@@ -161,12 +161,12 @@ impl FrozenBroker {
     }
 }
 
-/// A queue's items with their places.
-fn placed(queue: &Queue) -> Vec<(u64, QueueItem)> {
-    queue.items_at(0).map(|(place, item)| (place, item.clone())).collect()
+/// Copies a queue's in-memory items, each with its position.
+fn items_with_positions(queue: &Queue) -> Vec<(u64, QueueItem)> {
+    queue.items_at(0).map(|(position, item)| (position, item.clone())).collect()
 }
 
-/// A group without its queue.
+/// Converts a shared subscription to its stored form. The queue is left empty, because its items have separate rows.
 pub(crate) fn group_part(id: GroupId, group: &Group) -> GroupPart {
     GroupPart {
         id,
@@ -187,8 +187,8 @@ pub(crate) fn retained_part((topic, retained): (Topic, &RetainedMessage)) -> Ret
     RetainedPart { topic, retained: retained.clone() }
 }
 
-/// A session without its queue.
-pub(crate) fn part(slot: SessionSlot, session: &Session) -> SessionPart {
+/// Converts a session to its stored form. The queue is left empty, because its items have separate rows.
+pub(crate) fn session_part(slot: SessionSlot, session: &Session) -> SessionPart {
     let outbound = &session.outbound;
     let inflight = outbound.inflight().iter();
     let subscriptions = session.filters.iter();

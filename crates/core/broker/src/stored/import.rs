@@ -1,6 +1,7 @@
 //! The first state of a cluster that replaces another broker: its sessions, open handshakes and retained messages.
 //!
-//! This is not a command: it makes a state that no node holds yet. Limits do not apply, as after a change of the settings.
+//! An import is not a log command: it builds a state that no node runs yet. The state may exceed the limits, as it may after an operator
+//! has lowered them.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -40,24 +41,25 @@ use crate::values::settings::Settings;
 use crate::values::subscription::Subscription;
 use crate::values::timestamp::{LogIndex, NEVER, Timestamp};
 
-/// What another broker has stored. Messages are named by their index in `messages`.
+/// The data read from another broker. All fields refer to messages by their index in `messages`.
 #[derive(Clone, Debug, Default)]
 pub struct ImportedState {
-    /// All messages, oldest first, with the expiry that is left.
+    /// All messages, oldest first, each with its remaining expiry interval.
     pub messages: Vec<Message>,
-    /// The retained messages. None has a reserved topic.
+    /// The indexes of the retained messages. They must not have reserved topics, such as `$SYS/…`.
     pub retained: Vec<usize>,
-    /// The sessions, each with another client id.
+    /// The sessions. Their client ids must be distinct.
     pub sessions: Vec<ImportedSession>,
-    /// The links.
+    /// The links that replace the other broker's bridges.
     pub links: Vec<ImportedLink>,
-    /// The users, each with another name and other client ids.
+    /// The users. Their names and their client ids must be distinct.
     pub users: Vec<UserEdit>,
-    /// The valid names of the tenants. All client ids, filters and topics here are the stored ones, so they say whose they are.
+    /// The names of the tenants, which must be valid. Client ids, filters and topics in the other fields already have their tenant
+    /// prefixes.
     pub tenants: Vec<Box<str>>,
 }
 
-/// The session of a client that is away.
+/// An imported session. Its client is offline at first.
 #[derive(Clone, Debug)]
 pub struct ImportedSession {
     /// The client's id.
@@ -72,25 +74,25 @@ pub struct ImportedSession {
     pub traffic: ImportedTraffic,
 }
 
-/// A link that replaces a bridge.
+/// A link that replaces a bridge of the other broker.
 #[derive(Clone, Debug)]
 pub struct ImportedLink {
     /// The link's name.
     pub name: Utf8String,
     /// The link's definition.
     pub define: LinkChange,
-    /// The bridge's queue and handshakes. Without them the link begins with the retained messages.
+    /// The bridge's queue and open handshakes. With `None` the link starts like a new one, by sending the retained messages.
     pub traffic: Option<ImportedTraffic>,
 }
 
 /// The messages on their way to and from one client.
 #[derive(Clone, Debug, Default)]
 pub struct ImportedTraffic {
-    /// The identifier after the last one that was used.
+    /// The packet identifier for the next message to the client. `None` starts at 1.
     pub next_packet_id: Option<PacketId>,
     /// Identifiers for which the client has sent PUBREC, and not yet PUBCOMP.
     pub received: Vec<PacketId>,
-    /// Other messages to the client, in order.
+    /// The queued and unacknowledged messages to the client, in order.
     pub deliveries: Vec<ImportedDelivery>,
     /// QoS 2 identifiers that the client has not released, each with its message if that is not routed yet.
     pub unreleased: Vec<(PacketId, Option<usize>)>,
@@ -99,20 +101,20 @@ pub struct ImportedTraffic {
 /// A message for one client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ImportedDelivery {
-    /// The message.
+    /// The message's index in `ImportedState::messages`.
     pub message: usize,
-    /// The identifier, if the message may have been sent.
+    /// The packet identifier, if the message may already have been sent.
     pub packet_id: Option<PacketId>,
     /// The QoS towards this client.
     pub qos: QoS,
     /// RETAIN towards this client.
     pub retain: bool,
-    /// Identifiers of the subscriptions that it is for.
+    /// The Subscription Identifiers to send with the message.
     pub subscription_identifiers: Vec<u32>,
 }
 
 impl ImportedState {
-    /// Whether a new cluster has all of it already.
+    /// Whether there is nothing to import.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.retained.is_empty()
@@ -122,10 +124,10 @@ impl ImportedState {
             && self.tenants.is_empty()
     }
 
-    /// The state at the time `now`, and the messages that it refers to.
+    /// Builds the cluster's first state at the time `now`. Also returns the messages that the state refers to, for the caller to store.
     ///
     /// # Panics
-    /// If an index names no message, or if the tenants are invalid or too many.
+    /// If a message index is out of range, or if the tenants are invalid or too many.
     #[must_use]
     pub fn build(
         self,
@@ -137,7 +139,7 @@ impl ImportedState {
         broker.cluster.cluster_version = NEWEST_CLUSTER_VERSION;
         broker.cluster.begin_era(broker.cluster.time);
         broker.begin_entry(LogIndex(1), now);
-        // First, while their names are unused.
+        // Add the tenants first: a tenant is rejected once a client id or topic uses its prefix.
         let tenants = self.tenants.into_iter().map(|name| TenantEdit { name, ..TenantEdit::default() });
         let added = broker.edit_tenants(tenants.collect(), now);
         assert!(added.is_ok(), "an empty state takes all valid tenants");
@@ -148,7 +150,8 @@ impl ImportedState {
         let messages =
             self.messages.into_iter().map(|message| (broker.store.messages.name(), message)).collect();
         let mut import = Import { broker, messages, unrouted: Vec::new() };
-        // A subscription that comes before the retained messages does not get them again.
+        // The order matters. Sessions and continued bridges subscribe before the retained messages are added, so that they do not get
+        // those again. New links subscribe afterwards, and do get them.
         let (continued, new): (Vec<_>, Vec<_>) =
             self.links.into_iter().partition(|link| link.traffic.is_some());
         self.sessions.into_iter().for_each(|session| import.session(session));
@@ -170,7 +173,7 @@ impl Import {
     fn session(&mut self, imported: ImportedSession) {
         let ImportedSession { client_id, user, session_expiry, subscriptions, traffic } = imported;
         let broker = &mut self.broker;
-        // The next CONNECT corrects the version.
+        // The protocol version is a guess, which the next CONNECT corrects.
         let version = if session_expiry == NEVER { Version::V3_1_1 } else { Version::V5 };
         let last_connect = if user.is_some() { broker.cluster.index } else { UNCLAIMED };
         let principal = Principal(user.unwrap_or_default());
@@ -213,7 +216,7 @@ impl Import {
             }
             for imported in traffic.deliveries {
                 let (handle, message) = &self.messages[imported.message];
-                // A link sends each message at its own QoS.
+                // A link forwards each message at the QoS with which it was published.
                 let qos = if session.link.is_some() { message.qos } else { imported.qos };
                 let delivery = Delivery {
                     handle: *handle,
@@ -238,7 +241,8 @@ impl Import {
             }
             outbound.continue_with(traffic.next_packet_id.unwrap_or(PacketId::MIN));
             for (packet_id, message) in traffic.unreleased {
-                // The other broker may have stored the properties in another order.
+                // Duplicates are detected by a hash of the content. Skip the hash for a message with properties, because the other broker
+                // may have reordered them.
                 let known = message
                     .map(|message| &self.messages[message].1)
                     .filter(|message| message.properties.is_empty());
@@ -267,7 +271,8 @@ impl Import {
         }
     }
 
-    /// Routes the messages of held identifiers: here a PUBREL only frees its identifier.
+    /// Routes the QoS 2 messages that still await their PUBREL, and returns the finished state. The other broker would have routed them
+    /// at the PUBREL, but Quartet routes at the PUBLISH.
     fn finish(mut self) -> (Broker, BTreeMap<MessageHandle, Message>) {
         self.broker.queues().open_accounts();
         let mut effects = Effects::all();
@@ -301,7 +306,7 @@ mod tests {
     use crate::values::connection_id::{Boot, CommandNumber, ConnectionId, NodeId, Origin};
 
     #[test]
-    fn a_session_without_a_user_belongs_to_its_first_client() {
+    fn imported_session_without_a_user_belongs_to_the_first_user_that_connects() {
         let text = |text: &str| Utf8String::try_from(text).expect("a string");
         let session = |client_id, user: Option<&str>| ImportedSession {
             client_id: text(client_id),

@@ -1,7 +1,7 @@
 //! The state as plain values, to be written and read.
 //!
-//! Everything derived is left out and built again: the trie and the routes, the consumers of groups, reference counts, indexes, deadlines
-//! and totals. The digest is included, to find a damaged copy.
+//! Derived data is left out, and rebuilt on loading: the subscription trie, routes, the consumers of groups, reference counts, indexes,
+//! deadlines and totals. The digest is included to detect a damaged copy.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -53,17 +53,17 @@ use crate::values::undelivered::UndeliveredCounts;
 /// The whole state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BrokerParts {
-    /// All that is small.
+    /// Settings, counters and other small fields.
     pub header: StateHeader,
     /// The ACL.
     pub access: AccessState,
-    /// The limits that operators have set for single queues.
+    /// The limits that operators have set for individual queues.
     pub queue_rules: QueueRules,
-    /// All groups of shared subscriptions, in ascending ids.
+    /// All shared subscriptions, ordered by group id.
     pub groups: Vec<GroupPart>,
     /// All retained messages, in the order of their topics' levels.
     pub retained: Vec<RetainedPart>,
-    /// All sessions, in ascending slots.
+    /// All sessions, ordered by slot.
     pub sessions: Vec<SessionPart>,
     /// Clients whose session has ended, with the index of their last CONNECT.
     pub ends: Vec<(Utf8String, LogIndex)>,
@@ -71,7 +71,7 @@ pub struct BrokerParts {
     pub publish_keys: Vec<(PublishKey, UsedKey)>,
     /// The rows of the registry.
     pub registry: Vec<RegistryRow>,
-    /// The rows of collectors, delayed messages, links' notes and idempotency keys.
+    /// The rows of streams, work queues, delayed messages, links' notes and idempotency keys.
     pub others: Vec<Row>,
 }
 
@@ -84,10 +84,10 @@ pub struct RetainedPart {
     pub retained: RetainedMessage,
 }
 
-/// All that is small, or changes with each entry.
+/// The fields of the state that are small or change with every log entry. Every checkpoint writes them, as one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateHeader {
-    /// Key of the hashed look-ups.
+    /// The key of the hash functions, which is the same on all nodes.
     pub seed: u64,
     /// The cluster version in force.
     pub cluster_version: u16,
@@ -103,37 +103,38 @@ pub struct StateHeader {
     pub next_group: GroupId,
     /// The number that the next retained message gets.
     pub next_retained: u64,
-    /// A CONNECT of a client without a session, and not in [`BrokerParts::ends`], must have been read at or after this index.
+    /// The log index up to which ended sessions have been dropped from [`BrokerParts::ends`]. A CONNECT of an unknown client that a node
+    /// read before this index is rejected, because a newer CONNECT may have been forgotten.
     pub horizon: LogIndex,
     /// Events counted so far.
     pub counters: EventCounters,
-    /// The stream of every node that ever had a boot, ascending.
+    /// The last applied proposal of every node that has ever run, ordered by node id.
     pub streams: Vec<(NodeId, CommandStream)>,
-    /// Boots that have ended while sessions still name them as owner, and when they ended.
+    /// The boots (runs of a node) that have ended while sessions still refer to their connections, each with its end time.
     pub ended_boots: Vec<(Origin, Timestamp)>,
-    /// Votes on digests: index, node, digest.
+    /// The state digests that nodes have reported: log index, node, digest.
     pub votes: Vec<(LogIndex, NodeId, u64)>,
-    /// The source of `$SYS`.
+    /// The node reports and published values of the `$SYS` topics.
     pub system: Box<SysState>,
-    /// The first group that has not been checked since the ACL changed.
+    /// The next shared subscription whose waiting messages must be offered again after an ACL change. `None` if all are done.
     pub recheck_from: Option<GroupId>,
     /// Full queues for which publishers are refused, ascending.
     pub full_queues: Vec<(QueueName, FullQueue)>,
-    /// What the budget follows from.
+    /// The nodes' capacities and the usage of the disk budget.
     pub room: Room,
-    /// The corrections of the date.
+    /// The mapping between replicated time and wall-clock dates.
     pub calendar: Calendar,
-    /// What absent clients still have to get.
+    /// Messages with many offline subscribers, which background work still has to add to their queues.
     pub broadcasts: Broadcasts,
-    /// The first part of the ids of new messages.
+    /// The prefix of new message ids. `None` before cluster version 6.
     pub era: Option<Era>,
-    /// What is known of forks and standbys.
+    /// The state for disaster recovery: this cluster's rank, and the lag of standby nodes.
     pub sites: Box<SiteState>,
-    /// The positions of removed streams.
+    /// The positions that removed streams have used, so that a stream that is added again does not reuse them.
     pub used_positions: UsedPositions,
-    /// What idempotency keys have brought about.
+    /// The numbers of duplicates, conflicts and rejections among idempotency keys.
     pub key_counts: KeyCounts,
-    /// What the offline subscribers of popular filters have missed at QoS 0.
+    /// For filters with many offline subscribers: the number of QoS 0 messages that they have missed, counted once per filter.
     pub missed_by_crowds: MissedByCrowds,
     /// The digest of the whole state, including retained messages and sessions.
     pub digest: u64,
@@ -148,17 +149,17 @@ pub struct GroupPart {
     pub filter: TopicFilter,
     /// The group has no consumers any more, and its messages are being dropped.
     pub abandoned: bool,
-    /// A message waits and a consumer may be free.
+    /// Whether background work still has to offer the waiting messages to the consumers.
     pub unpumped: bool,
     /// The consumer chosen last.
     pub cursor: SessionSlot,
-    /// Messages that were not queued because of its limits.
+    /// The number of messages dropped because the group's queue was full.
     pub overflowed: u64,
-    /// Messages that no consumer will ever get.
+    /// The numbers of messages that no consumer will get, by reason. `None` if there are none.
     pub undelivered: Option<Box<UndeliveredCounts>>,
-    /// The place of the queue's first item, or of the next one if it is empty.
+    /// The position of the queue's first item, or of the next item if the queue is empty.
     pub passed: u64,
-    /// The queue's items with their places; QoS and RETAIN as published.
+    /// The queue's in-memory items with their positions. QoS and RETAIN are as published.
     pub queue: Vec<(u64, QueueItem)>,
     /// The part of the queue that is on disk.
     pub backlog: Option<Box<Backlog>>,
@@ -169,7 +170,7 @@ pub struct GroupPart {
 /// One session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionPart {
-    /// The session's slot in the slab.
+    /// The session's index in the table of sessions.
     pub slot: SessionSlot,
     /// The client's id.
     pub client_id: Utf8String,
@@ -177,75 +178,78 @@ pub struct SessionPart {
     pub principal: Principal,
     /// The protocol version of the last connection.
     pub version: Version,
-    /// The session's owner. The boot may have ended already (see [`StateHeader::ended_boots`]).
+    /// The session's connection, if any. Its node may already be down (see [`StateHeader::ended_boots`]).
     pub connection: Option<ConnectionId>,
     /// The entry that applied the last CONNECT of this client id.
     pub last_connect: LogIndex,
     /// Session Expiry Interval in force, in seconds; `u32::MAX`: never.
     pub session_expiry: u32,
-    /// When the session expires; `None` while attached, or if it never expires.
+    /// When the session expires. `None` while the client is connected, or if the session never expires.
     pub expires_at: Option<Timestamp>,
-    /// The session is deleted, and its content is being released.
+    /// Whether the session has ended, and background work is still cleaning it up.
     pub ending: bool,
-    /// The work budget of an entry ran out before its window was filled.
+    /// Whether background work still has to send queued messages, because a log entry's work budget ran out first.
     pub unpumped: bool,
-    /// Messages that were not queued because of its limits.
+    /// The number of messages dropped because the session's queue was full.
     pub overflowed: u64,
-    /// Messages that the session will never get.
+    /// The numbers of messages that the session will never get, by reason. `None` if there are none.
     pub undelivered: Option<Box<UndeliveredCounts>>,
-    /// The session's last connection takes no packet above this size in bytes.
+    /// The Maximum Packet Size of the last connection, in bytes. `None` if it set no limit.
     pub maximum_packet_size: Option<u32>,
     /// How the session's last connection logged in.
     pub login: Login,
-    /// What the owner's token allows; no list if it allows all.
+    /// The topics that the connection's token allows. If no list is loaded, the token allows all topics.
     pub grants: AccessList,
-    /// Whether its last connection had any.
+    /// Whether the token of the last connection restricted its topics.
     pub had_grants: bool,
-    /// How much of [`StateHeader::missed_by_crowds`] for its filters it has not missed.
+    /// The baseline to subtract from [`StateHeader::missed_by_crowds`] for this session's filters. It covers the messages that the
+    /// session did not miss, such as those from before it went offline.
     pub missed_before: u64,
     /// QoS 2 identifiers that the client has not released, ascending.
     pub unreleased: Vec<(PacketId, KnownMessage)>,
-    /// Most unacknowledged messages towards the current or last connection.
+    /// The maximum number of unacknowledged messages to the current or last connection.
     pub window: u16,
-    /// What changes the window of its connection.
+    /// The current connection's adjustments to `window`, such as limits on bytes and on QoS 2 handshakes.
     pub places: Places,
-    /// QoS 2 handshakes that have ended on a later connection than their PUBREC came on.
+    /// The number of QoS 2 deliveries whose PUBREC came on one connection and which were completed on a later one.
     pub resumed_handshakes: u32,
-    /// Which of its client's QoS 2 messages were accepted.
+    /// Which of the client's QoS 2 messages were accepted or rejected, by packet identifier.
     pub outcomes: Outcomes,
     /// The packet identifier to try next.
     pub next_packet_id: PacketId,
-    /// The number of first sends so far.
+    /// The sequence number of the next in-flight message. Resends do not advance it.
     pub next_sequence: u64,
-    /// Packet identifiers in use, ascending.
+    /// The unfinished deliveries to the client, ordered by packet identifier.
     pub inflight: Vec<(PacketId, InflightMessage)>,
-    /// The place of the queue's first item, or of the next one if it is empty.
+    /// The position of the queue's first item, or of the next item if the queue is empty.
     pub passed: u64,
-    /// The queue's items with their places.
+    /// The queue's in-memory items with their positions.
     pub queue: Vec<(u64, QueueItem)>,
     /// The part of the queue that is on disk.
     pub backlog: Option<Box<Backlog>>,
-    /// The first PUBLISH of the session's connection that waits for room in a queue.
+    /// The client's first PUBLISH that is held back because a receiver's queue is full, if any.
     pub deferred: Option<PacketId>,
-    /// The session's places among the live messages of streams.
+    /// The session's positions in the streams that it reads live.
     pub cursors: Vec<Cursor>,
-    /// The identifiers that its client may hold from before a fork.
+    /// The packet identifiers that the client may still hold from before a restore or a promotion. PUBRELs free them before they are
+    /// reused.
     pub unfreed_ids: UnfreedIds,
-    /// How the client has met their PUBRELs.
+    /// How the client has responded to the PUBRELs for `unfreed_ids`.
     pub freeing_answers: FreeingAnswers,
-    /// The session's replays, in order.
+    /// The subscriptions that are still being sent retained messages or a stream's history, in order.
     pub replays: Vec<(TopicFilter, Replay)>,
-    /// The session's connection has not confirmed yet that it has written the last batch at QoS 0.
+    /// Whether the replay waits for the connection to confirm that it has written the last batch of QoS 0 messages.
     pub replay_writing: bool,
     /// The session's subscriptions, ordered by the bytes of their filters.
     pub subscriptions: Vec<(TopicFilter, Subscription)>,
     /// The session's will, if it has one.
     pub will: Option<SessionWill>,
-    /// What cluster version 3 remembers of the session's client's QoS 2 messages.
+    /// The state for detecting the client's duplicate QoS 2 messages in cluster version 3.
     pub repetitions: Option<Box<Repetitions>>,
-    /// What later cluster versions remember of the client's QoS 2 messages.
+    /// The state for detecting the client's duplicate QoS 2 messages since cluster version 4.
     pub deduplication: Option<Deduplication>,
-    /// When the session's client left, if publishers wait for full queues, or it has messages to give back to a group.
+    /// When the client disconnected. Recorded only if full queues block publishers, or if the session has messages to return to a shared
+    /// subscription.
     pub left_at: Option<Timestamp>,
     /// Present if this is the session of a link.
     pub link: Option<Box<Link>>,

@@ -1,9 +1,9 @@
-//! A backup becomes the state of a new cluster.
+//! Turns a backup into the state of a new cluster.
 //!
-//! For its sessions this is as if every client lost its connection now: session expiry and delays of wills count from now, so that an old
-//! backup ends no session. Messages keep their age, and those that have expired are not delivered.
+//! Sessions behave as if every client had just lost its connection. Session expiry and will delays start again, so that no session
+//! expires because the backup is old. Messages keep their age, and expired messages are not delivered.
 //!
-//! This is not a command: it changes a state that no node holds yet.
+//! A restore is not a log command: it changes a state that no node runs yet.
 
 use alloc::vec::Vec;
 
@@ -17,7 +17,7 @@ use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::{NEVER, Timestamp};
 
 impl Broker {
-    /// Pauses all links of a state that begins a new cluster: it may be a copy, which must not write to the targets of its original.
+    /// Pauses all links (bridges to other systems). The new cluster may be a test copy, which must not write to the original's targets.
     pub(super) fn pause_links(&mut self) {
         let with_runner = self.receivers.linked().filter(|(_, session)| session.kind().has_runner());
         for slot in Vec::from_iter(with_runner.map(|(slot, _)| slot)) {
@@ -27,14 +27,16 @@ impl Broker {
         }
     }
 
-    /// Continues at the date `now`, or at the state's own date if that is later, and removes all of `nodes`.
+    /// Turns a backup's state into that of a new cluster, and removes the old cluster's `nodes`. Time continues at the date `now`, or at
+    /// the backup's date if that is later.
     pub fn restore(&mut self, now: Timestamp, nodes: impl IntoIterator<Item = NodeId>) {
         self.fork(now, ForkKind::Restore);
         self.extend_sessions(now);
         nodes.into_iter().for_each(|node| self.remove_node(node, &mut Effects::all()));
     }
 
-    /// Moves on to the date `now`. The time since the state's last entry ends no session, since its clients could not connect.
+    /// Advances time to the date `now`, and restarts session expiry and will delays. The downtime must not expire sessions, because their
+    /// clients could not connect.
     pub fn extend_sessions(&mut self, now: Timestamp) {
         let now = self.cluster.calendar.due_time(now);
         let away = self.receivers.sessions.iter().filter(|(_, session)| {
@@ -60,10 +62,8 @@ impl Broker {
             });
         }
     }
-}
 
-impl Broker {
-    /// Notes a restore or a promotion in the audit trail: it has undone all changes after this state.
+    /// Records a restore or a promotion in the audit trail, because it undoes all changes that were made after this state.
     pub fn record_restore(&mut self, action: &str, node: &str, now: Timestamp) {
         if self.cluster.has(Capability::Registry) {
             let subject = alloc::format!("the state after entry {}", self.cluster.index.0).into();
@@ -75,7 +75,7 @@ impl Broker {
                 action: action.into(),
                 subject,
             };
-            // Without its event, since nothing would store that message here.
+            // Suppress the audit event: no node is running that could store its message.
             let events = core::mem::take(&mut self.cluster.settings.events);
             self.record(deed, now, &mut Effects::of(None));
             self.cluster.settings.events = events;
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn an_old_backup_ends_no_session() {
+    fn restoring_an_old_backup_restarts_session_expiry_and_will_delays() {
         let mut broker = Broker::new(9, Settings::default());
         broker.begin_entry(LogIndex(1), Timestamp(1_000));
         broker.apply(ClusterCommand::NodeUp(NodeUp { origin: ORIGIN }), &mut Effects::all());
@@ -155,7 +155,7 @@ mod tests {
         broker.restore(Timestamp(WEEK), [ORIGIN.node]);
         assert!(broker.was_removed(ORIGIN.node));
         assert_eq!((broker.index(), broker.time()), (LogIndex(2), Timestamp(WEEK)));
-        // The first entry does the left-over work.
+        // The first log entry runs the background work that detaches the old connections.
         broker.begin_entry(LogIndex(3), Timestamp(WEEK + 10));
         broker.end_entry(&mut Effects::all());
         for client_id in ["here", "away"] {

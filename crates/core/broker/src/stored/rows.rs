@@ -2,12 +2,12 @@
 //!
 //! ```text
 //!   header                   settings, cursors, counters, …: small, written each time
-//!   access                   the ACL, once there was one
-//!   rules                    limits for single queues, once there were any
+//!   access                   the ACL, if one was ever loaded
+//!   rules                    limits for individual queues, if any were ever set
 //!   group    id              a shared subscription without its queue
-//!   waiting  id, place       one item of a group's queue
+//!   waiting  id, position    one item of a group's queue
 //!   session  slot            a session without its queue
-//!   queued   slot, place     one item of a session's queue; written once, deleted when it has left
+//!   queued   slot, position  one item of a session's queue; written once, deleted when it leaves the queue
 //!   ended    client id       a client whose session has ended, with the index of its last CONNECT
 //!   retained topic           a retained message without its payload
 //!   used     key             an idempotency key from before cluster version 6
@@ -18,12 +18,11 @@
 //!   keys     time, holder    the idempotency keys of one client and millisecond
 //! ```
 //!
-//! [`Broker::begin_changes`] returns the changes since the last checkpoint; [`BrokerBuilder`] builds the
-//! state from rows in the order of their keys. Payloads are not here: the store writes all messages that the state refers to at the same
-//! index.
+//! [`Broker::begin_changes`] returns the changes since the last checkpoint. [`BrokerBuilder`] builds the state from rows in the order of
+//! their keys. Rows contain no payloads: the node's message store writes all messages that the state refers to, at the same log index.
 //!
-//! To add a kind of row: add a variant to [`Row`] and [`RowKey`] (after [`Header`](RowKey::Header)), its changes to
-//! [`Changes`](crate::stored::changes::Changes), its reading to `BrokerBuilder`, and its bytes to `codec/rows` of the replica.
+//! To add a kind of row, add a variant to [`Row`] and [`RowKey`] (after [`Header`](RowKey::Header)). Then collect it in
+//! [`Changes`](crate::stored::changes::Changes), load it in `BrokerBuilder`, and encode it in the `rows` module of the `codec` crate.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -52,19 +51,19 @@ use crate::values::timestamp::LogIndex;
 /// The key of a row. Rows are read in this order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RowKey {
-    /// The one header.
+    /// The single row with settings, counters and other small fields.
     Header,
     /// The ACL.
     Access,
-    /// The limits for single queues.
+    /// The limits for individual queues.
     QueueRules,
     /// A shared subscription.
     Group(GroupId),
-    /// An item of a group's queue, by its place among all items that the queue ever had.
+    /// An item of a shared subscription's queue, by its position since the queue was created.
     Waiting(GroupId, u64),
     /// A session.
     Session(SessionSlot),
-    /// An item of a session's queue, by its place among all items that the queue ever had.
+    /// An item of a session's queue, by its position since the queue was created.
     Queued(SessionSlot, u64),
     /// A client whose session has ended.
     Ended(Utf8String),
@@ -74,43 +73,43 @@ pub enum RowKey {
     UsedKey(PublishKey),
     /// A row of the registry.
     Registry(RegistryKey),
-    /// A stream or a work queue, by the session of its link.
+    /// A stream or a work queue, by the slot of the internal session that collects its messages.
     Collector(SessionSlot),
     /// A delayed message, by its number.
     Delayed(u64),
-    /// A note of a link, by its key.
+    /// A key-value note that a link keeps, by the link's session and the note's key.
     LinkNote(SessionSlot, String),
-    /// Idempotency keys.
+    /// The idempotency keys that one client used in one millisecond.
     KeyBatch(KeyBatchId),
 }
 
 /// A row with its key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Row {
-    /// The one header.
+    /// The single row with settings, counters and other small fields.
     Header(StateHeader),
     /// The ACL.
     Access(AccessState),
-    /// The limits for single queues.
+    /// The limits for individual queues.
     QueueRules(QueueRules),
-    /// A shared subscription; its `queue` is empty.
+    /// A shared subscription. Its `queue` is empty, because the items are `Waiting` rows.
     Group(GroupPart),
     /// An item of a group's queue.
     Waiting {
         /// The group.
         group: GroupId,
-        /// The item's place among all items that the queue ever had.
+        /// The item's position, counted since the queue was created.
         place: u64,
         /// The item.
         item: QueueItem,
     },
-    /// A session; its `queue` is empty.
+    /// A session. Its `queue` is empty, because the items are `Queued` rows.
     Session(SessionPart),
     /// An item of a session's queue.
     Queued {
         /// The session.
         session: SessionSlot,
-        /// The item's place among all items that the queue ever had.
+        /// The item's position, counted since the queue was created.
         place: u64,
         /// The item.
         item: QueueItem,
@@ -132,9 +131,9 @@ pub enum Row {
     Collector(SessionSlot, Arc<Collector>),
     /// A delayed message without its payload.
     Delayed(DelayedMessage),
-    /// A note of a link.
+    /// A key-value note that a link keeps, with the link's session.
     LinkNote(SessionSlot, LinkNote),
-    /// Idempotency keys.
+    /// The idempotency keys that one client used in one millisecond.
     KeyBatch(KeyBatch),
 }
 
@@ -168,11 +167,11 @@ impl Row {
 pub enum RowChange {
     /// Write this row, replacing the one with its key.
     Put(Row),
-    /// Delete this row; it may not exist.
+    /// Delete this row, if it exists.
     Delete(RowKey),
-    /// Delete the items of a session's queue at these places; some may not exist.
+    /// Delete any items of a session's queue in this range of positions.
     DeleteQueued(SessionSlot, Range<u64>),
-    /// Delete the items of a group's queue at these places; some may not exist.
+    /// Delete any items of a shared subscription's queue in this range of positions.
     DeleteWaiting(GroupId, Range<u64>),
 }
 
@@ -192,14 +191,14 @@ impl Rows {
             RowChange::Delete(key) => {
                 self.by_key.remove(&key);
             }
-            RowChange::DeleteQueued(session, places) => {
-                for place in places {
-                    self.by_key.remove(&RowKey::Queued(session, place));
+            RowChange::DeleteQueued(session, positions) => {
+                for position in positions {
+                    self.by_key.remove(&RowKey::Queued(session, position));
                 }
             }
-            RowChange::DeleteWaiting(group, places) => {
-                for place in places {
-                    self.by_key.remove(&RowKey::Waiting(group, place));
+            RowChange::DeleteWaiting(group, positions) => {
+                for position in positions {
+                    self.by_key.remove(&RowKey::Waiting(group, position));
                 }
             }
         }
@@ -213,14 +212,14 @@ impl Rows {
     /// Builds the state from these rows.
     ///
     /// # Errors
-    /// The rows are not a valid state, or not the one that was written.
+    /// The rows are inconsistent, or do not match the digest in their header.
     pub fn thaw(&self) -> Result<Broker, Error> {
         let mut rows = self.iter().cloned();
         let Some(Row::Header(header)) = rows.next() else {
             return Err(Error::NoHeader);
         };
-        let mut thaw = BrokerBuilder::new(header)?;
-        rows.try_for_each(|row| thaw.row(row))?;
-        thaw.finish()
+        let mut builder = BrokerBuilder::new(header)?;
+        rows.try_for_each(|row| builder.row(row))?;
+        builder.finish()
     }
 }
