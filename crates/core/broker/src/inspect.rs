@@ -1,4 +1,4 @@
-//! What the state tells about itself: listings and views for operators, `$SYS` and `$events` for clients.
+//! Read-only queries for operators: listings, details and statistics.
 
 pub(crate) mod dead_letters;
 pub(crate) mod links;

@@ -1,5 +1,7 @@
-//! A link's dead letters. They wait in a second link, `NAME/refused`, which has no filters and no runner. So they are on disk, in backups
-//! and within the budget like all others. An operator who retries them takes that link for a moment.
+//! Lists the dead letters of a link (a bridge to another system): the messages that its target has rejected.
+//!
+//! They are queued in a second link, `NAME/refused`, which has no filters and which no node runs. So they are stored on disk, backed up
+//! and counted in the disk budget like any other queued messages. A retry by an operator briefly takes over that second link.
 
 use alloc::vec::Vec;
 
@@ -14,16 +16,17 @@ use crate::values::receiver::{QueueName, dead_letter_queue_name};
 pub struct DeadLetterPage {
     /// The dead letters whose items are in memory.
     pub handles: Vec<MessageHandle>,
-    /// The items that follow on disk.
+    /// The disk read that fetches the rest of this page. `None` if the whole page is in memory.
     pub on_disk: Option<RefillRequest>,
-    /// The place at which the next page begins, if there are more.
+    /// The queue position at which the next page begins. `None` on the last page.
     pub next: Option<u64>,
 }
 
 impl Inspector<'_> {
-    /// Up to `most` dead letters of a link, from a place on. The first page also has those that a retry holds.
+    /// Returns up to `limit` dead letters of a link, starting at the queue position `from`. The first page also includes the dead letters
+    /// that are being retried.
     #[must_use]
-    pub fn dead_letter_page(self, link: &str, from: u64, most: usize) -> DeadLetterPage {
+    pub fn dead_letter_page(self, link: &str, from: u64, limit: usize) -> DeadLetterPage {
         let slot = self.receivers.links.get(dead_letter_queue_name(link).as_bytes()).copied();
         let Some((slot, session)) = slot.zip(slot.and_then(|slot| self.receivers.sessions.get(slot))) else {
             return DeadLetterPage::default();
@@ -34,10 +37,10 @@ impl Inspector<'_> {
                 .extend(session.outbound.inflight().values().filter_map(|message| message.step.handle()));
             page.handles.sort_unstable();
         }
-        let mut left = length(most);
-        for (place, item) in queue.items_at(from).take(most) {
+        let mut left = length(limit);
+        for (position, item) in queue.items_at(from).take(limit) {
             page.handles.push(item.handle());
-            (from, left) = (place + 1, left - 1);
+            (from, left) = (position + 1, left - 1);
         }
         if let Some(backlog) = queue.backlog()
             && let Some(run) = backlog.runs().iter().find(|run| run.first + run.count > from)

@@ -1,4 +1,6 @@
-//! Links as operators see them.
+//! The status of links (bridges to other systems).
+//!
+//! A link's *runner* is the task on one node that sends its messages. A message gets a *position*, counted from 1, when it is first sent.
 
 use quartet_packet::{PacketId, Utf8String};
 
@@ -11,28 +13,28 @@ use crate::values::receiver::{SessionSlot, dead_letter_queue_name};
 use crate::values::timestamp::{LogIndex, Timestamp};
 use crate::values::undelivered::Undelivered;
 
-/// A link, for runners and operators.
+/// The status of a link (a bridge to another system), for operators and for the task that runs it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkView {
     /// The link's name.
     pub name: Utf8String,
-    /// The link's definition and changes.
+    /// The link's definition and stored state.
     pub link: Link,
-    /// The link's session.
+    /// The session that holds the link's queue.
     pub slot: SessionSlot,
-    /// The link's runner, if the runner's boot is alive.
+    /// The connection of the task that runs the link. `None` if no live node runs it.
     pub runner: Option<ConnectionId>,
-    /// The entry in which a runner last took it, or that added it.
+    /// The log entry in which a node last took over the link, or else the entry that added the link.
     pub taken_at: LogIndex,
-    /// The last position that a message has.
+    /// The position (sequence number, from 1) of the last message sent; 0 if none was sent.
     pub last_position: u64,
-    /// The lowest position that is not acknowledged, or the next one.
+    /// The position of the oldest unacknowledged message, or `last_position + 1` if all are acknowledged.
     pub first_open: u64,
-    /// Messages that have a position and are not acknowledged.
+    /// The number of messages that are sent but not acknowledged.
     pub inflight: u64,
-    /// Messages in the queue, which have no position yet.
+    /// The number of messages that are queued and not sent yet.
     pub queued: u64,
-    /// Bytes of both.
+    /// The bytes of the queued and in-flight messages.
     pub waiting_bytes: u64,
     /// Messages that were not queued because of the session's limits.
     pub overflowed: u64,
@@ -40,7 +42,7 @@ pub struct LinkView {
     pub expired: u64,
     /// The number of dead letters that are kept.
     pub dead_letters: u64,
-    /// An identifier that no message in flight has.
+    /// A packet identifier that no in-flight message uses.
     pub free_packet_id: PacketId,
 }
 
@@ -86,7 +88,7 @@ impl Inspector<'_> {
         })
     }
 
-    /// The time of the oldest message that waits for a link. It looks at all messages in flight.
+    /// The arrival time of a link's oldest queued or in-flight message, if any. This scans all in-flight messages.
     #[must_use]
     pub fn oldest_of_link(self, link: &LinkView) -> Option<Timestamp> {
         let outbound = &self.receivers.sessions.get(link.slot)?.outbound;

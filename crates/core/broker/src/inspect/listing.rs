@@ -1,7 +1,7 @@
 //! Pages of sessions, subscriptions and retained messages, for operators.
 //!
-//! A page begins after the last name of the page before. So each look at the state is short, and additions and removals between two pages
-//! move nothing.
+//! A page begins after the last name of the previous page. So each read of the state is short, and additions or removals between two
+//! reads do not shift the pages.
 
 pub(crate) mod search;
 pub(crate) mod subscriptions;
@@ -19,6 +19,9 @@ use crate::values::principal::Principal;
 use crate::values::receiver::ReceiverKind;
 use crate::values::timestamp::Timestamp;
 
+/// The maximum number of search steps per requested item. It bounds the work for a page when few candidates match.
+const STEPS_PER_ITEM: usize = 16;
+
 /// The summary of a session.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionSummary {
@@ -28,11 +31,11 @@ pub struct SessionSummary {
     pub client_id: Utf8String,
     /// The user that the session belongs to.
     pub principal: Principal,
-    /// The protocol version last spoken.
+    /// The protocol version of the last connection.
     pub version: Version,
-    /// The session's connection, if the boot of its node is alive.
+    /// The session's connection. `None` if the client is offline or its node is down.
     pub connection: Option<ConnectionId>,
-    /// When the session expires; only without a connection.
+    /// When the session expires. `None` while the client is connected, or if the session never expires.
     pub expires_at: Option<Timestamp>,
     /// Number of subscriptions.
     pub subscriptions: u64,
@@ -42,7 +45,7 @@ pub struct SessionSummary {
     pub queued_bytes: u64,
     /// Messages that the session's full queue has dropped.
     pub overflowed: u64,
-    /// Packet identifiers in use towards the client.
+    /// The number of unfinished QoS 1 and 2 deliveries to the client.
     pub inflight: u64,
     /// QoS 2 identifiers that the client has not released.
     pub unreleased: u64,
@@ -66,22 +69,19 @@ pub struct RetainedSummary {
 /// One page of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page<T> {
-    /// The items; fewer than requested where others were skipped.
+    /// The items. Even a page that is not the last may have fewer than requested, because the work per page is bounded.
     pub items: Vec<T>,
     /// Where the next page begins; `None` on the last one.
     pub next: Option<String>,
 }
 
-/// Steps of the walk for each requested item, since some do not match.
-const STEPS: usize = 16;
-
 impl Inspector<'_> {
-    /// Sessions in the order of their client ids, after the client `after` (`""`: from the first). Looks at `most` sessions; with
-    /// `connected` it skips those without a connection.
+    /// Lists sessions by client id, starting after `after` (`""` for the first page). Examines up to `limit` sessions. If `connected` is
+    /// set, offline sessions are left out.
     #[must_use]
-    pub fn session_page(self, after: &str, most: usize, connected: bool) -> Page<SessionSummary> {
-        let clients = self.client_ids(after, most);
-        let next = clients.last().filter(|_| clients.len() == most).map(|last| String::from(last.as_str()));
+    pub fn session_page(self, after: &str, limit: usize, connected: bool) -> Page<SessionSummary> {
+        let clients = self.client_ids(after, limit);
+        let next = clients.last().filter(|_| clients.len() == limit).map(|last| String::from(last.as_str()));
         let summaries = clients.iter().filter_map(|client_id| self.summary(client_id));
         let items = summaries.filter(|summary| summary.connection.is_some() || !connected).collect();
         Page { items, next }
@@ -109,14 +109,14 @@ impl Inspector<'_> {
         })
     }
 
-    /// Retained messages that match a filter, ordered by topic, level by level, from where the page before ended (`""`: from the
-    /// first). At most `most`.
+    /// Lists up to `limit` retained messages that match a filter, ordered by topic levels. `after` is the previous page's `next`, or `""`
+    /// for the first page.
     #[must_use]
-    pub fn retained_page(self, filter: &TopicFilter, after: &str, most: usize) -> Page<RetainedSummary> {
+    pub fn retained_page(self, filter: &TopicFilter, after: &str, limit: usize) -> Page<RetainedSummary> {
         let mut items = Vec::new();
         let mut from = retained::position(after);
-        for _ in 0..most.saturating_mul(STEPS) {
-            if items.len() == most {
+        for _ in 0..limit.saturating_mul(STEPS_PER_ITEM) {
+            if items.len() == limit {
                 break;
             }
             match self.store.retained.step(filter.as_bytes(), &from) {
@@ -151,7 +151,7 @@ mod tests {
     use crate::values::settings::Settings;
 
     #[test]
-    fn pages_of_retained_messages_hold_each_once() {
+    fn paging_lists_each_matching_retained_message_once() {
         let mut broker = Broker::new(1, Settings::default());
         let topics = ["a", "a/b", "a/b/c", "a!", "b/x/y", "c/x", "d/x/y"];
         for (handle, topic) in (1..).zip(topics) {

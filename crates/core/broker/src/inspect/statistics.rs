@@ -1,6 +1,4 @@
-//! Numbers about the state: its current content, and events since the cluster was formed.
-
-use core::hash::{Hash, Hasher};
+//! Statistics of the replicated state: its current size, and event counts since the cluster was formed.
 
 
 use crate::broker::Broker;
@@ -8,24 +6,25 @@ use crate::stores::counts::EventCounters;
 use crate::stores::publish_keys::{KeyCounts, PROMISED, REMEMBERED};
 use crate::values::digest::length;
 
-/// The content of the state in numbers.
+/// Cluster-wide gauges and counters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Statistics {
     /// Idempotency keys.
     pub keys: KeyUse,
-    /// Living sessions.
+    /// Sessions that have not ended, connected or not.
     pub sessions: u64,
-    /// Living sessions with an owner.
+    /// Sessions with a connection.
     pub connected: u64,
-    /// Ended sessions whose content is not released yet.
+    /// Ended sessions that background work has not cleaned up yet.
     pub ending: u64,
     /// Messages in the queues of all sessions and groups.
     pub queued_messages: u64,
     /// Bytes of the queued messages' topics, properties and payloads, counted once for each queue.
     pub queued_bytes: u64,
-    /// Copies that are queued, or sent and not confirmed: what is open in the [`Accounts`](crate::stores::counts::Accounts).
+    /// Message copies that are queued, or sent and not acknowledged. This is the balance of the
+    /// [`Accounts`](crate::stores::counts::Accounts).
     pub waiting: u64,
-    /// Packet identifiers in use towards clients.
+    /// Unfinished QoS 1 and 2 deliveries to clients.
     pub inflight: u64,
     /// QoS 2 identifiers that clients have not released.
     pub unreleased: u64,
@@ -37,9 +36,9 @@ pub struct Statistics {
     pub wills: u64,
     /// Shared subscriptions: groups with consumers.
     pub groups: u64,
-    /// Messages that wait in groups.
+    /// Messages in the queues of shared subscriptions.
     pub group_messages: u64,
-    /// Bytes of the messages' topics, properties and payloads.
+    /// Bytes of the topics, properties and payloads of `group_messages`.
     pub group_bytes: u64,
     /// Retained messages, without `$SYS`.
     pub retained_messages: u64,
@@ -49,14 +48,29 @@ pub struct Statistics {
     pub replays: u64,
     /// Messages in the store.
     pub messages: u64,
-    /// Ended sessions that are remembered.
+    /// Ended sessions whose last CONNECT is remembered, so that a delayed older CONNECT can be rejected.
     pub remembered_ends: u64,
     /// Events since the cluster was formed.
     pub counters: EventCounters,
 }
 
+/// Statistics of the table of idempotency keys.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct KeyUse {
+    /// The number of keys.
+    pub keys: u64,
+    /// The memory that the keys take, in bytes.
+    pub bytes: u64,
+    /// The maximum memory for keys, in bytes.
+    pub room: u64,
+    /// An estimate of how long the busiest client's keys are kept, in seconds.
+    pub lifetime: u32,
+    /// The numbers of duplicates, conflicts and rejected keys.
+    pub counts: KeyCounts,
+}
+
 impl Broker {
-    /// Numbers about the state.
+    /// Collects the cluster-wide gauges and counters.
     #[must_use]
     pub fn statistics(&self) -> Statistics {
         let totals = self.receivers.sessions.indexes().totals();
@@ -90,7 +104,7 @@ impl Broker {
         let keys = &self.store.publish_keys;
         let recent = keys.table.last_eviction.filter(|(at, _)| self.cluster.time < at.plus_seconds(PROMISED));
         let (bytes, room) = (keys.table.bytes(), self.key_room());
-        // Until keys give way, the rate so far says when the room will be full.
+        // Without a recent eviction, estimate a key's lifetime as the time that the table takes to fill at the rate so far.
         let age = keys
             .table
             .oldest()
@@ -105,19 +119,4 @@ impl Broker {
             counts: keys.counts,
         }
     }
-}
-
-/// The table of keys for operators.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct KeyUse {
-    /// The number of keys.
-    pub keys: u64,
-    /// The memory that they take.
-    pub bytes: u64,
-    /// The memory that they may take.
-    pub room: u64,
-    /// Seconds for which the keys of the busiest client last now.
-    pub lifetime: u32,
-    /// What keys have brought about.
-    pub counts: KeyCounts,
 }

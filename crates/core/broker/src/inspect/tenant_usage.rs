@@ -1,37 +1,37 @@
-//! [`TenantUse`]: all that one tenant has.
+//! [`TenantUse`]: the resource usage of one tenant.
 
 use crate::broker::Broker;
 use crate::values::digest::length;
 use crate::values::receiver::ReceiverKind;
 use crate::values::tenant::{Quota, Tenant};
 
-/// What a tenant has.
+/// The resources that a tenant uses now.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TenantUse {
     /// Connected clients.
     pub connections: u64,
     /// Sessions, connected or not.
     pub sessions: u64,
-    /// Messages in its queues and streams, and delayed ones.
+    /// The messages in the tenant's queues and streams, plus its delayed messages.
     pub stored_messages: u64,
-    /// Their bytes, as [`Quota::StoredBytes`] counts them.
+    /// The bytes of `stored_messages`, as [`Quota::StoredBytes`] counts them.
     pub stored_bytes: u64,
-    /// The delayed ones among them.
+    /// Delayed messages. They are included in `stored_messages`.
     pub delayed_messages: u64,
     /// Retained messages.
     pub retained_messages: u64,
-    /// Their bytes.
+    /// The bytes of the retained messages.
     pub retained_bytes: u64,
     /// Streams.
     pub streams: u64,
     /// Work queues.
     pub queues: u64,
-    /// Users of the cluster.
+    /// The registered users that belong to the tenant.
     pub users: u64,
 }
 
 impl TenantUse {
-    /// What counts towards a quota; `None` for the rate, which only the nodes know.
+    /// The usage that counts towards a quota. `None` for the publish rate, which only the nodes know.
     #[must_use]
     pub fn of(&self, quota: Quota) -> Option<u64> {
         match quota {
@@ -46,7 +46,7 @@ impl TenantUse {
 }
 
 impl Broker {
-    /// What a tenant has. It reads sums, so its cost does not grow with the tenant.
+    /// Returns a tenant's resource usage. It reads running totals, so its cost does not grow with the tenant's sessions or messages.
     #[must_use]
     pub fn tenant_use(&self, tenant: &Tenant) -> TenantUse {
         let (id, ledger) = (tenant.id, self.ledger());

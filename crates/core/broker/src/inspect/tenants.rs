@@ -1,4 +1,4 @@
-//! What operators need to know of the receivers that belong to no tenant.
+//! Finds receivers whose topics overlap with tenants' namespaces, for example before an operator adds a tenant.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,11 +10,12 @@ use crate::values::receiver::Receiver;
 use crate::values::stream_request::StreamRequest;
 use crate::values::tenant::namespace::Namespace;
 
-/// Sessions and filters that one step looks at: about a millisecond.
+/// The number of sessions and filters that one search step examines. A step takes about a millisecond.
 const STEP: usize = 8192;
 
 impl Inspector<'_> {
-    /// One step of a search for a filter, a will or a topic of dead letters in the wanted namespaces. It goes on behind the client id `from`.
+    /// Finds filters, will topics and dead-letter topics in the tenant namespaces that `is_wanted` accepts. Each call does a bounded
+    /// amount of work, starting after the client id `from`.
     pub fn topics_in(
         self,
         is_wanted: impl Fn(Namespace<'_>) -> bool,
@@ -52,6 +53,7 @@ impl Inspector<'_> {
     }
 }
 
+/// The session's topic filters, without their `$share` or `$stream` prefixes.
 fn patterns(session: &Session) -> impl Iterator<Item = &str> {
     session.filters.iter().map(|(filter, _)| {
         StreamRequest::parse(filter.as_str()).map_or(filter.pattern(), |request| request.filter)

@@ -19,7 +19,7 @@ pub struct UserClient<'a> {
 }
 
 impl<'a> Inspector<'a> {
-    /// The sessions of a user, and how many of them are connected.
+    /// Returns the number of a user's sessions, and how many of them are connected.
     #[must_use]
     pub fn sessions_of(self, name: &str) -> (u64, u64) {
         let all = self.hashes_of(name).map(|user| self.receivers.sessions.indexes().users().of(user));
@@ -28,14 +28,14 @@ impl<'a> Inspector<'a> {
         })
     }
 
-    /// The hashes that sessions with this user name may have: one without a tenant, and one for each tenant.
+    /// The user hashes under which sessions with this user name are counted: one per tenant that uses the name, and one without a tenant.
     pub(crate) fn hashes_of(self, name: &str) -> impl Iterator<Item = u64> {
         let hash = user(self.cluster.seed, name.as_bytes());
         let tenants = self.receivers.sessions.indexes().tenants().with_user(hash);
         tenants.map(move |tenant| in_tenant(hash, Some(tenant))).chain([hash])
     }
 
-    /// The sessions of these users. If they have any, this passes all sessions once: there is no index of them by user.
+    /// The sessions of these users. If there are any, this scans all sessions, because sessions are not indexed by user.
     pub fn clients_of(self, names: &[String]) -> impl Iterator<Item = UserClient<'a>> {
         let with_sessions = names.iter().filter(|name| self.sessions_of(name).0 > 0);
         let users = BTreeSet::from_iter(with_sessions.flat_map(|name| self.hashes_of(name)));

@@ -20,7 +20,7 @@ use crate::values::undelivered::{Undelivered, UndeliveredCounts};
 pub struct SessionView {
     /// The kind of receiver.
     pub kind: ReceiverKind,
-    /// The session's slot in the slab.
+    /// The session's index in the table of sessions.
     pub slot: SessionSlot,
     /// The client's id.
     pub client_id: Utf8String,
@@ -28,27 +28,28 @@ pub struct SessionView {
     pub principal: Principal,
     /// The protocol version of the last connection.
     pub version: Version,
-    /// The session's owner, if the owner's boot is alive.
+    /// The session's connection. `None` if the client is offline or its node is down.
     pub connection: Option<ConnectionId>,
     /// The entry that applied the last CONNECT of this client id.
     pub last_connect: LogIndex,
     /// Session Expiry Interval in force, in seconds; `u32::MAX`: never.
     pub session_expiry: u32,
-    /// When the session expires; only without a connection.
+    /// When the session expires. `None` while the client is connected, or if the session never expires.
     pub expires_at: Option<Timestamp>,
-    /// Most unacknowledged messages towards the session's connection.
+    /// The maximum number of unacknowledged messages to the client.
     pub window: u16,
-    /// Most open QoS 2 handshakes now, if the window follows its reader.
+    /// The current limit on open QoS 2 handshakes, if the limit adapts to how fast the client reads. Otherwise `None`.
     pub reader_window: Option<u16>,
-    /// QoS 2 handshakes that have ended on a later connection than their PUBREC came on.
+    /// The number of QoS 2 deliveries whose PUBREC came on one connection and which were completed on a later one.
     pub resumed_handshakes: u32,
-    /// Whether its packet identifiers are a guess, since it did not answer the PUBRELs after a fork.
+    /// Whether new packet identifiers may collide with ones that the client still holds. After a restore or a promotion the broker sends
+    /// PUBRELs to free them, and this client did not answer.
     pub has_guessed_ids: bool,
-    /// Whether resumed handshakes alone fill the window of its connection.
+    /// Whether the client gets no new messages, because unfinished QoS 2 handshakes of earlier connections fill its send window.
     pub is_stuck: bool,
     /// QoS 2 identifiers of received messages that the client has not released.
     pub unreleased: Vec<PacketId>,
-    /// Identifiers of sent messages in use, in the order of their first send.
+    /// The unfinished deliveries with their packet identifiers, in the order in which they were first sent.
     pub inflight: Vec<(PacketId, InflightMessage)>,
     /// Messages in the queue.
     pub queued_messages: u64,
@@ -56,17 +57,17 @@ pub struct SessionView {
     pub queued_bytes: u64,
     /// Filters whose retained messages are still being sent, in order.
     pub replays: Vec<TopicFilter>,
-    /// Filters that still read the past of a stream, with their next positions.
+    /// The subscriptions that are still catching up on a stream's history, each with the next position to read.
     pub readings: Vec<(TopicFilter, u64)>,
-    /// Messages that were not queued because of its limits.
+    /// The number of messages dropped because the session's queue was full.
     pub overflowed: u64,
-    /// Messages that the session will never get.
+    /// The numbers of messages that the session will never get, by reason.
     pub undelivered: UndeliveredCounts,
     /// The session's subscriptions, ordered by the bytes of their filters.
     pub subscriptions: Vec<(TopicFilter, Subscription)>,
     /// The session's will, if it has one.
     pub will: Option<SessionWill>,
-    /// The session's shared subscriptions, in the same order.
+    /// The session's shared subscriptions, ordered like `subscriptions`.
     pub groups: Vec<GroupView>,
 }
 
@@ -81,9 +82,9 @@ pub struct GroupView {
     pub waiting_messages: u64,
     /// Bytes of the messages' topics, properties and payloads.
     pub waiting_bytes: u64,
-    /// Messages that were not queued because of its limits.
+    /// The number of messages dropped because the group's queue was full.
     pub overflowed: u64,
-    /// Messages that the group will never get.
+    /// The numbers of messages that no consumer will get, by reason.
     pub undelivered: UndeliveredCounts,
 }
 
@@ -150,14 +151,14 @@ impl<'a> Inspector<'a> {
         Some(&session.client_id)
     }
 
-    /// The entry that applied the last CONNECT of a client with a living session.
+    /// The log entry of a client's last CONNECT. `None` if the client has no session, or the session has expired.
     #[must_use]
     pub fn last_connect(self, client_id: &str) -> Option<LogIndex> {
         let session = self.receivers.sessions.get(self.receivers.sessions.find(client_id.as_bytes())?)?;
         (!session.expired(self.cluster.time)).then_some(session.last_connect)
     }
 
-    /// A shared subscription with consumers.
+    /// The shared subscription with this filter. `None` if it has no consumers.
     #[must_use]
     pub fn group(self, filter: &TopicFilter) -> Option<GroupView> {
         let group = self.receivers.groups.get(self.receivers.groups.find(filter)?)?;
@@ -175,11 +176,11 @@ impl<'a> Inspector<'a> {
         })
     }
 
-    /// Clients with a living session, ordered by client id, at most `most`, after the client `after` (`""`: from the first).
+    /// Returns up to `limit` client ids that have a session, ascending. Starts after `after`; pass `""` to start at the first.
     #[must_use]
-    pub fn client_ids(self, after: &str, most: usize) -> Vec<Utf8String> {
+    pub fn client_ids(self, after: &str, limit: usize) -> Vec<Utf8String> {
         let clients = self.receivers.sessions.clients_after(after.as_bytes());
-        clients.take(most).cloned().collect()
+        clients.take(limit).cloned().collect()
     }
 
     /// The topics that the token of a connected client allows, if it lists any.
@@ -189,7 +190,7 @@ impl<'a> Inspector<'a> {
         Some(self.receivers.sessions.get(slot)?.grants.as_ref()?.list.clone())
     }
 
-    /// The connection of a client's session, if its boot is alive.
+    /// The connection of a client's session. `None` if the client is offline or its node is down.
     #[must_use]
     pub fn owner_of(self, client_id: &Utf8String) -> Option<ConnectionId> {
         let slot = self.receivers.sessions.find(client_id.as_bytes())?;

@@ -1,4 +1,7 @@
-//! A work queue for operators.
+//! The status of a work queue, for operators.
+//!
+//! A work queue gives each message (a *job*) to one subscriber (a *worker*). Jobs with the same key form a *key queue*, and are processed
+//! one at a time.
 
 pub(crate) mod warnings;
 
@@ -23,34 +26,35 @@ use crate::values::receiver::QueueName;
 use crate::values::timestamp::Timestamp;
 use crate::values::undelivered::Undelivered;
 
-/// Most workers that a view names.
-const NAMED: usize = 100;
+/// The maximum number of workers that a `WorkView` lists.
+const MAX_LISTED_WORKERS: usize = 100;
 
-/// Seconds after which a resumed job stalls a queue that has no time-out.
-const FORGOTTEN: u32 = 300;
+/// In a queue without a timeout: the seconds after which a job that is still open from a worker's earlier connection is reported as
+/// stalled.
+const FORGOTTEN_AFTER_SECONDS: u32 = 300;
 
-/// A work queue with its link and its workers.
+/// The status of a work queue and its workers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkView {
     /// The work queue's rules.
     pub rules: WorkRules,
-    /// See [`WorkQueue::former_filters`].
+    /// The topic filters that the queue had earlier ([`WorkQueue::former_filters`]).
     pub former_filters: Vec<TopicFilter>,
     /// The work queue's progress so far.
     pub progress: WorkProgress,
-    /// Jobs that are not finished, open ones included.
+    /// The number of unfinished jobs, including those that workers are processing.
     pub waiting: u64,
-    /// The number of jobs that are at a worker.
+    /// The number of jobs that workers are processing.
     pub open: u64,
     /// The number of jobs that wait for their next attempt.
     pub paused: u64,
-    /// When the oldest one came.
+    /// When the oldest unfinished job arrived. `None` if the queue is empty.
     pub oldest: Option<Timestamp>,
     /// Jobs whose last attempt has failed.
     pub dead: u64,
     /// The number of failed jobs that the queue still keeps.
     pub kept: u64,
-    /// The number of jobs that are listed as in doubt.
+    /// The number of jobs in doubt: their worker reconnected during the QoS 2 handshake, so it may not have processed them.
     pub in_doubt: u64,
     /// Jobs that the work queue's limits have dropped.
     pub dropped: u64,
@@ -58,47 +62,48 @@ pub struct WorkView {
     pub expired: u64,
     /// The number of connected workers.
     pub worker_count: u64,
-    /// The first connected workers, each with its numbers of open and of timed-out jobs.
+    /// Up to `MAX_LISTED_WORKERS` connected workers: the client id, the number of open jobs, and the number of timed-out jobs.
     pub workers: Vec<(Utf8String, u64, u64)>,
-    /// Why the work queue makes no progress, if so.
+    /// Why the work queue makes no progress. `None` if it is not stalled.
     pub stall: Option<Stall>,
-    /// What cannot work as it was surely meant.
+    /// Likely mistakes in the queue's rules or in its workers' subscriptions.
     pub warnings: Vec<QueueWarning>,
 }
 
-/// The first job of a key queue.
+/// The current job of one key. Later jobs with the same key wait for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JobView {
     /// The job's message.
     pub job: Delivery,
-    /// Where the job is.
+    /// The job's processing state.
     pub stage: Stage,
     /// The number of failed attempts.
     pub attempts: u32,
-    /// The worker that has the job, or that let it time out last, and whether that one is connected.
+    /// The client id of the worker that has the job, or else of the last worker at which it timed out; and whether that worker is
+    /// connected.
     pub holder: Option<(Utf8String, bool)>,
-    /// The jobs of its key that are lined up behind it.
+    /// The number of later jobs with the same key that wait for this job.
     pub behind: u64,
 }
 
 /// Why a work queue makes no progress.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stall {
-    /// The oldest job that is at an absent worker, or not done although workers have had the queue's time-out for it. With the number of
-    /// such jobs.
+    /// The oldest stalled job, and the number of stalled jobs. A job is stalled if its worker is offline, or if it is still unfinished
+    /// after the queue's timeout.
     Job(JobView, u64),
     /// Jobs have waited for longer than the time-out, and no worker is connected that may take them.
     NoWorker,
 }
 
 impl Inspector<'_> {
-    /// The work queue with this name. It looks at each of its key queues and workers.
+    /// The status of the named work queue, if it exists. This scans all of the queue's keys and workers.
     #[must_use]
     pub fn work_view(self, name: &str) -> Option<WorkView> {
         let (queue, link) = (self.receivers.work_queue(name)?, self.link(&CollectorKind::Queue.link(name))?);
         let (workers, key_queues) =
             (self.receivers.workers(self.cluster, self.rights, queue), || queue.key_queues.values());
-        let named = workers.iter().take(NAMED).filter_map(|worker| {
+        let named = workers.iter().take(MAX_LISTED_WORKERS).filter_map(|worker| {
             let open = queue.indexes.open.range((worker.slot, PacketId::MIN)..=(worker.slot, PacketId::MAX));
             Some((
                 self.receivers.sessions.get(worker.slot)?.client_id.clone(),
@@ -140,20 +145,20 @@ impl Inspector<'_> {
     }
 
     fn stalled_job(self, queue: &WorkQueue) -> Option<Stall> {
-        // A worker's later jobs only wait for its first one.
+        // Only a connected worker's first open job can be overdue. Its later jobs are just waiting for the first.
         let (mut stalled, mut firsts) = (Vec::new(), BTreeMap::new());
         for key_queue in queue.key_queues.values() {
             match key_queue.stage {
                 Stage::Open(open) => {
                     let session = self.receivers.sessions.get(open.worker)?;
                     let sent = session.outbound.sequence_of(open.packet_id);
-                    // Without a time-out, nothing ends a job that its worker has forgotten.
+                    // A worker may forget a job when it reconnects. Without a timeout, that job would stay open for ever.
                     let is_forgotten = open.is_resumed
                         && open.deadline.is_none()
                         && key_queue
                             .handling
                             .since
-                            .is_none_or(|since| since.plus_seconds(FORGOTTEN) <= self.cluster.time);
+                            .is_none_or(|since| since.plus_seconds(FORGOTTEN_AFTER_SECONDS) <= self.cluster.time);
                     if self.cluster.live(session).is_none() || is_forgotten {
                         stalled.push(key_queue);
                     } else if open.is_resumed {
@@ -194,33 +199,35 @@ impl Inspector<'_> {
         })
     }
 
-    /// Up to `most` first jobs of key queues whose message numbers are `wanted`, the oldest first.
-    pub fn current_jobs(self, name: &str, wanted: impl Fn(u64) -> bool, most: usize) -> Vec<JobView> {
+    /// Returns the current job of each key, if `wanted` accepts its message number. At most `limit` jobs, oldest first.
+    pub fn current_jobs(self, name: &str, wanted: impl Fn(u64) -> bool, limit: usize) -> Vec<JobView> {
         let key_queues =
             self.receivers.work_queue(name).into_iter().flat_map(|queue| queue.key_queues.values());
         let numbered =
             key_queues.filter_map(|key_queue| Some((key_queue.jobs.front()?.handle.number(), key_queue)));
         let mut numbered = Vec::from_iter(numbered.filter(|(number, _)| wanted(*number)));
         numbered.sort_unstable_by_key(|(number, _)| *number);
-        numbered.into_iter().take(most).filter_map(|(_, key_queue)| self.job_view(key_queue)).collect()
+        numbered.into_iter().take(limit).filter_map(|(_, key_queue)| self.job_view(key_queue)).collect()
     }
 
-    /// Where the next jobs of a list are on disk: up to `most`, from a place on.
+    /// Returns the disk read that fetches up to `limit` failed or in-doubt jobs, starting at the position `from`. `None` if there are no
+    /// more.
     #[must_use]
-    pub fn listed_jobs(self, name: &str, list: JobList, from: u64, most: u64) -> Option<RefillRequest> {
+    pub fn listed_jobs(self, name: &str, list: JobList, from: u64, limit: u64) -> Option<RefillRequest> {
         let slot = self.receivers.collector_slot(CollectorKind::Queue, name)?;
         let listed = self.receivers.collectors.queue(slot)?.list(list)?;
-        let places = listed.runs().iter().map(|run| run.places()).find(|places| places.end > from)?;
-        let from = from.max(places.start);
+        let positions = listed.runs().iter().map(|run| run.places()).find(|positions| positions.end > from)?;
+        let from = from.max(positions.start);
         Some(RefillRequest {
             queue: QueueName::Session(slot),
             backlog: listed.id,
             from,
-            count: most.min(places.end - from),
+            count: limit.min(positions.end - from),
         })
     }
 
-    /// The worker of a job in doubt while its session lasts, and whether it is connected.
+    /// For a job in doubt (one that may not have been processed), returns its worker's client id and whether the worker is connected.
+    /// `None` for other jobs, or if the worker's session is gone.
     #[must_use]
     pub fn worker_in_doubt(self, job: &Delivery) -> Option<(Utf8String, bool)> {
         let Mark::InDoubt(_, worker, check) = job.mark else { return None };

@@ -1,4 +1,5 @@
-//! A search through all sessions, in short steps between which the state may change. There is no index, so clients pay nothing for it.
+//! Searches all sessions in short steps, between which the state may change. There is no index, because updating one would slow clients
+//! down.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -8,12 +9,12 @@ use core::ops::Bound::{Excluded, Unbounded};
 use crate::broker::Broker;
 use crate::inspect::listing::{Page, SessionSummary};
 
-/// The work of one step, in bytes of names. It takes well under a millisecond.
+/// The work limit of one search step, in bytes of names compared. A step takes well under a millisecond.
 const STEP_BYTES: usize = 128 << 10;
-/// What a look at a session counts besides its names.
+/// The fixed cost that each examined session adds towards `STEP_BYTES`, on top of the length of its names.
 const SESSION_BYTES: usize = 64;
 
-/// What sessions are ranked by, the largest first.
+/// The value by which sessions are sorted, in descending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SessionOrder {
     /// Queued messages.
@@ -24,33 +25,33 @@ pub enum SessionOrder {
     Dropped,
 }
 
-/// Which sessions are wanted.
+/// The criteria of a session search.
 #[derive(Clone, Debug, Default)]
 pub struct SessionQuery {
-    /// A part of the client id or of the user's name, in upper or lower case.
+    /// A case-insensitive substring of the client id or user name. An empty text matches all sessions.
     pub text: String,
     /// Lists only sessions with a connection.
     pub connected: bool,
-    /// Lists only the sessions with the largest values, and none with 0. `None`: the first by client id.
+    /// Lists the sessions for which this value is largest, and omits those where it is 0. With `None`, lists by client id.
     pub order: Option<SessionOrder>,
-    /// How many.
+    /// The maximum number of sessions to return.
     pub most: usize,
 }
 
-/// A search under way.
+/// A session search in progress.
 #[derive(Debug)]
 pub struct SessionSearch {
     query: SessionQuery,
-    /// The last client that was looked at; `None` at the end.
+    /// The last client id examined. `None` once all sessions have been examined.
     after: Option<String>,
     /// The sessions found, each with its sort value; at most twice as many as are wanted.
     found: Vec<(u64, SessionSummary)>,
-    /// A session needs a larger value to be among the wanted ones.
+    /// The sort value that a session must exceed to enter the results.
     threshold: u64,
 }
 
 impl SessionSearch {
-    /// Begins after this client (`""`: with the first).
+    /// Starts a search after the client id `after`. Pass `""` to start at the first session.
     #[must_use]
     pub fn new(query: SessionQuery, after: String) -> Self {
         let mut text = String::new();
@@ -58,7 +59,7 @@ impl SessionSearch {
         Self { query: SessionQuery { text, ..query }, after: Some(after), found: Vec::new(), threshold: 0 }
     }
 
-    /// Looks at some more sessions. Returns whether another step could find more.
+    /// Examines a bounded number of sessions. Returns false when the search is complete.
     pub fn step(&mut self, broker: &Broker) -> bool {
         let Some(after) = self.after.take() else { return false };
         let (mut work, mut buffer) = (0, String::new());
@@ -96,7 +97,7 @@ impl SessionSearch {
         false
     }
 
-    /// What was found so far, and where a further search begins.
+    /// Returns the sessions found so far, and the client id after which another search can continue.
     #[must_use]
     pub fn into_page(mut self) -> Page<SessionSummary> {
         self.keep_largest();
@@ -110,7 +111,8 @@ impl SessionSearch {
     }
 }
 
-/// Letter by letter, so that a part of a name stays a part of it.
+/// Converts `text` to lower case in `buffer`, one character at a time. `str::to_lowercase` depends on neighbouring letters, which would
+/// break substring matching.
 fn lower_case<'a>(text: &str, buffer: &'a mut String) -> &'a str {
     buffer.clear();
     if text.is_ascii() {

@@ -7,7 +7,7 @@ use core::ops::Bound::{Included, Unbounded};
 
 use quartet_packet::{Topic, TopicFilter, Utf8String, matches};
 
-use crate::inspect::listing::{Page, STEPS};
+use crate::inspect::listing::{Page, STEPS_PER_ITEM};
 use crate::inspect::view::GroupView;
 use crate::receivers::inspector::Inspector;
 use crate::values::connection_id::ConnectionId;
@@ -24,7 +24,7 @@ pub struct SubscriptionSummary {
     pub client_id: Utf8String,
     /// The subscriber's user; `None` for a link, to which no ACL applies.
     pub principal: Option<Principal>,
-    /// The subscriber's connection, if the boot of its node is alive.
+    /// The subscriber's connection. `None` if the client is offline or its node is down.
     pub connection: Option<ConnectionId>,
     /// The filter.
     pub filter: TopicFilter,
@@ -35,18 +35,18 @@ pub struct SubscriptionSummary {
 }
 
 impl Inspector<'_> {
-    /// Subscriptions ordered by client id and filter, from where the page before ended (`""`: from the first); at most `most`. With a
-    /// topic, only those whose filter matches it; of shared ones the pattern counts.
+    /// Lists up to `limit` subscriptions, ordered by client id and filter. `from` is the previous page's `next`, or `""` for the first
+    /// page. With a `topic`, lists only the filters that match it, ignoring a `$share/NAME/` prefix.
     #[must_use]
     pub fn subscription_page(
         self,
         topic: Option<&Topic>,
         from: &str,
-        most: usize,
+        limit: usize,
     ) -> Page<SubscriptionSummary> {
         let (client, filter) = position(from);
         let mut items = Vec::new();
-        let mut steps = 0..most.saturating_mul(STEPS);
+        let mut steps = 0..limit.saturating_mul(STEPS_PER_ITEM);
         let clients =
             self.receivers.sessions.clients().range::<[u8], _>((Included(client.as_bytes()), Unbounded));
         for (client_id, slot) in clients {
@@ -58,7 +58,7 @@ impl Inspector<'_> {
             let Some(session) = session else { continue };
             let first = if client_id.as_str() == client { filter } else { "" };
             for (filter, subscription) in session.filters.beginning_with(first) {
-                if items.len() == most || steps.next().is_none() {
+                if items.len() == limit || steps.next().is_none() {
                     return Page { items, next: Some(position_text(client_id, filter.as_str())) };
                 }
                 if topic.is_none_or(|topic| matches(filter, topic)) {
@@ -78,12 +78,12 @@ impl Inspector<'_> {
     }
 }
 
-/// The next position as text: the client id with its length before it, then the filter.
+/// Encodes where the next page begins: the length of the client id, a colon, the client id, and the filter.
 fn position_text(client_id: &Utf8String, filter: &str) -> String {
     format!("{}:{client_id}{filter}", client_id.as_bytes().len())
 }
 
-/// The inverse of [`position_text`]. An invalid text is the beginning.
+/// The inverse of [`position_text`]. An invalid text selects the first page.
 fn position(text: &str) -> (&str, &str) {
     let split = text.split_once(':').and_then(|(length, rest)| rest.split_at_checked(length.parse().ok()?));
     split.unwrap_or_default()
@@ -101,7 +101,7 @@ mod tests {
     use crate::values::settings::Settings;
 
     #[test]
-    fn pages_of_subscriptions_hold_each_once() {
+    fn paging_lists_each_matching_subscription_once() {
         let mut broker = Broker::new(1, Settings::default());
         let wanted = [("a", "t/#"), ("a", "u"), ("b:1", "$share/g/t/+"), ("b:1", "+/x"), ("d", "t/x")];
         for client in ["a", "b:1", "c", "d"] {

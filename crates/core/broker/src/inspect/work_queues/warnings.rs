@@ -1,4 +1,4 @@
-//! Rules and subscriptions that are valid, but cannot do what was surely meant.
+//! Warnings about work queue rules and subscriptions that are valid, but are probably mistakes.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -11,29 +11,31 @@ use crate::receivers::all::Receivers;
 use crate::receivers::work_queue::WorkQueue;
 use crate::receivers::work_queue::rules::JobKey;
 
-/// Most shared subscriptions with the name of a queue that are looked at, and named. Clients choose how many there are.
-const LOOKED_AT: usize = 1000;
-const NAMED: usize = 5;
+/// The maximum number of shared subscriptions that are examined for one work queue. Clients can create any number with the queue's name.
+const MAX_EXAMINED: usize = 1000;
+/// The maximum number of shared subscriptions that get a warning for one work queue.
+const MAX_REPORTED: usize = 5;
 
 /// What an operator should know about a work queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum QueueWarning {
-    /// This shared subscription has the queue's name and some of its topics, but another filter. It gets copies beside the queue.
+    /// This shared subscription has the queue's name and an overlapping but different filter. So its members are not workers of the
+    /// queue, and get separate copies of the messages.
     OtherFilter(TopicFilter),
-    /// So many members of its shared subscription have QoS 0, and get nothing.
+    /// The number of members of the queue's shared subscription that subscribed at QoS 0, and therefore get no jobs.
     MembersAtQos0(u64),
-    /// Its dead letters come back to it through this queue.
+    /// The queue's dead letters are routed back to it, through the work queue with this name.
     Circle(Box<str>),
-    /// It has a topic for dead letters, but no last attempt.
+    /// The queue has a dead-letter topic, but its attempts are unlimited.
     NoLastAttempt,
-    /// Its key is a level that all its topics have in common, or lack.
+    /// All jobs have the same key, because the topic level used as key is constant or missing in the queue's filter.
     OneKey,
-    /// New jobs wait for those from before the present key.
+    /// The queue's key rule has changed, and new jobs wait until the jobs from before the change are finished.
     EarlierJobsFirst,
 }
 
 impl Receivers {
-    /// `waiting` is the number of the queue's jobs.
+    /// Finds likely mistakes in a work queue's set-up. `waiting` is the number of its unfinished jobs.
     pub(crate) fn warnings(&self, queue: &WorkQueue, waiting: u64) -> Vec<QueueWarning> {
         let (rules, prefix) = (&queue.rules, format!("$share/{}/", queue.name));
         let shares = self
@@ -41,9 +43,9 @@ impl Receivers {
             .filters()
             .range::<[u8], _>((Included(prefix.as_bytes()), Unbounded))
             .map(|(share, _)| share);
-        let beside = shares
+        let overlapping = shares
             .take_while(|share| share.as_str().starts_with(&prefix))
-            .take(LOOKED_AT)
+            .take(MAX_EXAMINED)
             .filter(|share| !queue.stands_in_for(share) && overlap(share, &rules.filter));
         let members = queue.shares().filter_map(|share| Some(self.sessions.consumers().of(&share)?.counts()));
         let at_qos0 = members.map(|(all, keeping)| all - keeping).sum();
@@ -54,22 +56,23 @@ impl Receivers {
         };
         let others = [
             (at_qos0 > 0).then_some(QueueWarning::MembersAtQos0(at_qos0)),
-            self.last_of_circle(queue).map(|last| QueueWarning::Circle(last.name.clone())),
+            self.last_of_cycle(queue).map(|last| QueueWarning::Circle(last.name.clone())),
             (rules.dead_letters.is_some() && rules.attempts == u32::MAX)
                 .then_some(QueueWarning::NoLastAttempt),
             matches!(rules.key, JobKey::Level(number) if !varies(number)).then_some(QueueWarning::OneKey),
             (waiting > 0 && !queue.barriers.is_empty()).then_some(QueueWarning::EarlierJobsFirst),
         ];
-        beside
-            .take(NAMED)
+        overlapping
+            .take(MAX_REPORTED)
             .cloned()
             .map(QueueWarning::OtherFilter)
             .chain(others.into_iter().flatten())
             .collect()
     }
 
-    /// A queue that the dead letters of `first` can reach, and whose own are jobs of `first`.
-    fn last_of_circle<'a>(&'a self, first: &'a WorkQueue) -> Option<&'a WorkQueue> {
+    /// Follows dead-letter topics from queue to queue, starting at `first`. Returns the queue that leads back to `first`, if there is a
+    /// cycle.
+    fn last_of_cycle<'a>(&'a self, first: &'a WorkQueue) -> Option<&'a WorkQueue> {
         let feeds = |from: &WorkQueue, to: &WorkQueue| {
             from.rules.dead_letters.as_ref().is_some_and(|topic| matches(&to.rules.filter, topic))
         };
