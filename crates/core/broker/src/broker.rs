@@ -1,4 +1,4 @@
-//! [`Broker`]: the whole replicated state, its entry points and its queries.
+//! [`Broker`]: the whole replicated state, and its basic queries. `commands/apply.rs` has the methods that apply log entries.
 
 mod digest;
 mod views;
@@ -65,7 +65,8 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// The state of a new cluster. `seed` keys the hashed look-ups: it is chosen when the cluster is formatted, the same on all nodes.
+    /// Creates the state of a new cluster. `seed` is the key of the hash functions. It is chosen when the cluster is formatted, and is
+    /// the same on all nodes.
     #[must_use]
     pub fn new(seed: u64, settings: Settings) -> Self {
         Self {
@@ -152,14 +153,14 @@ impl Broker {
         faults
     }
 
-    /// The last number applied of this boot; `None` if the boot is not alive.
+    /// The number of the last applied command of a boot (one run of a node). `None` if that boot is unknown or has ended.
     #[must_use]
     pub fn cursor(&self, origin: Origin) -> Option<CommandNumber> {
         let stream = self.cluster.proposal_cursors.get(origin.node)?;
         (stream.alive && stream.boot == origin.boot).then_some(stream.cursor)
     }
 
-    /// The highest known boot of a node, and whether it is alive.
+    /// The newest known boot (run) of a node, and whether it is still alive. `None` for an unknown node.
     #[must_use]
     pub fn highest_boot(&self, node: NodeId) -> Option<(Boot, bool)> {
         let stream = self.cluster.proposal_cursors.get(node)?;
@@ -172,14 +173,14 @@ impl Broker {
         self.cluster.proposal_cursors.short_of_disk()
     }
 
-    /// The live nodes that reported to be short of disk.
+    /// The live nodes that have reported being short of disk space.
     pub fn short_of_disk(&self) -> impl Iterator<Item = NodeId> {
         let short =
             self.cluster.proposal_cursors.iter().filter(|(_, stream)| stream.alive && stream.short_of_disk);
         short.map(|(node, _)| node)
     }
 
-    /// The highest boot of every node, ascending by node, and whether it is alive.
+    /// The newest boot (run) of every node and whether it is still alive, ordered by node id.
     pub fn boots(&self) -> impl Iterator<Item = (Origin, bool)> {
         self.cluster.proposal_cursors.iter().map(|(node, stream)| {
             let boot = stream.boot;
@@ -187,7 +188,7 @@ impl Broker {
         })
     }
 
-    /// Replicated time.
+    /// The replicated time of the last log entry. It is the same on all nodes, and never goes back.
     #[must_use]
     pub fn time(&self) -> Timestamp {
         self.cluster.time
@@ -199,13 +200,13 @@ impl Broker {
         self.cluster.date()
     }
 
-    /// The dates of replicated times.
+    /// The mapping between replicated time and wall-clock dates.
     #[must_use]
     pub fn calendar(&self) -> &Calendar {
         &self.cluster.calendar
     }
 
-    /// The last entry begun.
+    /// The index of the log entry that is being applied, or was applied last.
     #[must_use]
     pub fn index(&self) -> LogIndex {
         self.cluster.index
@@ -229,13 +230,13 @@ impl Broker {
         &self.receivers
     }
 
-    /// The guards that a test has removed.
+    /// The bugs that a test has planted.
     #[must_use]
     pub fn mutants(&self) -> Mutants {
         self.cluster.mutants
     }
 
-    /// Removes guards, for a test.
+    /// Plants bugs, so that a test can check that they are detected.
     pub fn set_mutants(&mut self, mutants: Mutants) {
         self.cluster.mutants = mutants;
     }
@@ -252,13 +253,13 @@ impl Broker {
         self.cluster.cluster_version
     }
 
-    /// The seed of the hashed look-ups.
+    /// The key of the hash functions, which is the same on all nodes.
     #[must_use]
     pub fn seed(&self) -> u64 {
         self.cluster.seed
     }
 
-    /// No message has more receivers than this.
+    /// An upper bound on the number of receivers of any one message.
     #[must_use]
     pub fn reach(&self) -> u64 {
         u64::try_from(self.receivers.subscriptions.reach()).unwrap_or(u64::MAX)
@@ -270,18 +271,18 @@ impl Broker {
         self.receivers.sessions.indexes().totals().subscriptions
     }
 
-    /// The result of the votes for an index, given the nodes that may vote.
+    /// Compares the state digests that nodes have reported for a log index. Only `voters` count towards the majority.
     #[must_use]
     pub fn digest_verdict(&self, index: LogIndex, voters: &[NodeId]) -> DigestVerdict {
         self.cluster.votes.verdict(index, voters)
     }
 
-    /// The newest indexes with votes on digests, ascending.
+    /// The recent log indexes for which nodes have reported state digests, ascending.
     pub fn voted(&self) -> impl Iterator<Item = LogIndex> {
         self.cluster.votes.indexes()
     }
 
-    /// The stored messages that this state refers to, ascending, without those of backlogs.
+    /// The stored messages that this state refers to, ascending. Messages of backlogs (the on-disk parts of queues) are left out.
     pub fn messages(&self) -> impl Iterator<Item = MessageHandle> {
         self.store.messages.iter().map(|(handle, _)| handle).filter(|handle| !handle.is_in_backlog())
     }
@@ -298,7 +299,8 @@ impl Broker {
         self.store.messages.next()
     }
 
-    /// A copy of the subscriptions and owners for concurrent readers, built at start and after a snapshot.
+    /// Copies the subscriptions and each session's connection, so that other threads can route messages. Called at start and after a
+    /// snapshot is installed.
     #[must_use]
     pub fn routes(&self) -> Routes {
         let mut owners = Vec::new();
@@ -331,19 +333,20 @@ impl Broker {
         &self.counts.counters
     }
 
-    /// The era from which new messages get their ids.
+    /// The era (id prefix) to use for new message ids. It differs from `era` only when a test has planted a bug.
     #[must_use]
     pub fn naming_era(&self) -> Option<Era> {
         self.cluster.era.filter(|_| !mutant!(self.cluster.mutants, IdFollowsHandle))
     }
 
-    /// The present era; `None` before cluster version 6.
+    /// The current era: the prefix of message ids, which changes with each restore, recovery or promotion. `None` before cluster version
+    /// 6.
     #[must_use]
     pub fn era(&self) -> Option<Era> {
         self.cluster.era
     }
 
-    /// The key of a tenant's message ids.
+    /// The key with which message ids are masked for a tenant's clients.
     #[must_use]
     pub fn id_mask(&self, tenant: TenantId) -> IdMask {
         IdMask(self.cluster.seed, tenant)

@@ -1,8 +1,7 @@
 //! The digest of the whole state, by which nodes check that their replicas are equal.
 
-use core::hash::{Hash, Hasher};
-
 use crate::broker::Broker;
+use crate::receivers::sessions;
 use crate::values::digest::{DigestHasher, DigestKind, text_digest};
 
 impl Broker {
@@ -11,7 +10,7 @@ impl Broker {
     pub fn digest(&self) -> u64 {
         let (groups, access) =
             (self.receivers.groups.digest(), self.acl.access.element(self.acl.access_text));
-        self.seal(
+        self.combine_digests(
             self.receivers.sessions.digest(),
             self.receivers.ends.digest(),
             self.store.retained.digest(),
@@ -29,11 +28,11 @@ impl Broker {
     #[must_use]
     pub fn recompute_digest(&self) -> u64 {
         let sessions = self.receivers.sessions.iter().fold(0, |digest, (slot, session)| {
-            digest ^ crate::receivers::sessions::element(slot, session.recompute_digest())
+            digest ^ sessions::element(slot, session.recompute_digest())
         });
         let retained = self.store.retained.recompute_digest();
         let access = self.acl.access.element(text_digest(self.acl.access.list.text()));
-        self.seal(
+        self.combine_digests(
             sessions,
             self.receivers.ends.recompute_digest(),
             retained,
@@ -47,8 +46,8 @@ impl Broker {
             ^ self.receivers.notes.recompute_digest()
     }
 
-    /// Combines the digests of the parts with all that is small or changes with each entry.
-    fn seal(&self, sessions: u64, ends: u64, retained: u64, groups: u64, access: u64) -> u64 {
+    /// Combines the given digests of the large tables with the small or often changing fields, which are hashed on every call.
+    fn combine_digests(&self, sessions: u64, ends: u64, retained: u64, groups: u64, access: u64) -> u64 {
         let mut digest = self
             .cluster
             .calendar
@@ -86,7 +85,7 @@ impl Broker {
                 .word(at.0)
                 .finish();
         }
-        // 0 while the policy is off, so that older releases get the same digest.
+        // Each of these digests is 0 while its feature is unused, so that older releases get the same digest.
         digest ^= self.receivers.full_queues.digest()
             ^ self.store.room.digest()
             ^ self.receivers.subscriptions.crowds.digest()

@@ -1,4 +1,4 @@
-//! Views: each kind of work borrows the parts of the state that it needs, and can reach no other.
+//! Views of the state. Each subsystem borrows only the parts of `Broker` that it needs, and so cannot touch the others.
 //!
 //! ```text
 //!   Broker                         commands; whatever publishes, or closes a connection
@@ -17,20 +17,20 @@ use crate::receivers::queues::Queues;
 use crate::receivers::sharing::SharedGroups;
 
 impl Broker {
-    /// Who owns the stored bytes.
+    /// A read-only view of how many stored bytes each receiver and user holds, and of their limits.
     #[must_use]
     pub fn ledger(&self) -> Ledger<'_> {
         Ledger::new(&self.cluster, &self.receivers, &self.store)
     }
 
-    /// See [`Inspector`].
+    /// Returns the [`Inspector`], a read-only view for operators' queries.
     #[must_use]
     pub fn inspect(&self) -> Inspector<'_> {
         let Self { cluster, receivers, store, .. } = self;
         Inspector { cluster, receivers, store, rights: self.rights() }
     }
 
-    /// See [`DiskReads`].
+    /// Returns [`DiskReads`], a read-only view of what has to be read from disk.
     #[must_use]
     pub fn disk_reads(&self) -> DiskReads<'_> {
         let Self { cluster, receivers, store, .. } = self;
