@@ -1,11 +1,27 @@
-//! The two gates (invariant 28).
+//! Floor 4: the checks that every message passes, and its fan-out to the receivers.
+//!
+//! There is one gate for messages that come in, and one for messages that go out to a client (invariant 28):
 //!
 //! ```text
-//!   client, will, delayed, dead letter, link, HTTP ─► Broker::let_in ─► Permit ─► FanOut::run
+//!   client, will, delayed, dead letter, link, HTTP ─► Broker::admit_message ─► Permit ─► FanOut::run
 //!   live, retained, shared, replayed, job ─► AccessState::let_out ─► Cleared ─► the client's connection
 //! ```
-//! Only a gate can make a `Permit` or a `Cleared`, and no message moves without one. Both gates ask [`rights::ClientRights`](crate::stores::acl::client_rights::ClientRights), and so do
-//! `quartet acl test` and `quartet why`.
+//! Only a gate can create a `Permit` or a `Cleared`, and no message is routed or sent without one. Both gates decide by
+//! [`ClientRights`](crate::stores::acl::client_rights::ClientRights), and so do `quartet acl test` and `quartet why`.
+//!
+//! | module | what it does |
+//! | --- | --- |
+//! | `inbound` | checks a message against its publisher's rights and the limits |
+//! | `fan_out` | finds the receivers of an admitted message, and sends or queues a copy for each |
+//! | `outbound` | checks a message against its receiver's rights, just before it is sent |
+//! | `access` | replaces the ACL, and checks new subscriptions against it |
+//! | `idempotency` | recognises a repeated message by its idempotency key |
+//! | `delayed` | stores a delayed message, and publishes it when it is due |
+//! | `events` | publishes what happens to clients under `$events` |
+//! | `certificate` | publishes the retained copy of a Sparkplug birth message |
+//!
+//! Several functions return their cost in *work units*. One unit is about one copy of a message. `Settings::work_per_entry` limits the
+//! units of background work in one log entry.
 
 mod access;
 mod certificate;

@@ -1,4 +1,4 @@
-//! The ACL checks for subscriptions and for the consumers of shared subscriptions.
+//! Replaces the ACL, checks new subscriptions against it, and has queued messages checked again after a change.
 
 use quartet_acl::AccessList;
 use quartet_packet::{QoS, ReasonCode, TopicFilter};
@@ -19,11 +19,12 @@ impl Broker {
         &self.acl.access
     }
 
+    /// The view that decides what a client may publish and receive.
     pub(crate) fn rights(&self) -> Rights<'_> {
         self.acl.rights(&self.registry, &self.cluster)
     }
 
-    /// Takes a list as it was stored or proposed. It decides as the cluster version in force says.
+    /// Installs a stored or proposed ACL. Its `%u` and `%c` patterns are interpreted by the rules of the current cluster version.
     pub(crate) fn set_access(&mut self, mut access: AccessState) {
         if let Some(list) = access.list.with(substitution_in(self.cluster.cluster_version)) {
             access.list = list;
@@ -32,7 +33,8 @@ impl Broker {
         self.acl.access = access;
     }
 
-    /// Puts a list in force from this entry on.
+    /// Replaces the ACL from this log entry on, and adds the old ACL to the history. `file` is the digest of the last ACL file that was
+    /// loaded, if any.
     pub(crate) fn replace_access(&mut self, list: AccessList, file: Option<u64>) {
         let AccessState { list: old, loaded_at, mut history, .. } = core::mem::take(&mut self.acl.access);
         if self.cluster.has(Capability::AccessHistory) && old.is_loaded() && old.text() != list.text() {
@@ -48,29 +50,33 @@ impl Broker {
         self.recheck_messages();
     }
 
-    /// Rights have changed: the messages that wait are checked before they are sent.
+    /// Has all queued messages checked against the ACL again before they are sent. Call it when the rights of clients have changed.
     pub(crate) fn recheck_messages(&mut self) {
         self.acl.access.checked_from = self.store.messages.next();
         self.acl.access_changed = true;
         self.acl.recheck_from = (self.receivers.groups.waiting().0 > 0).then_some(GroupId(0));
     }
 
-    /// After an upgrade, a list that now decides otherwise counts as a new one: nodes take it anew, and waiting messages are checked.
+    /// Reloads the ACL after an upgrade, if the new cluster version interprets it differently. Nodes then treat it as a new ACL, and queued
+    /// messages are checked again.
     pub(crate) fn reread_access(&mut self) {
         if let Some(list) = self.acl.access.list.with(substitution_in(self.cluster.cluster_version)) {
             self.replace_access(list, self.acl.access.file);
         }
     }
 
-    /// Whether subscriptions are granted unchecked, and only their messages are filtered.
-    pub(crate) fn filters_only(&self) -> bool {
+    /// Whether subscriptions are granted without an ACL check, so that the ACL only filters their messages.
+    pub(crate) fn acl_filters_messages_only(&self) -> bool {
         self.cluster.settings.when_subscription_denied == WhenSubscriptionDenied::Filter
             && self.acl.access.list.is_loaded()
     }
 
-    /// The reason code, if the ACL denies a session this filter. Of its token, only the births behind certificates are left to judge.
-    pub(crate) fn refuses_filter(&mut self, slot: SessionSlot, filter: &TopicFilter) -> Option<ReasonCode> {
-        let session = self.receivers.sessions.get(slot).filter(|_| !self.filters_only())?;
+    /// Returns the reason code if the session may not subscribe to `filter`, and `None` if it may.
+    ///
+    /// The client's node has already checked the filter against the client's token. Here the token matters only for a shared subscription
+    /// to Sparkplug certificates, which also needs the right to read the original birth topics.
+    pub(crate) fn subscription_refusal(&mut self, slot: SessionSlot, filter: &TopicFilter) -> Option<ReasonCode> {
+        let session = self.receivers.sessions.get(slot).filter(|_| !self.acl_filters_messages_only())?;
         let rights = self.acl.rights(&self.registry, &self.cluster);
         if !rights.limits(session.client()) {
             return None;
@@ -93,8 +99,8 @@ impl Broker {
         (!decision.allowed).then_some(ReasonCode::NotAuthorized)
     }
 
-    /// Continues to check the groups that existed when the ACL changed, one unit of the budget each: a consumer may now be
-    /// allowed to take waiting messages.
+    /// Background work after an ACL change: marks each shared subscription with queued messages for another delivery attempt, because a
+    /// consumer may now be allowed to take them. Each shared subscription costs one unit of `budget`.
     pub(crate) fn recheck_groups(&mut self, budget: &mut u32) {
         while let Some(from) = self.acl.recheck_from {
             if *budget == 0 {
@@ -109,7 +115,7 @@ impl Broker {
         }
     }
 
-    /// The filter of the work queue that a client's filter names; `None` if it names none.
+    /// If `filter` subscribes to a work queue, returns the topic filter by which that queue collects its jobs.
     #[must_use]
     pub fn job_topics(&self, filter: &TopicFilter) -> Option<TopicFilter> {
         let found = self.receivers.collecting(&self.cluster, filter, QoS::AtLeastOnce)?.ok()?;

@@ -1,7 +1,10 @@
 //! Delayed messages: a PUBLISH to `$delayed/SECONDS/TOPIC` is published once when it is due.
 //!
-//! The message waits in the store of backlogs, and the state has a row of some words for it. When it is due, the leader reads it and
+//! The message is stored on disk, and the replicated state keeps only a small row for it. When the message is due, the leader reads it and
 //! proposes it in a [`PublishDue`](crate::commands::publish_due::PublishDue).
+//!
+//! A *timer* is a delayed message with a key. A later message with the same key and topic replaces or cancels it. A *saved* message is one
+//! that was recovered from a lost site (`commands/publish_saved.rs`).
 
 use alloc::sync::Arc;
 use core::net::IpAddr;
@@ -25,20 +28,21 @@ use crate::values::limit::Limit;
 use crate::values::message::{Message, MessageHandle};
 
 impl Broker {
-    /// The delayed messages.
+    /// The delayed messages that have not been published yet.
     #[must_use]
     pub fn delayed(&self) -> &DelayedMessages {
         &self.store.delayed
     }
 
-    /// Whose limits a user's delayed message to this topic counts for.
+    /// The user and tenant whose limits a delayed message to `topic` counts towards.
     fn delayed_owner(&self, user: &str, topic: &Topic) -> DelayedBy {
         let tenant = self.registry.tenants.of_topic(topic.as_str());
         let user = tenant.map_or_else(|| user.into(), |tenant| [&tenant.name, user].join("/").into());
         DelayedBy { user, tenant: tenant.map(|tenant| tenant.id), ..DelayedBy::default() }
     }
 
-    /// Makes room for a user's delayed message of this size, if there can be any.
+    /// Checks that a delayed message of `size` bytes fits the limits, and returns the exceeded limit if it does not. If shared disk space
+    /// is used up, this first evicts messages of owners that store more than `user`.
     pub(crate) fn admit_delayed(
         &mut self,
         delay: &Delay,
@@ -59,22 +63,22 @@ impl Broker {
                 .ok_or(Limit::BacklogBudget);
         }
         let owner = self.delayed_owner(user, &delay.topic);
-        // A message from before the upgrade has no user.
+        // The replaced message's bytes are credited only if it belongs to the same user, or is from a release that stored no owner.
         let replaced =
             replaced.filter(|old| old.by.is_none() || *old.owner() == *owner.user).map(|old| old.size);
         if replaced.is_none()
-            && let Some(limit) = FanOut::passed_limit(&delay.topic, self)
+            && let Some(limit) = FanOut::exceeded_keep_limit(&delay.topic, self)
         {
             return Err(limit);
         }
-        let own = self.store.delayed.of_user(&owner.user).weight();
+        let owner_weight = self.store.delayed.of_user(&owner.user).weight();
         let mut limit = Limit::BacklogBudget;
         for _ in 0..GIVING_WAY {
             let Some(excess) = self.ledger().delayed_excess(user, &owner, size, replaced) else {
                 return Ok(());
             };
             limit = excess.limit;
-            if !limit.is_shared_room() || !self.queues().larger_gives_way(owner.tenant, own, excess, effects)
+            if !limit.is_shared_room() || !self.queues().larger_gives_way(owner.tenant, owner_weight, excess, effects)
             {
                 break;
             }
@@ -82,7 +86,7 @@ impl Broker {
         Err(limit)
     }
 
-    /// Keeps a message until it is due, in place of the one with its key.
+    /// Stores a message until it is due. It replaces any delayed message with the same key.
     pub(crate) fn delay(
         &mut self,
         delay: &Delay,
@@ -91,7 +95,7 @@ impl Broker {
         effects: &mut Effects,
     ) -> Result<(), Limit> {
         let (key, size) = (delay.key_hash(self.cluster.seed), message.size());
-        // An operator's request has no client id, and its name is no user's.
+        // An operator's request has no client id. The operator's name must not be mistaken for a user name.
         let by = message.published_by.as_ref().filter(|by| !by.client_id.is_empty());
         let name = by.map_or("", |by| by.user.as_str());
         self.admit_delayed(delay, name, size, effects)?;
@@ -113,7 +117,7 @@ impl Broker {
         let since = saved_at.map_or(self.cluster.time, |date| self.cluster.calendar.due_time(date));
         let Some(due) = delay.due(since) else { return Ok(()) };
         if let Some((by, sent)) = message.published_by.as_mut().zip(saved_at) {
-            // A saved timer that is not due yet will be published on time.
+            // A delayed message from a lost site keeps an old date only if it is overdue. Otherwise it will be published on time.
             Arc::make_mut(by).saved_at =
                 delay.due(sent).max(saved_at).filter(|due| *due < self.cluster.date());
         }
@@ -124,7 +128,7 @@ impl Broker {
             due,
             is_date: delay.is_date() && self.cluster.has(Capability::Calendar),
             size,
-            // A saved timer that is overdue has fired in the lost site, so the next one does not replace it.
+            // An overdue message from a lost site has already fired there. It gets no key, so that a later message cannot replace it.
             key: key.filter(|_| message.saved_at().is_none()),
             by,
         });
@@ -135,12 +139,12 @@ impl Broker {
         Ok(())
     }
 
-    /// Publishes a delayed message, unless that has happened.
+    /// Publishes a delayed message that is due. Does nothing if the message was already published or cancelled.
     pub(crate) fn publish_delayed(&mut self, handle: MessageHandle, message: Message, effects: &mut Effects) {
-        if let Some(key) = self.store.delayed.get(handle.number()).and_then(|one| one.key) {
+        if let Some(key) = self.store.delayed.get(handle.number()).and_then(|delayed| delayed.key) {
             self.cluster.fire_timer(key, handle.number());
         }
-        let by = self.store.delayed.get(handle.number()).and_then(|one| one.by.as_deref());
+        let by = self.store.delayed.get(handle.number()).and_then(|delayed| delayed.by.as_deref());
         let (added, address) = by.map_or((None, None), |by| (by.added, by.address));
         if (self.forget_delayed(handle.number()) || mutant!(self.cluster.mutants, DelayedRepeated))
             && let Some(delay) = Delay::of(&message.topic)
@@ -155,13 +159,14 @@ impl Broker {
         }
     }
 
+    /// Removes a delayed message and frees its disk space. Returns whether the message existed.
     pub(crate) fn forget_delayed(&mut self, number: u64) -> bool {
-        self.store.delayed.delete(number).inspect(|one| self.store.room.free(one.amount())).is_some()
+        self.store.delayed.delete(number).inspect(|delayed| self.store.room.free(delayed.amount())).is_some()
     }
 }
 
 impl ClusterState {
-    /// What a topic asks for, if it is that of a delayed message.
+    /// Parses a `$delayed/…` topic. Returns `None` for any other topic, or if the cluster version has no delayed messages.
     pub(crate) fn delay_of(&self, topic: &Topic) -> Option<Delay> {
         Delay::of(topic).filter(|_| Capability::Collectors.is_in(self.cluster_version))
     }

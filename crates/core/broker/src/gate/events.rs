@@ -1,7 +1,9 @@
-//! Events of clients as messages: JSON at QoS 2 on `$events/KIND/CLIENT-ID`, while [`Settings::events`](crate::values::settings::Settings::events) is on.
+//! Publishes client events as JSON messages at QoS 2 on `$events/KIND/CLIENT-ID`, while
+//! [`Settings::events`](crate::values::settings::Settings::events) is on.
 //!
-//! `apply` publishes an event in the step that causes it. So it is published exactly once, in order with the client's messages, also
-//! when the client's node has died. Refusals are the exception: most never reach the log, so nodes report them.
+//! `apply` publishes an event in the step that causes it. So the event is published exactly once and in order with the client's messages,
+//! even if the client's node has died. `refused` events are the exception: most rejected requests never reach the log, so nodes report them
+//! in a separate command.
 
 use alloc::format;
 use alloc::string::String;
@@ -18,13 +20,13 @@ use crate::values::message::Message;
 use crate::values::receiver::SessionSlot;
 use crate::values::undelivered::Undelivered;
 
-/// Characters of a client id in a topic. The payload has all of it.
-const ID_IN_TOPIC: usize = 256;
+/// The maximum number of characters of a client id in an event's topic. The payload has the full id.
+const MAX_ID_CHARS_IN_TOPIC: usize = 256;
 
-/// Most filters that an event lists: one packet may have a hundred thousand.
-const LISTED_FILTERS: usize = 100;
+/// The maximum number of filters that an event lists. One SUBSCRIBE may have a hundred thousand.
+const MAX_LISTED_FILTERS: usize = 100;
 
-/// The reason in the event of a connection whose node's boot has ended.
+/// The reason in a `disconnected` event when the client's node has stopped, crashed or restarted.
 pub(crate) const NODE_LOST: &str = "node-lost";
 
 /// Why a session ends.
@@ -38,6 +40,7 @@ pub(crate) enum SessionEnd {
 }
 
 impl SessionEnd {
+    /// The `reason` field of the `session-ended` event.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::WithConnection => "disconnected",
@@ -47,7 +50,7 @@ impl SessionEnd {
         }
     }
 
-    /// The reason for the messages that wait in the session.
+    /// The reason under which the session's remaining messages are counted as undelivered.
     pub(crate) fn undelivered(self) -> Undelivered {
         match self {
             Self::WithConnection => Undelivered::ConnectionEnded,
@@ -59,7 +62,7 @@ impl SessionEnd {
 }
 
 impl CloseReason {
-    /// The reason in events.
+    /// The `reason` field of the `disconnected` event.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -76,14 +79,14 @@ impl CloseReason {
 }
 
 impl ClusterState {
-    /// Whether events are published now. They make the state grow, so none is while a node is short of disk.
+    /// Whether events are published now. They are suspended while a node is short of disk, because they make the state grow.
     pub(crate) fn has_events(&self) -> bool {
         self.settings.events && !self.proposal_cursors.short_of_disk()
     }
 }
 
 impl Broker {
-    /// Publishes an event of a client's session. Returns the work that this cost.
+    /// Publishes an event about a client's session. `fields` adds the JSON fields of this kind of event. Returns the cost in work units.
     pub(crate) fn session_event(
         &mut self,
         kind: &str,
@@ -101,7 +104,7 @@ impl Broker {
         self.publish_event(message, effects)
     }
 
-    /// Publishes that a session has got or lost filters, if there are any.
+    /// Publishes a `subscribed` or `unsubscribed` event, unless `filters` is empty.
     pub(crate) fn filters_event(
         &mut self,
         kind: &str,
@@ -111,12 +114,13 @@ impl Broker {
     ) {
         if !filters.is_empty() {
             self.session_event(kind, slot, effects, |json| {
-                json.texts("filters", filters.iter().take(LISTED_FILTERS).map(Utf8String::as_str));
+                json.texts("filters", filters.iter().take(MAX_LISTED_FILTERS).map(Utf8String::as_str));
                 json.value("count", filters.len());
             });
         }
     }
 
+    /// Builds the message for an event. `fields` adds JSON fields after the ones that all events have.
     pub(crate) fn event(
         &self,
         kind: &str,
@@ -133,16 +137,17 @@ impl Broker {
         json.message(&format!("$events/{kind}/{}", level(client_id.as_str())))
     }
 
+    /// Publishes the message of an event, if there is one. Returns the cost in work units.
     pub(crate) fn publish_event(&mut self, message: Option<Message>, effects: &mut Effects) -> u32 {
         let Some(message) = message else { return 0 };
         self.publish(Publisher::Event, Content::New(message), effects).unwrap_or(0)
     }
 }
 
-/// A client id as one topic level. Characters that have a meaning in topics, or that clients reject there, are written with `%`.
+/// Turns a client id into one topic level. Characters that are special in topics, or that clients reject there, are percent-encoded.
 pub(crate) fn level(client_id: &str) -> String {
     let mut level = String::new();
-    for character in client_id.chars().take(ID_IN_TOPIC) {
+    for character in client_id.chars().take(MAX_ID_CHARS_IN_TOPIC) {
         let is_special = matches!(character, '/' | '+' | '#' | '%' | '\0'..='\x1f' | '\x7f'..='\u{9f}' | '\u{fdd0}'..='\u{fdef}');
         if is_special || u32::from(character) & 0xfffe == 0xfffe {
             level.extend(character.encode_utf8(&mut [0; 4]).bytes().map(|byte| format!("%{byte:02X}")));

@@ -1,12 +1,13 @@
 //! [`FanOut`]: delivers one message to every matching session, and to one consumer of every matching shared subscription.
 //!
-//! All messages reach sessions this way. The message of a PUBLISH is stored when the first session needs it. A message that the state
-//! has kept (a will) is stored already, and its reference passes to the fan-out.
+//! All messages reach sessions this way. The message of a PUBLISH is stored when the first receiver needs it. A will is already stored, and
+//! the fan-out takes over the session's reference to it.
 //!
-//! With RETAIN the message also replaces its topic's retained message ([MQTT-3.3.1-5]). Without a payload it deletes that one and is not
-//! kept ([MQTT-3.3.1-6], [MQTT-3.3.1-7]).
+//! With RETAIN the message also replaces its topic's retained message ([MQTT-3.3.1-5]). If its payload is empty, it deletes the retained
+//! message and is not retained itself ([MQTT-3.3.1-6], [MQTT-3.3.1-7]).
 //!
-//! Before anything changes, `fan_out/refusal.rs` can refuse the publisher because of a full queue.
+//! A fan-out has three steps: `matching` finds the receivers, `refusal` may reject the message because a queue is full, and `delivering`
+//! sends or queues the copies. A queued copy is either in memory or in the *backlog*, the on-disk part of the receiver's queue.
 
 mod collecting;
 mod filtered_share;
@@ -43,8 +44,8 @@ use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 use crate::values::undelivered::Undelivered;
 
-/// How many deliveries ahead memory is prefetched. That many take about as long as one memory access.
-const AHEAD: usize = 3;
+/// How many receivers ahead the fan-out prefetches session memory. Three deliveries take about as long as one memory access.
+const PREFETCH_DISTANCE: usize = 3;
 
 /// A message and its receivers. Created and run within one command: nothing may change the state in between.
 pub(crate) struct FanOut {
@@ -55,36 +56,37 @@ pub(crate) struct FanOut {
     size: u32,
     retention: Retention,
     matched: Matched,
-    /// The message is a value of `$SYS`, which is not queued for sessions that are away.
+    /// Whether the message is a `$SYS` value. Such values are not queued for offline sessions.
     system: bool,
-    /// See `QueueLoad`.
+    /// Whether the message may use the reserve above a full queue's limit, because its publisher cannot be rejected.
     takes_reserve: bool,
     admitted: Option<Admitted>,
-    /// The time of publishing for a link, if that is not now.
+    /// The original publishing time of a message that moves to or from a link's dead letters. `None` means now.
     link_time: Option<Timestamp>,
     birth: Option<Box<Birth>>,
 }
 
-/// How safe a message is with its receivers.
+/// How certain it is that a receiver takes responsibility for a message. A work queue uses this to decide whether it can forget a failed
+/// job after publishing its dead letter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Custody {
-    /// No receiver will acknowledge it.
+    /// No receiver will acknowledge the message.
     Nobody,
-    /// A receiver may acknowledge it. But it may also leave, be denied the message, or filter it out.
+    /// A receiver may acknowledge the message. But the receiver may also disconnect, be denied the message, or filter it out.
     Uncertain,
-    /// A receiver keeps it beyond a connection.
+    /// A receiver keeps the message even if its connection ends.
     Kept,
 }
 
-/// What a birth or a death of Sparkplug needs beyond other messages.
+/// The extra data for the fan-out of a Sparkplug birth or death message.
 struct Birth {
-    /// The topic of the birth.
+    /// The topic of the birth message. For a death message, the topic of the corresponding birth.
     topic: Topic,
     certificate: Option<Certificate>,
 }
 
 impl Birth {
-    /// The birth that a message on this topic ends, if a link gets it.
+    /// For a Sparkplug death message that a link receives, returns the corresponding birth. Returns `None` for all other messages.
     fn ended_by(broker: &Broker, topic: &Topic, matched: &Matched) -> Option<Box<Self>> {
         if !matched.has_link || !broker.cluster.has(Capability::LinkHistory) {
             return None;
@@ -108,6 +110,7 @@ enum Retention {
 }
 
 impl Retention {
+    /// Records when the retained value changed, so that an older message recovered from a lost site cannot overwrite it.
     fn note_date(&self, message: Option<&Message>, Broker { cluster, .. }: &mut Broker) {
         let (topic, ended) = match self {
             Self::Unchanged => return,
@@ -119,7 +122,8 @@ impl Retention {
 
     fn of(
         broker: &Broker,
-        (retain, has_payload): (bool, bool),
+        retain: bool,
+        has_payload: bool,
         topic: &Topic,
         publisher: Option<SessionSlot>,
     ) -> Self {
@@ -139,26 +143,27 @@ impl Retention {
     }
 }
 
-/// The place of the message's bytes.
+/// Where the message's bytes are.
 enum MessageBytes {
-    /// Not stored yet: the `Store` effect takes it when the first session needs it. A message without receivers is not stored.
-    Brought(Message),
-    /// In the store, with one reference that the fan-out gives up.
+    /// Not stored yet. A `Store` effect stores the message when the first receiver needs it, so a message without receivers is never
+    /// stored.
+    Unstored(Message),
+    /// Already in the message store. The fan-out holds one reference, which it releases when it finishes.
     Stored(MessageHandle),
 }
 
 impl FanOut {
-    /// A message of a PUBLISH. `publisher` is its session, for No Local ([MQTT-3.8.3-3]).
+    /// Finds the receivers of a new message. `publisher` is the publishing session, for No Local ([MQTT-3.8.3-3]).
     pub(crate) fn of_message(broker: &Broker, mut message: Message, publisher: Option<SessionSlot>) -> Self {
         let matched =
-            matching(broker, &message.topic, message.qos, (publisher, message.published_by.as_deref()));
+            matching(broker, &message.topic, message.qos, publisher, message.published_by.as_deref());
         if matched.has_link && broker.cluster.has(Capability::Relay) && message.published_by.is_none() {
             message.published_by =
                 publisher.and_then(|slot| broker.receivers.sessions.get(slot)).map(Session::as_publisher);
         }
         let retention =
-            Retention::of(broker, (message.retain, !message.payload.is_empty()), &message.topic, publisher);
-        // Edge nodes are born again when they reach the new site, so a saved birth is never the one in force.
+            Retention::of(broker, message.retain, !message.payload.is_empty(), &message.topic, publisher);
+        // A birth message recovered from a lost site gets no certificate: edge nodes publish a new birth when they reach the new site.
         let is_aware = broker.cluster.settings.sparkplug_aware && message.saved_at().is_none();
         let is_birth = || {
             broker.registry.tenants.sparkplug(&message.topic).is_some_and(sparkplug::SparkplugTopic::is_birth)
@@ -176,7 +181,7 @@ impl FanOut {
         Self { birth, ..Self::new(message, matched, retention) }
     }
 
-    /// A message for one link alone, whatever its filters. It was published at `time`.
+    /// Creates a fan-out to a single link, regardless of the link's filters. `time` is when the message was published.
     pub(crate) fn for_link(broker: &Broker, message: Message, link: SessionSlot, time: Timestamp) -> Self {
         let subscription =
             broker.receivers.sessions.get(link).and_then(|session| session.filters.iter().next());
@@ -187,9 +192,9 @@ impl FanOut {
         Self { qos, link_time: Some(time), ..Self::new(message, matched, Retention::Unchanged) }
     }
 
-    /// A message that changes the retained value, and that nobody gets now.
+    /// Creates a fan-out without receivers, which only changes the topic's retained message.
     pub(crate) fn only_retained(broker: &Broker, message: Message) -> Self {
-        let retention = Retention::of(broker, (true, !message.payload.is_empty()), &message.topic, None);
+        let retention = Retention::of(broker, true, !message.payload.is_empty(), &message.topic, None);
         Self::new(message, Matched::default(), retention)
     }
 
@@ -201,7 +206,7 @@ impl FanOut {
             message_expiry: message.message_expiry,
             size: message.size(),
             retention,
-            bytes: MessageBytes::Brought(message),
+            bytes: MessageBytes::Unstored(message),
             system: false,
             takes_reserve: false,
             admitted: None,
@@ -210,14 +215,14 @@ impl FanOut {
         }
     }
 
-    /// A value of `$SYS`, which has no publisher.
+    /// Finds the receivers of a `$SYS` value, which has no publisher.
     pub(crate) fn of_system(broker: &Broker, message: Message) -> Self {
         Self { system: true, ..Self::of_message(broker, message, None) }
     }
 
-    /// A message that is stored already. Its expiry counts from now. It takes over the caller's reference.
+    /// Finds the receivers of an already stored message, and takes over the caller's reference to it. Its expiry interval starts now.
     pub(crate) fn of_stored(broker: &Broker, stored: StoredMessage, publisher: Option<SessionSlot>) -> Self {
-        let matched = matching(broker, &stored.topic, stored.qos, (publisher, None));
+        let matched = matching(broker, &stored.topic, stored.qos, publisher, None);
         let birth = Birth::ended_by(broker, &stored.topic, &matched);
         Self {
             matched,
@@ -225,7 +230,7 @@ impl FanOut {
             retain: stored.retain,
             message_expiry: stored.message_expiry,
             size: stored.size,
-            retention: Retention::of(broker, (stored.retain, stored.has_payload), &stored.topic, publisher),
+            retention: Retention::of(broker, stored.retain, stored.has_payload, &stored.topic, publisher),
             bytes: MessageBytes::Stored(stored.handle),
             system: false,
             takes_reserve: false,
@@ -235,7 +240,7 @@ impl FanOut {
         }
     }
 
-    /// Counts the retained message towards the limits of this user.
+    /// Counts the retained message towards the limits of the user whose hash is `owner`.
     pub(crate) fn retained_for(mut self, owner: u64) -> Self {
         if let Retention::Set { user, .. } = &mut self.retention {
             *user = owner;
@@ -246,12 +251,12 @@ impl FanOut {
         self
     }
 
-    /// Whether any session receives the message. Run the fan-out even if none does.
+    /// Whether the message has any receiver. The fan-out must run even if it has none, because the message may have to be retained.
     pub(crate) fn is_wanted(&self) -> bool {
-        self.width() > 0 || self.matched.passed_over.is_some()
+        self.width() > 0 || self.matched.skipped.is_some()
     }
 
-    /// The number of copies: the work that running it costs.
+    /// The number of copies to deliver, which is the fan-out's cost in work units.
     pub(crate) fn width(&self) -> u32 {
         let matched = &self.matched;
         u32::try_from(matched.sessions.len() + matched.groups.len() + matched.streams.len())
@@ -264,7 +269,7 @@ impl FanOut {
         let is_spread = self.is_spread(broker);
         let expires_at = self.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds));
         let (handle, unstored, is_new) = match self.bytes {
-            MessageBytes::Brought(mut message) => {
+            MessageBytes::Unstored(mut message) => {
                 let handle = broker.store.messages.next();
                 message.id = message.id.or(broker.cluster.message_id(handle));
                 (handle, Some(message), true)
@@ -275,8 +280,8 @@ impl FanOut {
         if !self.matched.faults.is_empty() {
             broker.counts.faults.add(&self.matched.faults);
         }
-        if let Some(passed_over) = self.matched.passed_over.filter(|_| !self.system) {
-            passed_over.count(self.qos, broker);
+        if let Some(skipped) = self.matched.skipped.filter(|_| !self.system) {
+            skipped.count(self.qos, broker);
         }
         let mut run = FanOutRun {
             broker: &mut *broker,
@@ -300,7 +305,8 @@ impl FanOut {
             holds_reference: !is_new,
             custody: Custody::Nobody,
         };
-        // Before any copy is given: to catch up may drop messages, whose references have to be counted by then.
+        // Postpone copies, and queue those that earlier fan-outs postponed, before delivering this message. Queueing them may evict
+        // messages, which is safe only while all references are counted in the store.
         if is_spread {
             self.matched
                 .sessions
@@ -318,16 +324,16 @@ impl FanOut {
         }
         let mut receivers = self.matched.sessions.into_iter();
         while let Some((slot, merged, kind)) = receivers.next() {
-            if let Some((near, ..)) = receivers.as_slice().get(AHEAD) {
+            if let Some((near, ..)) = receivers.as_slice().get(PREFETCH_DISTANCE) {
                 run.broker.receivers.prefetch_window(*near);
             }
-            if let Some((far, ..)) = receivers.as_slice().get(2 * AHEAD) {
+            if let Some((far, ..)) = receivers.as_slice().get(2 * PREFETCH_DISTANCE) {
                 run.broker.receivers.prefetch_session(*far);
             }
             match kind {
                 CopyKind::Plain => run.give(slot, merged, Mark::None),
                 CopyKind::Job(key) => run.give(slot, merged, key.map_or(Mark::None, Mark::Key)),
-                CopyKind::Read(stream) => run.give_to_reader(slot, merged, stream),
+                CopyKind::Read(stream) => run.deliver_to_reader(slot, merged, stream),
             }
         }
         for group in self.matched.groups {
@@ -361,17 +367,18 @@ struct FanOutRun<'a> {
     takes_reserve: bool,
     admitted: Option<Admitted>,
     link_time: Option<Timestamp>,
-    /// The topic of the birth of Sparkplug that the message is, or ends.
+    /// For a Sparkplug birth or death message, the topic of the birth.
     birth: Option<&'a Topic>,
-    /// Whether the message's handle is the next free one, and not used up yet.
+    /// Whether `handle` is the store's next free handle, which `finish` still has to allocate.
     is_new: bool,
+    /// The message, until a `Store` effect has taken it.
     unstored: Option<Message>,
-    /// The copy that backlogs share, once one needs it.
+    /// The handle of the on-disk copy that all backlogs share. `None` until a backlog needs it.
     in_backlogs: Option<MessageHandle>,
     sharing: Sharing,
-    /// New references to the message in the state.
+    /// The number of new references to the message that the store has not counted yet.
     references: u32,
-    /// Whether the fan-out holds a reference itself, which it gives up when it finishes.
+    /// Whether the fan-out itself holds a reference to the message, which `finish` releases.
     holds_reference: bool,
     custody: Custody,
 }

@@ -1,12 +1,12 @@
-//! [`Keyed`]: a message with an idempotency key, as the table knows it.
+//! Recognises repeated messages by their idempotency keys. [`Keyed`] holds the hashes that the key table stores for one message.
 //!
-//! | way in | a key belongs to | a repeat has the same |
+//! | protocol | a key is unique for | a repeated message has the same |
 //! | --- | --- | --- |
 //! | MQTT | a user and a topic, since a fleet may share its user | payload |
 //! | HTTP | a user or an operator | topic and payload |
 //!
-//! Properties do not count, since a program that repeats a message gives it a new trace id or expiry. A user that is removed and added again
-//! is another user.
+//! Properties are not compared, because a program that repeats a message may give it a new trace id or expiry. A user that is removed and
+//! added again does not inherit its old keys.
 
 use core::hash::Hasher as _;
 use core::num::NonZeroU64;
@@ -22,32 +22,36 @@ use crate::values::message::Message;
 use crate::values::message::key::PublishKey;
 use crate::values::publish::KeyRefusal;
 
-/// The user property that carries a key.
+/// The name of the user property that carries an idempotency key.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
-/// Without a setting, keys get this part of the lowest memory mark.
-const PART_OF_MEMORY: u64 = 8;
+/// Unless `idempotency_key_memory` is set, keys may use the smallest memory limit among the nodes, divided by this number.
+const MEMORY_DIVISOR: u64 = 8;
 
-/// And at least this: the two million keys that earlier releases had room for.
-const LEAST_ROOM: u64 = 100_000_000;
+/// The minimum of the key table's default capacity, in bytes. It fits the two million keys that earlier releases could hold.
+const MIN_DEFAULT_CAPACITY: u64 = 100_000_000;
 
-/// Slots have numbers of 32 bits.
-const MOST_ROOM: u64 = 128 << 30;
+/// The maximum capacity of the key table in bytes, because its slots have 32-bit numbers.
+const MAX_CAPACITY: u64 = 128 << 30;
 
-/// Stands for the user of all operators.
+/// The user hash under which the keys of all operators are counted.
 const OPERATORS: NonZeroU64 = NonZeroU64::MIN;
 
-/// A key with its message and its publisher.
+/// The hashes of an idempotency key, of its message and of its publisher.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Keyed {
     key: PublishKey,
+    /// The hash of the message. It distinguishes a repeated message from a different message with the same key.
     content: u64,
+    /// The hash of the user whose share of the key table this key uses.
     user: Option<NonZeroU64>,
+    /// The hash of the publishing client. When the table is full, the client with the most keys loses its oldest ones.
     holder: NonZeroU64,
 }
 
 impl Keyed {
-    /// Keeps the keys of a tenant's client apart from all others. When room is short, the whole tenant counts as one user.
+    /// If the publisher belongs to a tenant, mixes the tenant into the hashes, so that its keys match nobody else's. When the key table is
+    /// full, the whole tenant counts as one user.
     fn in_tenant_of(self, client_id: &[u8], message: &Message, broker: &Broker) -> Self {
         let client_id = message
             .published_by
@@ -66,13 +70,14 @@ impl Keyed {
         }
     }
 
-    /// A word that differs with the key.
+    /// A 64-bit hash of the key.
     pub(crate) fn word(self) -> u64 {
-        low(self.key)
+        low_64_bits(self.key)
     }
 }
 
 impl Broker {
+    /// Hashes the idempotency key of a PUBLISH. `name` is the publisher's user name.
     pub(crate) fn keyed_over_mqtt(
         &self,
         name: &str,
@@ -80,23 +85,25 @@ impl Broker {
         key: &[u8],
         message: &Message,
     ) -> Keyed {
-        // A program that repeats a delayed message may name a shorter delay. But one that cancels it does not repeat it.
+        // The `$delayed/…` prefix is not hashed, because a repeated message may have a shorter delay. A cancellation keeps its prefix, so
+        // that it is not taken for a repeat of the message that it cancels.
         let delay = self.cluster.delay_of(&message.topic).filter(|delay| !delay.is_cancellation());
         let topic = delay.as_ref().map_or(&message.topic, |delay| &delay.topic);
         Keyed {
             key: self.hash(&[b"mqtt", name.as_bytes(), &self.added(name), topic.as_bytes(), key]),
-            content: low(self.hash(&[&message.payload])),
+            content: low_64_bits(self.hash(&[&message.payload])),
             user: NonZeroU64::new(user(self.cluster.seed, name.as_bytes())),
             holder: self.holder(&[b"mqtt", name.as_bytes(), client_id]),
         }
         .in_tenant_of(client_id, message, self)
     }
 
-    /// `key` covers the name of its user or operator already. An operator has no `name` here.
+    /// Hashes the idempotency key of an HTTP request. `name` is the user's name, or `None` for an operator. `key` is a hash that already
+    /// includes the name of the user or operator.
     pub(crate) fn keyed_over_http(&self, name: Option<&str>, key: PublishKey, message: &Message) -> Keyed {
         Keyed {
             key: self.hash(&[b"http", &name.map(|name| self.added(name)).unwrap_or_default(), &key.0]),
-            content: low(self.hash(&[message.topic.as_bytes(), &message.payload])),
+            content: low_64_bits(self.hash(&[message.topic.as_bytes(), &message.payload])),
             user: name
                 .map_or(Some(OPERATORS), |name| NonZeroU64::new(user(self.cluster.seed, name.as_bytes()))),
             holder: self.holder(&[b"http", &[name.is_some().into()], name.unwrap_or_default().as_bytes()]),
@@ -104,23 +111,24 @@ impl Broker {
         .in_tenant_of(&[], message, self)
     }
 
-    /// `key` is made up, so that the request counts once however often it is proposed.
+    /// Hashes the `key` that a node has generated for a request without an idempotency key. It ensures that the request is published once,
+    /// however often the node proposes it.
     pub(crate) fn unkeyed(&self, key: PublishKey) -> Keyed {
         Keyed { key: self.hash(&[b"none", &key.0]), content: 0, user: None, holder: UNKEYED }
     }
 
-    /// Whether the key is new and has room, which this makes if it can. It counts nothing.
+    /// Checks that the key is new and fits in the table, evicting old keys if necessary. It neither stores the key nor counts a rejection.
     pub(crate) fn try_key(&mut self, keyed: Keyed) -> Result<(), KeyRefusal> {
-        let (room, table) = (self.key_room(), &mut self.store.publish_keys.table);
+        let (capacity, table) = (self.key_room(), &mut self.store.publish_keys.table);
         match table.content(keyed.key) {
             Some(content) if content == keyed.content => Err(KeyRefusal::Repeated),
             Some(_) => Err(KeyRefusal::OtherContent),
-            None if table.make_room(keyed.user, keyed.holder, room, self.cluster.time) => Ok(()),
+            None if table.make_room(keyed.user, keyed.holder, capacity, self.cluster.time) => Ok(()),
             None => Err(KeyRefusal::NoRoom),
         }
     }
 
-    /// Remembers the key of a message that is published. [`try_key`](Self::try_key) has allowed it.
+    /// Stores the key of a published message. The key must have passed [`try_key`](Self::try_key).
     pub(crate) fn use_key(&mut self, Keyed { key, content, user, holder }: Keyed) {
         let used = UsedKey { content, at: self.cluster.time, user };
         self.store.publish_keys.table.insert(key, used, holder);
@@ -135,31 +143,33 @@ impl Broker {
         } += 1;
     }
 
-    /// Forgets keys that are too old. The table has a budget of its own, so that it keeps up under any load.
+    /// Removes expired keys. `budget` applies only to keys from before cluster version 6. The key table has its own work budget, so that
+    /// expiry keeps up under any load.
     pub(crate) fn expire_keys(&mut self, budget: &mut u32) {
-        let (room, now, keys) = (self.key_room(), self.cluster.time, &mut self.store.publish_keys);
+        let (capacity, now, keys) = (self.key_room(), self.cluster.time, &mut self.store.publish_keys);
         keys.earlier.expire(now, budget);
-        keys.table.expire(room, now, &mut self.cluster.settings.work_per_entry.max(1));
+        keys.table.expire(capacity, now, &mut self.cluster.settings.work_per_entry.max(1));
     }
 
+    /// The memory that idempotency keys may use, in bytes.
     pub(crate) fn key_room(&self) -> u64 {
         match self.cluster.settings.idempotency_key_memory {
-            0 => (self.store.room.smallest_memory().unwrap_or(0) / PART_OF_MEMORY).max(LEAST_ROOM),
+            0 => (self.store.room.smallest_memory().unwrap_or(0) / MEMORY_DIVISOR).max(MIN_DEFAULT_CAPACITY),
             set => set,
         }
-        .min(MOST_ROOM)
+        .min(MAX_CAPACITY)
     }
 
-    /// When the user with this name was added; 0 if the cluster does not manage it.
+    /// The date at which this user was added, as bytes to hash. 0 if the user is not in the registry.
     fn added(&self, name: &str) -> [u8; 8] {
         self.registry.users.get(name).map_or(0, |user| user.added_at().0).to_le_bytes()
     }
 
     fn holder(&self, parts: &[&[u8]]) -> NonZeroU64 {
-        NonZeroU64::MIN.saturating_add(low(self.hash(parts)) >> 1)
+        NonZeroU64::MIN.saturating_add(low_64_bits(self.hash(parts)) >> 1)
     }
 
-    /// Clients do not know the seed.
+    /// Hashes `parts` with the cluster's seed. Clients do not know the seed, so they cannot construct collisions.
     fn hash(&self, parts: &[&[u8]]) -> PublishKey {
         let mut hasher = SipHasher13::new_with_keys(self.cluster.seed, 0);
         for part in parts {
@@ -170,6 +180,6 @@ impl Broker {
     }
 }
 
-fn low(key: PublishKey) -> u64 {
-    u64::from_le_bytes(core::array::from_fn(|place| key.0[place]))
+fn low_64_bits(key: PublishKey) -> u64 {
+    u64::from_le_bytes(core::array::from_fn(|index| key.0[index]))
 }

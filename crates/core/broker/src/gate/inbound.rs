@@ -24,10 +24,11 @@ use crate::values::receiver::{ReceiverKind, SessionSlot};
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::Timestamp;
 
-/// A command with several messages ends when its entry has made so many copies (invariant 12). Its proposer sends the rest again.
+/// A command with several messages stops once its log entry has delivered this many copies, which bounds the entry's work (invariant 12).
+/// The proposer sends the remaining messages again.
 pub const COPIES_IN_AN_ENTRY: u64 = 16_384;
 
-/// Shows that a message has passed the gate.
+/// Proof that a message has passed the inbound gate. Only this module can create one.
 pub(crate) struct Permit(());
 
 /// Where a message comes from.
@@ -39,62 +40,67 @@ pub(crate) enum Publisher {
     Will(SessionSlot),
     /// A delayed message that is due. The fields are those of its [`DelayedBy`](crate::stores::delayed::DelayedBy).
     Delayed { added: Option<u32>, address: Option<IpAddr> },
-    /// A job that has failed for good.
+    /// The dead letter of a work queue's job that has failed permanently.
     DeadLetter,
-    /// This link republishes, or reads Kafka.
+    /// A message that this link republishes, or has read from Kafka.
     Link(SessionSlot),
-    /// A link dead-letters a message or retries it. Only the receiver `to` gets it, as published at `time`.
+    /// A message that a link moves to its dead letters, or back for a retry. Only the session `to` gets it, with the publishing time
+    /// `time`.
     Moved { to: SessionSlot, time: Timestamp },
-    /// A request over HTTP. Its operator was checked by the node.
+    /// An operator's request over HTTP. The node has already authorized the operator.
     Http,
     /// A user's request over HTTP. The message names the user.
     HttpUser(Login),
-    /// A message of a lost site. It names its publisher. Unless it is delivered, it only becomes the retained value.
-    Saved { is_judged: bool, is_delivered: bool },
+    /// A message recovered from a lost site. With `checks_rights`, the rights of its original publisher are checked. Without
+    /// `is_delivered`, it only changes the retained value.
+    Saved { checks_rights: bool, is_delivered: bool },
     /// A message of `$events`.
     Event,
     /// A value of `$SYS`.
     System,
-    /// A message of this session that another broker has acknowledged.
+    /// A message imported from another broker, which had already acknowledged it to this session.
     Imported(SessionSlot),
-    /// The copy of a birth of Sparkplug that this user has published.
+    /// The retained copy of a Sparkplug birth message. `user` is the hash of the user who published the birth.
     Certificate { user: u64 },
 }
 
-/// A message at the gate.
+/// The message that a publisher hands to the inbound gate.
 pub(crate) enum Content {
-    /// The message comes with its command.
+    /// The message is not stored yet.
     New(Message),
-    /// The message is stored already. Its reference passes to [`Accepted`].
+    /// The message is already stored. [`Accepted`] takes over the caller's reference to it.
     Stored(StoredMessage),
 }
 
-/// Why a message does not come in.
+/// Why the inbound gate rejects a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Refusal {
     /// The ACL, a ban or the state of the publisher's user forbids the message.
     Denied,
     /// A node is short of disk, or the message cannot be retained.
     Limit(Limit),
-    /// A receiver that keeps its messages is full.
+    /// A receiver's queue is full, and its policy is to reject publishers rather than drop messages.
     QueueFull(Limit),
-    /// There is no room to keep a delayed message until it is due.
+    /// There is no space to store a delayed message until it is due.
     CannotWait(Limit),
 }
 
-/// A message that has come in. Nothing may change its receivers before it is [published](Self::publish).
+/// A message that the gate has admitted. Nothing may change its receivers before it is [published](Self::publish).
 #[must_use]
 pub(crate) struct Accepted {
-    /// `None` for a message that now waits until it is due.
+    /// `None` for a delayed message, which was stored and gets its fan-out when it is due.
     fan_out: Option<FanOut>,
-    /// A full queue takes the message into its reserve, and the publisher has to slow down.
+    /// Whether the publisher has to slow down, because its message uses the reserve above a full queue's limit.
     pub(crate) is_throttled: bool,
 }
 
-/// What happens to a publisher's message at a full queue that keeps its messages.
+/// What happens to a message when a receiver's queue is full and must not drop messages.
 enum AtFullQueue {
+    /// The message is rejected, or its publisher is throttled.
     Refuse,
+    /// The message is queued regardless of the limit.
     Exceed,
+    /// The message is queued if it fits in the reserve above the limit.
     UseReserve,
 }
 
@@ -108,24 +114,24 @@ impl Refusal {
 }
 
 impl Accepted {
-    /// Whether the message has a receiver, or may have one when it is due.
+    /// Whether the message has a receiver. Always true for a delayed message, whose receivers are not known yet.
     pub(crate) fn is_wanted(&self) -> bool {
         self.fan_out.as_ref().is_none_or(FanOut::is_wanted)
     }
 
-    /// The work that publishing costs.
+    /// The number of copies to deliver, which is the cost of publishing in work units.
     pub(crate) fn width(&self) -> u32 {
         self.fan_out.as_ref().map_or(0, FanOut::width)
     }
 
-    /// Gives the message to its receivers.
+    /// Delivers the message to its receivers.
     pub(crate) fn publish(self, broker: &mut Broker, effects: &mut Effects) -> Custody {
         self.fan_out.map_or(Custody::Kept, |fan_out| fan_out.run(Permit(()), broker, effects))
     }
 }
 
 impl Publisher {
-    /// The publisher's session, for No Local and for the keys of jobs.
+    /// The publisher's session, if it has one. It is needed for No Local, and for work queues that order their jobs by client id.
     fn session(self) -> Option<SessionSlot> {
         match self {
             Self::Client(slot) | Self::Will(slot) | Self::Link(slot) | Self::Imported(slot) => Some(slot),
@@ -150,9 +156,9 @@ impl Publisher {
             | Self::HttpUser(_)
             | Self::Saved { .. } => AtFullQueue::Refuse,
             Self::DeadLetter if keeps_failed_jobs => AtFullQueue::Refuse,
-            // The message was already acknowledged, and already took up room.
+            // The message was already acknowledged to its publisher, and already uses disk space.
             Self::Delayed { .. } | Self::DeadLetter => AtFullQueue::Exceed,
-            // Nobody could be told of a refusal.
+            // These messages have no connected publisher that could be notified of a rejection.
             Self::Will(_) | Self::Event | Self::System | Self::Certificate { .. } | Self::Imported(_) => {
                 AtFullQueue::UseReserve
             }
@@ -161,10 +167,11 @@ impl Publisher {
 }
 
 impl Broker {
-    /// Lets a message in, or counts the limit that refuses it.
+    /// Checks a message against its publisher's rights and the limits, and finds its receivers. A delayed message is stored instead. If a
+    /// limit rejects the message, that limit's counter is increased.
     // Inlined, so that a PUBLISH keeps only its own branches and its message is not copied from call to call.
     #[inline(always)]
-    pub(crate) fn let_in(
+    pub(crate) fn admit_message(
         &mut self,
         publisher: Publisher,
         content: Content,
@@ -189,7 +196,7 @@ impl Broker {
                     Publisher::Client(_) | Publisher::Http | Publisher::HttpUser(_) | Publisher::Saved { .. }
                 ) && let Some(delay) = self.cluster.delay_of(&message.topic)
                 {
-                    return self.let_wait(publisher, &delay, message, effects);
+                    return self.store_delayed(publisher, &delay, message, effects);
                 }
                 self.route(publisher, message)
             }
@@ -214,35 +221,37 @@ impl Broker {
         Ok(Accepted { fan_out: Some(fan_out), is_throttled })
     }
 
-    /// Whether further messages of a command have to wait for another entry. Its first one always passes.
+    /// Whether this log entry has delivered so many copies that a command must leave its remaining messages to a later entry. Commands
+    /// check this after each message, so their first message is always handled.
     pub(crate) fn is_entry_full(&self) -> bool {
         self.counts.copies >= COPIES_IN_AN_ENTRY && self.cluster.has(Capability::ChargedCopies)
     }
 
-    /// Lets a message in and publishes it. Returns the work that this cost.
+    /// Checks a message and delivers it to its receivers. Returns the cost in work units.
     pub(crate) fn publish(
         &mut self,
         publisher: Publisher,
         content: Content,
         effects: &mut Effects,
     ) -> Result<u32, Refusal> {
-        let accepted = self.let_in(publisher, content, effects)?;
+        let accepted = self.admit_message(publisher, content, effects)?;
         let work = accepted.width();
         accepted.publish(self, effects);
         Ok(work)
     }
 
-    /// Publishes all of a link's messages, or none. `passes_budget` may let them in although the budget is used up.
+    /// Publishes all of a link's messages, or none. If `may_exceed_budget` returns true, they are admitted even though the disk budget is
+    /// used up.
     pub(crate) fn publish_all(
         &mut self,
         publisher: Publisher,
         messages: Vec<Message>,
-        passes_budget: impl Fn(&Self) -> bool,
+        may_exceed_budget: impl Fn(&Self) -> bool,
         effects: &mut Effects,
     ) -> Result<(), Refusal> {
         for message in &messages {
-            match self.let_in(publisher, Content::New(message.clone()), effects) {
-                Err(Refusal::QueueFull(Limit::BacklogBudget)) if passes_budget(self) => {}
+            match self.admit_message(publisher, Content::New(message.clone()), effects) {
+                Err(Refusal::QueueFull(Limit::BacklogBudget)) if may_exceed_budget(self) => {}
                 other => drop(other?),
             }
         }
@@ -252,7 +261,7 @@ impl Broker {
         Ok(())
     }
 
-    /// Whether users, bans and the ACL allow the message.
+    /// Whether the state of the publisher's user, the bans and the ACL allow publishing to `topic`.
     #[inline]
     pub(crate) fn may_publish(&self, publisher: Publisher, topic: &Topic, by: Option<&PublishedBy>) -> bool {
         let by_acl = |slot| {
@@ -270,9 +279,10 @@ impl Broker {
             {
                 false
             }
-            // A withdrawn client is closed before its command gets here (invariant 23).
+            // Only the ACL is checked: a client whose access was revoked is disconnected before its command gets here (invariant 23).
             Publisher::Client(slot) => by_acl(slot),
-            // After a change of its secret a device is still a user, and others want to know that it is gone.
+            // A will is still published if only the device's secret has ended: its user is still valid, and subscribers want to know that
+            // the device is gone.
             Publisher::Will(slot) => {
                 self.withdrawal(slot).is_none_or(|why| why == Withdrawal::SecretEnded) && by_acl(slot)
             }
@@ -287,8 +297,8 @@ impl Broker {
                 self.registry.refusal(client_id.as_str(), user.as_str(), login, self.cluster.date()).is_none()
                     && self.rights().publishes(client, topic)
             }),
-            Publisher::Saved { is_judged, .. } => {
-                by.filter(|_| is_judged).is_none_or(|by| self.may_still_publish(by, None, None, topic))
+            Publisher::Saved { checks_rights, .. } => {
+                by.filter(|_| checks_rights).is_none_or(|by| self.may_still_publish(by, None, None, topic))
             }
             Publisher::Delayed { added, address } => {
                 self.named_client(by).is_none_or(|by| self.may_still_publish(by, added, address, topic))
@@ -304,7 +314,7 @@ impl Broker {
         }
     }
 
-    /// The client of a message that comes without a session. An operator's request has none.
+    /// The client that published a message which arrives without a session. `None` for an operator's request, which has no client id.
     fn named_client<'a>(&self, by: Option<&'a PublishedBy>) -> Option<&'a PublishedBy> {
         by.filter(|by| {
             !by.client_id.is_empty()
@@ -313,12 +323,14 @@ impl Broker {
         })
     }
 
-    /// The tenant of a client that has published earlier. A client id may have had the prefix before there was such a tenant.
+    /// The tenant of a publisher, derived from the prefix of its client id. The topic must belong to that tenant too, because the client id
+    /// may have had the prefix before the tenant existed.
     pub(crate) fn publishing_tenant(&self, client_id: &str, topic: &Topic) -> Option<TenantId> {
         let tenant = self.registry.tenants.of_client(client_id)?;
         tenant.namespace().contains(topic).then_some(tenant.id)
     }
 
+    /// The hash of the user that published a message which arrives without a session.
     fn named_user(&self, message: &Message) -> u64 {
         self.named_client(message.published_by.as_deref()).map_or(ANONYMOUS, |by| {
             in_tenant(
@@ -328,6 +340,8 @@ impl Broker {
         })
     }
 
+    /// Whether the original publisher of a delayed or recovered message may still publish to `topic`. `added` is when its user was added,
+    /// which distinguishes that user from a later one with the same name.
     fn may_still_publish(
         &self,
         by: &PublishedBy,
@@ -350,17 +364,18 @@ impl Broker {
             .map_or(ReceiverKind::Client, |receiver| receiver.kind);
         let client =
             ClientIdentity { principal: &Principal(by.user.clone()), client_id, kind, grants: None, tenant };
-        // The user keeps its timers when its client id goes to another, and a disabled tenant keeps all its data.
+        // Two kinds of revocation do not apply: a user keeps its delayed messages when its client id is assigned to another user, and a
+        // disabled tenant keeps all its data.
         !is_removed
             && refusal.is_none_or(|why| matches!(why, Withdrawal::ClientId | Withdrawal::TenantDisabled))
             && self.rights().publishes(client, topic)
     }
 
-    /// The user for [`message_limit`](Self::message_limit), if these limits refuse this publisher.
+    /// The user hash to pass to [`message_limit`](Self::message_limit). `None` if the publisher is exempt from that check.
     fn limited_user(&self, publisher: Publisher, message: &Message) -> Option<u64> {
         match publisher {
-            // Before 5.0 the only refusal is to close the connection. Such a client is not read meanwhile, and what was on its way is
-            // accepted.
+            // MQTT 3.x can reject a message only by closing the connection. Instead, the node stops reading from such a client, and the
+            // messages that it has already read are accepted.
             Publisher::Client(slot) => self
                 .receivers
                 .sessions
@@ -369,7 +384,7 @@ impl Broker {
                 .map(|session| session.user),
             Publisher::Link(_) | Publisher::Http => Some(ANONYMOUS),
             Publisher::HttpUser(_) | Publisher::Saved { .. } => Some(self.named_user(message)),
-            // These free as much disk as they take.
+            // These messages are already stored, so publishing them frees as much disk space as it takes.
             Publisher::Moved { .. } | Publisher::Delayed { .. } | Publisher::DeadLetter => None,
             Publisher::Will(_)
             | Publisher::Event
@@ -379,7 +394,7 @@ impl Broker {
         }
     }
 
-    /// The limit of the disk or of retained messages that a new message would exceed.
+    /// Returns the limit that a new message would exceed, if any: the disk reserve, or a limit on retained messages.
     fn message_limit(&mut self, message: &Message, user: u64, effects: &mut Effects) -> Option<Limit> {
         let is_short = self.cluster.proposal_cursors.short_of_disk();
         if (message.retain && message.payload.is_empty()) || !(message.retain || is_short) {
@@ -398,8 +413,8 @@ impl Broker {
         self.queues().retained_limit(&message.topic, message.size(), user, effects)
     }
 
-    /// Keeps a delayed message. It comes to the gate again when it is due.
-    fn let_wait(
+    /// Stores a delayed message. It passes the gate again when it is due.
+    fn store_delayed(
         &mut self,
         publisher: Publisher,
         delay: &Delay,
@@ -419,10 +434,10 @@ impl Broker {
         Ok(Accepted { fan_out: None, is_throttled: false })
     }
 
-    /// Finds the receivers.
+    /// Finds the receivers of an admitted message.
     #[inline(always)]
     fn route(&self, publisher: Publisher, mut message: Message) -> FanOut {
-        // These make a new message from another one.
+        // These publishers derive a new message from another one, so it must not keep the original's id.
         message.id = message.id.filter(|_| {
             !matches!(publisher, Publisher::DeadLetter | Publisher::Link(_) | Publisher::Certificate { .. })
         });

@@ -1,4 +1,6 @@
-//! The gate out. It stands at the client's node, since `apply` knows a waiting message only by its handle, and not by its topic.
+//! The outbound gate: checks that a client may read a message before it is sent.
+//!
+//! It runs on the client's node, outside `apply`, because `apply` knows only the handle of a queued message and not its topic.
 
 use alloc::borrow::Cow;
 use alloc::sync::Arc;
@@ -17,24 +19,24 @@ use crate::values::mark::Label;
 use crate::values::message::Message;
 use crate::values::tenant::namespace::Namespace;
 
-/// A message that has passed [`AccessState::let_out`]. A connection sends no other.
+/// A message that has passed [`AccessState::let_out`]. Connections send only this type, so none can skip the check.
 #[derive(Clone, Debug)]
 pub struct Cleared(Arc<Message>);
 
 impl Cleared {
-    /// The message.
+    /// The message that the client may read.
     #[must_use]
     pub fn message(&self) -> &Message {
         &self.0
     }
 
-    /// The message, for a link.
+    /// Unwraps the message, so that a link can forward it.
     #[must_use]
     pub fn into_message(self) -> Arc<Message> {
         self.0
     }
 
-    /// The topic that a client with this namespace gets; `None` if the message is not its tenant's.
+    /// The topic as a client in this tenant namespace sees it. `None` if the topic is outside the namespace.
     #[must_use]
     #[inline]
     pub fn topic_in(&self, namespace: Option<Namespace<'_>>) -> Option<Cow<'_, Topic>> {
@@ -45,20 +47,20 @@ impl Cleared {
     }
 }
 
-/// The list that denies a client a message.
+/// Which access list denies a message to a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeniedBy {
     /// The ACL.
     Acl,
-    /// The grants of the client's token.
+    /// The topic permissions in the client's token.
     Grants,
 }
 
 impl AccessState {
-    /// Judges the real topic of a message for the client that `subject` names, by the ACL and by the `grants` of its token.
+    /// Checks that the client `subject` may read the message's topic, by the ACL and by the `grants` of the client's token.
     ///
-    /// The ACL does not judge a message twice that `apply` has matched for this client. The grants judge each, since it may have waited for
-    /// the client, or come beside the log.
+    /// The ACL check is skipped if `apply` has already made it with the current ACL. The grants are checked for every message, because it
+    /// may have been queued before the client presented its token, or may have bypassed the log.
     ///
     /// # Errors
     /// The first list that denies the message.
@@ -73,9 +75,9 @@ impl AccessState {
             return Ok(Cleared(message));
         }
         let birth = Certificate::original(&message);
-        let is_judged = birth.is_none()
+        let is_acl_checked = birth.is_none()
             && matches!(packet, ServerPacket::Publish { handle, label: Label::None, .. } if !self.needs_check(*handle));
-        if is_judged && !grants.is_loaded() || message.is_lost() || is_notice(&message.topic) {
+        if is_acl_checked && !grants.is_loaded() || message.is_lost() || is_notice(&message.topic) {
             return Ok(Cleared(message));
         }
         let subject = subject();
@@ -83,7 +85,7 @@ impl AccessState {
             let rights = ClientRights { list, subject, cluster_version: NEWEST_CLUSTER_VERSION };
             birth.iter().chain([&message.topic]).any(|topic| !StoredRights(rights).receive(topic).allowed)
         };
-        if !is_judged && denies(&self.list) {
+        if !is_acl_checked && denies(&self.list) {
             return Err(DeniedBy::Acl);
         }
         if denies(grants) { Err(DeniedBy::Grants) } else { Ok(Cleared(message)) }
@@ -95,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tenant_gets_no_topic_but_its_own() {
+    fn tenant_sees_only_topics_in_its_namespace() {
         let seen = |topic: &str| {
             let cleared =
                 Cleared(Arc::new(Message { topic: topic.try_into().expect("valid"), ..Message::lost() }));

@@ -1,4 +1,7 @@
-//! The part of a fan-out that concerns collectors: a stream takes the message and its readers get it, a work queue notes its key.
+//! The part of a fan-out that serves collectors (streams and work queues).
+//!
+//! A collector subscribes through an internal session, as a link does. A stream appends the message, and its readers get copies. A work
+//! queue gets the message as a job, marked with the job's ordering key.
 
 use alloc::vec::Vec;
 
@@ -27,20 +30,22 @@ use crate::values::undelivered::Undelivered;
 /// Why a session gets a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum CopyKind {
+    /// The session has an ordinary subscription.
     Plain,
-    /// The session is the link of a work queue. The job has this key, if any.
+    /// The session belongs to a work queue. The value is the hash of the job's ordering key, if the job has one.
     Job(Option<u64>),
     /// The session reads the stream in this slot.
     Read(SessionSlot),
 }
 
 impl Matched {
-    /// Replaces the links of streams by their readers, and gives jobs their keys.
+    /// Replaces each matched stream in `sessions` by its readers, and computes the job's ordering key for each matched work queue.
     pub(super) fn collect(
         &mut self,
         broker: &Broker,
         topic: &Topic,
-        (publisher, by): (Option<SessionSlot>, Option<&PublishedBy>),
+        publisher: Option<SessionSlot>,
+        by: Option<&PublishedBy>,
     ) {
         let client_id =
             publisher.and_then(|slot| broker.receivers.sessions.get(slot)).map(|session| &session.client_id);
@@ -95,13 +100,14 @@ impl Matched {
 }
 
 impl FanOutRun<'_> {
-    /// Whether streams take the message. A QoS 0 message cannot be refused, and would fill a disk that is short.
-    fn is_kept(&self) -> bool {
+    /// Whether streams store the message. They skip `$SYS` values. They also skip QoS 0 messages while a node is short of disk, because
+    /// those cannot be rejected and would fill the disk.
+    fn is_stored_by_streams(&self) -> bool {
         !self.system && (self.qos > QoS::AtMostOnce || !self.broker.cluster.proposal_cursors.short_of_disk())
     }
 
     pub(super) fn append(&mut self, slot: SessionSlot, signature: TopicSignature) {
-        if self.is_kept() {
+        if self.is_stored_by_streams() {
             let (handle, link_time) = (self.store_for_backlogs(), self.broker.cluster.time);
             let item = Delivery { handle, link_time, mark: Mark::Topic(signature), ..self.as_published() };
             self.custody = Custody::Kept;
@@ -114,9 +120,10 @@ impl FanOutRun<'_> {
         }
     }
 
-    /// A reader gets the message at the QoS of its subscription, and in its order even at QoS 0.
-    pub(super) fn give_to_reader(&mut self, slot: SessionSlot, merged: MessageCopy, stream: SessionSlot) {
-        let stream = self.broker.receivers.collectors.stream(stream).filter(|_| self.is_kept());
+    /// Delivers a just appended message to a reader of the stream. The reader gets it at the QoS of its subscription, and in stream order
+    /// even at QoS 0.
+    pub(super) fn deliver_to_reader(&mut self, slot: SessionSlot, merged: MessageCopy, stream: SessionSlot) {
+        let stream = self.broker.receivers.collectors.stream(stream).filter(|_| self.is_stored_by_streams());
         let Some((stream, position)) = stream.map(|stream| (stream.items.id, stream.positions().end - 1))
         else {
             if self.broker.cluster.has(Capability::LinkHistory) {
@@ -125,7 +132,7 @@ impl FanOutRun<'_> {
             return;
         };
         let Some((mark, session)) = self
-            .make_room_for_reader(slot, merged.qos, (stream, position))
+            .make_space_for_reader(slot, merged.qos, stream, position)
             .zip(self.broker.receivers.sessions.get(slot))
         else {
             return;
@@ -138,7 +145,7 @@ impl FanOutRun<'_> {
         if let Some(to) = to.filter(|_| qos == QoS::AtMostOnce && is_first) {
             return self.send_once(to, merged, Label::Position(position, self.broker.cluster.time));
         }
-        self.deliver(slot, to, (qos, mark), merged);
+        self.deliver(slot, to, qos, mark, merged);
         let holds_qos0 =
             self.broker.receivers.sessions.get(slot).is_some_and(|session| session.outbound.holds_qos0());
         if let Some(connection) = to.filter(|_| holds_qos0 && !held_qos0) {
@@ -151,20 +158,22 @@ impl FanOutRun<'_> {
         }
     }
 
-    /// The mark of a reader's copy; `None` if its queue has no room, so that it reads this position from the stream later.
-    fn make_room_for_reader(
+    /// Makes space in a reader's queue, and returns the mark that gives the copy its stream position. Returns `None` if the queue is full
+    /// or the reader lags behind. The reader then gets this position from the stream later.
+    fn make_space_for_reader(
         &mut self,
         slot: SessionSlot,
         granted: QoS,
-        (stream, position): (BacklogId, u64),
+        stream: BacklogId,
+        position: u64,
     ) -> Option<Mark> {
         let (name, session) = (QueueName::Session(slot), self.broker.receivers.sessions.get(slot)?);
         let outbound = Some(&session.outbound).filter(|outbound| !outbound.cursors.is_behind(stream))?;
-        let needs_no_place = outbound.qos(QoS::ExactlyOnce, granted) == QoS::AtMostOnce
+        let needs_no_slot = outbound.qos(QoS::ExactlyOnce, granted) == QoS::AtMostOnce
             && outbound.queue().is_empty()
             && outbound.replays().is_empty();
         let is_sent =
-            self.broker.cluster.live(session).is_some() && (outbound.sends_at_once() || needs_no_place);
+            self.broker.cluster.live(session).is_some() && (outbound.sends_at_once() || needs_no_slot);
         if !self.broker.cluster.has(Capability::ReaderCatchesUp)
             || mutant!(self.broker.cluster.mutants, ReaderQueueDrops)
             || is_sent && outbound.cursors.0.is_empty()
@@ -172,7 +181,7 @@ impl FanOutRun<'_> {
             return Some(Mark::Position(position));
         }
         let ledger = self.broker.ledger();
-        // To drop its own messages would gain nothing.
+        // Treat the queue as full if only dropping the reader's own messages would free space: it would have to read them again.
         let drops_own = |limit: Limit| {
             ledger.limits(name).when_full == WhenQueueFull::DropOldest && ledger.loser(name, limit).is_none()
         };
@@ -185,8 +194,8 @@ impl FanOutRun<'_> {
             .sessions
             .get(slot)
             .is_some_and(|session| self.broker.cluster.live(session).is_some());
-        let follow = |session: &mut Session| {
-            let place = session.outbound.next_place();
+        let update_cursor = |session: &mut Session| {
+            let queue_position = session.outbound.next_place();
             let is_sent = is_sent || is_live && session.outbound.sends_at_once();
             let cursor = session.outbound.cursors.of(stream, position);
             if is_full || cursor.loss.is_some() {
@@ -197,10 +206,10 @@ impl FanOutRun<'_> {
             if is_sent {
                 cursor.next = position + 1;
             } else {
-                cursor.queue_end = place + 1;
+                cursor.queue_end = queue_position + 1;
             }
             Some(Mark::Live(position, Cursor::tag(stream)))
         };
-        self.broker.receivers.sessions.change(slot, follow)?
+        self.broker.receivers.sessions.change(slot, update_cursor)?
     }
 }

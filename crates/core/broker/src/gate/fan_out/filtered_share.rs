@@ -1,8 +1,8 @@
-//! Shared subscriptions that were granted unchecked (`when_subscription_denied`).
+//! Chooses the receiver for shared subscriptions that were granted without an ACL check (see the setting `when_subscription_denied`).
 //!
-//! A message in a group's queue may go to any consumer, so only consumers that may receive everything take part in a group. If a share has
-//! no such consumer, each message goes straight to the session of one consumer that may receive its topic. A message that no consumer may
-//! receive is not kept: clients without rights must not fill a queue.
+//! A message in a group's queue may go to any consumer, so only consumers that may read all topics of the filter take part in the group. If
+//! there is no such consumer, each message goes straight to the session of one consumer that may read its topic. A message that no consumer
+//! may read is dropped, because clients without rights must not fill a queue.
 
 use alloc::vec::Vec;
 
@@ -18,9 +18,9 @@ use crate::values::receiver::SessionSlot;
 pub(super) enum ShareReceiver {
     /// The group, which chooses a consumer.
     Group,
-    /// This consumer, like a message of a subscription of its own.
+    /// This consumer gets the message directly, as if its subscription were not shared.
     Consumer(SessionSlot, MessageCopy),
-    /// The work queue that stands in for the group. It has a subscription of its own.
+    /// A work queue has replaced the group, and gets the message through its own subscription.
     WorkQueue,
     /// No consumer may receive the message.
     Nobody,
@@ -30,7 +30,7 @@ pub(super) fn receiver(broker: &Broker, filter: &TopicFilter, share: &Share, top
     if broker.receivers.is_taken_by_queue(&broker.cluster, filter, topic) {
         return ShareReceiver::WorkQueue;
     }
-    if !broker.filters_only() {
+    if !broker.acl_filters_messages_only() {
         return ShareReceiver::Group;
     }
     let mut allowed = Vec::new();
@@ -52,7 +52,7 @@ pub(super) fn receiver(broker: &Broker, filter: &TopicFilter, share: &Share, top
     if allowed.iter().any(|(_, _, is_connected)| *is_connected) {
         allowed.retain(|(_, _, is_connected)| *is_connected);
     }
-    // The handles of messages count up alike on all nodes, so they give the turn.
+    // Message handles increase identically on all nodes, so the next handle gives a deterministic rotation among the consumers.
     let turn = broker.store.messages.next().0.checked_rem(length(allowed.len()));
     let Some((slot, subscription, _)) = turn.and_then(|turn| allowed.get(usize::try_from(turn).ok()?)) else {
         return ShareReceiver::Nobody;

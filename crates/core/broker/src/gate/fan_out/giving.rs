@@ -1,4 +1,4 @@
-//! Gives a message to each of its receivers: it is sent, queued, or dropped and counted.
+//! Delivers a message to each of its receivers: the copy is sent, queued, or dropped and counted.
 
 use quartet_packet::QoS;
 
@@ -21,27 +21,28 @@ use crate::values::settings::WhenQueueFull;
 use crate::values::undelivered::Undelivered;
 
 impl FanOutRun<'_> {
+    /// Sends, queues or drops one session's copy, depending on its QoS and on whether the client is connected.
     pub(super) fn give(&mut self, slot: SessionSlot, merged: MessageCopy, mark: Mark) {
         let owner = self.broker.receivers.sessions.get(slot);
         let to = owner.and_then(|session| self.broker.cluster.live(session));
         let qos = owner.map_or(QoS::AtMostOnce, |session| session.outbound.qos(self.qos, merged.qos));
-        // It gets the retained value when it is resumed.
+        // `$SYS` values are not queued for an offline session. It gets the current retained value when it resumes.
         if to.is_none() && self.system {
             return;
         }
 
         self.broker.queues().count_matched(1);
         match (qos, to) {
-            // A QoS 0 message for a link cannot be refused, and would fill the disk.
+            // Links queue even QoS 0 messages. Their publishers cannot be rejected, so drop the copy before it fills the disk.
             _ if qos > self.qos && self.broker.cluster.proposal_cursors.short_of_disk() => {
                 self.drop_qos0(QueueName::Session(slot), Undelivered::ShortOfDisk)
             }
             (qos @ QoS::AtMostOnce, to) if self.keeps_qos0(slot, to) => {
-                self.deliver(slot, to, (qos, mark), merged)
+                self.deliver(slot, to, qos, mark, merged)
             }
             (QoS::AtMostOnce, Some(to)) => self.send_once(to, merged, Label::None),
             (QoS::AtMostOnce, None) => self.drop_qos0(QueueName::Session(slot), Undelivered::AwayAtQos0),
-            (qos @ (QoS::AtLeastOnce | QoS::ExactlyOnce), to) => self.deliver(slot, to, (qos, mark), merged),
+            (qos @ (QoS::AtLeastOnce | QoS::ExactlyOnce), to) => self.deliver(slot, to, qos, mark, merged),
         }
     }
 
@@ -50,6 +51,7 @@ impl FanOutRun<'_> {
         self.note_drop(receiver);
     }
 
+    /// If the receiver is a link, records that its queue has missed this message.
     pub(super) fn note_drop(&mut self, receiver: QueueName) {
         self.broker.queues().note_drop(receiver, DropNote::Arrivals);
         if let Some(topic) = self.birth {
@@ -67,8 +69,8 @@ impl FanOutRun<'_> {
         self.drop_copy(receiver, Undelivered::QueueFull);
     }
 
-    /// Whether a QoS 0 message goes into this session's queue: because its client is away and the settings say so, or because
-    /// others wait there, which it must not overtake.
+    /// Whether a QoS 0 message is queued for this session. For an offline client the setting `queue_qos0_messages` decides. For a connected
+    /// client the message is queued if earlier QoS 0 messages are still in the queue, so that it does not overtake them.
     fn keeps_qos0(&self, slot: SessionSlot, to: Option<ConnectionId>) -> bool {
         self.broker.receivers.sessions.get(slot).is_some_and(|session| match to {
             Some(_) => session.outbound.holds_qos0(),
@@ -97,11 +99,13 @@ impl FanOutRun<'_> {
         self.effects.push(send(to, packet));
     }
 
+    /// Sends a copy if the session can take it now, and queues it otherwise. `to` is the session's connection, `None` if it is offline.
     pub(super) fn deliver(
         &mut self,
         slot: SessionSlot,
         to: Option<ConnectionId>,
-        (qos, mark): (QoS, Mark),
+        qos: QoS,
+        mark: Mark,
         merged: MessageCopy,
     ) {
         let now = self.broker.cluster.time;
@@ -126,7 +130,7 @@ impl FanOutRun<'_> {
             return self.broker.queues().count_expired(QueueName::Session(slot), 1, self.effects);
         }
         let name = QueueName::Session(slot);
-        // `give_to_reader` has made room for a live message.
+        // For a stream reader's copy (`Mark::Live`), `deliver_to_reader` has already checked the limits.
         if waits
             && !matches!(mark, Mark::Live(..))
             && let Some(limit) = self.limit(name)
@@ -148,9 +152,9 @@ impl FanOutRun<'_> {
         }
     }
 
-    /// The limit that keeps the message out of a queue.
+    /// Makes space for the message in a queue, by eviction where that is allowed. Returns the exceeded limit if it still does not fit.
     pub(super) fn limit(&mut self, name: QueueName) -> Option<Limit> {
-        // A queue that gives way may drop a copy that it has just got, so the references must be counted by then.
+        // Eviction may drop a copy that this fan-out has just queued, so first count the new references in the store.
         if self.references > 0 {
             let own = u32::from(!core::mem::replace(&mut self.holds_reference, true));
             self.broker.store.messages.refer(
@@ -163,14 +167,15 @@ impl FanOutRun<'_> {
             let load = self.load();
             return self.broker.queues().queue_limit(name, load, 0, self.effects);
         }
-        let was_asked =
+        let was_checked =
             self.admitted.is_some_and(|admitted| admitted.exempt.map(QueueName::Session) != Some(name));
-        // Wills and the like cannot be refused. They have the reserve.
+        // Wills, events and the like have no publisher to reject, so they may use the reserve above the queue's limit.
         let load = QueueLoad { takes_reserve: self.qos > QoS::AtMostOnce, ..self.load() };
-        (!was_asked).then(|| self.broker.queues().queue_limit(name, load, 0, self.effects)).flatten()
+        (!was_checked).then(|| self.broker.queues().queue_limit(name, load, 0, self.effects)).flatten()
     }
 
-    /// Lets a copy wait. It goes to the queue's backlog, or is returned to be queued in memory.
+    /// Appends a copy to the backlog (the on-disk part of the queue) and returns `None`, or returns the copy for the caller to queue in
+    /// memory.
     fn queue(&mut self, name: QueueName, delivery: Delivery) -> Option<Delivery> {
         let delivery = match matches!(delivery.mark, Mark::Live(..))
             && self.broker.cluster.has(Capability::AgelessReading)
@@ -179,7 +184,7 @@ impl FanOutRun<'_> {
             false => delivery.with_age_limit(self.broker.cluster.time, self.broker.ledger().limits(name).age),
         };
         let delivery = self.broker.receivers.as_waiting(&self.broker.cluster, name, delivery);
-        // A postponed copy has its message among the backlogs only.
+        // The message of a postponed copy is stored only on disk, so such a copy always goes to the backlog.
         if self.in_backlogs != Some(self.handle) && !self.broker.ledger().spills(name) {
             return Some(self.refer(delivery));
         }
@@ -190,14 +195,14 @@ impl FanOutRun<'_> {
         None
     }
 
-    /// Stores the message for a copy in memory.
+    /// Stores the message, and counts one reference for a copy that stays in memory.
     fn refer(&mut self, delivery: Delivery) -> Delivery {
         self.store();
         self.references += 1;
         delivery
     }
 
-    /// Stores the message once for all backlogs.
+    /// Stores the message on disk, once for all backlogs, and returns the handle of that copy.
     pub(super) fn store_for_backlogs(&mut self) -> MessageHandle {
         if let Some(handle) = self.in_backlogs {
             return handle;
@@ -229,7 +234,7 @@ impl FanOutRun<'_> {
     /// Sends the message to one consumer of a shared subscription, or queues it until a consumer takes it.
     pub(super) fn share(&mut self, id: GroupId) {
         let name = QueueName::Group(id);
-        // Before cluster version 4 room was made also for a message that does not wait.
+        // Before cluster version 4, space was made in the queue even for a message that a consumer takes immediately.
         let early = (!self.broker.cluster.has(Capability::Backlogs)).then(|| self.limit(name));
         let broker = &mut *self.broker;
         let group = broker.counts.faults.expect(broker.receivers.groups.get(id), FaultKind::Group);
@@ -262,7 +267,8 @@ impl FanOutRun<'_> {
                 if let Some(delivery) = self.queue(name, self.as_published()) {
                     self.broker.receivers.groups.change(id, |group| group.push(delivery));
                 }
-                // Making room may have taken away what a free consumer was waiting for.
+                // Eviction may have removed the older messages that an idle consumer was waiting for. Mark the group for a delivery
+                // attempt.
                 if early.is_none()
                     && matches!(
                         self.broker.shared_groups().choose_consumer(id, self.qos),
@@ -275,7 +281,7 @@ impl FanOutRun<'_> {
         }
     }
 
-    /// The message as it waits in a group.
+    /// A delivery with the publisher's QoS and RETAIN flag, before the options of any subscription are applied.
     pub(super) fn as_published(&self) -> Delivery {
         Delivery {
             retain: self.retain,
@@ -305,7 +311,7 @@ impl FanOutRun<'_> {
         }
     }
 
-    /// Changes the topic's retained message; returns the previous one.
+    /// Changes the topic's retained message. Returns the handle of the replaced or deleted message, which the caller must release.
     pub(super) fn retain(&mut self, retention: Retention) -> Option<MessageHandle> {
         let (topic, publisher, user) = match retention {
             Retention::Unchanged => return None,
@@ -318,7 +324,7 @@ impl FanOutRun<'_> {
         if let Some(limit) = limit.or_else(|| grows().then_some(Limit::DiskReserve)) {
             self.broker.counts.counters.retained_refused += 1;
             self.broker.counts.counters.reached.count(limit);
-            // Subscribers have got the new value, so the old one is no longer current.
+            // The new value cannot be retained, but subscribers have received it. So remove the old value, which is now stale.
             let is_outdated = self.broker.cluster.has(Capability::NoStaleRetained);
             return is_outdated.then(|| self.broker.store.retained.remove(&topic)).flatten();
         }
@@ -337,7 +343,7 @@ impl FanOutRun<'_> {
         }
     }
 
-    /// Updates the references: a new message that was stored gets its handle, a kept one loses the reference that it had.
+    /// Ends the fan-out: allocates the handle of a newly stored message, counts the new references, and releases the fan-out's own.
     pub(super) fn finish(self) {
         let (handle, size, is_new, messages) =
             (self.handle, self.size, self.is_new, &mut self.broker.store.messages);

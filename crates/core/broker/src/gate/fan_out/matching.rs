@@ -1,4 +1,4 @@
-//! Finds the receivers of a message. It changes nothing.
+//! Finds the receivers of a message, without changing the state.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -10,7 +10,7 @@ use crate::broker::Broker;
 use crate::gate::fan_out::collecting::CopyKind;
 use crate::gate::fan_out::filtered_share;
 use crate::gate::fan_out::filtered_share::ShareReceiver;
-use crate::gate::fan_out::passed_over::PassedOver;
+use crate::gate::fan_out::passed_over::SkippedSubscribers;
 use crate::receivers::routes::{MatchedSubscriptions, MessageCopy, merge};
 use crate::values::faults::{FaultKind, Faults};
 use crate::values::message::PublishedBy;
@@ -20,25 +20,28 @@ use crate::values::topic_signature::TopicSignature;
 /// The receivers of a message.
 #[derive(Default)]
 pub(super) struct Matched {
-    /// The copies for living sessions, in ascending slots.
+    /// The copies for sessions that have neither ended nor expired, sorted by slot.
     pub(super) sessions: SmallVec<[(SessionSlot, MessageCopy, CopyKind); 1]>,
-    /// The shared subscriptions, in ascending ids.
+    /// The shared subscriptions, sorted by id.
     pub(super) groups: Vec<GroupId>,
-    /// The receivers that may not read its topic.
+    /// The receivers whose filter matches, but that may not read the message's topic.
     pub(super) denied: Vec<QueueName>,
-    /// The streams, ascending. Their readers are among `sessions`.
+    /// The streams, sorted by slot. Their readers are in `sessions`.
     pub(super) streams: Vec<(SessionSlot, TopicSignature)>,
-    pub(super) passed_over: Option<Box<PassedOver>>,
+    /// The offline subscribers that miss the message at QoS 0 and are counted in bulk.
+    pub(super) skipped: Option<Box<SkippedSubscribers>>,
+    /// Whether a link, a stream or a work queue is among the receivers.
     pub(super) has_link: bool,
     pub(super) faults: Faults,
 }
 
-/// The receivers of a message on this topic. Consumers of shared subscriptions are checked when one is chosen.
+/// Finds the receivers of a message on `topic`. The rights of a shared subscription's consumers are checked later, when one is chosen.
 pub(super) fn matching(
     broker: &Broker,
     topic: &Topic,
     qos: QoS,
-    (publisher, by): (Option<SessionSlot>, Option<&PublishedBy>),
+    publisher: Option<SessionSlot>,
+    by: Option<&PublishedBy>,
 ) -> Matched {
     let (mut found, mut crowds) = (MatchedSubscriptions::new(), Vec::new());
     let (mut matched, mut consumers) = (Matched::default(), Vec::new());
@@ -47,7 +50,7 @@ pub(super) fn matching(
         |slot, subscription| found.push((slot, *subscription)),
         |filter, share| match filtered_share::receiver(broker, filter, share, topic) {
             ShareReceiver::WorkQueue => {}
-            // A share whose consumers have all ended is in the trie until they are removed, but has no group any more.
+            // If the sessions of all consumers have ended, the filter stays in the trie until they are cleaned up, but has no group.
             ShareReceiver::Group => matched.groups.extend(broker.receivers.groups.find(filter)),
             ShareReceiver::Consumer(slot, copy) => consumers.push((slot, filter.clone(), copy)),
             ShareReceiver::Nobody => {
@@ -57,7 +60,7 @@ pub(super) fn matching(
         |id| crowds.push(id),
     );
     if !crowds.is_empty() {
-        matched.passed_over = PassedOver::of(broker, &crowds, qos, &mut found);
+        matched.skipped = SkippedSubscribers::of(broker, &crowds, qos, &mut found);
     }
     matched.groups.sort_unstable();
     matched.denied.sort_unstable();
@@ -75,7 +78,7 @@ pub(super) fn matching(
         }
     });
     if !consumers.is_empty() {
-        // The order of the trie may differ between nodes.
+        // Sort by filter, because the trie's iteration order may differ between nodes.
         consumers.sort_unstable_by(|one, other| one.1.cmp(&other.1));
         matched.sessions.extend(consumers.into_iter().map(|(slot, _, copy)| (slot, copy, CopyKind::Plain)));
         matched.sessions.sort_by_key(|(slot, ..)| *slot);
@@ -87,7 +90,7 @@ pub(super) fn matching(
         matched.groups.retain(|id| has_no_tenant(QueueName::Group(*id)));
     }
     if matched.has_link && !broker.receivers.collectors.is_empty() {
-        matched.collect(broker, topic, (publisher, by));
+        matched.collect(broker, topic, publisher, by);
     }
     matched
 }

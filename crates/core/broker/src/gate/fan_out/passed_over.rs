@@ -1,4 +1,6 @@
-//! The offline subscribers of crowds that get nothing of a message, since it is at QoS 0 for them (`subscriptions/crowds.rs`).
+//! Skips offline subscribers that would get a message at QoS 0, and counts their missed copies in bulk.
+//!
+//! This is done only for *crowds*. A crowd is the subscribers of one very popular filter (`receivers/subscriptions/crowds.rs`).
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -14,35 +16,37 @@ use crate::values::digest::length;
 use crate::values::receiver::SessionSlot;
 use crate::values::undelivered::Undelivered;
 
+/// The offline subscribers that a fan-out does not visit.
 #[derive(Default)]
-pub(super) struct PassedOver {
+pub(super) struct SkippedSubscribers {
     crowds: Vec<CrowdId>,
-    /// The number of the subscriptions that are passed over.
+    /// The number of skipped subscriptions, including those of `excepted`.
     copies: usize,
-    /// The sessions among them that another filter leads to, once for each crowd. They are judged like any other.
+    /// The skipped sessions that also match through another filter, and so are visited after all. Each is listed once for each crowd.
     excepted: Vec<SessionSlot>,
 }
 
-impl PassedOver {
-    /// Adds the offline members of these crowds to `found`, apart from those that a message with this QoS passes over.
+impl SkippedSubscribers {
+    /// Adds the offline subscribers of the `matched` crowds (popular filters) to `found`, except those that would get the message at QoS 0.
+    /// Returns these skipped subscribers, or `None` if there are none.
     pub(super) fn of(
         broker: &Broker,
         matched: &[CrowdId],
         qos: QoS,
         found: &mut MatchedSubscriptions,
     ) -> Option<Box<Self>> {
-        let (crowds, mut passed_over) = (&broker.receivers.subscriptions.crowds, Self::default());
-        let passes = broker.cluster.has(Capability::Crowds) && !broker.cluster.settings.queue_qos0_messages;
-        let mut all_passed = Vec::new();
+        let (crowds, mut skipped) = (&broker.receivers.subscriptions.crowds, Self::default());
+        let may_skip = broker.cluster.has(Capability::Crowds) && !broker.cluster.settings.queue_qos0_messages;
+        let mut all_skipped = Vec::new();
         for id in matched.iter().copied() {
-            let (passed, visited) =
-                if passes { crowds.split(id, qos) } else { (&[][..], crowds.offline(id)) };
+            let (skipped_members, visited) =
+                if may_skip { crowds.split(id, qos) } else { (&[][..], crowds.offline(id)) };
             found.extend(visited.iter().flatten().map(|(slot, subscription)| (*slot, *subscription)));
-            passed_over.crowds.extend((!passed.is_empty()).then_some(id));
-            passed_over.copies += crowds::count(passed);
-            all_passed.extend(passed);
+            skipped.crowds.extend((!skipped_members.is_empty()).then_some(id));
+            skipped.copies += crowds::count(skipped_members);
+            all_skipped.extend(skipped_members);
         }
-        if all_passed.is_empty() {
+        if all_skipped.is_empty() {
             return None;
         }
         let mut offline =
@@ -50,15 +54,15 @@ impl PassedOver {
         offline.sort();
         offline.dedup();
         for slot in offline {
-            for subscription in all_passed.iter().filter_map(|members| members.get(&slot)) {
+            for subscription in all_skipped.iter().filter_map(|members| members.get(&slot)) {
                 found.push((slot, *subscription));
-                passed_over.excepted.push(slot);
+                skipped.excepted.push(slot);
             }
         }
-        Some(Box::new(passed_over))
+        Some(Box::new(skipped))
     }
 
-    /// Counts the copies for the cluster and for their filters.
+    /// Counts the skipped copies as undelivered, in the cluster's totals and for each filter.
     pub(super) fn count(self, qos: QoS, broker: &mut Broker) {
         self.crowds.into_iter().for_each(|id| broker.receivers.subscriptions.crowds.miss(id, qos));
         let (copies, counters) = (length(self.copies - self.excepted.len()), &mut broker.counts.counters);

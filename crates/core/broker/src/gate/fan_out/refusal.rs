@@ -1,4 +1,6 @@
-//! Whether a publisher is refused because of a full queue. This is checked before anything changes.
+//! Decides whether a message is rejected because a receiver's queue is full. This is checked before any copy is delivered.
+//!
+//! Only queues with the policy `Keep` or `Refuse` (see `WhenQueueFull`) push back on publishers. The others drop messages when full.
 
 use alloc::collections::BTreeMap;
 
@@ -15,19 +17,28 @@ use crate::values::limit::Limit;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 
-/// What happens to a message, as far as queues matter.
+/// The result of checking a message against the queues of its receivers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum QueueAdmission {
-    /// The message is delivered. Full queues that publishers do not wait for drop it.
+    /// The message is delivered. Full queues that do not push back on publishers drop a message.
     Free,
-    /// The message is delivered, and full queues store it in their reserve. Its publisher cannot be refused and is slowed down.
+    /// A queue is full, but an MQTT 3.x publisher cannot be rejected. The message goes into the reserve above the queue's limit, and the
+    /// publisher is throttled.
     Reserve,
-    /// The message's publisher is refused because of this limit, and nobody gets it.
+    /// The message is rejected because of this limit, and no receiver gets it.
     Full(Limit),
 }
 
+/// Shows that a message has passed [`FanOut::queue_admission`]. Queues with the policy `Keep` then accept it, even if other copies have
+/// used up the space since.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Admitted {
+    /// The session whose queue was exempt from the check: that of an MQTT 3.x publisher itself.
+    pub(super) exempt: Option<SessionSlot>,
+}
+
 impl FanOut {
-    /// Looks for a full queue that the publisher must wait for.
+    /// Checks whether a full queue rejects the message or throttles its publisher.
     pub(crate) fn queue_admission(
         &mut self,
         publisher: Option<SessionSlot>,
@@ -41,7 +52,8 @@ impl FanOut {
         let can_be_refused = publisher
             .and_then(|slot| broker.receivers.sessions.get(slot))
             .is_none_or(|session| session.version.is_v5());
-        // A client whose socket is not read cannot acknowledge either: before 5.0 a publisher does not wait for its own queue.
+        // An MQTT 3.x publisher is throttled by not reading its socket, which also blocks its acknowledgements. So it must not wait for its
+        // own queue, which could never drain.
         let exempt = publisher.filter(|_| !can_be_refused);
         match self.full_queue(exempt, false, broker, effects) {
             None => {
@@ -60,16 +72,18 @@ impl FanOut {
         }
     }
 
-    /// Admits a message that has passed [`queue_admission`](Self::queue_admission) together with others.
+    /// Marks the message as if it had passed [`queue_admission`](Self::queue_admission). This is for a message that was checked earlier,
+    /// such as one of a batch.
     pub(crate) fn admitted(self) -> Self {
         Self { admitted: (self.qos > QoS::AtMostOnce).then_some(Admitted { exempt: None }), ..self }
     }
 
-    /// The limit that a keeping receiver of this topic has passed already. Due messages may pass it, so no further ones are delayed for it.
-    pub(crate) fn passed_limit(topic: &Topic, broker: &Broker) -> Option<Limit> {
+    /// Returns the limit that a receiver of `topic` with the policy `Keep` already exceeds, if any. Delayed messages are queued beyond such
+    /// a limit when they are due, so no new ones are accepted for the topic meanwhile.
+    pub(crate) fn exceeded_keep_limit(topic: &Topic, broker: &Broker) -> Option<Limit> {
         let (ledger, matched) = (
             broker.ledger(),
-            broker.ledger().may_keep().then(|| matching(broker, topic, QoS::AtLeastOnce, (None, None)))?,
+            broker.ledger().may_keep().then(|| matching(broker, topic, QoS::AtLeastOnce, None, None))?,
         );
         let sessions = matched.sessions.iter().map(|(slot, ..)| QueueName::Session(*slot));
         let all = sessions.chain(matched.groups.iter().copied().map(QueueName::Group));
@@ -80,8 +94,8 @@ impl FanOut {
         })
     }
 
-    /// The limit of a full queue that keeps, for a publisher before 5.0.
-    pub(crate) fn kept_out(
+    /// Returns the limit of a full queue with the policy `Keep`, if there is one for which an MQTT 3.x `publisher` has to wait.
+    pub(crate) fn blocking_limit(
         &self,
         publisher: SessionSlot,
         broker: &mut Broker,
@@ -90,6 +104,8 @@ impl FanOut {
         self.full_queue(Some(publisher), true, broker, effects)
     }
 
+    /// Returns the limit of the first full queue that pushes back on the publisher. The queue of `exempt` is ignored. With `only_keeping`,
+    /// only queues with the policy `Keep` are checked.
     fn full_queue(
         &self,
         exempt: Option<SessionSlot>,
@@ -103,16 +119,16 @@ impl FanOut {
         {
             return None;
         }
-        let is_asked = |broker: &Broker, name| match broker.ledger().limits(name).when_full {
+        let may_push_back = |broker: &Broker, name| match broker.ledger().limits(name).when_full {
             WhenQueueFull::Keep => true,
             WhenQueueFull::Refuse => !only_keeping,
             WhenQueueFull::Drop | WhenQueueFull::DropOldest => false,
         };
-        // New messages for other sessions, by user.
+        // The copies that earlier sessions in this loop will queue, by user. They count towards the user's limits too.
         let mut others = BTreeMap::new();
         for copies in self.matched.sessions.chunk_by(|(one, ..), (other, ..)| one == other) {
             let Some((slot, ..)) =
-                copies.first().filter(|(slot, ..)| is_asked(broker, QueueName::Session(*slot)))
+                copies.first().filter(|(slot, ..)| may_push_back(broker, QueueName::Session(*slot)))
             else {
                 continue;
             };
@@ -124,15 +140,15 @@ impl FanOut {
             let count = length(kept.count());
             if let Some(limit) = self.full_session(*slot, count, &mut others, broker, effects)
                 && exempt != Some(*slot)
-                && self.is_awaited(QueueName::Session(*slot), limit, count, broker)
+                && self.pushes_back(QueueName::Session(*slot), limit, count, broker)
             {
                 return Some(limit);
             }
         }
         self.matched.groups.iter().find_map(|id| {
-            let name = Some(QueueName::Group(*id)).filter(|name| is_asked(broker, *name))?;
+            let name = Some(QueueName::Group(*id)).filter(|name| may_push_back(broker, *name))?;
             let has_to_wait = match broker.shared_groups().choose_consumer(*id, self.qos) {
-                // New messages go behind those that wait.
+                // Even with an idle consumer, the message is queued if older messages are waiting.
                 ConsumerChoice::Begin(_) if broker.ledger().may_keep() => {
                     broker.receivers.groups.get(*id)?.waits()
                 }
@@ -141,21 +157,22 @@ impl FanOut {
             };
             let limit =
                 has_to_wait.then(|| broker.queues().queue_limit(name, self.load(1), 0, effects))??;
-            self.is_awaited(name, limit, 1, broker).then_some(limit)
+            self.pushes_back(name, limit, 1, broker).then_some(limit)
         })
     }
 
-    /// Whether publishers wait for this full queue.
-    fn is_awaited(&self, name: QueueName, limit: Limit, count: u64, broker: &mut Broker) -> bool {
+    /// Whether this full queue pushes back on publishers, who then have to wait until it has space.
+    fn pushes_back(&self, name: QueueName, limit: Limit, count: u64, broker: &mut Broker) -> bool {
         let could_take = broker.ledger().could_take(name, self.load(count));
         if broker.ledger().limits(name).when_full != WhenQueueFull::Keep {
             return could_take && broker.queues().awaits(name);
         }
-        // An empty queue takes one message that is larger than its limit. It would be refused for ever.
+        // An empty queue accepts one message that is larger than its limit. Otherwise that message would be rejected forever.
         could_take || limit.is_shared_room() || broker.ledger().size(name).messages > 0
     }
 
-    /// The limit that keeps one of `copies` messages out of a session's queue. QoS 0 copies are not counted, since they may be dropped.
+    /// Returns the limit that `copies` more messages would exceed in a session's queue, if any. The caller leaves QoS 0 copies out of that
+    /// number, because they may be dropped.
     fn full_session(
         &self,
         slot: SessionSlot,
@@ -183,11 +200,4 @@ impl FanOut {
     fn load(&self, count: u64) -> QueueLoad {
         QueueLoad { takes_reserve: self.takes_reserve, ..QueueLoad::new(count, self.size) }
     }
-}
-
-/// The message has passed [`FanOut::queue_admission`]: queues that keep take it, even if other copies have used the room since.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Admitted {
-    /// This session was not asked.
-    pub(super) exempt: Option<SessionSlot>,
 }

@@ -1,4 +1,7 @@
-//! Notes in the backlogs that get one message that they share it, and makes it a sample when one is due (`stores/samples.rs`).
+//! Accounts for a message that is stored once and shared by several backlogs (the on-disk parts of queues).
+//!
+//! Each backlog records which of its bytes are shared. Only some shared messages, the *samples*, have a reference count. A sample stands
+//! for the shared bytes before it, and shows when they become free (`stores/samples.rs`).
 
 use core::num::NonZeroU64;
 
@@ -9,12 +12,12 @@ use crate::values::backlog::Sample;
 use crate::values::capability::Capability;
 use crate::values::receiver::QueueName;
 
-/// The backlogs that have got the message of a fan-out.
+/// The backlogs (on-disk parts of queues) that hold the message of one fan-out.
 #[derive(Default)]
 pub(super) struct Sharing {
-    /// Each with the place of its item.
+    /// Each queue that holds the message, with the message's position in its backlog.
     holders: SmallVec<[(QueueName, u64); 2]>,
-    /// The largest one, also among those that get the message later, and its weight.
+    /// The size in bytes and the name of the largest backlog that gets the message, including those whose copy is postponed.
     largest: Option<(u64, QueueName)>,
     is_shared: bool,
 }
@@ -26,30 +29,32 @@ impl Sharing {
 }
 
 impl FanOutRun<'_> {
-    /// Another backlog is about to get the message. Returns whether it shares it.
+    /// Call before adding the message to a backlog. Returns whether another backlog has it too, and marks the first holder's copy as shared
+    /// if so.
     pub(super) fn share_bytes(&mut self) -> bool {
-        if let (false, Some((first, place))) = (self.sharing.is_shared, self.sharing.holders.first()) {
-            self.broker.receivers.change_backlog(*first, |backlog| backlog.mark_shared(*place, self.size));
+        if let (false, Some((first, position))) = (self.sharing.is_shared, self.sharing.holders.first()) {
+            self.broker.receivers.change_backlog(*first, |backlog| backlog.mark_shared(*position, self.size));
             self.sharing.is_shared = true;
         }
         self.sharing.is_shared
     }
 
-    /// A backlog has got the message as its newest item.
+    /// Records that the message was just appended to this queue's backlog.
     pub(super) fn note_holder(&mut self, name: QueueName) {
-        if let Some(end) = self.weigh(name) {
+        if let Some(end) = self.track_largest(name) {
             self.sharing.holders.push((name, end - 1));
         }
     }
 
-    /// A backlog gets the message as a part of a broadcast.
+    /// Records that this queue's backlog gets a postponed copy of the message (see `spreading.rs`).
     pub(super) fn note_postponed(&mut self, name: QueueName) {
         self.sharing.is_shared = self.broker.cluster.has(Capability::SharedBytes);
-        self.weigh(name);
+        self.track_largest(name);
     }
 
-    /// Follows the largest holder. Returns the end of this one's backlog.
-    fn weigh(&mut self, name: QueueName) -> Option<u64> {
+    /// Updates `largest` with this queue's backlog, and returns the backlog's end position. Returns `None` if the queue has no backlog, or
+    /// if the cluster version does not track shared bytes.
+    fn track_largest(&mut self, name: QueueName) -> Option<u64> {
         let backlog = self
             .broker
             .receivers
@@ -59,21 +64,22 @@ impl FanOutRun<'_> {
         Some(backlog.end)
     }
 
-    /// All have got the message. Its largest holder counts it, and decides whether it is a sample.
+    /// Makes a shared message a sample (a message whose references are counted) if the largest backlog that holds it has received enough
+    /// shared bytes since its last sample. Call it after all copies are delivered.
     pub(super) fn take_sample(&mut self) {
         let Some(handle) = self.in_backlogs.filter(|_| self.sharing.is_shared) else { return };
-        let (size, due) = (
+        let (size, sample_bytes) = (
             u64::from(self.size),
             self.broker.ledger().bytes_of_sample(self.sharing.largest.map_or(0, |(weight, _)| weight)),
         );
         let counted = self.sharing.largest.and_then(|(_, name)| {
             self.broker.receivers.change_backlog(name, |backlog| {
                 let bytes = backlog.unsampled + size;
-                backlog.unsampled = if bytes < due { bytes } else { 0 };
+                backlog.unsampled = if bytes < sample_bytes { bytes } else { 0 };
                 bytes
             })
         });
-        if let Some(bytes) = NonZeroU64::new(counted.unwrap_or(size)).filter(|bytes| bytes.get() >= due) {
+        if let Some(bytes) = NonZeroU64::new(counted.unwrap_or(size)).filter(|bytes| bytes.get() >= sample_bytes) {
             let sample = Sample { number: handle.number(), bytes };
             self.mark_sample(sample);
             let postponed = self
@@ -87,9 +93,10 @@ impl FanOutRun<'_> {
         }
     }
 
+    /// Records the sample in each backlog that holds the message, and counts these references.
     pub(super) fn mark_sample(&mut self, sample: Sample) {
-        for (name, place) in &self.sharing.holders {
-            if self.broker.receivers.change_backlog(*name, |backlog| backlog.mark_sample(*place, sample))
+        for (name, position) in &self.sharing.holders {
+            if self.broker.receivers.change_backlog(*name, |backlog| backlog.mark_sample(*position, sample))
                 == Some(true)
             {
                 self.broker.store.samples.hold(sample);

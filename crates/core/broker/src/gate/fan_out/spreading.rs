@@ -1,7 +1,8 @@
-//! Spreads a message for very many absent clients over several entries (invariant 12).
+//! Spreads the fan-out to very many offline clients over several log entries (invariant 12). Such a fan-out is a *broadcast*.
 //!
-//! Its own entry finds the receivers, and notes the absent ones in [`Broadcasts`](crate::receivers::broadcasts::Broadcasts). Left-over work then queues their
-//! copies. No client can notice that: a session gets what it lacks before it is resumed, ends, or gets another message.
+//! The entry that publishes the message finds the receivers, and records the offline ones in
+//! [`Broadcasts`](crate::receivers::broadcasts::Broadcasts). Background work then queues their copies. No client can notice the delay: a
+//! session gets its postponed copies before it resumes, ends, or gets another message.
 
 use crate::broker::Broker;
 use crate::gate::fan_out::refusal::Admitted;
@@ -14,29 +15,31 @@ use crate::values::mark::Mark;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 
-/// A message is spread from so many receivers for each unit of `work_per_entry`: 32,768 by default, tens of milliseconds.
-const SPREAD_FROM: u32 = 128;
+/// A fan-out is spread over several log entries if it has at least this many receivers for each unit of `work_per_entry`. By default that
+/// is 32,768 receivers, which take tens of milliseconds.
+const MIN_RECEIVERS_PER_UNIT: u32 = 128;
 
-/// The copies that one unit of left-over work queues.
-const COPIES_IN_A_UNIT: u32 = 32;
+/// The number of copies that one unit of background work queues.
+const COPIES_PER_UNIT: u32 = 32;
 
-/// Beyond so many broadcasts, each new one costs its entry the oldest. Otherwise one entry would have to make up for all of them.
-const MOST_PENDING: usize = 8;
+/// The maximum number of unfinished broadcasts. A log entry that adds one more must finish the oldest. Otherwise they would pile up, and a
+/// single entry might have to finish all of them.
+const MAX_PENDING_BROADCASTS: usize = 8;
 
 impl FanOut {
     pub(super) fn is_spread(&self, broker: &Broker) -> bool {
-        self.width() / SPREAD_FROM >= broker.cluster.settings.work_per_entry.max(1)
+        self.width() / MIN_RECEIVERS_PER_UNIT >= broker.cluster.settings.work_per_entry.max(1)
             && broker.cluster.has(Capability::Turns)
             && !self.system
     }
 }
 
 impl FanOutRun<'_> {
-    /// Notes a copy for later; false if it has to be given now.
+    /// Postpones a session's copy to background work. Returns `false` if the copy has to be delivered now.
     pub(super) fn postpone(&mut self, slot: SessionSlot, copy: &MessageCopy) -> bool {
         let session = self.broker.receivers.sessions.get(slot);
         let is_absent = session.is_some_and(|session| session.connection.is_none() && session.link.is_none());
-        // The room that such a queue has now is why the publisher was not refused.
+        // A queue with the policy `Refuse` gets its copy now: the message was admitted because of space that may be gone later.
         if !is_absent
             || self.broker.ledger().limits(QueueName::Session(slot)).when_full == WhenQueueFull::Refuse
         {
@@ -55,31 +58,33 @@ impl FanOutRun<'_> {
 }
 
 impl Broker {
-    /// Whether absent clients still lack copies of a message that is spread over several entries.
+    /// Whether background work still has to queue copies of a widely subscribed message for offline clients.
     #[must_use]
     pub fn is_broadcasting(&self) -> bool {
         !self.receivers.broadcasts.0.is_empty()
     }
 
+    /// Background work: queues postponed copies, oldest message first, within a budget of `units`.
     pub(crate) fn continue_broadcasts(&mut self, units: u32, effects: &mut Effects) {
-        while self.receivers.broadcasts.0.len() > MOST_PENDING
+        while self.receivers.broadcasts.0.len() > MAX_PENDING_BROADCASTS
             && self.cluster.has(Capability::ChargedCopies)
             && let Some(slot) = self.receivers.broadcasts.next_slot()
         {
-            self.give_postponed(slot, effects);
+            self.deliver_postponed(slot, effects);
         }
-        for _ in 0..units.saturating_mul(COPIES_IN_A_UNIT) {
+        for _ in 0..units.saturating_mul(COPIES_PER_UNIT) {
             let Some(slot) = self.receivers.broadcasts.next_slot() else { return };
-            self.give_postponed(slot, effects);
+            self.deliver_postponed(slot, effects);
         }
     }
 
-    /// Queues all copies that a session lacks.
+    /// Queues all copies that were postponed for this session.
     pub(crate) fn catch_up(&mut self, slot: SessionSlot, effects: &mut Effects) {
-        while self.give_postponed(slot, effects) {}
+        while self.deliver_postponed(slot, effects) {}
     }
 
-    fn give_postponed(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
+    /// Queues the oldest copy that was postponed for this session. Returns `false` if there is none.
+    fn deliver_postponed(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
         let Some((delivery, is_admitted, sample)) = self.receivers.broadcasts.take(slot) else {
             return false;
         };
