@@ -1,7 +1,22 @@
-//! The commands of committed entries, named after the packet or event that causes them.
+//! Floor 5: what each command does, and the background work at the end of each log entry.
 //!
-//! [`ConnectionCommand`]s are numbered in the stream of their node and arrive once, in order. [`ClusterCommand`]s have no number: they
-//! may be lost, late or repeated.
+//! Commands are named after the packet or event that causes them. Each node numbers its [`ConnectionCommand`]s, so they are applied once
+//! and in order. [`ClusterCommand`]s have no number: they may be lost, late or repeated.
+//!
+//! | modules | what they handle |
+//! | --- | --- |
+//! | `apply`, `background` | the start of an entry, the dispatch of its commands, and the bounded work at its end |
+//! | `connect`, `disconnect`, `set_grants` | the start and end of a connection, and the permissions of its token |
+//! | `ownership`, `wills` | which connection owns a session, how a session ends, and when its will is published |
+//! | `subscribe`, `unsubscribe`, `publish`, `acknowledge` | the other MQTT packets |
+//! | `publish_once`, `publish_batch`, `publish_saved` | messages without a session: from HTTP, or recovered from a lost site |
+//! | `refill`, `history`, `publish_due` | messages that the leader has read from disk, because `apply` cannot |
+//! | `link`, `relay` | links (bridges to other systems), and the definitions of streams and work queues |
+//! | `workers`, `dead_letters` | the dispatch of a work queue's jobs, and its failed jobs |
+//! | `registry` | users, bans, tokens, tenants and the audit trail |
+//! | `budget`, `delayed` | the disk budget, the limits of single queues, and the cancellation of delayed messages |
+//! | `cluster`, `node_removal`, `system` | nodes, settings, the ACL, removals by operators, and `$SYS` |
+//! | `sites`, `guess_ids` | a cluster that was promoted from a standby site or restored from a backup |
 
 pub(crate) mod acknowledge;
 mod apply;
@@ -67,12 +82,12 @@ use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
 use crate::values::publish::Publish;
 
-/// A command of either kind.
+/// A command in the Raft log.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Command {
     /// A command of one connection.
     Connection(ConnectionCommand),
-    /// A command of the cluster.
+    /// A command that belongs to no connection.
     Cluster(ClusterCommand),
 }
 
@@ -81,44 +96,44 @@ pub enum Command {
 pub enum ConnectionCommand {
     /// A client connects: creates, resumes or takes over its session.
     Connect(Connect),
-    /// A connection is over, by DISCONNECT or by loss.
+    /// A connection has ended, with or without DISCONNECT.
     Disconnect(Disconnect),
-    /// A message at QoS 1 or 2.
+    /// A client publishes a message. Most QoS 0 messages bypass the log and need no command.
     Publish(Publish),
     /// Acknowledgements of one connection, in the order they were read.
     Acknowledge(Acknowledge),
-    /// Filters to add.
+    /// A client subscribes to filters.
     Subscribe(Subscribe),
-    /// Filters to remove.
+    /// A client unsubscribes from filters.
     Unsubscribe(Unsubscribe),
-    /// The runner of a link moves messages inside the cluster.
+    /// The task that runs a link moves messages inside the cluster.
     Relay(Relay),
-    /// What the connection's token allows from now on.
+    /// Replaces the topic permissions that a connection has from its token.
     SetGrants(SetGrants),
 }
 
-/// A command of the cluster. It may be dropped: the proposer checks whether it was applied, and proposes it again.
+/// A command that belongs to no connection. It may be lost, so the proposer checks whether it was applied, and proposes it again if not.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum ClusterCommand {
-    /// A node begins a boot.
+    /// A node announces a new boot (a run of its process).
     NodeUp(NodeUp),
-    /// A node's boot has ended.
+    /// A node's boot (a run of its process) has ended.
     NodeDown(NodeDown),
-    /// No change but the entry's time: lets expiry and left-over work continue in a quiet cluster.
+    /// Only advances replicated time, so that expiry and background work continue in an idle cluster.
     AdvanceTime(AdvanceTime),
-    /// New settings.
+    /// Replaces the replicated settings.
     Configure(Configure),
-    /// A new cluster version, once every member knows it.
+    /// Raises the cluster version, once every member supports the new one.
     Upgrade(Upgrade),
-    /// One node's digest of its state.
+    /// A node reports the digest of its state, so that a diverged node can be detected.
     VoteDigest(VoteDigest),
-    /// The counters of a node, for `$SYS`.
+    /// A node reports its counters for `$SYS`.
     ReportNode(ReportNode),
-    /// Whether a node is short of disk.
+    /// A node reports whether it is short of disk.
     ReportDisk(ReportDisk),
     /// Updates `$SYS`.
     PublishSystem(PublishSystem),
-    /// A new ACL.
+    /// Replaces the ACL.
     LoadAccess(LoadAccess),
     /// An operator ends a session.
     EndSession(EndSession),
@@ -128,33 +143,33 @@ pub enum ClusterCommand {
     ChangeLink(ChangeLink),
     /// A node begins to run a link.
     TakeLink(TakeLink),
-    /// A message with an idempotency key.
+    /// Publishes a message without a session, unless its idempotency key was used before.
     PublishOnce(PublishOnce),
-    /// A node has refused a client.
+    /// A node reports that it has rejected a client's request, so that an event is published.
     ReportRefusal(ReportRefusal),
-    /// Items of backlogs come back into memory.
+    /// Moves the next items of queues from disk into memory.
     Refill(Refill),
-    /// The room of a node.
+    /// A node reports its disk and memory capacity.
     ReportRoom(ReportRoom),
     /// An operator sets limits for the queues of one user, session or link.
     SetQueueRule(SetQueueRule),
     /// An operator changes users, bans or tokens, or adds to the audit trail.
     ChangeRegistry(ChangeRegistry),
-    /// The leader has found messages of a stream for a reader.
+    /// Carries past messages of a stream, which the leader has read from disk for a reader.
     History(History),
-    /// The leader has read delayed messages and dead jobs.
+    /// Publishes due delayed messages and the dead letters of failed jobs, which the leader has read from disk.
     PublishDue(PublishDue),
     /// An operator cancels delayed messages.
     CancelDelayed(CancelDelayed),
-    /// All nodes have room for a higher budget.
+    /// Raises the disk budget for queued messages, once all nodes have the space.
     RaiseBudget(RaiseBudget),
-    /// The leader corrects the date.
+    /// The leader corrects the cluster's wall-clock date.
     SetDate(SetDate),
-    /// A promoted cluster stays or yields, or a standby is behind.
+    /// Records whether a promoted cluster keeps serving or yields to another, or that a standby node lags behind.
     NoteSite(NoteSite),
-    /// An operator publishes the messages of a lost site.
+    /// An operator publishes messages recovered from a lost site.
     PublishSaved(PublishSaved),
-    /// The messages of one request over HTTP.
+    /// Publishes the messages of one HTTP request.
     PublishBatch(PublishBatch),
 }
 
@@ -174,7 +189,7 @@ impl ConnectionCommand {
         }
     }
 
-    /// The command for a cluster in which `cluster_version` is in force: without what its older nodes could not read.
+    /// Returns the command without the fields and values that nodes of `cluster_version` cannot decode.
     #[must_use]
     pub fn known_to(&self, cluster_version: u16) -> Cow<'_, Self> {
         if let Self::Connect(connect) = self

@@ -1,4 +1,5 @@
-//! Acknowledgements. Those of one connection travel together as one command, since they are most of the log.
+//! PUBACK, PUBREC, PUBREL and PUBCOMP. The acknowledgements of a connection are batched in one command, because they make up most of the
+//! log.
 
 use alloc::vec::Vec;
 use core::num::NonZeroU16;
@@ -29,16 +30,16 @@ pub struct Acknowledge {
     pub session: SessionSlot,
     /// The acknowledgements.
     pub acks: Vec<Ack>,
-    /// The most open QoS 2 handshakes from now on, if the window follows its reader and has changed.
+    /// The new maximum number of open QoS 2 handshakes, if the send window adapts to how fast the client reads. `None` means no change.
     pub reader_window: Option<NonZeroU16>,
 }
 
 impl Acknowledge {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if !broker.admits(self.connection, self.session) {
+        if !broker.check_owner(self.connection, self.session) {
             return;
         }
-        broker.guess_if_passed_over(&self, effects);
+        broker.guess_ids_if_pubrel_ignored(&self, effects);
         let (to, now) = (self.connection, broker.cluster.time);
         let rules = Rules {
             mutants: broker.cluster.mutants,
@@ -55,18 +56,18 @@ impl Acknowledge {
         let (messages, groups) = (&mut broker.store.messages, &mut broker.receivers.groups);
         let awaits_letters =
             broker.receivers.collectors.queues().any(|(_, queue)| !queue.letters.jobs.is_empty());
-        let mut ends = MessageEnds { taken: awaits_letters.then(Vec::new), ..MessageEnds::default() };
+        let mut ends = MessageOutcomes { taken: awaits_letters.then(Vec::new), ..MessageOutcomes::default() };
         let freed = broker.receivers.sessions.change(self.session, |session| {
-            let mut freed = self.reader_window.is_some_and(|most| session.outbound.follow_reader(most));
+            let mut freed = self.reader_window.is_some_and(|max| session.outbound.follow_reader(max));
             for ack in &self.acks {
-                let counts = !session.outbound.has_job(ack.packet_id);
+                let is_counted = !session.outbound.has_job(ack.packet_id);
                 let returning = (returns_denied && ack.leaves_out_denied())
                     .then(|| session.outbound.for_its_group(ack.packet_id))
                     .flatten();
                 match ack.step(session, rules, now) {
                     Step::Answer(packet) => effects.push(send(to, packet)),
                     Step::Received(packet, handle) => {
-                        // The windows of links and tenants count bytes too.
+                        // The send windows of links and tenants are also limited in bytes, so PUBREC already frees a part of them.
                         freed |= session.link.is_some() || session.outbound.places.byte_units.is_some();
                         effects.push(send(to, packet));
                         let waits_again = match returning {
@@ -76,14 +77,14 @@ impl Acknowledge {
                                 false
                             }
                         };
-                        ends.count((counts && !waits_again).then_some(*ack));
+                        ends.count((is_counted && !waits_again).then_some(*ack));
                         ends.note_taken(*ack, handle);
                     }
                     Step::Done(handle) => {
                         freed = true;
                         if let Some(handle) = handle {
                             messages.release(handle, effects);
-                            ends.count(counts.then_some(*ack));
+                            ends.count(is_counted.then_some(*ack));
                             ends.note_taken(*ack, handle);
                         }
                     }
@@ -125,7 +126,7 @@ impl Acknowledge {
         }
     }
 
-    /// The sequence of the job that was sent last, among those that the client itself answers here.
+    /// The sequence number of the most recently sent job for which this command has a PUBACK or PUBREC.
     fn latest_job(&self, Session { outbound, .. }: &Session) -> Option<u64> {
         let answers = self.acks.iter().filter(|ack| {
             matches!(ack.kind, AckKind::PubAck | AckKind::PubRec) && outbound.has_job(ack.packet_id)
@@ -133,7 +134,7 @@ impl Acknowledge {
         answers.filter_map(|ack| outbound.sequence_of(ack.packet_id)).max()
     }
 
-    /// The identifier and the sequence of the message that was sent first, among those that are answered here.
+    /// The packet identifier and sequence number of the oldest in-flight message that this command acknowledges.
     fn earliest(&self, session: &Session) -> Option<(PacketId, u64)> {
         let answers = self
             .acks
@@ -145,18 +146,18 @@ impl Acknowledge {
     }
 }
 
-/// What has become of the messages that the session no longer holds.
+/// The outcomes of the messages that one command removes from the session.
 #[derive(Default)]
-struct MessageEnds {
+struct MessageOutcomes {
     delivered: u64,
     undelivered: Vec<Undelivered>,
-    /// Messages of groups that another consumer may take.
+    /// Messages of shared subscriptions that are too large for this client. Another consumer may take them.
     too_large: Vec<(GroupId, Delivery)>,
-    /// The messages that the receiver has taken, while a work queue waits for that.
+    /// The messages that the receiver has accepted. `None` unless a work queue waits for the acknowledgement of a dead letter.
     taken: Option<Vec<MessageHandle>>,
 }
 
-impl MessageEnds {
+impl MessageOutcomes {
     fn note_taken(&mut self, ack: Ack, handle: MessageHandle) {
         if let Some(taken) = &mut self.taken
             && ack.undelivered().is_none()
@@ -166,7 +167,7 @@ impl MessageEnds {
         }
     }
 
-    /// A job has no `ack` here: its queue counts it.
+    /// Counts a message as delivered or undelivered. `ack` is `None` for a message that is counted elsewhere, such as a work queue's job.
     fn count(&mut self, ack: Option<Ack>) {
         match ack.map(Ack::undelivered) {
             Some(Some(reason)) => self.undelivered.push(reason),
@@ -176,7 +177,7 @@ impl MessageEnds {
     }
 }
 
-/// What the cluster says about acknowledgements.
+/// The settings and capabilities of the cluster that affect acknowledgements.
 #[derive(Clone, Copy)]
 struct Rules {
     mutants: Mutants,
@@ -190,22 +191,28 @@ struct WrongType;
 
 /// The result of one acknowledgement.
 enum Step {
+    /// Send this packet to the client.
     Answer(ServerPacket),
+    /// The client has received a QoS 2 message: send this PUBREL, and release the message.
     Received(ServerPacket, MessageHandle),
+    /// A slot in the send window is free. Release the message, if the session still held it.
     Done(Option<MessageHandle>),
+    /// The message was not sent, and returns to its shared subscription.
     Back(GroupId, Delivery),
     Nothing,
     WrongType,
 }
 
 impl Ack {
-    /// The reason with which a link ends a message that it has filtered out.
+    /// The reason code with which a link acknowledges a message that it has filtered out.
     pub const FILTERED: ReasonCode = ReasonCode::NoMatchingSubscribers;
 
+    /// Whether the node did not resend a QoS 2 message because the client may no longer read it.
     fn leaves_out_denied(self) -> bool {
         self.kind == AckKind::LeftOut && self.undelivered() == Some(Undelivered::ReceiverDenied)
     }
 
+    /// Advances the handshake that this acknowledgement belongs to.
     fn step(self, session: &mut Session, rules: Rules, now: Timestamp) -> Step {
         let Rules { mutants, passes_on, may_guess, confirms_repeated_pubrel } = rules;
         let outbound = &mut session.outbound;
@@ -229,7 +236,7 @@ impl Ack {
                 outbound.freeing_answers.has_answered |= may_guess;
                 return outbound.freed(self.packet_id, now).map_or(Step::Nothing, Step::Answer);
             }
-            // The acknowledgement answers a message of the lost cluster.
+            // After a promotion or restore, this identifier is still being freed. The acknowledgement is for a message of the old cluster.
             AckKind::PubAck | AckKind::PubRec if outbound.is_freeing(self.packet_id) => return Step::Nothing,
             AckKind::Overdue => return outbound.probe(now).map_or(Step::Nothing, Step::Answer),
             AckKind::PubAck => outbound.puback(self.packet_id),
@@ -259,7 +266,7 @@ impl Ack {
             AckOutcome::Done(handle) => Step::Done(handle),
             AckOutcome::Received(handle) => Step::Received(pubrel(ReasonCode::Success), handle),
             AckOutcome::ReceivedBefore => Step::Answer(pubrel(ReasonCode::Success)),
-            // A PUBREC ≥ 0x80 ends its handshake, which may be forgotten here: no answer.
+            // An unknown identifier gets a PUBREL, except after a PUBREC with an error code (0x80 or above), which ends the handshake.
             AckOutcome::Unknown
                 if self.kind == AckKind::LeftOut
                     || self.kind == AckKind::PubRec && !self.reason.is_error() =>

@@ -21,8 +21,8 @@ impl Broker {
         self.counts.copies = 0;
     }
 
-    /// Checks `number` against the cursor of `origin`. After [`Admission::Next`] the cursor has moved and the command must be applied
-    /// (or reported as poisoned). After any other answer it must not be applied.
+    /// Checks that `number` is the next command number expected from `origin`. After [`Admission::Next`] the number is used up, and the
+    /// command must be applied (or reported as poisoned). After any other result the command must not be applied.
     pub fn admit(&mut self, origin: Origin, number: CommandNumber) -> Admission {
         let mutants = self.cluster.mutants;
         self.cluster.proposal_cursors.admit(origin, number, mutants)
@@ -31,11 +31,11 @@ impl Broker {
     /// Applies one command and appends its effects, in order.
     pub fn apply(&mut self, command: impl Into<Command>, effects: &mut Effects) {
         let command = command.into();
-        if self.cluster.sites.standing.resolve != Resolve::Stays && !self.lets_use(&command, effects) {
+        if self.cluster.sites.standing.resolve != Resolve::Stays && !self.admit_after_promotion(&command, effects) {
             return;
         }
         if let Some(connection) = command.connection() {
-            self.judge_sender(connection, effects);
+            self.recheck_sender(connection, effects);
         }
         match command {
             Command::Connection(command) => match command {
@@ -51,7 +51,7 @@ impl Broker {
             Command::Cluster(command) => match command {
                 ClusterCommand::NodeUp(node_up) => node_up.apply(self, effects),
                 ClusterCommand::NodeDown(node_down) => node_down.apply(self, effects),
-                // The entry's time was taken when it began; left-over work is done when it ends.
+                // Nothing to do: `begin_entry` has advanced the time, and `end_entry` does the background work.
                 ClusterCommand::AdvanceTime(_) => {}
                 ClusterCommand::Configure(configure) => configure.apply(self, effects),
                 ClusterCommand::Upgrade(upgrade) => upgrade.apply(self),
@@ -82,7 +82,7 @@ impl Broker {
         }
     }
 
-    /// Replaces [`apply`](Self::apply) for a command that makes it panic: counts it and closes its connection.
+    /// Call this instead of [`apply`](Self::apply) for a command that made `apply` panic. It counts the command and closes its connection.
     pub fn poisoned(&mut self, connection: Option<ConnectionId>, effects: &mut Effects) {
         self.counts.counters.poisoned += 1;
         if let Some(connection) = connection {

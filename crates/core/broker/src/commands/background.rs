@@ -1,9 +1,13 @@
-//! Left-over work: work that one entry caused but that would take too long within it, done in bounded steps at the end of each entry.
+//! Background work: work that would take too long for the log entry that caused it. It is done in bounded steps at the end of each entry.
 //!
-//! It comes from broadcasts, the end of a node with many connections, mass expiry of sessions and messages, delayed wills, ended sessions
-//! and groups with many messages, replays of retained messages, messages that were returned to a group, withdrawn users, a new ACL, lower
-//! limits, and `$SYS`. What is left is part of the state, so every node does the same step at the same index, also after a restart. For
-//! queries it is done already: the boot is not alive, the session is not found, the retained message is not returned.
+//! It comes from fan-outs to very many offline clients, the loss of a node with many connections, mass expiry of sessions and messages,
+//! delayed wills, ended sessions and groups with many messages, replays of retained messages, messages that were returned to a group,
+//! revoked users, a new ACL, lower limits, and `$SYS`.
+//!
+//! The remaining work is part of the state, so every node does the same step at the same index, even after a restart. Queries answer as if
+//! the work were already done: the lost node is down, the ended session is not found, and the expired message is not returned.
+//!
+//! A `budget` in this module is a number of *work units*. One unit is about one session or one copy of a message.
 
 use crate::broker::Broker;
 use crate::gate::events::{NODE_LOST, SessionEnd};
@@ -14,30 +18,32 @@ use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 
 impl Broker {
-    /// Ends an entry with a bounded step of left-over work (`Settings::work_per_entry`). The last item of a step may exceed the budget.
+    /// Ends a log entry with one step of background work, bounded by `Settings::work_per_entry`. The step's last item may exceed that
+    /// bound.
     pub fn end_entry(&mut self, effects: &mut Effects) {
         // At least one, so that a setting of 0 does not stop the work for ever.
         let mut budget = self.cluster.settings.work_per_entry.max(1);
         self.counts.spare = 0;
-        // Ends and wills, the windows of sessions, and all the rest have a budget each, so that none starves the others.
-        let own_budget = self.cluster.has(Capability::Turns).then_some(budget);
+        // Three kinds of work have a separate budget each, so that none starves the others: ending sessions and publishing wills, filling
+        // send windows, and all the rest.
+        let separate_budget = self.cluster.has(Capability::Turns).then_some(budget);
         self.continue_broadcasts(budget, effects);
         self.continue_removals(budget, effects);
         self.detach_ended_boots(&mut budget, effects);
-        self.withdraw(&mut budget, effects);
+        self.continue_revocations(&mut budget, effects);
         self.expire_sessions(&mut budget, effects);
         self.publish_due_wills(&mut budget, effects);
         self.queues().expire_retained(&mut budget, effects);
         self.publish_system(&mut budget, effects);
-        budget = own_budget.unwrap_or(budget);
+        budget = separate_budget.unwrap_or(budget);
         self.pump_unpumped(&mut budget, effects);
-        budget = own_budget.unwrap_or(budget);
+        budget = separate_budget.unwrap_or(budget);
         self.queues().release_ended(&mut budget, effects);
         self.shared_groups().return_shared_messages(&mut budget);
         self.recheck_groups(&mut budget);
         self.shared_groups().pump_groups(&mut budget, effects);
         self.shared_groups().release_abandoned(&mut budget, effects);
-        // Last, since a message that needs room makes it itself.
+        // Expiry has a low priority, because a new message that needs the space removes expired messages itself.
         self.queues().expire_queued(&mut budget, effects);
         self.queues().shorten_streams(&mut budget);
         self.dispatch_jobs(effects);
@@ -47,6 +53,7 @@ impl Broker {
         }
     }
 
+    /// Disconnects the sessions whose node has stopped, crashed or restarted, within the budget.
     fn detach_ended_boots(&mut self, budget: &mut u32, effects: &mut Effects) {
         while let Some((origin, at)) = self.cluster.ended_boots.first_key_value() {
             let (origin, at) = (*origin, *at);
@@ -71,6 +78,7 @@ impl Broker {
         }
     }
 
+    /// Continues to fill the send windows of sessions that still have messages ready to send, within the budget.
     fn pump_unpumped(&mut self, budget: &mut u32, effects: &mut Effects) {
         while let Some(slot) = self.next_unpumped() {
             if *budget == 0 {
@@ -89,7 +97,7 @@ impl Broker {
         }
     }
 
-    /// Whether left-over work waits, so that the leader should propose another entry.
+    /// Whether background work is pending. If so, the leader should propose another entry.
     #[must_use]
     pub fn has_work(&self) -> bool {
         !self.cluster.ended_boots.is_empty()
@@ -122,7 +130,8 @@ impl Broker {
             .chain(self.registry.next_deadline().map(|date| self.cluster.calendar.due_time(date)))
             .chain(self.receivers.collectors.next_deadline())
             .chain(self.receivers.next_job_expiry(&self.cluster))
-            // One that is due waits for the leader to read it, and for no entry.
+            // A delayed message that is already due sets no deadline: it waits for the leader to read it from disk, not for time to
+            // advance.
             .chain(
                 self.store
                     .delayed

@@ -1,4 +1,4 @@
-//! The commands that change the disk budget and the limits of single queues.
+//! The commands that change the disk budget (the disk space that all queued messages may use) and the limits of single queues.
 
 use crate::broker::Broker;
 use crate::receivers::queue::rules::{MAXIMUM_QUEUE_RULES, QueueRule};
@@ -9,10 +9,10 @@ use crate::values::connection_id::Origin;
 use crate::values::receiver::RuleHolder;
 use crate::values::timestamp::LogIndex;
 
-/// A node reports its room.
+/// A node reports its disk and memory capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ReportRoom {
-    /// The node's live boot.
+    /// The reporting node and its current boot (the run of its process).
     pub origin: Origin,
     /// See [`NodeRoom::disk`].
     pub disk: u64,
@@ -20,7 +20,7 @@ pub struct ReportRoom {
     pub short_of_memory: bool,
     /// See [`NodeRoom::memory`].
     pub memory: u64,
-    /// The node's last measure. It counts if it is the newest.
+    /// The node's latest measurement of the disk space that queues use. It is ignored unless it is newer than the one in the state.
     pub measured: Option<BacklogMeasure>,
 }
 
@@ -37,9 +37,10 @@ impl ReportRoom {
     }
 }
 
-/// Raises the basis. A lower one changes nothing, so the command may come late and twice.
+/// Raises the disk size from which the disk budget is computed. A lower size changes nothing, so the command may be late or repeated.
 ///
-/// The leader proposes it, since `apply` does not know the members, and so not whether the smallest has reported yet.
+/// The leader proposes it because `apply` does not know the Raft membership, and so cannot tell whether the node with the smallest disk has
+/// reported yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RaiseBudget(pub BudgetBasis);
 
@@ -53,22 +54,22 @@ impl RaiseBudget {
     }
 }
 
-/// An operator sets or removes a rule. Lower limits remove nothing by themselves.
+/// An operator sets or removes the queue limits of one user, session or link. Lowering a limit does not itself drop any message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SetQueueRule {
-    /// Whom the rule is for.
+    /// The user, session or link that the rule applies to.
     pub holder: RuleHolder,
-    /// The whole new rule; the default removes it.
+    /// The complete new rule. `QueueRule::default()` removes the rule.
     pub rule: QueueRule,
-    /// The last entry that the proposer had applied. The command counts only if no rule was changed since.
+    /// The last log index that the proposer had applied. The command is ignored if any rule has changed since.
     pub read_at: LogIndex,
 }
 
 impl SetQueueRule {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let rules = &broker.receivers.queue_rules;
-        let has_room = rules.iter().len() < MAXIMUM_QUEUE_RULES || rules.get(&self.holder).is_some();
-        if broker.cluster.has(Capability::Backlogs) && rules.changed_at <= self.read_at && has_room {
+        let has_capacity = rules.iter().len() < MAXIMUM_QUEUE_RULES || rules.get(&self.holder).is_some();
+        if broker.cluster.has(Capability::Backlogs) && rules.changed_at <= self.read_at && has_capacity {
             if self.rule == QueueRule::default() {
                 broker.registry.delete_annotation((&self.holder).into());
             }

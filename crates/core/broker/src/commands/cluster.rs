@@ -1,5 +1,7 @@
-//! The commands of the cluster. They belong to no connection, have no number, and may be lost, late or repeated. Each names its subject so
-//! exactly that a late or repeated one does no harm.
+//! The commands for nodes, settings and the ACL, and those with which operators remove sessions and retained messages.
+//!
+//! They belong to no connection, have no number, and may be lost, late or repeated. Each identifies its target so exactly that a late or
+//! repeated command does no harm. A *boot* is one run of a node's process, and has a number that only rises.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -21,14 +23,14 @@ use crate::values::effect::{CloseReason, Effect, RouteChange};
 use crate::values::settings::Settings;
 use crate::values::timestamp::{LogIndex, Timestamp};
 
-/// Longest name and version of a node, in bytes: both are in the state and in topics.
-const LONGEST_TEXT: usize = 64;
+/// The maximum length of a node's name and of its version, in bytes. Both are stored in the state and published under `$SYS`.
+const MAX_TEXT_BYTES: usize = 64;
 
-/// A node begins a boot. Its stream starts at number 1. Counts only above the node's highest known boot, and ends the connections of
-/// earlier ones.
+/// A node announces a new boot (a run of its process), whose commands are numbered from 1. This ends the connections of the node's earlier
+/// boots. The command is ignored unless the boot number is higher than all known ones of that node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NodeUp {
-    /// The node and its boot.
+    /// The node, and the number of the run of its process that begins.
     pub origin: Origin,
 }
 
@@ -41,11 +43,11 @@ impl NodeUp {
     }
 }
 
-/// A node's boot has ended: proposed by the leader after a long silence, or by the node when it stops. Counts only if that boot is the
-/// highest known and alive.
+/// A node's boot (a run of its process) has ended. The leader proposes this after a long silence, or the node itself when it stops. The
+/// command is ignored unless that boot is the node's latest and is still alive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NodeDown {
-    /// The node and its boot.
+    /// The node, and the number of the run of its process that has ended.
     pub origin: Origin,
 }
 
@@ -57,7 +59,7 @@ impl NodeDown {
     }
 }
 
-/// No change but the entry's time, so that time continues in a quiet cluster.
+/// Does nothing itself. The timestamp of its log entry advances replicated time in an idle cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct AdvanceTime;
 
@@ -69,7 +71,7 @@ pub struct Configure {
 }
 
 impl Configure {
-    /// The command for a cluster in which `cluster_version` is in force. Settings that it does not have get their old values.
+    /// Creates the command for a cluster at `cluster_version`. Settings that this version lacks are reset to their defaults.
     #[must_use]
     pub fn new(settings: Settings, cluster_version: u16) -> Self {
         Self {
@@ -84,7 +86,7 @@ impl Configure {
         &self.settings
     }
 
-    /// Whether the command is written as numbers and values, which releases before 0.4.0 cannot read.
+    /// Whether each setting is encoded as a pair of its number and its value. Releases before 0.4.0 cannot read that format.
     #[must_use]
     pub fn is_numbered(&self) -> bool {
         self.numbered
@@ -92,7 +94,8 @@ impl Configure {
 
     /// Lower limits apply to new content only; nothing existing is removed.
     pub(crate) fn apply(mut self, broker: &mut Broker, effects: &mut Effects) {
-        // The stored state has no place for a setting before the cluster version that adds it. But 0.3.0 takes policies at any time.
+        // The stored state cannot hold a setting before the cluster version that adds it. The policy settings are the exception, because
+        // release 0.3.0 accepts them at any cluster version.
         self.settings =
             self.settings.known_to(broker.cluster.cluster_version.max(Capability::Policies.since()));
         let queues = self.settings.queue_qos0_messages;
@@ -141,14 +144,14 @@ impl Upgrade {
     }
 }
 
-/// One node's digest of its state after an index.
+/// A node reports the digest of its state at a log index, so that a node that differs from the majority can be detected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct VoteDigest {
-    /// The node.
+    /// The reporting node.
     pub node: NodeId,
     /// The index after which the digest was computed.
     pub index: LogIndex,
-    /// The digest.
+    /// The hash of the node's replicated state.
     pub digest: u64,
 }
 
@@ -158,22 +161,22 @@ impl VoteDigest {
     }
 }
 
-/// The counters and current values of a node.
+/// A node reports its counters and gauges for `$SYS`.
 ///
-/// Counters are sums since the node's process began. So the next report makes up for a lost one, and a repeated one counts once.
+/// Counters are totals since the node's process started. So the next report makes up for a lost one, and a repeated report is counted once.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ReportNode {
-    /// The node's live boot.
+    /// The reporting node and its current boot number.
     pub origin: Origin,
-    /// The first boot of the node's process, from which it counts. Not above the current one.
+    /// The boot number with which the node's process started, and its counters with it. At most `origin.boot`.
     pub since: Boot,
-    /// The report's number within that process; the first is 1.
+    /// The report's sequence number since the process started, from 1.
     pub number: u64,
     /// The node's name: one topic level of at most 64 bytes.
     pub name: Utf8String,
     /// The version of the node's software, at most 64 bytes.
     pub version: Utf8String,
-    /// Sums since `since`.
+    /// The totals since the process started.
     pub counts: NodeCounts,
     /// The node's current values.
     pub gauges: NodeGauges,
@@ -183,9 +186,9 @@ impl ReportNode {
     pub(crate) fn apply(self, broker: &mut Broker) {
         if broker.cluster.proposal_cursors.alive(self.origin)
             && self.since <= self.origin.boot
-            && self.is_sound()
+            && self.is_valid()
         {
-            let new = broker.system.take(self);
+            let new = broker.system.store_report(self);
             if new {
                 broker.refresh_system();
             }
@@ -193,8 +196,8 @@ impl ReportNode {
     }
 
     /// Whether name and version are valid.
-    fn is_sound(&self) -> bool {
-        let short = |text: &Utf8String| text.as_bytes().len() <= LONGEST_TEXT;
+    fn is_valid(&self) -> bool {
+        let short = |text: &Utf8String| text.as_bytes().len() <= MAX_TEXT_BYTES;
         let level = Topic::try_from(self.name.clone()).is_ok_and(|topic| !topic.as_bytes().contains(&b'/'));
         level && short(&self.name) && short(&self.version)
     }
@@ -202,19 +205,20 @@ impl ReportNode {
 
 /// A node reports whether its disk has less free space than its reserve.
 ///
-/// A node says so only if a majority needs it. Commands that make the state grow are then refused, since it stores all of it:
+/// A node reports a shortage only if it is needed for a majority. Commands that make the state grow are then rejected, because every node
+/// stores the whole state:
 ///
 /// ```text
 ///   accepted                                                   refused with 0x97
 ///   acknowledgements, PUBREL, DISCONNECT, UNSUBSCRIBE,         PUBLISH at QoS 1 and 2 (5.0),
 ///   deleting a retained message, CONNECT to an existing        SUBSCRIBE to a new filter,
-///   session, wills, all left-over work                         CONNECT to a new session
+///   session, wills, all background work                        CONNECT to a new session
 /// ```
 ///
-/// The report counts only while its boot is alive, so a node that is gone does not hold up the others.
+/// The report applies only until the node stops or restarts, so a node that is gone does not block the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ReportDisk {
-    /// The node's live boot.
+    /// The reporting node and its current boot (the run of its process).
     pub origin: Origin,
     /// Whether the node has less free space than its reserve.
     pub short: bool,
@@ -233,7 +237,7 @@ pub struct PublishSystem {
     pub leader: NodeId,
     /// The leader's Raft term: commands of an earlier leader are ignored.
     pub term: u64,
-    /// Milliseconds until the leader's next update; 0: the tree is deleted.
+    /// Milliseconds until the leader's next update. 0 deletes all `$SYS` topics.
     pub interval: u32,
 }
 
@@ -249,7 +253,8 @@ impl PublishSystem {
             0 => broker.clear_system(),
             _ => broker.refresh_system(),
         }
-        // The update may have waited for the entry of the first SUBSCRIBE, which must not see older values.
+        // While nobody subscribes to `$SYS`, the leader may hold this update back until the entry with the first SUBSCRIBE. Publish the
+        // values now, so that this SUBSCRIBE does not get stale ones.
         if broker.cluster.has(Capability::QuietLog) && !broker.has_system_subscriber() {
             let mut budget = broker.cluster.settings.work_per_entry;
             broker.publish_system(&mut budget, effects);
@@ -259,13 +264,13 @@ impl PublishSystem {
 
 /// Replaces the ACL.
 ///
-/// It names the list that it replaces, so a late or repeated command changes nothing. Of two operators who change the same list at the same
-/// time, the second one's change is refused.
+/// The command names the ACL that it replaces, so a late or repeated command changes nothing. If two operators change the same ACL at the
+/// same time, the second change is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct LoadAccess {
-    /// The new list; empty for none. The proposer has checked it; an invalid text changes nothing.
+    /// The text of the new ACL, or empty for no ACL. The proposer has validated it. An invalid text changes nothing.
     pub text: Arc<str>,
-    /// The entry that loaded the list which it replaces ([`AccessState::loaded_at`](crate::stores::acl::AccessState::loaded_at)).
+    /// The log index at which the ACL to replace was loaded ([`AccessState::loaded_at`](crate::stores::acl::AccessState::loaded_at)).
     pub replaces: LogIndex,
     /// Whether the ACL comes from a file that a node watches.
     pub from_file: bool,
@@ -276,7 +281,7 @@ impl LoadAccess {
         if self.replaces != broker.acl.access.loaded_at {
             return;
         }
-        // Releases before 0.4.0 refuse a group without a line of its own.
+        // Reject an ACL that older nodes would reject: undeclared groups need release 0.4.0, and tenant scopes need cluster version 6.
         let is_known = |list: &AccessList| {
             (broker.cluster.has(Capability::Registry) || list.undeclared_groups().is_empty())
                 && (broker.cluster.has(Capability::Tenants) || !list.has_scopes())
@@ -293,10 +298,11 @@ impl LoadAccess {
 /// An operator ends a session. Its connection is closed with 0x98, its will is published, and its content is removed, as at every end of a
 /// session (MQTT 5.0, 4.1; [MQTT-3.1.3-9]).
 ///
-/// It names the session by its last CONNECT. So a late or repeated command does not end a session that was resumed or created since.
+/// The command identifies the session by its last CONNECT. So a late or repeated command does not end a session that was resumed or created
+/// since.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct EndSession {
-    /// The session's client.
+    /// The client id of the session to end.
     pub client_id: Utf8String,
     /// The entry that applied the session's last CONNECT ([`SessionView::last_connect`](crate::inspect::view::SessionView::last_connect)).
     pub last_connect: LogIndex,
@@ -326,8 +332,9 @@ impl EndSession {
 /// one, since a filter could match a million messages within one entry.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RemoveRetained {
-    /// Topics, each with [`RetainedMessage::number`](crate::stores::retained::RetainedMessage::number). The proposer keeps the list short, since one entry
-    /// applies all of it. Topics of `$SYS` are skipped: their values are derived from the state.
+    /// The topics, each with the [`RetainedMessage::number`](crate::stores::retained::RetainedMessage::number) of its message. The proposer
+    /// keeps the list short, because one entry applies all of it. `$SYS` topics are skipped, because their values are derived from the
+    /// state.
     pub messages: Vec<(Topic, u64)>,
 }
 
@@ -348,7 +355,7 @@ impl RemoveRetained {
 impl SetDate {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let cluster = &mut broker.cluster;
-        // The messages of this millisecond keep their date: a reader may have it already.
+        // The correction applies from the next millisecond. Messages of the current one keep their date, which a reader may have seen.
         let next = Timestamp(cluster.time.0.saturating_add(1));
         if cluster.has(Capability::Calendar) && cluster.calendar.correct(self, next) {
             cluster.time = next;
@@ -356,7 +363,8 @@ impl SetDate {
     }
 }
 
-/// A node reports that it has refused a client. It is proposed only once, so its event may be lost.
+/// A node reports that it has rejected a client's request, which publishes a `refused` event. The command is proposed only once, so the
+/// event may be lost.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ReportRefusal {
     /// The client's id.
@@ -367,7 +375,7 @@ pub struct ReportRefusal {
     pub address: Utf8String,
     /// What the client asked for: `connect`, `subscribe` or `publish`.
     pub action: Utf8String,
-    /// The reason, as in events.
+    /// The `reason` field of the event.
     pub reason: Utf8String,
 }
 

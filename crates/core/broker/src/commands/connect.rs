@@ -1,8 +1,8 @@
 //! CONNECT: create, resume or take over a session [MQTT-3.1.2-4], [MQTT-3.1.2-5], [MQTT-3.1.4-3].
 //!
-//! A CONNECT may be applied long after it was read, if its node is slow. It carries the index that its node had applied when it read the
-//! packet, and is refused if a later CONNECT of the same client id was applied after that index. Otherwise it could take over a session
-//! that continues on another node, and bring an old PUBLISH with it.
+//! A CONNECT may be applied long after it was read, if its node is slow. So the command carries the log index that the node had applied
+//! when it read the packet. It is rejected if another CONNECT with the same client id was applied after that index. Otherwise a stale
+//! CONNECT could take the session from the client's newer connection, and a stale PUBLISH could follow it.
 
 use alloc::boxed::Box;
 
@@ -32,7 +32,11 @@ use crate::values::tenant::Quota;
 use crate::values::timestamp::LogIndex;
 use crate::values::undelivered::UndeliveredCounts;
 
-/// A CONNECT that the front end has accepted.
+/// The maximum number of `$SYS` filters whose current values are replayed to a resumed session. Further filters get a value when it next
+/// changes. The limit exists because all these replays are set up in one log entry, and a dashboard needs only a few.
+const MAX_RESUMED_REPLAYS: usize = 64;
+
+/// A CONNECT that has passed the checks on the client's node.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Connect {
     /// The new connection.
@@ -50,24 +54,24 @@ pub struct Connect {
     /// Session Expiry Interval in seconds; 0 ends the session with the connection, `u32::MAX` never. Before 5.0: 0 with Clean Session, else
     /// `u32::MAX`. The settings may grant less.
     pub session_expiry: u32,
-    /// Most unacknowledged QoS 1 and 2 messages that the client accepts; 65,535 if it did not say.
+    /// The maximum number of unacknowledged QoS 1 and 2 messages that the client accepts. 65,535 if the client sent no limit.
     pub receive_maximum: u16,
     /// The client's will, which replaces the session's previous one.
     pub will: Option<Will>,
-    /// The client's network address, while events are published. Boxed, since this is the largest command.
+    /// The client's network address, for the `connected` event. `None` while events are off. Boxed, because this is the largest command.
     pub address: Option<Box<Utf8String>>,
-    /// The largest packet that the client accepts, if it says so. The log has it from cluster version 4 on.
+    /// The client's Maximum Packet Size in bytes, if it sent one. Written to the log from cluster version 4 on.
     pub maximum_packet_size: Option<u32>,
-    /// How the client logged in. The log has this from cluster version 4 on.
+    /// How the client logged in. Written to the log from cluster version 4 on.
     pub login: Login,
-    /// The topics that the client's token allows; without a list it allows all. The log has them from cluster version 6 on.
+    /// The topics that the client's token allows. If no list is loaded, it allows all. Written to the log from cluster version 6 on.
     pub grants: AccessList,
 }
 
 /// The will of a CONNECT.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Will {
-    /// The message. Its expiry counts from when it is published.
+    /// The will message. Its expiry interval starts when it is published.
     pub message: Message,
     /// Will Delay Interval in seconds; 0 before 5.0.
     pub delay_interval: u32,
@@ -82,13 +86,13 @@ impl Connect {
             return;
         }
         if broker.receivers.sessions.indexes().owned_by(self.connection).is_some() {
-            // A second CONNECT on one connection [MQTT-3.1.0-2]. The front end should have closed the connection already.
+            // A second CONNECT on one connection [MQTT-3.1.0-2]. The client's node should have closed the connection already.
             broker.counts.counters.refused += 1;
             broker.close(self.connection, CloseReason::ProtocolError, effects);
             return;
         }
-        let held = self.living_session(broker, effects);
-        match self.refusal(broker, held) {
+        let existing = self.living_session(broker, effects);
+        match self.refusal(broker, existing) {
             Some(CloseReason::Superseded) => {
                 broker.counts.counters.superseded += 1;
                 let (connection, reason) = (self.connection, CloseReason::Superseded);
@@ -106,14 +110,14 @@ impl Connect {
             }
             None => {}
         }
-        let Some(slot) = held else {
+        let Some(slot) = existing else {
             return self.begin(broker, None, effects);
         };
-        // A session with expiry 0 ends with its connection, which the new connection ends ([MQTT3-3.1.2-6]).
-        let lasts = broker.receivers.sessions.get(slot).is_some_and(|session| session.session_expiry > 0);
+        // A session with expiry 0 cannot be resumed: it ends when the takeover closes its connection ([MQTT3-3.1.2-6]).
+        let is_persistent = broker.receivers.sessions.get(slot).is_some_and(|session| session.session_expiry > 0);
         // The old connection is closed before the new one gets the session ([MQTT-3.1.4-3]).
         broker.take_from_owner(slot, CloseReason::SessionTakenOver, effects);
-        if lasts
+        if is_persistent
             && !self.clean_start
             && broker.receivers.sessions.get(slot).is_some_and(|session| session.admits(&self.principal))
         {
@@ -122,17 +126,17 @@ impl Connect {
         }
         broker.end_session(
             slot,
-            if lasts { SessionEnd::CleanStart } else { SessionEnd::WithConnection },
+            if is_persistent { SessionEnd::CleanStart } else { SessionEnd::WithConnection },
             effects,
         );
-        // The client stays the same receiver, so operators can see what it has missed.
+        // The new session inherits the counts of undelivered messages, so that operators can still see what the client has missed.
         let undelivered =
             broker.receivers.sessions.change(slot, |session| session.undelivered.take()).flatten();
         broker.queues().release_session(slot, effects);
         self.begin(broker, undelivered, effects);
     }
 
-    /// The live session of this client id. A session that is over, but still waits for clean-up, is deleted first.
+    /// Finds the session of this client id. If it has expired but background work has not removed it yet, deletes it and returns `None`.
     fn living_session(&self, broker: &mut Broker, effects: &mut Effects) -> Option<SessionSlot> {
         let slot = broker.receivers.sessions.find(self.client_id.as_bytes())?;
         let owner = broker.receivers.sessions.get(slot)?.connection;
@@ -152,8 +156,9 @@ impl Connect {
         Some(slot)
     }
 
-    fn refusal(&self, broker: &Broker, held: Option<SessionSlot>) -> Option<CloseReason> {
-        let session = held.and_then(|slot| broker.receivers.sessions.get(slot));
+    /// Why this CONNECT is rejected, or `None` if it is accepted. `existing` is the existing session with its client id.
+    fn refusal(&self, broker: &Broker, existing: Option<SessionSlot>) -> Option<CloseReason> {
+        let session = existing.and_then(|slot| broker.receivers.sessions.get(slot));
         let superseded = match session {
             Some(session) => session.last_connect > self.read_at,
             None => broker.receivers.ends.supersedes(self.client_id.as_bytes(), self.read_at),
@@ -162,13 +167,13 @@ impl Connect {
             return Some(CloseReason::Superseded);
         }
         // The client's node checked the login against a registry that may have changed since.
-        let withdrawal = broker.registry.refusal(
+        let revocation = broker.registry.refusal(
             self.client_id.as_str(),
             self.principal.0.as_str(),
             self.login,
             broker.cluster.date(),
         );
-        if let Some(why) = withdrawal.filter(|_| !mutant!(broker.cluster.mutants, ConnectNotJudged)) {
+        if let Some(why) = revocation.filter(|_| !mutant!(broker.cluster.mutants, ConnectNotJudged)) {
             return Some(CloseReason::Withdrawn(why));
         }
         let own = session.filter(|session| session.admits(&self.principal));
@@ -180,20 +185,20 @@ impl Connect {
             principal: &self.principal,
             client_id: &self.client_id,
             kind: ReceiverKind::Client,
-            // The client's node has judged the will by its token.
+            // The client's node has already checked the will against the client's token.
             grants: None,
             tenant: self.login.tenant,
         };
-        let judged =
+        let will_to_check =
             self.will.as_ref().filter(|_| broker.cluster.settings.when_will_denied == WhenWillDenied::Refuse);
-        if judged.is_some_and(|will| !broker.rights().publishes(client, &will.message.topic)) {
+        if will_to_check.is_some_and(|will| !broker.rights().publishes(client, &will.message.topic)) {
             return Some(CloseReason::WillNotAuthorized);
         }
-        // Ended sessions use memory until they are released. As many of them are allowed as living ones: so a session can be replaced at
-        // the limit, but a client that ends large sessions quickly cannot fill the node.
-        let most = u64::from(broker.cluster.settings.maximum_sessions);
-        let full = session.is_none() && length(broker.receivers.sessions.len()) >= most;
-        if full || length(broker.receivers.sessions.indexes().ending()) > most {
+        // Ended sessions use memory until background work releases them, so `maximum_sessions` limits them too, separately. A session can
+        // then be replaced at the limit, but a client that ends large sessions quickly cannot fill the node's memory.
+        let max = u64::from(broker.cluster.settings.maximum_sessions);
+        let full = session.is_none() && length(broker.receivers.sessions.len()) >= max;
+        if full || length(broker.receivers.sessions.indexes().ending()) > max {
             return Some(CloseReason::QuotaExceeded(Limit::Sessions));
         }
         if session.is_none() && broker.cluster.proposal_cursors.short_of_disk() {
@@ -204,8 +209,8 @@ impl Connect {
             .map(CloseReason::QuotaExceeded)
     }
 
-    /// Whether the client may replace the session of another user. It may if an operator has assigned the client id to its user, and either
-    /// it asks for a Clean Start or no message waits.
+    /// Whether the client may replace the session of another user. It may if an operator has assigned the client id to its user, and it
+    /// asks for a Clean Start or the session has no messages. With `clean_start_across_users`, a Clean Start is enough.
     fn replaces_foreign(&self, broker: &Broker, session: &Session) -> bool {
         let is_assigned = broker.cluster.has(Capability::Scopes)
             && broker
@@ -217,11 +222,11 @@ impl Connect {
             || is_assigned && (self.clean_start || session.waiting() == 0)
     }
 
-    /// The tenant's quota that this CONNECT would exceed. A session with its client id counts already, and so does that one's connection.
+    /// The tenant quota that this CONNECT would exceed, if any. Taking over an existing `session` or its connection uses no further quota.
     fn tenant_limit(&self, broker: &Broker, session: Option<&Session>) -> Option<Limit> {
         let tenant = broker.registry.tenants.get(self.login.tenant?)?;
         let counts = broker.receivers.sessions.indexes().tenants().counts(tenant.id);
-        let is_reached = |quota, used| tenant.quota(quota).is_some_and(|most| used >= most);
+        let is_reached = |quota, used| tenant.quota(quota).is_some_and(|max| used >= max);
         if session.is_none() && is_reached(Quota::Sessions, counts.sessions) {
             return Some(Limit::TenantSessions);
         }
@@ -229,7 +234,7 @@ impl Connect {
         (!replaces && is_reached(Quota::Connections, counts.connections)).then_some(Limit::TenantConnections)
     }
 
-    /// The user's limit that this CONNECT would exceed. A session of its own counts already, and so does its connection.
+    /// The per-user limit that this CONNECT would exceed, if any. Taking over the user's own `session` or its connection adds no usage.
     fn user_limit(&self, broker: &Broker, session: Option<&Session>) -> Option<Limit> {
         let user = in_tenant(user(broker.cluster.seed, self.principal.0.as_bytes()), self.login.tenant);
         if user == ANONYMOUS {
@@ -245,6 +250,7 @@ impl Connect {
         (full && !replaces).then_some(Limit::UserConnections)
     }
 
+    /// Creates a new session and attaches the connection to it.
     fn begin(self, broker: &mut Broker, undelivered: Option<Box<UndeliveredCounts>>, effects: &mut Effects) {
         broker.receivers.ends.remove(self.client_id.as_bytes());
         let mut session = Session::new(
@@ -260,7 +266,7 @@ impl Connect {
         self.attach(broker, slot, false, effects);
     }
 
-    /// Gives the session to this connection and sends what is due.
+    /// Makes this connection the session's owner. Sends CONNACK, then the unacknowledged and the queued messages.
     fn attach(self, broker: &mut Broker, slot: SessionSlot, session_present: bool, effects: &mut Effects) {
         let connection = self.connection;
         let session_expiry = broker.cluster.settings.session_expiry(self.version, self.session_expiry);
@@ -319,7 +325,7 @@ impl Connect {
             effects.push(send(connection, packet));
             let mut nowhere = Effects::of(None);
             session.outbound.resume(terms, connection, now, if resends { effects } else { &mut nowhere });
-            for (filter, subscription) in session.filters.of_system().take(RESUMED_REPLAYS) {
+            for (filter, subscription) in session.filters.of_system().take(MAX_RESUMED_REPLAYS) {
                 if subscription.options.qos > QoS::AtMostOnce || keeps_qos0 {
                     session.outbound.replay(filter.clone(), next_retained);
                 }
@@ -339,7 +345,3 @@ impl Connect {
         });
     }
 }
-
-/// Most `$SYS` filters whose values a resumed session gets again; for further ones it waits until the values change. Each is a replay that
-/// is set up within one entry, and a dashboard has few of them.
-const RESUMED_REPLAYS: usize = 64;

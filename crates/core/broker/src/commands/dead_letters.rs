@@ -1,5 +1,7 @@
-//! A job that has failed for good is published as a dead letter. It stays among the failed jobs until a receiver has acknowledged that, or
-//! keeps it beyond a connection: a match is not a delivery (invariant 29).
+//! Publishes a work queue's permanently failed job as a dead letter.
+//!
+//! The job stays in the queue's list of failed jobs until a receiver has acknowledged the dead letter, or has it in a queue that outlasts
+//! its connection. A matching subscription alone is not enough (invariant 29).
 
 use alloc::string::{String, ToString};
 
@@ -20,17 +22,20 @@ use crate::values::receiver::QueueName;
 use crate::values::tenant::namespace::Namespace;
 use crate::values::undelivered::Undelivered;
 
-/// Most dead letters that a queue waits for: each checkpoint writes them. The jobs of older ones stay failed.
-const MOST_AWAITED: usize = 32_768;
+/// The maximum number of dead letters whose acknowledgement a work queue waits for, because each checkpoint writes them all. Beyond it, the
+/// oldest is forgotten and its job stays in the list of failed jobs.
+const MAX_AWAITED_LETTERS: usize = 32_768;
 
-/// A job that programs or bridges have brought back with its properties gets no more than so many dead letters from one queue.
-const MOST_ROUNDS: usize = 16;
+/// The maximum number of dead letters that one work queue publishes for the same job. This ends the loop when a program or bridge keeps
+/// republishing dead letters, with their properties, as jobs.
+const MAX_LETTERS_PER_JOB: usize = 16;
 
+/// The user property of a dead letter that names the work queue in which the job failed.
 const QUEUE_PROPERTY: &str = "dead-queue";
 
 impl Broker {
-    /// Ends a dead job and publishes its dead letter, unless that has happened.
-    pub(crate) fn bury(
+    /// Ends a permanently failed job and publishes its dead letter. Does nothing if the job has already ended.
+    pub(crate) fn publish_dead_letter(
         &mut self,
         (slot, key): KeyQueueName,
         handle: MessageHandle,
@@ -51,17 +56,17 @@ impl Broker {
             return;
         };
         let awaits = self.cluster.has(Capability::AwaitedLetters);
-        let is_circling = awaits && self.has_come_back(queue, &message);
+        let is_in_loop = awaits && self.is_looping(queue, &message);
         let mask = self.registry.tenants.of_name(&queue.name).map(|tenant| self.id_mask(tenant.id));
         let id = self.cluster.era.map(|era| message.id_at(handle, era).to_string());
         let id = id.map(|id| mask.map(|mask| mask.hide(&id)).unwrap_or(id));
-        let letter = dead_letter(queue, (message, id), failure, key_queue.attempts).filter(|_| !is_circling);
+        let letter = dead_letter(queue, message, id, failure, key_queue.attempts).filter(|_| !is_in_loop);
         let (mark, late) = (Mark::Failed(key, key_queue.attempts, failure), key_queue.handling.late.clone());
         let Some(job) = self.work_queues().change_key_queue((slot, key), KeyQueue::finish).flatten() else {
             return;
         };
         let publish = |broker: &mut Self, effects: &mut Effects| {
-            let accepted = broker.let_in(Publisher::DeadLetter, Content::New(letter?), effects).ok()?;
+            let accepted = broker.admit_message(Publisher::DeadLetter, Content::New(letter?), effects).ok()?;
             Some((broker.store.messages.next().number(), accepted.publish(broker, effects)))
         };
         let end = |broker: &mut Self, effects: &mut Effects| {
@@ -97,14 +102,15 @@ impl Broker {
         );
         if let Some(WorkQueue { letters, .. }) = self.receivers.collectors.queue_mut(slot) {
             letters.jobs.extend(awaited.zip(kept));
-            if letters.jobs.len() > MOST_AWAITED {
+            if letters.jobs.len() > MAX_AWAITED_LETTERS {
                 letters.jobs.pop_first();
             }
         }
     }
 
-    /// Whether this queue has published the job as a dead letter before, and another one would go round again.
-    fn has_come_back(&self, queue: &WorkQueue, job: &Message) -> bool {
+    /// Whether the job is in a loop: its properties show that this queue has already published it as a dead letter too often. Once is too
+    /// often if the job came straight from a dead-letter topic.
+    fn is_looping(&self, queue: &WorkQueue, job: &Message) -> bool {
         let rounds = job.properties.iter().filter(|property| {
             matches!(property, PublishProperty::UserProperty(name, value) if name.as_str() == QUEUE_PROPERTY && value.as_str() == queue.seen_name())
         });
@@ -113,34 +119,36 @@ impl Broker {
             .collectors
             .queues()
             .any(|(_, other)| other.rules.dead_letters.as_ref() == Some(&job.topic));
-        rounds.count() >= if is_letter { 1 } else { MOST_ROUNDS }
+        rounds.count() >= if is_letter { 1 } else { MAX_LETTERS_PER_JOB }
     }
 }
 
-/// The job on the topic of dead letters, with its story in user properties. A tenant's queue tells it in the tenant's names.
+/// Builds a job's dead letter, with the details of the failure in user properties. For a tenant's queue, these give names as the tenant
+/// sees them. Returns `None` if the queue has no dead-letter topic.
 fn dead_letter(
     queue: &WorkQueue,
-    (job, id): (Message, Option<String>),
+    job: Message,
+    id: Option<String>,
     failure: JobFailure,
     attempts: u32,
 ) -> Option<Message> {
     let (topic, attempts) = (queue.rules.dead_letters.clone()?, attempts.to_string());
     let seen = Namespace::split_name(&queue.name).and_then(|(namespace, _)| namespace.seen_topic(&job.topic));
-    let story = [
+    let details = [
         (QUEUE_PROPERTY, queue.seen_name()),
         ("dead-topic", seen.as_ref().unwrap_or(&job.topic).as_str()),
         ("dead-reason", failure.name()),
         ("dead-attempts", &attempts),
     ];
-    let story =
-        story.into_iter().chain(id.as_deref().map(|id| ("dead-message-id", id))).map(|(name, value)| {
+    let details =
+        details.into_iter().chain(id.as_deref().map(|id| ("dead-message-id", id))).map(|(name, value)| {
             Some(PublishProperty::UserProperty(
                 Utf8String::try_from(name).ok()?,
                 Utf8String::try_from(value).ok()?,
             ))
         });
-    // A job with all the properties that a packet may have keeps its own.
-    let properties = PublishProperties::new(job.properties.iter().chain(story.flatten()))
+    // If the added properties would not fit in a packet, the dead letter has only the job's original ones.
+    let properties = PublishProperties::new(job.properties.iter().chain(details.flatten()))
         .unwrap_or_else(|_| job.properties.clone());
     Some(Message { topic, qos: QoS::ExactlyOnce, retain: false, message_expiry: None, properties, ..job })
 }

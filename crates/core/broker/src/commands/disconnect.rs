@@ -12,37 +12,37 @@ use crate::values::receiver::SessionSlot;
 /// A connection has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Disconnect {
-    /// The connection.
+    /// The connection that has ended.
     pub connection: ConnectionId,
     /// The client's session, from CONNACK.
     pub session: SessionSlot,
     /// The Session Expiry Interval of a 5.0 DISCONNECT in seconds, if it has one.
     pub session_expiry: Option<u32>,
-    /// Whether the will is due ([MQTT-3.1.2-8]); a normal DISCONNECT drops it ([MQTT-3.14.4-3]).
+    /// Whether the will is to be published ([MQTT-3.1.2-8]). A normal DISCONNECT drops it ([MQTT-3.14.4-3]).
     pub will_due: bool,
-    /// The reason, while events are published.
+    /// The reason for the `disconnected` event. `None` while events are off.
     pub reason: Option<Utf8String>,
-    /// Whether the client has sent DISCONNECT. The log has it from cluster version 4 on.
+    /// Whether the client has sent DISCONNECT. Written to the log from cluster version 4 on.
     pub by_client: bool,
 }
 
 impl Disconnect {
-    /// The end of a connection whose client has said nothing.
+    /// Creates the command for a connection that ended without a DISCONNECT packet.
     #[must_use]
     pub fn lost(connection: ConnectionId, session: SessionSlot) -> Self {
         Self { connection, session, session_expiry: None, will_due: true, reason: None, by_client: false }
     }
 
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if !broker.admits(self.connection, self.session) {
+        if !broker.check_owner(self.connection, self.session) {
             return;
         }
         if let Some(asked) = self.session_expiry {
-            let most = broker.cluster.settings.maximum_session_expiry;
+            let max = broker.cluster.settings.maximum_session_expiry;
             broker.receivers.sessions.change(self.session, |session| {
-                // It may not be raised from 0; the front end closes the connection with a Protocol Error.
+                // DISCONNECT may not raise the expiry interval from 0. The client's node treats that as a Protocol Error.
                 if session.session_expiry != 0 {
-                    session.session_expiry = asked.min(most);
+                    session.session_expiry = asked.min(max);
                 }
             });
         }
@@ -61,13 +61,13 @@ impl Disconnect {
             });
         }
         if self.will_due {
-            broker.guess_if_it_keeps_closing(self.connection, self.session, effects);
+            broker.guess_ids_if_client_keeps_closing(self.connection, self.session, effects);
         }
-        let unknown = if self.will_due { "connection-lost" } else { "normal" };
+        let default_reason = if self.will_due { "connection-lost" } else { "normal" };
         broker.detach(
             self.session,
             broker.cluster.time,
-            self.reason.as_ref().map_or(unknown, Utf8String::as_str),
+            self.reason.as_ref().map_or(default_reason, Utf8String::as_str),
             effects,
         );
     }

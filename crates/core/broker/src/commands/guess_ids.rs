@@ -1,4 +1,8 @@
-//! Serves a client that does not answer the PUBRELs after a fork (`receivers/session/outbound/freeing.rs`).
+//! The fallback for a client that does not answer unexpected PUBRELs after a fork (a promotion or a restore).
+//!
+//! After a fork, a client may still hold packet identifiers of the old cluster, so the broker frees each with a PUBREL before using it
+//! (`receivers/session/outbound/freeing.rs`). Some clients ignore such a PUBREL, or disconnect. The broker then stops sending these
+//! PUBRELs, and guesses identifiers that the client is unlikely to hold.
 
 use quartet_packet::ReasonCode;
 
@@ -12,8 +16,9 @@ use crate::values::effect::effects::Effects;
 use crate::values::receiver::SessionSlot;
 
 impl Broker {
-    /// Guesses if the client answers its probe before the PUBREL in front of that.
-    pub(super) fn guess_if_passed_over(&mut self, answers: &Acknowledge, effects: &mut Effects) {
+    /// Switches to guessed packet identifiers if the client ignores unexpected PUBRELs. That is the case if it acknowledges the probe (a
+    /// PUBLISH sent after such a PUBREL) without first answering the PUBREL.
+    pub(super) fn guess_ids_if_pubrel_ignored(&mut self, answers: &Acknowledge, effects: &mut Effects) {
         let session = self.receivers.sessions.get(answers.session);
         let Some(probe) = session.and_then(|session| session.outbound.freeing_answers.probe) else { return };
         let first = answers.acks.iter().find(|ack| {
@@ -26,22 +31,23 @@ impl Broker {
         }
     }
 
-    /// Guesses if this is one more connection that breaks at an unexpected PUBREL.
-    pub(super) fn guess_if_it_keeps_closing(
+    /// Counts a connection that broke while an unexpected PUBREL was unanswered. After too many in a row, switches to guessed packet
+    /// identifiers, which need no PUBREL before their use.
+    pub(super) fn guess_ids_if_client_keeps_closing(
         &mut self,
         connection: ConnectionId,
         slot: SessionSlot,
         effects: &mut Effects,
     ) {
         let sessions = &mut self.receivers.sessions;
-        let is_time = self.cluster.has(Capability::GuessedIds)
+        let should_guess = self.cluster.has(Capability::GuessedIds)
             && sessions.get(slot).is_some_and(|session| session.outbound.has_unexpected_pubrel())
             && sessions.change(slot, |session| session.outbound.count_close()) == Some(true);
-        if !is_time || mutant!(self.cluster.mutants, FreeingNeverEnds) {
+        if !should_guess || mutant!(self.cluster.mutants, FreeingNeverEnds) {
             return;
         }
         self.guess_ids(slot, None, effects);
-        // The client has got these messages, and would close at their PUBRELs too.
+        // Complete the resumed QoS 2 handshakes for the client. It has received these messages, and would disconnect at their PUBRELs too.
         let inflight = self
             .receivers
             .sessions

@@ -1,5 +1,7 @@
-//! [`Reading`](crate::receivers::reading::Reading): a reader's way through the past of a stream. `apply` never reads a disk, so the leader finds the next messages and proposes
-//! them as a [`History`].
+//! [`History`]: delivers past messages of a stream to a reader.
+//!
+//! A [`Reading`](crate::receivers::reading::Reading) tracks the reader's progress through the stream. `apply` never reads a disk, so the
+//! leader reads the next messages and proposes them in this command.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -15,12 +17,13 @@ use crate::values::mark::Mark;
 use crate::values::receiver::QueueName;
 use crate::values::undelivered::Undelivered;
 
-/// All messages that a reader wants among some positions. It names what was asked for, so a late or repeated one changes nothing.
+/// The messages in a range of stream positions that match a reader's request. The command includes the request, so a late or repeated
+/// command changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct History {
-    /// The request. Its `unread` ends where the leader has stopped.
+    /// The request that this command answers. Its range `unread` ends at the position where the leader stopped reading.
     pub request: HistoryRequest,
-    /// The end of the reading, on which the last ones of each topic depend.
+    /// The end position of the reader's whole range. If the reader wants only the last messages of each topic, the result depends on it.
     pub until: u64,
     /// The messages, each with [`Mark::Position`].
     pub items: Vec<Delivery>,
@@ -35,7 +38,7 @@ impl History {
         else {
             return;
         };
-        // The first ones may have been deleted or taken since they were read.
+        // The first messages may have been deleted from the stream, or delivered, since the leader read them.
         let first = mutant!(broker.cluster.mutants, HistoryRepeated, right = wanted.unread.start, wrong = 0);
         let is_new = |item: &Delivery| {
             item.handle.is_in_backlog() && matches!(item.mark, Mark::Position(position) if position >= first)
@@ -54,7 +57,7 @@ impl History {
                 effects,
             );
         }
-        let is_told = !mutant!(broker.cluster.mutants, MissedUntold);
+        let reports_missed = !mutant!(broker.cluster.mutants, MissedUntold);
         let stream = broker.receivers.collectors.stream_with(found.backlog);
         let count = |positions: Range<u64>| {
             stream.map_or(positions.end - positions.start, |stream| stream.count(positions))
@@ -66,7 +69,7 @@ impl History {
                 } else {
                     count(reading.unread.start..wanted.unread.start)
                 };
-                reading.ahead.extend((missed > 0 && is_told).then_some(Past::Missed(wanted.unread.start)));
+                reading.ahead.extend((missed > 0 && reports_missed).then_some(Past::Missed(wanted.unread.start)));
                 reading.ahead.extend(items.into_iter().filter(is_new).map(Past::Message));
                 reading.unread.start = found.unread.end.clamp(wanted.unread.start, until);
                 reading.notify_at_end();

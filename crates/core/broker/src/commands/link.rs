@@ -1,4 +1,9 @@
-//! The commands of links. Like all commands of the cluster they name what their proposer has seen, and may come late and twice.
+//! The commands that define links and assign them to nodes.
+//!
+//! A *link* is a bridge to another system, its *target*. In the state a link is a session with filters and a queue. Its *runner* is the
+//! task on one node that connects to that session like a client. Streams and work queues are stored as links too.
+//!
+//! Each command carries the last log index that its proposer had applied, so a late or repeated command changes nothing.
 
 mod collectors;
 pub(crate) mod history;
@@ -38,38 +43,39 @@ use crate::values::timestamp::{LogIndex, NEVER};
 pub struct ChangeLink {
     /// The link's name.
     pub name: Utf8String,
-    /// The last entry that the proposer had applied. The command counts only if no link of this name was changed since.
+    /// The last log index that the proposer had applied. The command is ignored if a link with this name has changed since.
     pub read_at: LogIndex,
-    /// The change.
+    /// What to do with the link.
     pub change: LinkChange,
 }
 
-/// A change of a link. Each ends the link's runner.
+/// A change to a link. Every change disconnects the task that currently runs the link.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum LinkChange {
-    /// Adds the link, or replaces its definition and filters. Waiting messages and positions stay.
+    /// Adds the link, or replaces its definition and filters. An existing link keeps its queued messages and its positions.
     Define {
         /// See [`Link::definition`].
         definition: Arc<str>,
-        /// The link's filters; shared ones are left out. The proposer keeps the list short.
+        /// The topic filters that the link subscribes to. Shared filters are ignored. The proposer keeps the list short.
         filters: Vec<TopicFilter>,
-        /// The options of all of them.
+        /// The subscription options for all of the filters.
         options: SubscriptionOptions,
     },
-    /// Lets the link's messages wait.
+    /// Stops running the link. Its messages are queued meanwhile.
     Pause,
-    /// Lets a node run it again.
+    /// Lets a node run a paused link again.
     Resume,
     /// Deletes the link's session and its dead letters.
     Remove,
-    /// Lets the next runner dead-letter the messages up to this position that its target does not have.
+    /// Skips the messages up to this position. When the link next runs, those that its target system lacks become dead letters.
     Skip(u64),
-    /// Adds the link of a stream or a work queue, or replaces its rules. It must have the name that [`link`](crate::receivers::collectors::CollectorKind::link)
-    /// gives.
+    /// Adds a stream or a work queue, or replaces its rules. The name in the command must be the one that
+    /// [`link`](crate::receivers::collectors::CollectorKind::link) returns.
     Collect(CollectorRules),
-    /// Repeats or removes jobs of a work queue, from cluster version 5 on. The number tells its proposer that it was applied.
+    /// Retries or removes jobs of a work queue, from cluster version 5 on. The queue stores the request number, so that the proposer can
+    /// see that the change was applied.
     Jobs(u64, JobChange),
-    /// Leaves a note for its next runner, from cluster version 5 on.
+    /// Stores a key and a value for the next task that runs the link, from cluster version 5 on.
     Note(LinkNote),
 }
 
@@ -103,7 +109,7 @@ impl ChangeLink {
         let Some(slot) = slot else { return };
         broker.receivers.collectors.rosters.clear();
         broker.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
-        let (index, before) = (broker.cluster.index, broker.receivers.present_epoch(slot));
+        let (index, before) = (broker.cluster.index, broker.receivers.current_epoch(slot));
         broker.receivers.sessions.change(slot, |session| {
             let Some(link) = &mut session.link else { return };
             link.changed_at = index;
@@ -145,9 +151,10 @@ impl ChangeLink {
         }
     }
 
-    /// Creates the session of a new link, if this command may.
+    /// Creates the session of a new link. Returns `None` if the command defines no link, is stale or exceeds a limit, or if the link's
+    /// client id is in use.
     fn add(&self, broker: &mut Broker, effects: &mut Effects) -> Option<SessionSlot> {
-        let (definition, has_room) = match &self.change {
+        let (definition, has_capacity) = match &self.change {
             LinkChange::Define { definition, .. } => {
                 (Arc::clone(definition), broker.receivers.link_count() < MAXIMUM_LINKS)
             }
@@ -165,7 +172,7 @@ impl ChangeLink {
         };
         let client_id = link_client_id(self.name.as_str())?;
         if !broker.cluster.has(Capability::Links)
-            || !has_room
+            || !has_capacity
             || broker.receivers.sessions.find(client_id.as_bytes()).is_some()
             || broker.receivers.ends.supersedes(client_id.as_bytes(), self.read_at)
         {
@@ -182,7 +189,7 @@ impl ChangeLink {
 }
 
 impl Broker {
-    /// Creates the session of a link. No session may have its client id.
+    /// Creates the session of a link. The caller must ensure that no session has the link's client id.
     pub(crate) fn add_link(
         &mut self,
         name: &Utf8String,
@@ -215,7 +222,7 @@ impl Broker {
         }
     }
 
-    /// Removes a link, its dead letters, and what the registry notes about it.
+    /// Removes a link, its dead letters, and its annotations in the registry.
     pub(crate) fn remove_link_with_annotations(&mut self, name: &str, effects: &mut Effects) {
         for kind in [AnnotationKind::MadeLink, AnnotationKind::SecretFields] {
             self.registry.delete_annotation(kind.of(name));
@@ -232,7 +239,7 @@ impl Broker {
             return;
         };
         self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
-        // The end of the session remembers this index, and refuses a late `Define` by it.
+        // `end_session` remembers `last_connect`. Setting it to this index prevents a late `Define` from creating the link again.
         self.receivers.sessions.change(slot, |session| session.last_connect = index);
         let holder = link_client_id(name).map(RuleHolder::Session);
         if let Some(holder) = holder.filter(|holder| self.receivers.queue_rules.get(holder).is_some()) {
@@ -245,13 +252,13 @@ impl Broker {
         self.queues().release_session(slot, effects);
     }
 
-    /// The session that keeps a link's dead letters. It is created for the first one.
+    /// Returns the session that holds a link's dead letters, and creates it on first use.
     pub(crate) fn dead_letter_queue(&mut self, link: &str, effects: &mut Effects) -> Option<SessionSlot> {
         let name = Utf8String::try_from(dead_letter_queue_name(link)).ok()?;
         if let Some(slot) = self.receivers.links.get(&name) {
             return Some(*slot);
         }
-        // A client with this id would otherwise stop the link.
+        // End any client session that has the same client id. Otherwise the link could store no dead letter, and would stall.
         if let Some(slot) = self.receivers.sessions.find(link_client_id(name.as_str())?.as_bytes()) {
             self.take_from_owner(slot, CloseReason::AdministrativeAction, effects);
             self.end_session(slot, SessionEnd::Operator, effects);
@@ -261,6 +268,7 @@ impl Broker {
     }
 }
 
+/// Replaces the subscriptions of a link's session by `filters`.
 fn set_filters(
     broker: &mut Broker,
     slot: SessionSlot,
@@ -268,7 +276,7 @@ fn set_filters(
     options: SubscriptionOptions,
     effects: &mut Effects,
 ) {
-    // A stream that is gone gives nothing, but the link keeps its filter.
+    // The link keeps a `$stream/…` filter even if that stream no longer exists. The filter then delivers nothing.
     let of_stream = |filter: &TopicFilter| {
         StreamRequest::parse(filter.as_str())
             .filter(|_| broker.cluster.has(Capability::Collectors))?
@@ -290,17 +298,18 @@ fn set_filters(
     }
 }
 
-/// A node takes a link: the CONNECT of a runner. The runner before it is closed, and its commands change nothing any more.
+/// A node starts to run a link. This is the equivalent of CONNECT for the runner (the task that runs the link). The previous runner is
+/// disconnected, and its later commands are ignored.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct TakeLink {
     /// The link's name.
     pub name: Utf8String,
-    /// The new runner. It gets a CONNACK, or is closed.
+    /// The connection id of the task that will run the link. It gets a CONNACK, or is closed.
     pub runner: ConnectionId,
-    /// The last entry that the proposer had applied. The command counts only if the link was neither taken nor changed since.
+    /// The last log index that the proposer had applied. The command is rejected if the link was taken or changed since.
     pub read_at: LogIndex,
-    /// Most unacknowledged messages. With 0 the runner holds the link while its target is away: messages stay in the queue, within
-    /// its limits.
+    /// The maximum number of unacknowledged messages. With 0, a node holds the link while the target system is unreachable. Messages then
+    /// stay in the queue, within its limits.
     pub window: u16,
 }
 
@@ -331,7 +340,8 @@ impl TakeLink {
             session.connection = Some(connection);
             session.left_at = None;
             session.last_connect = index;
-            // A runner asks for a window once for each connection to the other broker.
+            // The link is taken with a window above 0 once for each connection to the remote broker. So only that counts as a reconnect for
+            // the detection of duplicates.
             if let Some(deduplication) = session.inbound.deduplication_mut().filter(|_| window > 0) {
                 deduplication.connect(skips_silent);
             }

@@ -1,8 +1,8 @@
-//! Removal of a node: its id left the membership and is never given to another node.
+//! The removal of a node from the Raft membership. Its id is never given to another node.
 //!
-//! This is not a command. It is applied with the log entry whose membership lacks the node, so no crash can separate the two. It implies
-//! NodeDown and leaves a tombstone above every boot: commands of the node are ignored, and a disk that still has its id is refused like one
-//! that was restored from an old copy.
+//! This is not a command. It is applied with the log entry that changes the membership, so no crash can separate the two. It implies
+//! `NodeDown`, and leaves a tombstone: a boot number higher than any run of the node's process can have. So the node's commands are
+//! ignored, and a disk that still has its id is rejected like a disk that was restored from an old copy.
 
 use crate::broker::Broker;
 use crate::values::connection_id::{Boot, NodeId, Origin};
@@ -10,7 +10,8 @@ use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 
 impl Broker {
-    /// Ends the node's boot, if it is alive, and refuses all later ones. Call it within an entry. Repeating it changes nothing.
+    /// Marks a node as down forever: its connections end, and it cannot come up again. Call it between `begin_entry` and `end_entry`.
+    /// Repeating the call changes nothing.
     pub fn remove_node(&mut self, node: NodeId, effects: &mut Effects) {
         if let Some(boot) = self.cluster.proposal_cursors.remove(node) {
             self.end_boot(Origin { node, boot }, effects);
@@ -26,7 +27,8 @@ impl Broker {
         self.highest_boot(node).is_some_and(|(boot, _)| boot == Boot::REMOVED)
     }
 
-    /// Ends a boot. All fences know it at once; its sessions are detached in bounded steps, as of now.
+    /// Handles the end of a boot (a run of a node's process). Commands of its connections are ignored from now on. Background work
+    /// disconnects their sessions in bounded steps, with the current time as the time of disconnection.
     pub(crate) fn end_boot(&mut self, origin: Origin, effects: &mut Effects) {
         effects.push(Effect::BootEnded(origin));
         self.refresh_system();
@@ -53,7 +55,7 @@ mod tests {
     }
 
     #[test]
-    fn a_removed_node_never_counts_again() {
+    fn removed_node_is_rejected_even_after_it_restarts() {
         let mut broker = Broker::new(7, Settings::default());
         broker.begin_entry(LogIndex(1), Timestamp(1));
         let origin = up(&mut broker, 3, 5);
@@ -70,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_without_a_boot_can_be_removed() {
+    fn node_that_never_started_can_be_removed() {
         let mut broker = Broker::new(7, Settings::default());
         broker.begin_entry(LogIndex(1), Timestamp(1));
         let mut effects = Effects::all();

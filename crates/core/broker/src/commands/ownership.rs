@@ -1,6 +1,7 @@
-//! Ownership of sessions: the fence before every command, and how ownership and sessions end.
+//! Which connection owns a session, how that ownership and the session end, and how queued messages are sent to the owner.
 //!
-//! A connection owns a session while the session names it *and* its boot is alive. Later commands of that connection change nothing.
+//! A connection owns a session while the session names it *and* its boot (the run of its node's process) is alive. Once it has lost the
+//! session, its commands are *fenced*: they change nothing.
 
 use crate::broker::Broker;
 use crate::gate::events::SessionEnd;
@@ -22,7 +23,7 @@ use crate::values::timestamp::{NEVER, Timestamp};
 use crate::values::undelivered::Undelivered;
 
 impl Receivers {
-    /// The fence: whether this connection owns this session now. Only then its commands are applied.
+    /// Whether this connection currently owns the session in `slot`. Only the owner's commands are applied.
     pub(crate) fn owns(&self, cluster: &ClusterState, connection: ConnectionId, slot: SessionSlot) -> bool {
         // A late command may name a slot that is free by now.
         let Some(session) = self.sessions.get(slot) else {
@@ -36,8 +37,8 @@ impl Receivers {
 }
 
 impl Broker {
-    /// Whether this connection owns this session, so that its command may be applied. Counts a rejected command.
-    pub(crate) fn admits(&mut self, connection: ConnectionId, slot: SessionSlot) -> bool {
+    /// Whether this connection owns the session, so that its command may be applied. If not, counts the command as fenced.
+    pub(crate) fn check_owner(&mut self, connection: ConnectionId, slot: SessionSlot) -> bool {
         let owns = self.receivers.owns(&self.cluster, connection, slot);
         if !owns {
             self.counts.counters.fenced += 1;
@@ -45,7 +46,7 @@ impl Broker {
         owns
     }
 
-    /// Closes a connection: it owns no session any more, and its node closes the socket. Returns the work that this cost.
+    /// Detaches a connection from its session, and has its node close the socket. Returns the cost in work units.
     pub(crate) fn close(
         &mut self,
         connection: ConnectionId,
@@ -76,8 +77,8 @@ impl Broker {
         self.arm_will(slot, self.cluster.time, effects);
     }
 
-    /// Removes the owner of a session, as of the time `at`: the session's expiry ([MQTT-3.1.2-23]) and the delay of its will count from
-    /// there. Returns the work that publishing the will and events cost.
+    /// Marks a session as disconnected since the time `at`. Its expiry interval ([MQTT-3.1.2-23]) and its will delay start at that time.
+    /// Returns the cost of publishing the will and events, in work units.
     pub(crate) fn detach(
         &mut self,
         slot: SessionSlot,
@@ -112,8 +113,8 @@ impl Broker {
         work
     }
 
-    /// Deletes a session: it cannot be found any more. Its will, if it still has one, is published, but not to the session itself. Returns
-    /// the work that this cost. `release_session` releases the session's content.
+    /// Ends a session, so that its client id no longer finds it. A remaining will is published, but not to the session itself. Returns the
+    /// cost in work units. The session's messages and filters are freed separately, by `release_session`.
     pub(crate) fn end_session(&mut self, slot: SessionSlot, end: SessionEnd, effects: &mut Effects) -> u32 {
         self.catch_up(slot, effects);
         if self.registry.tokens().len() > 0
@@ -145,12 +146,14 @@ impl Broker {
             + self.session_event("session-ended", slot, effects, |json| json.text("reason", end.name()))
     }
 
-    /// Fills the window of an attached session, also with its groups' messages, with this entry's spare work.
+    /// Sends queued messages to a connected session, including those of its shared subscriptions, until its send window is full. The cost
+    /// is taken from this log entry's remaining work budget.
     pub(crate) fn pump(&mut self, slot: SessionSlot, effects: &mut Effects) {
         self.counts.spare = self.fill(slot, self.counts.spare, effects);
     }
 
-    /// Fills the window of a session if it is attached, and returns the rest of the budget. Marks it as unpumped if that runs out before.
+    /// Fills the send window of a session if it is connected, and returns the unused part of `budget`. If the budget runs out first, the
+    /// session is marked `unpumped`, and background work continues later.
     pub(crate) fn fill(&mut self, slot: SessionSlot, budget: u32, effects: &mut Effects) -> u32 {
         let mut work = WorkBudget { left: budget, ..WorkBudget::default() };
         let session = self.receivers.sessions.get(slot);

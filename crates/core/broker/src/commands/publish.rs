@@ -1,11 +1,11 @@
-//! PUBLISH: hold the identifier, match, queue in every session and retain, all in one entry.
+//! PUBLISH: one log entry holds the packet identifier, finds the subscribers, queues their copies and retains the message.
 //!
 //! A QoS 2 message is routed here, once, and its identifier is held until PUBREL [MQTT-4.3.3-10]. So its payload goes through the log once,
-//! and subscribers get it one commit earlier than with routing at PUBREL. A publisher that gives up before PUBREL has published.
-//! `receivers/session/inbound.rs` tells a new message from a known one.
+//! and subscribers get it one commit earlier than with routing at PUBREL. The message is delivered even if its publisher never sends
+//! PUBREL. `receivers/session/inbound.rs` distinguishes new messages from duplicates.
 //!
-//! A QoS 0 message comes here if it is retained, if a receiver queues it, or if an earlier one of its connection is still on this way, so
-//! that it does not overtake that one.
+//! A QoS 0 message usually bypasses the log. It comes here if it is retained, if a receiver queues it, or if an earlier message of its
+//! connection is still going through the log and must not be overtaken.
 
 mod compat;
 mod keys;
@@ -35,7 +35,7 @@ use crate::values::settings::WhenPublishDenied;
 
 impl Publish {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if !broker.admits(self.connection, self.session) {
+        if !broker.check_owner(self.connection, self.session) {
             return;
         }
         let (to, answer) = (self.connection, Answer { packet_id: self.packet_id, qos: self.message.qos });
@@ -57,7 +57,7 @@ impl Publish {
         }
         let memory = match self.arrive(keyed, broker) {
             Arrival::New(memory) => memory,
-            // A known message gets the same answer as before, whatever the verdict is now.
+            // A duplicate is acknowledged like its original, even if the message would be rejected now.
             Arrival::Known if !self.is_routed_by_mutant(broker) => {
                 return effects.push(send(to, answer.with(ReasonCode::Success)));
             }
@@ -67,7 +67,7 @@ impl Publish {
             broker.receivers.sessions.get(self.session).is_some_and(|session| session.version.is_v5())
         };
         let (verdict, new_key) =
-            match keyed.map_or(KeyVerdict::Pass(None), |keyed| self.judge_key(keyed, broker, effects)) {
+            match keyed.map_or(KeyVerdict::Pass(None), |keyed| self.check_key(keyed, broker, effects)) {
                 KeyVerdict::Pass(new_key) => (self.verdict, new_key),
                 KeyVerdict::Repeat => {
                     answer.hold(broker, self.session, memory);
@@ -79,12 +79,13 @@ impl Publish {
         let accepted = match verdict {
             PublishVerdict::Refuse(reason) => Err(reason),
             PublishVerdict::Admit => broker
-                .let_in(Publisher::Client(self.session), Content::New(self.message), effects)
+                .admit_message(Publisher::Client(self.session), Content::New(self.message), effects)
                 .map_err(|refusal| reason_code(refusal, is_v5(broker), broker)),
         };
         let accepted = match accepted {
             Ok(accepted) => accepted,
-            // Before 5.0 the only refusal is to close the connection, and the client would reconnect and send it again for ever.
+            // Acknowledge and drop the message. MQTT 3.x can reject it only by closing the connection, and the client would then reconnect
+            // and resend it forever.
             Err(ReasonCode::NotAuthorized | ReasonCode::TopicNameInvalid)
                 if self.packet_id.is_some()
                     && broker.cluster.settings.when_publish_denied == WhenPublishDenied::Acknowledge
@@ -108,7 +109,7 @@ impl Publish {
             (false, false) => ReasonCode::NoMatchingSubscribers,
         };
         answer.hold(broker, self.session, memory);
-        // A message that nobody gets cannot be doubled. Its publisher may send it again when there is a receiver.
+        // The idempotency key stays unused if nobody gets the message, so the publisher can send it again once there is a receiver.
         new_key
             .filter(|_| is_retained || accepted.is_wanted())
             .into_iter()
@@ -119,14 +120,17 @@ impl Publish {
             accepted.publish(broker, effects);
             return;
         }
-        // At QoS 0 the answer lets the next message bypass the log, which must not happen before this one is sent.
+        // At QoS 0, deliver before answering. The answer lets the connection's next message bypass the log, and overtake this one
+        // otherwise.
         accepted.publish(broker, effects);
         effects.push(answer);
     }
 
-    /// Whether the message has to wait for a full queue that drops nothing, or for room among the delayed messages or the keys. Before 5.0 a
-    /// client cannot be refused, so it gets no answer, and its connection proposes the message again. Until that succeeds all later ones are
-    /// deferred too, so that they keep their order.
+    /// Whether the message of an MQTT 3.x client has to wait for space: in a full queue with the policy `Keep`, among the delayed messages,
+    /// or in the table of idempotency keys.
+    ///
+    /// MQTT 3.x cannot reject a message. So the client gets no answer, and its connection proposes the message again. Until that succeeds,
+    /// the client's later messages are deferred too, which keeps their order.
     fn is_deferred(&self, keyed: Option<Keyed>, broker: &mut Broker, effects: &mut Effects) -> bool {
         let session = broker.receivers.sessions.get(self.session).filter(|session| !session.version.is_v5());
         let Some((session, packet_id)) = session.zip(self.packet_id) else { return false };
@@ -140,15 +144,15 @@ impl Publish {
         let by_key = keyed
             .filter(|_| !is_held && self.refusal(broker).is_none())
             .and_then(|keyed| broker.try_key(keyed).err());
-        let lacks_key_room = by_key == Some(KeyRefusal::NoRoom);
+        let is_key_table_full = by_key == Some(KeyRefusal::NoRoom);
         let is_new = |broker: &Broker| {
             !is_held && by_key != Some(KeyRefusal::Repeated) && self.refusal(broker).is_none()
         };
-        let limit = if lacks_key_room {
+        let limit = if is_key_table_full {
             broker.count_key_refusal(KeyRefusal::NoRoom);
             None
         } else if let Some(delay) = broker.cluster.delay_of(&self.message.topic) {
-            // The client's own messages may be what fills the budget, and it could not acknowledge them meanwhile.
+            // Do not defer if only the client's own queue fills the disk budget: a deferred client cannot acknowledge messages to drain it.
             let may_wait =
                 (!broker.store.delayed.is_empty() || broker.receivers.waiting() > waiting) && is_new(broker);
             let session = broker.receivers.sessions.get(self.session);
@@ -157,7 +161,7 @@ impl Publish {
                 .then(|| broker.admit_delayed(&delay, user.as_str(), self.message.size(), effects).err())
                 .flatten()
         } else if broker.ledger().may_keep() && broker.receivers.waiting() > 0 && is_new(broker) {
-            FanOut::of_message(broker, self.message.clone(), Some(self.session)).kept_out(
+            FanOut::of_message(broker, self.message.clone(), Some(self.session)).blocking_limit(
                 self.session,
                 broker,
                 effects,
@@ -168,7 +172,7 @@ impl Publish {
         if let Some(limit) = limit {
             broker.queues().count_refused(limit);
         }
-        let waits = limit.is_some() || lacks_key_room;
+        let waits = limit.is_some() || is_key_table_full;
         if first.is_some() != waits {
             broker
                 .receivers
@@ -178,7 +182,7 @@ impl Publish {
         waits
     }
 
-    /// Decides whether the message is new or already known.
+    /// Decides whether the PUBLISH is a new message or a QoS 2 duplicate.
     fn arrive(&self, keyed: Option<Keyed>, broker: &mut Broker) -> Arrival {
         match self.packet_id {
             Some(packet_id) if self.message.qos != QoS::ExactlyOnce => {
@@ -203,7 +207,8 @@ impl Publish {
             content: mutant!(
                 mutants,
                 AlikeContents,
-                // The key of `$once` is no part of the message any more, and two messages may differ only in that.
+                // Hash the idempotency key too: a `$once` prefix was stripped from the topic, and two messages may differ only in their
+                // keys.
                 right = inbound::content(broker.cluster.seed ^ keyed.map_or(0, Keyed::word), &self.message),
                 wrong = NonZeroU64::MIN
             ),
@@ -250,7 +255,7 @@ impl Publish {
     }
 }
 
-/// The answer to a refused PUBLISH. It also counts a retained message that a limit has refused.
+/// The reason code for a rejected PUBLISH. Also counts the rejection if a limit on retained messages caused it.
 fn reason_code(refusal: Refusal, is_v5: bool, broker: &mut Broker) -> ReasonCode {
     match refusal {
         Refusal::Denied => ReasonCode::NotAuthorized,
@@ -258,29 +263,30 @@ fn reason_code(refusal: Refusal, is_v5: bool, broker: &mut Broker) -> ReasonCode
             broker.counts.counters.retained_refused += u64::from(limit != Limit::DiskReserve);
             ReasonCode::QuotaExceeded
         }
-        // Before 5.0 the other code would count as success. This one closes the connection.
+        // For an MQTT 3.x client, `QuotaExceeded` would be sent as a plain acknowledgement. `UnspecifiedError` closes the connection.
         Refusal::CannotWait(_) if !is_v5 => ReasonCode::UnspecifiedError,
         Refusal::QueueFull(_) | Refusal::CannotWait(_) => ReasonCode::QuotaExceeded,
     }
 }
 
-/// Whether the message of a PUBLISH is known.
+/// Whether a PUBLISH is a new message or a QoS 2 duplicate.
 enum Arrival {
-    /// The PUBLISH belongs to an open handshake, or repeats one that its client has released.
+    /// A duplicate: the PUBLISH belongs to an open handshake, or repeats a message for which the client has already sent PUBREL.
     Known,
     /// The message is new.
     New(Memory),
 }
 
-/// What a session remembers of a new QoS 2 message beside its identifier.
+/// What a session stores with the packet identifier of a new QoS 2 message, to recognise duplicates later.
 #[derive(Clone, Copy)]
 enum Memory {
     Nothing,
+    /// The content hash that cluster versions before 4 use.
     OfOldRules(ContentHash),
     Message(KnownMessage),
 }
 
-/// The first answer to a PUBLISH, without its reason code.
+/// The PUBACK or PUBREC for a PUBLISH, before its reason code is known. At QoS 0 only the client's node gets an answer.
 struct Answer {
     packet_id: Option<PacketId>,
     qos: QoS,
@@ -295,6 +301,7 @@ impl Answer {
         }
     }
 
+    /// Records that a QoS 2 message was rejected, so that `confirm_repeated_pubrel` does not confirm a PUBREL for it.
     fn note_refusal(&self, broker: &mut Broker, slot: SessionSlot) {
         let is_v5 = broker.receivers.sessions.get(slot).is_some_and(|session| session.version.is_v5());
         if let (QoS::ExactlyOnce, Some(packet_id)) = (self.qos, self.packet_id)

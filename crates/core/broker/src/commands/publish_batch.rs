@@ -1,4 +1,4 @@
-//! The messages of one request over HTTP.
+//! [`PublishBatch`]: publishes the messages of one HTTP request.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -9,14 +9,15 @@ use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
 
-/// Publishes messages in their order, until the entry is full. The requester gets an outcome for each message up to there.
+/// Publishes messages in order, until the log entry reaches its limit of copies. The requester gets an outcome for each message that was
+/// handled.
 ///
-/// When a limit refuses a message, the later ones to its topic are refused too. Otherwise they would overtake it (invariant 18).
+/// When a limit rejects a message, later messages to the same topic are rejected too. Otherwise they would overtake it (invariant 18).
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PublishBatch {
-    /// Comes back in the answer, so that the requester can ignore a late answer to its earlier command.
+    /// A number that the answer echoes, so that the requester can ignore a late answer to an earlier command.
     pub round: u32,
-    /// They have one requester and one end. The proposer keeps the list short.
+    /// The messages, all with the same `requester` and `valid_until`. The proposer keeps the list short.
     pub messages: Vec<PublishOnce>,
 }
 

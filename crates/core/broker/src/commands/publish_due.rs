@@ -1,5 +1,7 @@
-//! [`PublishDue`]: messages that wait on disk and have to be published now. `apply` has neither their topics nor their payloads, so the
-//! leader reads them. Each is published in the entry that ends its wait, so a late or repeated command changes nothing.
+//! [`PublishDue`]: publishes delayed messages that are due, and the dead letters of failed jobs.
+//!
+//! `apply` has neither their topics nor their payloads, so the leader reads them from disk. Each message stops waiting in the same log
+//! entry that publishes it, so a late or repeated command changes nothing.
 
 use alloc::vec::Vec;
 
@@ -10,10 +12,10 @@ use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
 use crate::values::message::{Message, MessageHandle};
 
-/// Messages that the leader has read, in their order.
+/// Due delayed messages and failed jobs that the leader has read from disk, in the order in which they are published.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PublishDue {
-    /// The proposer keeps the list short.
+    /// For each message: why it is due, its handle in the store, and its content. The proposer keeps the list short.
     pub messages: Vec<(Due, MessageHandle, Message)>,
 }
 
@@ -28,7 +30,7 @@ impl PublishDue {
             }
             match due {
                 Due::Delayed => broker.publish_delayed(handle, message, effects),
-                Due::DeadLetter { queue, key } => broker.bury((queue, key), handle, message, effects),
+                Due::DeadLetter { queue, key } => broker.publish_dead_letter((queue, key), handle, message, effects),
             }
             if broker.is_entry_full() {
                 return;

@@ -1,4 +1,5 @@
-//! A message of a program that has no session. Its idempotency key does the work of a packet identifier.
+//! [`PublishOnce`]: publishes a message for a program without a session, such as an HTTP client. An idempotency key prevents duplicates, as
+//! a packet identifier does at QoS 2.
 
 use alloc::boxed::Box;
 use core::num::NonZeroU64;
@@ -20,39 +21,39 @@ use crate::values::message::key::PublishKey;
 use crate::values::publish::{KeyRefusal, PublishOutcome};
 use crate::values::timestamp::Timestamp;
 
-/// Publishes a message, unless its key was used before.
+/// Publishes a message, unless its idempotency key was used before.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PublishOnce {
     /// This connection gets the [`PublishOutcome`].
     pub requester: ConnectionId,
     /// The idempotency key.
     pub key: PublishKey,
-    /// The hash that keys from before cluster version 6 have of their message.
+    /// The hash of the message, in the form that is stored with keys from before cluster version 6.
     pub content: u64,
-    /// After this time the command changes nothing. So a late copy cannot come after its key is forgotten.
+    /// The command is ignored after this time. Otherwise a late duplicate of it could be applied after its key has expired.
     pub valid_until: Timestamp,
-    /// The message.
+    /// The message to publish.
     pub message: Message,
-    /// How the user of [`Message::published_by`] has come in; `None` for an operator.
+    /// How the user in [`Message::published_by`] logged in. `None` for an operator.
     pub login: Option<Box<Login>>,
-    /// What the key covers.
+    /// Where the idempotency key comes from.
     pub scope: KeyScope,
 }
 
-/// What the key of a [`PublishOnce`] covers.
+/// Where the idempotency key of a [`PublishOnce`] comes from, which decides the keys that it is compared with.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum KeyScope {
-    /// Its node has proposed it for a cluster before version 6.
+    /// The command was proposed before cluster version 6, and uses the old table of keys.
     Earlier,
-    /// The key is that of a request over HTTP.
+    /// The key came with an HTTP request.
     Http,
-    /// The request had none, so its node has made one up.
+    /// The request had no key, so the node generated one.
     Unkeyed,
-    /// An operator publishes a message of a lost site again. In place of [`PublishOnce::key`], the key that its client had given counts.
+    /// An operator republishes an MQTT message of a lost site. The original client's key applies instead of [`PublishOnce::key`].
     Mqtt {
-        /// The client's user.
+        /// The original publisher's user name.
         user: Utf8String,
-        /// The client's key.
+        /// The original publisher's idempotency key.
         key: Utf8String,
     },
 }
@@ -66,6 +67,7 @@ impl Broker {
 }
 
 impl KeyScope {
+    /// Hashes the key for the key table. Returns `None` for `Earlier`, which uses the old table.
     pub(super) fn keyed(
         &self,
         key: PublishKey,
@@ -94,6 +96,7 @@ impl PublishOnce {
         effects.push(send(requester, ServerPacket::Published(outcome)));
     }
 
+    /// Publishes the message unless its key was used before, and returns the outcome for the requester.
     pub(super) fn outcome(self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
         if let Some((user, login)) = self.user().zip(self.login.as_deref()) {
             broker.registry.note_use(&broker.cluster, (user, *login), None);
@@ -108,12 +111,12 @@ impl PublishOnce {
         }
     }
 
-    /// The name of its user; `None` for an operator.
+    /// The publisher's user name. `None` for an operator.
     fn user(&self) -> Option<&str> {
         self.message.published_by.as_ref().filter(|_| self.login.is_some()).map(|by| by.user.as_str())
     }
 
-    /// The use of its key before cluster version 6, unless that was by a removed user of the same name.
+    /// Looks the key up among those from before cluster version 6. Ignores a key that a removed user with the same name has used.
     fn earlier_use(&self, broker: &Broker) -> Option<UsedKey> {
         let user = self
             .user()

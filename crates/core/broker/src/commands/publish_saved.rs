@@ -1,4 +1,5 @@
-//! Messages of a lost site are published again as what they were: with their date, expiry, publisher, idempotency key and id.
+//! [`PublishSaved`]: republishes *saved* messages, which were recovered from the log of a lost site. They keep their original date, expiry,
+//! publisher, idempotency key and id.
 
 use alloc::vec::Vec;
 
@@ -17,27 +18,28 @@ use crate::values::message::key::PublishKey;
 use crate::values::publish::{KeyRefusal, SavedOutcome};
 use crate::values::timestamp::Timestamp;
 
-/// Publishes saved messages in their order, each once. It ends at the first one that has to wait, or when its entry is full.
+/// Publishes messages recovered from a lost site, in order and each once. It stops at the first message that a limit rejects, or when the
+/// log entry reaches its limit of copies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PublishSaved {
-    /// This connection gets a [`SavedOutcome`] for each message up to that end.
+    /// This connection gets a [`SavedOutcome`] for each message that was handled.
     pub requester: ConnectionId,
-    /// After this time the command changes nothing. So a late copy cannot come after its keys are forgotten.
+    /// The command is ignored after this time. Otherwise a late duplicate of it could be applied after its idempotency keys have expired.
     pub valid_until: Timestamp,
-    /// The proposer keeps the list short.
+    /// The messages to publish. The proposer keeps the list short.
     pub messages: Vec<SavedMessage>,
 }
 
-/// A message of a lost site.
+/// A message recovered from the log of a lost site.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SavedMessage {
-    /// The hash of its place in the old log.
+    /// The hash of the message's position in the lost site's log. It serves as the idempotency key if the publisher gave none.
     pub place: PublishKey,
-    /// The idempotency key of its publisher, who may have repeated it since.
+    /// The publisher's idempotency key, if any. It shows whether the publisher has already resent the message to this cluster.
     pub key: Option<(PublishKey, KeyScope)>,
-    /// Whether its user is known. The old log does not show what the ACL said, so that is asked again.
+    /// Whether the publisher's user is known. If so, its rights are checked again, because the old log does not record the ACL's decision.
     pub is_judged: bool,
-    /// The message, with its first date in [`PublishedBy::saved_at`](crate::values::message::PublishedBy::saved_at).
+    /// The message, with its original date in [`PublishedBy::saved_at`](crate::values::message::PublishedBy::saved_at).
     pub message: Message,
 }
 
@@ -74,14 +76,16 @@ impl SavedMessage {
             Some(_) if is_current => (SavedOutcome::Published, true),
             Some(_) => (SavedOutcome::Outdated, false),
         };
-        // An earlier run may have left RETAIN out. And a value that has expired had replaced an older one.
+        // A repeated or expired message is not delivered, but may still change the retained value. An earlier recovery may have published
+        // it without RETAIN, and an expired value must still delete the older value that it had replaced.
         if !is_delivered && (!message.retain || broker.cluster.delay_of(&message.topic).is_some()) {
             return outcome;
         }
         if !is_current {
             message.payload.clear();
         }
-        match broker.publish(Publisher::Saved { is_judged, is_delivered }, Content::New(message), effects) {
+        let publisher = Publisher::Saved { checks_rights: is_judged, is_delivered };
+        match broker.publish(publisher, Content::New(message), effects) {
             Ok(_) => {
                 keyed.into_iter().for_each(|keyed| broker.use_key(keyed));
                 outcome
@@ -92,7 +96,8 @@ impl SavedMessage {
         }
     }
 
-    /// The publisher's own key. If that stands for other content by now, the message's place is its key.
+    /// Chooses the idempotency key, and checks that it is unused. It is the publisher's own key, unless that is missing or was since used
+    /// for different content. Then the message's position in the old log is the key.
     fn new_key(&self, broker: &mut Broker) -> Result<Keyed, KeyRefusal> {
         if broker.store.publish_keys.earlier.get(self.place).is_some() {
             return Err(KeyRefusal::Repeated);
@@ -111,7 +116,8 @@ impl SavedMessage {
     }
 }
 
-/// Counts the message's age towards its expiry, and takes RETAIN away if its topic has a newer value. Returns false if it is outdated.
+/// Subtracts the message's age from its expiry interval, and clears RETAIN if its topic has a newer value. Returns `false` if the message
+/// has expired, or is a delayed message that a newer one has replaced.
 fn bring_up_to_date(message: &mut Message, Broker { cluster, store, .. }: &Broker) -> bool {
     let now = cluster.date();
     let sent = message.saved_at().unwrap_or(now);

@@ -1,4 +1,4 @@
-//! [`Refill`]: the next items of backlogs come back into memory, ahead of their readers.
+//! [`Refill`]: moves the next items of backlogs (the on-disk parts of queues) into memory, before their receivers need them.
 
 use alloc::vec::Vec;
 
@@ -13,23 +13,24 @@ use crate::values::faults::FaultKind;
 use crate::values::receiver::{QueueName, ReceiverKind};
 use crate::values::timestamp::Timestamp;
 
-/// Items that the leader has read from its store. Each part names its place, so a late or repeated one changes nothing.
+/// Queue items that the leader has read from disk. Each part names its position in its queue, so a late or repeated command changes
+/// nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Refill {
-    /// One for each queue.
+    /// One part for each queue.
     pub parts: Vec<RefillPart>,
 }
 
 /// The next items of one queue.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RefillPart {
-    /// The queue.
+    /// The queue to refill.
     pub queue: QueueName,
-    /// The queue's backlog.
+    /// The backlog (the on-disk part of the queue) that the items were read from.
     pub backlog: BacklogId,
-    /// The place of the first item.
+    /// The position of the first item in the backlog.
     pub from: u64,
-    /// Items at consecutive places.
+    /// The items, at consecutive positions.
     pub items: Vec<Delivery>,
 }
 
@@ -66,7 +67,8 @@ impl RefillPart {
         {
             return broker.work_queues().refill_key_queue(slot, backlog, items);
         }
-        // The messages that a work queue has inherited from a shared subscription have no time of their own.
+        // Messages that a work queue has inherited from a shared subscription have no arrival time. Use the time of the oldest part of the
+        // backlog.
         if broker.cluster.has(Capability::CommonGates)
             && broker.ledger().kind(queue) == ReceiverKind::WorkQueue
             && let Some(run) = broker.receivers.queue(queue).and_then(|queue| queue.backlog()?.runs().first())

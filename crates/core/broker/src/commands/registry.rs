@@ -1,7 +1,7 @@
-//! The command that changes the registry.
+//! [`ChangeRegistry`]: changes the registry, which holds users, bans, tokens, tenants and the audit trail.
 //!
-//! A late copy of "enable" must not undo the "disable" after it. So a request has a number and an end: its answer is remembered until the
-//! end, and after the end it changes nothing.
+//! A late duplicate of "enable" must not undo a later "disable". So each request has a number and a deadline. Until the deadline, its
+//! stored answer shows that it was already applied. After the deadline, the request is ignored.
 
 mod audit;
 mod revocation;
@@ -32,60 +32,62 @@ use crate::values::principal::Withdrawal;
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::Timestamp;
 
-/// Most users in one change: some milliseconds of `apply`.
+/// The maximum number of users, tenants or annotations in one change. Applying that many takes a few milliseconds.
 pub const MAXIMUM_EDITS: usize = 2000;
 
-/// An operator changes the registry.
+/// An operator changes users, bans, tokens or tenants, or adds to the audit trail.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ChangeRegistry {
-    /// A random number, under which the [`Answer`] is found.
+    /// A random request id, under which the proposer finds the [`Answer`].
     pub request: u64,
     /// After this time the command changes nothing.
     pub valid_until: Timestamp,
-    /// The wall clock of the node that was asked, for operators. After a long downtime replicated time is behind it.
+    /// The wall-clock time of the node that received the request, for display to operators. Replicated time would lag after a long
+    /// downtime.
     pub asked_at: Timestamp,
-    /// What the audit trail gets, if the change is made.
+    /// The action to record in the audit trail if the change succeeds.
     pub deed: Option<Box<Deed>>,
-    /// The change.
+    /// The change to make.
     pub change: RegistryChange,
 }
 
-/// A change of the registry. It is made whole or not at all.
+/// A change to the registry. It is applied completely or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RegistryChange {
-    /// Adds or changes users: at most [`MAXIMUM_EDITS`], in order. A new user comes once.
+    /// Adds or changes at most [`MAXIMUM_EDITS`] users, in order. A new user must appear only once in the list.
     EditUsers(Vec<UserEdit>),
     /// Removes a user. Its sessions stay.
     RemoveUser(Box<str>),
-    /// Removes those of at most [`MAXIMUM_EDITS`] users that exist.
+    /// Removes at most [`MAXIMUM_EDITS`] users. Unknown names are ignored.
     RemoveUsers(Vec<Box<str>>),
-    /// Edits for a token of this tenant, or of some groups. It cannot reach another tenant's user, or enable one against an operator.
+    /// Edits users on behalf of an API token that is limited to this tenant, or to some groups. Such a token cannot change another tenant's
+    /// user, or enable a user that an operator has disabled.
     EditUsersInScope(Option<TenantId>, Vec<UserEdit>),
-    /// A removal for such a token.
+    /// Removes a user on behalf of an API token that is limited to this tenant, or to some groups.
     RemoveUserInScope(Option<TenantId>, Box<str>),
-    /// Adds a ban, or replaces that of its target.
+    /// Adds a ban, or replaces the ban with the same target.
     Ban(Box<Ban>),
     /// Lifts a ban.
     Unban(BanTarget),
-    /// Adds a token whose name is free.
+    /// Adds an API token. Fails if its name is in use.
     AddToken(Box<ApiToken>),
-    /// Removes a token.
+    /// Removes the API token with this name.
     RemoveToken(Box<str>),
-    /// Ends a cookie that would hold until this time.
+    /// Revokes a sign-in cookie, which would otherwise be valid until this time.
     SignOut(CookieId, Timestamp),
-    /// Nothing but the record, for a change of something else.
+    /// Only adds a record to the audit trail, for an action that changes something outside the registry.
     Record,
-    /// The change of the record with this number has failed.
+    /// Marks the audit record with this number as failed.
     Failed(u64),
-    /// Gives at most [`MAXIMUM_EDITS`] annotations this text, or deletes them.
+    /// Sets at most [`MAXIMUM_EDITS`] annotations to this text. `None` deletes them.
     Annotate(Vec<AnnotationKey>, Option<Box<str>>),
-    /// Adds or changes tenants: at most [`MAXIMUM_EDITS`]. A new tenant comes once.
+    /// Adds or changes at most [`MAXIMUM_EDITS`] tenants. A new tenant must appear only once in the list.
     EditTenants(Vec<TenantEdit>),
-    /// Begins to remove a tenant.
+    /// Begins to remove a tenant. Background work completes the removal.
     RemoveTenant {
-        /// The tenant.
+        /// The tenant to remove.
         id: TenantId,
-        /// Whether all that it has is deleted. Otherwise it has to be empty.
+        /// Whether to delete the tenant's users, sessions and messages too. If false, the tenant must be empty.
         deletes: bool,
     },
 }
@@ -109,7 +111,7 @@ impl ChangeRegistry {
 }
 
 impl Broker {
-    /// Returns how many users or bans are new.
+    /// Applies a change. Returns the number of users, bans or tenants that it added.
     fn change_registry(
         &mut self,
         change: RegistryChange,
@@ -161,7 +163,7 @@ impl Broker {
         Ok(0)
     }
 
-    /// Returns whether there was one.
+    /// Removes a user and closes its connections. Returns whether the user existed.
     pub(crate) fn remove_user(&mut self, name: &str, effects: &mut Effects) -> bool {
         let had_groups = !self.registry.users.groups_of(name).is_empty();
         if self.registry.users.get(name).is_some_and(|user| user.tenant.is_some()) {
@@ -172,8 +174,8 @@ impl Broker {
         }
         self.registry.delete_annotation(AnnotationKind::MadeUser.of(name));
         self.registry.delete_annotation(AnnotationKind::DisabledInScope.of(name));
-        self.follow_groups(name, had_groups);
-        self.judge_user(name, Some(Withdrawal::Removed), effects);
+        self.recheck_if_regrouped(name, had_groups);
+        self.recheck_user(name, Some(Withdrawal::Removed), effects);
         true
     }
 
@@ -183,8 +185,8 @@ impl Broker {
         Obstacle::Full.unless(!is_new || bans.len() < MAXIMUM_BANS)?;
         self.registry.put(RegistryRow::Ban(Box::new(ban)));
         match target {
-            BanTarget::ClientId(client_id) => self.judge_client(&client_id, effects),
-            BanTarget::User(name) => self.judge_user(&name, None, effects),
+            BanTarget::ClientId(client_id) => self.recheck_client(&client_id, effects),
+            BanTarget::User(name) => self.recheck_user(&name, None, effects),
             BanTarget::Address(_) => self.begin_sweep(),
         }
         Ok(is_new.into())
@@ -235,10 +237,10 @@ impl Broker {
         Ok(added)
     }
 
-    /// Returns how many users are new.
+    /// Checks that all edits can be applied. Returns the number of users that they would add.
     fn check_edits(&self, edits: &[UserEdit]) -> Result<u32, Unchanged> {
         let (users, mut added, mut claimed) = (&self.registry.users, 0_u32, BTreeSet::new());
-        for (place, edit) in (0..).zip(edits) {
+        for (index, edit) in (0..).zip(edits) {
             let before = users.get(&edit.name);
             let is_new = before.is_none();
             added += u32::from(is_new);
@@ -247,7 +249,7 @@ impl Broker {
                 users.owner_of(tenant, id).is_some_and(|owner| owner.name != edit.name)
                     || (tenant.is_none() && self.registry.tenants.of_client(id).is_some())
             };
-            // A user takes its client ids along to another tenant.
+            // A user that moves to another tenant keeps its client ids, so they must be free in that tenant.
             let moved_ids = before.filter(|user| user.tenant != tenant).map(|user| user.client_ids());
             let mut client_ids = edit.client_ids.as_deref().or(moved_ids).into_iter().flatten();
             let why = match (edit.expects, is_new) {
@@ -267,7 +269,7 @@ impl Broker {
                 }
                 _ => continue,
             };
-            return Err(Unchanged { why, edit: place });
+            return Err(Unchanged { why, edit: index });
         }
         Ok(added)
     }
@@ -284,13 +286,13 @@ impl Broker {
         self.registry.forget_former_member(&name);
         self.registry.put(RegistryRow::User(Arc::new(user)));
         self.registry.set_head(RegistryHead { has_had_users: true, ..self.registry.head });
-        self.follow_groups(&name, is_regrouped);
-        self.judge_user(&name, has_lost_a_secret.then_some(Withdrawal::SecretEnded), effects);
-        client_ids.iter().for_each(|client_id| self.judge_client(client_id, effects));
+        self.recheck_if_regrouped(&name, is_regrouped);
+        self.recheck_user(&name, has_lost_a_secret.then_some(Withdrawal::SecretEnded), effects);
+        client_ids.iter().for_each(|client_id| self.recheck_client(client_id, effects));
     }
 
-    /// Other groups are other rights for the sessions of a user.
-    fn follow_groups(&mut self, name: &str, is_regrouped: bool) {
+    /// If a user's groups have changed, so have the rights of its sessions. Has queued messages checked against the ACL again in that case.
+    fn recheck_if_regrouped(&mut self, name: &str, is_regrouped: bool) {
         if is_regrouped && self.inspect().sessions_of(name).0 > 0 {
             self.registry.set_head(RegistryHead { regrouped_at: self.cluster.index, ..self.registry.head });
             self.recheck_messages();

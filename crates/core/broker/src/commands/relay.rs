@@ -1,10 +1,10 @@
-//! [`Relay`]: the runner of a link moves messages inside the cluster. Each step ends a message at its source and queues it at its sink in
-//! one entry, so it happens exactly once.
+//! [`Relay`]: a link's runner (the task that runs the link) moves messages inside the cluster. Each step consumes a message at its source
+//! and queues it at its sink in the same log entry, so the move happens exactly once.
 //!
 //! | task | source | sink |
 //! | --- | --- | --- |
-//! | dead-letter a message, before the target's position passes it | its position | the dead letters |
-//! | retry it | the dead letter | the link |
+//! | dead-letter a message, before the target commits a later position | the message's position | the dead letters |
+//! | retry a dead letter | the dead letter | the link |
 //! | republish | the message | subscribers |
 //! | read Kafka | the offset | subscribers |
 
@@ -32,43 +32,44 @@ use crate::values::receiver::{QueueName, ReceiverKind, SessionSlot, link_name};
 use crate::values::timestamp::Timestamp;
 use crate::values::undelivered::Undelivered;
 
-/// A link's dead letters may use the budget divided by this number, even if the budget is used up.
-const DEAD_LETTER_PART: u64 = 16;
+/// A link's dead letters may use the disk budget divided by this number, even if the budget is used up.
+const DEAD_LETTER_BUDGET_DIVISOR: u64 = 16;
 
-/// Steps that are taken in order, until a limit refuses one or the entry is full. The proposer keeps them few.
+/// Moves messages for a link. The steps are applied in order, until a limit rejects one or the log entry reaches its limit of copies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Relay {
-    /// The runner.
+    /// The connection id of the task that runs the link.
     pub connection: ConnectionId,
     /// The link's session.
     pub session: SessionSlot,
-    /// The steps.
+    /// The steps to apply. The proposer keeps the list short.
     pub steps: Vec<RelayStep>,
 }
 
-/// One step of a relay. All of its messages are taken, or none.
+/// One step of a relay: consumes a source, and queues the messages made from it. Either all of them are queued, or none.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RelayStep {
     /// What the messages were made from.
     pub source: RelaySource,
     /// Who gets the messages.
     pub sink: RelaySink,
-    /// The messages.
+    /// The messages to queue or publish.
     pub messages: Vec<Message>,
 }
 
-/// What a step ends.
+/// What a relay step consumes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RelaySource {
-    /// A message in flight. It is acknowledged.
+    /// The link's in-flight message with this packet identifier. The step acknowledges it.
     Message(PacketId),
-    /// A message in flight at this position. It is marked as a dead letter, and stays until the runner acknowledges it.
+    /// The link's in-flight message at this position. The step marks it as a dead letter. It stays in flight until the link acknowledges
+    /// it.
     Position(u64),
-    /// The records of a partition before this offset.
+    /// The records of a Kafka partition before this offset. The step stores the offset.
     Offset(Partition, u64),
-    /// Nothing. The link gets the retained messages of its filters again.
+    /// Consumes nothing. The step replays the retained messages that match the link's filters.
     Retained,
-    /// Nothing. The link keeps this note.
+    /// Consumes nothing. The step stores this note (a key and a value) with the link.
     Note(LinkNote),
 }
 
@@ -77,14 +78,14 @@ pub enum RelaySource {
 pub enum RelaySink {
     /// The messages are published.
     Subscribers,
-    /// The link's dead letters.
+    /// The messages go to the link's dead-letter queue.
     DeadLetters,
-    /// The link that these dead letters belong to. They keep this time of publishing.
+    /// The messages are dead letters that return to their link for a retry. The value is their original publishing date.
     Link(Timestamp),
 }
 
 impl RelayStep {
-    /// The bytes of its messages or its note.
+    /// The size of the step's messages and note, in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
         let note = if let RelaySource::Note(note) = &self.source { note.value.len() } else { 0 };
@@ -93,7 +94,7 @@ impl RelayStep {
 }
 
 impl From<RelaySource> for RelayStep {
-    /// A step without messages. No limit refuses it.
+    /// Creates a step without messages, which no limit can reject.
     fn from(source: RelaySource) -> Self {
         Self { source, sink: RelaySink::Subscribers, messages: Vec::new() }
     }
@@ -102,7 +103,7 @@ impl From<RelaySource> for RelayStep {
 impl Relay {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { connection, session: slot, steps } = self;
-        if !broker.cluster.has(Capability::Relay) || !broker.admits(connection, slot) {
+        if !broker.cluster.has(Capability::Relay) || !broker.check_owner(connection, slot) {
             return;
         }
         let Some(session) = broker.receivers.sessions.get(slot) else { return };
@@ -122,7 +123,7 @@ impl Relay {
                     RelaySink::Subscribers if messages.is_empty() => Ack::FILTERED,
                     RelaySink::Subscribers | RelaySink::Link(_) => ReasonCode::Success,
                 };
-                answer.limit = sink.take(messages, (name, slot), broker, effects).err();
+                answer.limit = sink.take(messages, name, slot, broker, effects).err();
                 if answer.limit.is_some() {
                     break;
                 }
@@ -145,6 +146,7 @@ impl Relay {
 }
 
 impl RelaySource {
+    /// Whether the source has not been consumed yet. A repeated step is skipped.
     fn is_new(&self, broker: &Broker, slot: SessionSlot, marks: &LinkMarks) -> bool {
         match self {
             Self::Message(id) => broker
@@ -157,6 +159,7 @@ impl RelaySource {
         }
     }
 
+    /// Consumes the source. For an in-flight message, returns the acknowledgement that the caller must apply.
     fn end(
         self,
         reason: ReasonCode,
@@ -171,7 +174,7 @@ impl RelaySource {
             Self::Offset(partition, next) if let Some(offset) = marks.offsets.get_mut(&partition) => {
                 *offset = next
             }
-            // The runner refuses more.
+            // Only a safeguard: the task that runs the link already rejects more partitions than this.
             Self::Offset(..) if marks.offsets.len() >= MAXIMUM_PARTITIONS => {}
             Self::Offset(Partition { topic, number }, next) => {
                 marks.offsets.extend([(Partition { topic: topic.detach(), number }, next)])
@@ -191,23 +194,26 @@ impl RelaySource {
 }
 
 impl RelaySink {
-    /// A link whose queue fills the budget must be able to dead-letter its first message, or it would never free any. A retry only moves
-    /// messages.
-    fn passes_budget(self, queue: SessionSlot, broker: &Broker) -> bool {
+    /// Whether the messages may be queued although the disk budget is used up.
+    ///
+    /// A link whose queue fills the budget must be able to dead-letter its first message, or it would never free any space. A retry is
+    /// always allowed, because it only moves messages.
+    fn may_exceed_budget(self, queue: SessionSlot, broker: &Broker) -> bool {
         let weight =
             broker.receivers.queue(QueueName::Session(queue)).map_or(0, |queue| queue.size().weight());
-        self != Self::DeadLetters || weight <= broker.ledger().usage().budget.unwrap_or(0) / DEAD_LETTER_PART
+        self != Self::DeadLetters || weight <= broker.ledger().usage().budget.unwrap_or(0) / DEAD_LETTER_BUDGET_DIVISOR
     }
 
-    /// Queues all messages, or returns the limit that refuses one.
+    /// Queues all messages, or queues none and returns the limit that rejects one. `name` and `slot` identify the link.
     fn take(
         self,
         messages: Vec<Message>,
-        (name, slot): (&str, SessionSlot),
+        name: &str,
+        slot: SessionSlot,
         broker: &mut Broker,
         effects: &mut Effects,
     ) -> Result<(), Limit> {
-        let only = match self {
+        let sole_receiver = match self {
             Self::Subscribers => None,
             Self::DeadLetters => {
                 broker.dead_letter_queue(name, effects).map(|queue| (queue, broker.cluster.time))
@@ -220,13 +226,13 @@ impl RelaySink {
                 .and_then(|source| broker.receivers.links.get(source.name()))
                 .map(|link| (*link, broker.cluster.calendar.first_time_of(time))),
         };
-        if only.is_none() && self != Self::Subscribers {
+        if sole_receiver.is_none() && self != Self::Subscribers {
             return Ok(());
         }
-        let publisher = only.map_or(Publisher::Link(slot), |(to, time)| Publisher::Moved { to, time });
-        let passes_budget =
-            |broker: &Broker| only.is_some_and(|(queue, _)| self.passes_budget(queue, broker));
-        let refusal = broker.publish_all(publisher, messages, passes_budget, effects).err();
+        let publisher = sole_receiver.map_or(Publisher::Link(slot), |(to, time)| Publisher::Moved { to, time });
+        let may_exceed_budget =
+            |broker: &Broker| sole_receiver.is_some_and(|(queue, _)| self.may_exceed_budget(queue, broker));
+        let refusal = broker.publish_all(publisher, messages, may_exceed_budget, effects).err();
         refusal.and_then(Refusal::limit).map_or(Ok(()), Err)
     }
 }

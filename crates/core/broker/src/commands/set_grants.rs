@@ -1,6 +1,6 @@
-//! [`SetGrants`]: what a connection's token allows, after its CONNECT.
+//! [`SetGrants`]: replaces a connection's *grants*, the topic permissions in its token.
 //!
-//! CONNECT brings the grants as a rule. This command is for a client that has authenticated again, and for one that connected before the
+//! Usually the CONNECT command carries the grants. This command is for a client that has re-authenticated, or that connected before the
 //! cluster had [`Capability::Grants`](crate::values::capability::Capability::Grants).
 
 use quartet_acl::AccessList;
@@ -12,20 +12,20 @@ use crate::values::effect::effects::Effects;
 use crate::values::effect::{Effect, RouteChange};
 use crate::values::receiver::SessionSlot;
 
-/// Replaces the grants of a connection.
+/// Replaces the topic permissions that a connection has from its token.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SetGrants {
     /// The client's connection.
     pub connection: ConnectionId,
     /// The client's session, from CONNACK.
     pub session: SessionSlot,
-    /// The topics that its token allows. Without a list it allows all.
+    /// The topics that the client's token allows. If no list is loaded, it allows all.
     pub grants: AccessList,
 }
 
 impl SetGrants {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if !broker.admits(self.connection, self.session) {
+        if !broker.check_owner(self.connection, self.session) {
             return;
         }
         let shares = broker.receivers.sessions.change(self.session, |session| {
@@ -35,7 +35,7 @@ impl SetGrants {
         });
         let shares = shares.unwrap_or_default();
         effects.push(Effect::Route(RouteChange::NotGranted { session: self.session, shares }));
-        // Wider grants may let it take messages that wait in its groups.
+        // With wider permissions, the client may now take messages that are queued in its shared subscriptions.
         broker.pump(self.session, effects);
     }
 }

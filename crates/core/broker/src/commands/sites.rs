@@ -1,4 +1,7 @@
 //! [`NoteSite`], and the rule that a promoted cluster accepts no clients after it has yielded.
+//!
+//! A cluster that was promoted from a standby site is at first *undecided*. It *stays* once a client or an operator uses it. Until then it
+//! may *yield*: it stops serving in favour of the cluster that it was to replace (invariant 34).
 
 use crate::broker::Broker;
 use crate::commands::registry::RegistryChange;
@@ -10,15 +13,15 @@ use crate::values::connection_id::NodeId;
 use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, Effect};
 
-/// The changes of operators that the log's commands show only as a record in the audit trail.
+/// The operator actions that change the Raft membership. They have no command of their own, so `apply` sees only their audit records.
 const MEMBER_CHANGES: [&str; 4] = ["cluster add", "cluster remove", "cluster replace", "site prefer"];
 
 /// A change of [`SiteState`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NoteSite {
-    /// An undecided cluster decides. The first decision holds.
+    /// Decides whether a promoted cluster keeps serving or yields to another. Only the first decision applies.
     Decide(Resolve),
-    /// A standby is behind, or has caught up. The leader corrects a note that comes late.
+    /// A standby node lags behind by this gap, or has caught up (`None`). If the command is late, the leader corrects it with another.
     Gap(NodeId, Option<StandbyGap>),
 }
 
@@ -37,15 +40,16 @@ impl NoteSite {
 }
 
 impl Broker {
-    /// What the state knows of forks and standbys.
+    /// The replicated state about this cluster's promotion or restore, and about standby nodes that lag behind.
     #[must_use]
     pub fn sites(&self) -> &SiteState {
         &self.cluster.sites
     }
 
-    /// In a cluster that does not stay yet: the first use makes it stay, and none is let in once it has yielded.
+    /// Whether a promoted cluster may apply this command. The first command of a client or operator commits the cluster to keep serving. If
+    /// the cluster has already yielded to another, such commands are rejected.
     #[cold]
-    pub(crate) fn lets_use(&mut self, command: &Command, effects: &mut Effects) -> bool {
+    pub(crate) fn admit_after_promotion(&mut self, command: &Command, effects: &mut Effects) -> bool {
         if !is_use(command) {
             return true;
         }
@@ -59,7 +63,8 @@ impl Broker {
     }
 }
 
-/// Whether the command is a client's CONNECT, a publish or an operator's change. Nodes make the others by themselves.
+/// Whether the command shows that somebody uses the cluster: a CONNECT, a publish without a session, or an operator's change. Commands that
+/// nodes propose on their own do not.
 fn is_use(command: &Command) -> bool {
     use ClusterCommand as C;
     match command {

@@ -1,7 +1,7 @@
-//! SUBSCRIBE: an entry of the same log as PUBLISH, so that no message published after its SUBACK is missed.
+//! SUBSCRIBE. It goes through the same log as PUBLISH, so the client misses no message that is published after its SUBACK.
 //!
-//! Retained messages follow the SUBACK, as a replay of those that were set before this command (`receivers/session/replays.rs`). A shared filter gets
-//! none; it makes the session a consumer of the filter's group, which begins with its first consumer.
+//! The retained messages that were set before this command are replayed after the SUBACK (`receivers/session/replays.rs`). A shared filter
+//! gets no retained messages. It makes the session a consumer of the filter's group, which is created for its first consumer.
 
 mod collectors;
 
@@ -29,7 +29,7 @@ use crate::values::subscription::Subscription;
 pub enum FilterRequest {
     /// Subscribe to this filter with these options.
     Admit(TopicFilter, SubscriptionOptions),
-    /// Answer with this code, by the front end's own rules (malformed, not available, not allowed).
+    /// The client's node has rejected the filter as malformed, unavailable or not allowed. SUBACK carries this code.
     Refuse(ReasonCode),
 }
 
@@ -44,18 +44,18 @@ pub struct Subscribe {
     pub packet_id: PacketId,
     /// Subscription Identifier, 1 to 268,435,455.
     pub subscription_identifier: Option<NonZeroU32>,
-    /// The filters in the packet's order. If one comes twice, the last one counts.
+    /// The filters in the packet's order. If a filter appears twice, its last options apply.
     pub filters: Vec<FilterRequest>,
 }
 
 impl Subscribe {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if !broker.admits(self.connection, self.session) {
+        if !broker.check_owner(self.connection, self.session) {
             return;
         }
         broker.receivers.pass_identifier(self.session, self.packet_id, false);
         let mut codes = Vec::with_capacity(self.filters.len());
-        // As a new consumer of a group it may get messages that wait there.
+        // A session that joins a shared subscription may take messages that are already queued there.
         let mut pulls = false;
         let mut granted = Vec::new();
         for request in self.filters {
@@ -83,7 +83,7 @@ impl Subscribe {
     }
 }
 
-/// The limit that forbids another filter, if one does.
+/// The limit that adding `filter` to the session would exceed, if any.
 fn limit(broker: &Broker, session: &Session, filter: &TopicFilter) -> Option<Limit> {
     let (filters, settings) = (&session.filters, &broker.cluster.settings);
     if filters.contains(filter) {
@@ -100,7 +100,7 @@ fn limit(broker: &Broker, session: &Session, filter: &TopicFilter) -> Option<Lim
     broker.cluster.proposal_cursors.short_of_disk().then_some(Limit::DiskReserve)
 }
 
-/// Adds one filter, if the ACL and the limits allow it.
+/// Adds one filter, if the ACL and the limits allow it. Returns the filter's reason code for the SUBACK.
 fn subscribe(
     broker: &mut Broker,
     slot: SessionSlot,
@@ -122,7 +122,7 @@ fn subscribe(
             Err(refusal) => return refusal,
         };
 
-    if let Some(refusal) = broker.refuses_filter(slot, filter) {
+    if let Some(refusal) = broker.subscription_refusal(slot, filter) {
         return refusal;
     }
     let older_form = collecting.take_if(|_| {
@@ -141,7 +141,7 @@ fn subscribe(
         broker.remove_subscription(slot, older_form.filter.as_bytes(), effects);
     }
     if let Some(collecting) = collecting {
-        // It was a member of the shared subscription before the queue was added.
+        // The session may have joined the shared subscription before a work queue replaced it. Remove that old subscription.
         if asked.is_shared() {
             broker.remove_subscription(slot, asked.as_bytes(), effects);
         }
@@ -157,7 +157,7 @@ fn subscribe(
 }
 
 impl Broker {
-    /// Adds one filter, or replaces its options: no message is lost or doubled at the switch ([MQTT-3.8.4-3]).
+    /// Adds one filter, or replaces its options. No message is lost or duplicated during the replacement ([MQTT-3.8.4-3]).
     pub(crate) fn add_subscription(
         &mut self,
         slot: SessionSlot,
@@ -181,7 +181,7 @@ impl Broker {
         self.receivers.subscriptions.insert(&filter, slot, subscription);
         if filter.is_shared() {
             self.receivers.groups.begin(&filter, self.registry.tenants.of_share(&filter));
-            // If its QoS is now 0, it may have been the last consumer that messages could wait for.
+            // If the subscription was lowered to QoS 0, the group may have no consumer left for which messages can be queued.
             self.shared_groups().settle_group(&filter);
         }
         let session = slot;

@@ -18,12 +18,12 @@ use crate::values::faults::FaultKind;
 use crate::values::message::Message;
 use crate::values::timestamp::Timestamp;
 
-/// After so many milliseconds (and three intervals) without an update the cluster counts as restarted, and its uptime begins again. Longer
-/// than any change of leader.
-const AWAY: u64 = 60_000;
+/// After this many milliseconds without a `$SYS` update, and at least three update intervals, the cluster counts as restarted and its
+/// uptime is reset. This is longer than any change of leader takes.
+const RESTART_GAP_MILLISECONDS: u64 = 60_000;
 
 impl Broker {
-    /// Whether any `$SYS` value is published or due.
+    /// Whether any `$SYS` value is published or waits to be published.
     #[must_use]
     pub fn has_system(&self) -> bool {
         !(self.system.published.is_empty() && self.system.due.is_empty())
@@ -35,15 +35,15 @@ impl Broker {
         self.receivers.subscriptions.has_first_level(b"$SYS")
     }
 
-    /// Marks the changed values of the tree as due, unless the tree is turned off.
+    /// Recomputes the `$SYS` values, and schedules the changed ones for publishing. Does nothing if `$SYS` is turned off.
     pub(crate) fn refresh_system(&mut self) {
         if self.system.interval == 0 {
             return;
         }
         self.check_sums();
         let now = self.cluster.time;
-        let away = AWAY.max(u64::from(self.system.interval).saturating_mul(3));
-        if self.system.loads.at.is_none_or(|at| now.0.saturating_sub(at.0) > away) {
+        let restart_gap = RESTART_GAP_MILLISECONDS.max(u64::from(self.system.interval).saturating_mul(3));
+        if self.system.loads.at.is_none_or(|at| now.0.saturating_sub(at.0) > restart_gap) {
             self.system.online_since = now;
         }
         let counts = tree::load_counts(self);
@@ -52,7 +52,7 @@ impl Broker {
         self.system.owe(tree);
     }
 
-    /// Checks the sums whose differences the tree shows: they must not be negative.
+    /// Counts a fault if a `$SYS` value that is the difference of two totals would be negative.
     fn check_sums(&mut self) {
         let (statistics, retained) = (self.statistics(), &self.store.retained);
         let are_parts =
@@ -63,13 +63,13 @@ impl Broker {
         self.counts.faults.require(are_stored, FaultKind::Message);
     }
 
-    /// Marks the whole tree to be deleted.
+    /// Schedules the deletion of all `$SYS` topics.
     pub(crate) fn clear_system(&mut self) {
         self.system.loads = LoadAverages::default();
         self.system.owe(BTreeMap::new());
     }
 
-    /// Publishes due values, within the budget.
+    /// Background work: publishes the scheduled `$SYS` values, within the budget.
     pub(crate) fn publish_system(&mut self, budget: &mut u32, effects: &mut Effects) {
         while *budget > 0
             && let Some((topic, payload)) = self.system.due.pop_first()
@@ -85,8 +85,8 @@ impl Broker {
         }
     }
 
-    /// Messages that the cluster has received and sent: millionths per minute, averaged over 1, 5 and 15 minutes. `None` if no node has
-    /// reported for `$SYS` in that time.
+    /// The cluster's rates of received and of sent messages, each averaged over 1, 5 and 15 minutes. The unit is a millionth of a message
+    /// per minute. `None` if `$SYS` was not updated in the last 15 minutes.
     #[must_use]
     pub fn message_loads(&self) -> Option<[[u64; 3]; 2]> {
         let loads = &self.system.loads;
@@ -97,7 +97,7 @@ impl Broker {
             .map(|_| [received, sent])
     }
 
-    /// When the load averages were last updated, and the messages that had been received and sent by then.
+    /// When the load averages were last updated, and the numbers of messages received and sent by then. `None` before the first update.
     #[must_use]
     pub fn message_totals(&self) -> Option<(Timestamp, [u64; 2])> {
         let [_, _, _, received, sent, ..] = self.system.loads.counts;
@@ -105,7 +105,7 @@ impl Broker {
     }
 }
 
-/// The message of a value. Its QoS is 2, so that the QoS of each subscription is used.
+/// Builds the retained message for a `$SYS` value. Its QoS is 2, so that each subscriber gets it at the QoS of its subscription.
 fn value(topic: Topic, payload: Bytes) -> Message {
     Message {
         topic,
@@ -120,9 +120,9 @@ fn value(topic: Topic, payload: Bytes) -> Message {
 }
 
 impl SysState {
-    /// Stores a report, unless a newer one of that node is known. Returns whether it is the first of its boot, which adds the node's
-    /// branch to the tree.
-    pub(crate) fn take(&mut self, report: ReportNode) -> bool {
+    /// Stores a node's report, unless a newer one is known. Returns whether it is the first report since the node came up, in which case
+    /// the node's topics must be added to `$SYS`.
+    pub(crate) fn store_report(&mut self, report: ReportNode) -> bool {
         let ReportNode { origin, since, number, name, version, counts, gauges } = report;
         let newest = self.nodes.entry(origin.node).or_default();
         if (since, number) <= (newest.since, newest.number) {
@@ -131,7 +131,7 @@ impl SysState {
         let new = newest.boot != origin.boot;
         let before = if newest.since == since { newest.counts } else { NodeCounts::default() };
         self.totals = self.totals.plus(&before, &counts);
-        // A slice would keep all of the entry in memory.
+        // Copy the strings, because a slice would keep the whole log entry in memory.
         let (name, version) = (name.detach(), version.detach());
         *newest = NodeReport { boot: origin.boot, since, number, name, version, counts, gauges };
         new

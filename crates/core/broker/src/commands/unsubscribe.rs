@@ -12,11 +12,6 @@ use crate::values::effect::{Effect, RouteChange, ServerPacket, send};
 use crate::values::faults::FaultKind;
 use crate::values::receiver::SessionSlot;
 
-/// Whether the text is a valid filter.
-fn is_filter(text: &Utf8String) -> bool {
-    text.disallowed().is_none() && TopicFilter::from_bytes(text.bytes().clone()).is_ok()
-}
-
 /// Filters to remove from a session.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Unsubscribe {
@@ -32,7 +27,7 @@ pub struct Unsubscribe {
 
 impl Unsubscribe {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
-        if !broker.admits(self.connection, self.session) {
+        if !broker.check_owner(self.connection, self.session) {
             return;
         }
         broker.receivers.pass_identifier(self.session, self.packet_id, false);
@@ -68,7 +63,7 @@ impl Unsubscribe {
         let packet = ServerPacket::UnsubAck(self.packet_id, codes);
         effects.push(send(self.connection, packet));
         if ended {
-            // Messages behind a removed replay can be sent now.
+            // Messages that were waiting for a now cancelled replay of retained messages can be sent.
             broker.pump(self.session, effects);
         }
         broker.filters_event("unsubscribed", self.session, &removed, effects);
@@ -76,7 +71,8 @@ impl Unsubscribe {
 }
 
 impl Broker {
-    /// Removes one filter, if the session has it. Returns whether a replay has ended with it.
+    /// Removes one filter from a session. Returns `None` if the session does not have it. Otherwise returns whether this cancelled a replay
+    /// of retained or stream messages.
     pub(crate) fn remove_subscription(
         &mut self,
         slot: SessionSlot,
@@ -93,4 +89,9 @@ impl Broker {
         effects.push(Effect::Route(RouteChange::Unsubscribed { session: slot, filter }));
         had_replay
     }
+}
+
+/// Whether the text is a valid filter.
+fn is_filter(text: &Utf8String) -> bool {
+    text.disallowed().is_none() && TopicFilter::from_bytes(text.bytes().clone()).is_ok()
 }

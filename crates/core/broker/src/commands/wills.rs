@@ -3,8 +3,8 @@
 //! The will is part of the session, and `apply` publishes it in the same step that ends the connection or the session. So it is published
 //! exactly once, after everything that the client published and before anything of its next connection. No node has to propose it.
 //!
-//! Where many wills are due (the end of a node, mass expiry, delays that pass together), each counts with all its receivers in the bounded
-//! steps of `commands/background.rs`. Delays are exact to about a second, like replicated time.
+//! Many wills can be due at once: when a node is lost, many sessions expire, or many delays end together. They are then published in the
+//! bounded steps of `commands/background.rs`, at one work unit for each receiver. Delays are exact to about a second, like replicated time.
 
 use alloc::boxed::Box;
 
@@ -21,7 +21,7 @@ use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 
 impl Broker {
-    /// A connection gets the session: its will replaces the previous one, which is dropped.
+    /// Drops the session's previous will, and stores the will of its new connection, if there is one.
     pub(crate) fn replace_will(&mut self, slot: SessionSlot, will: Option<Will>, effects: &mut Effects) {
         self.drop_will(slot, effects);
         let Some(Will { mut message, delay_interval }) = will else {
@@ -47,8 +47,9 @@ impl Broker {
         }
     }
 
-    /// The connection ended without DISCONNECT at the time `at`: the will is due after its delay, or when the session ends, if that is
-    /// earlier ([MQTT-3.1.2-8]). Call it after the session's expiry is set. Returns the work that publishing cost.
+    /// Schedules the will of a connection that ended at the time `at` without a normal DISCONNECT. The will is due after its delay, or when
+    /// the session ends if that is earlier ([MQTT-3.1.2-8]). Call this after the session's expiry is set. Returns the cost in work units of
+    /// publishing a will that is already due.
     pub(crate) fn arm_will(&mut self, slot: SessionSlot, at: Timestamp, effects: &mut Effects) -> u32 {
         if self.receivers.sessions.get(slot).is_none_or(|session| session.will.is_none()) {
             return 0;
@@ -63,18 +64,18 @@ impl Broker {
         self.publish_due_will(slot, effects)
     }
 
-    /// Publishes the will if it is due. Returns the work that this cost.
+    /// Publishes the will if it is due. Returns the cost in work units.
     pub(crate) fn publish_due_will(&mut self, slot: SessionSlot, effects: &mut Effects) -> u32 {
         let due = self.receivers.sessions.get(slot).and_then(|session| session.will.as_ref()?.due_at);
         if due.is_some_and(|at| at <= self.cluster.time) { self.publish_will(slot, effects) } else { 0 }
     }
 
-    /// Publishes the will, if there is one. Returns the work that this cost: one for each receiver.
+    /// Publishes the will, if there is one. Returns the cost in work units: one for each receiver.
     pub(crate) fn publish_will(&mut self, slot: SessionSlot, effects: &mut Effects) -> u32 {
         let Some(will) = self.take_will(slot) else {
             return 0;
         };
-        // The ACL may have changed since CONNECT, or was not asked then.
+        // The will may be denied now: the ACL may have changed since CONNECT, or the will was not checked then.
         let handle = will.message.handle;
         let Ok(work) = self.publish(Publisher::Will(slot), Content::Stored(will.message), effects) else {
             self.counts.counters.wills_denied += 1;

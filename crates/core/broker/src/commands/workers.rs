@@ -1,5 +1,5 @@
-//! What a work queue does beyond its own jobs: it closes a stuck worker, and gives members their filter back.
-//! That needs the whole state.
+//! The tasks of work queues that need the whole `Broker`: dispatching jobs, which may disconnect a stuck worker, and restoring the workers'
+//! shared subscription when a queue is removed. The rest is in `receivers/jobs.rs`.
 
 use alloc::vec::Vec;
 
@@ -10,20 +10,21 @@ use crate::values::effect::effects::Effects;
 use crate::values::receiver::worker_filter;
 use crate::values::subscription::Subscription;
 
-/// Jobs that are moved for one unit of an entry's work. Each costs about as much as a PUBLISH, of which an entry has thousands.
-const JOBS_IN_A_UNIT: u32 = 16;
+/// The number of jobs that are moved for one unit of background work. A job costs about as much as a PUBLISH, and a log entry can hold
+/// thousands of those.
+const JOBS_PER_UNIT: u32 = 16;
 
 impl Broker {
-    /// Left-over work: jobs whose time has come, and those for which workers have room.
+    /// Background work: handles the timeouts, retries and expiry of jobs, and sends jobs to workers that have free capacity.
     pub(crate) fn dispatch_jobs(&mut self, effects: &mut Effects) {
         self.work_queues().outdate_rosters();
-        // Each queue has its own share, so that a busy one starves neither the others nor other work.
-        let share = self.cluster.settings.work_per_entry.max(1).saturating_mul(JOBS_IN_A_UNIT);
+        // Each queue has its own work budget, so that a busy queue starves neither other queues nor other background work.
+        let share = self.cluster.settings.work_per_entry.max(1).saturating_mul(JOBS_PER_UNIT);
         let mut queues = Vec::from_iter(
             self.receivers.collectors.queues().map(|(slot, queue)| (queue.progress.served_at, slot, share)),
         );
         queues.sort_unstable();
-        // A time-out in one queue changes the room that its worker has for the others.
+        // Handle the timeouts of all queues first, because a timeout in one queue changes its worker's capacity for the others.
         for (_, slot, steps) in &mut queues {
             for stuck in self.work_queues().follow_job_deadlines(*slot, steps, effects) {
                 self.close(stuck, CloseReason::JobsUnanswered, effects);
@@ -35,7 +36,8 @@ impl Broker {
         for (_, slot, mut steps) in queues {
             if let Some(stuck) = self.work_queues().dispatch(slot, &mut steps, effects) {
                 self.close(stuck, CloseReason::JobsUnanswered, effects);
-                // Its other jobs and its will may be for queues that have had their turn, so another entry has to follow.
+                // The closed worker's other jobs and its will may affect queues that were already served. Use up the budget, so that the
+                // leader proposes another entry.
                 steps = 0;
             }
             if self
@@ -50,7 +52,8 @@ impl Broker {
         }
     }
 
-    /// Before cluster version 5 a member's filter was replaced by `$queue/NAME/share`. It gets its own back when the queue is removed.
+    /// Gives the workers of a removed queue their original `$share/…` filter back. Before cluster version 5, a work queue replaced that
+    /// filter by `$queue/NAME/share`.
     pub(crate) fn restore_members(&mut self, queue: &WorkQueue, effects: &mut Effects) {
         let Some((old, share)) = worker_filter(&queue.name, true).zip(queue.shares().next()) else { return };
         let mut members = Vec::new();

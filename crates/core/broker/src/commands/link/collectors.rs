@@ -1,4 +1,4 @@
-//! Creates, changes and removes the stream or work queue that a link holds.
+//! Creates, changes and removes collectors (streams and work queues). Each collector receives its messages through the session of a link.
 
 use alloc::sync::Arc;
 use core::mem;
@@ -14,7 +14,7 @@ use crate::values::effect::effects::Effects;
 use crate::values::receiver::SessionSlot;
 
 impl Broker {
-    /// Gives the link in this slot its collector, or changes the rules of that. What it has stays.
+    /// Creates the stream or work queue for the link in `slot`. If it already exists, replaces its rules and keeps its messages.
     pub(crate) fn define_collector(
         &mut self,
         slot: SessionSlot,
@@ -64,7 +64,7 @@ impl Broker {
         }
     }
 
-    /// Removes the collector of a link that ends, if it has one.
+    /// Removes the stream or work queue of the link in `slot`, if the link has one.
     pub(crate) fn remove_collector(&mut self, slot: SessionSlot, effects: &mut Effects) {
         let Some(collector) = self.receivers.collectors.by_slot.remove(&slot) else { return };
         self.receivers.collectors.changed.insert(slot);

@@ -1,7 +1,9 @@
-//! The definitions that a link has had. Messages wait across a change, and the runner has to know for which filters each has come.
+//! The history of a link's definitions. The period of one definition is an *epoch*.
 //!
-//! Each is a note. Its key has the index of its entry, and its value has these parts, with NUL between them: date, next message, definition,
-//! and each subscription.
+//! Messages stay queued when a link is redefined, and the task that runs the link has to know which filters each message matched.
+//!
+//! Each epoch is stored as a `LinkNote`. The key contains the log index of the change. The value has these parts, separated by NUL: the
+//! date, the number of the next message, the definition, and each subscription.
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -16,19 +18,19 @@ use crate::values::timestamp::{LogIndex, Timestamp};
 
 const PREFIX: &str = "epoch/";
 
-/// Most definitions that are kept. Older messages count as those of the oldest one.
-const MOST_EPOCHS: usize = 16;
+/// The maximum number of definitions that are kept for a link. Messages from before the oldest kept definition are attributed to it.
+const MAX_EPOCHS: usize = 16;
 
-/// A link between two changes.
+/// A link's definition and filters during the period between two changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LinkEpoch {
-    /// The date at which it began; 0 if that was before cluster version 6.
+    /// The date at which this definition took effect. 0 if that was before cluster version 6.
     pub since: Timestamp,
-    /// The number of the next message at that time. A retained message with a lower one was there already.
+    /// The next message number when this definition took effect. A retained message with a lower number already existed then.
     pub first_message: u64,
     /// See [`Link::definition`](crate::receivers::link::Link::definition).
     pub definition: String,
-    /// The filters of its session.
+    /// The topic filters that the link subscribed to.
     pub subscriptions: Vec<String>,
 }
 
@@ -52,17 +54,17 @@ impl LinkEpoch {
 }
 
 impl Receivers {
-    /// The epochs of a link, the oldest first. The last one is the present.
+    /// The definitions that a link has had, oldest first. The last one is the current definition.
     #[must_use]
     pub fn link_epochs(&self, link: SessionSlot) -> Vec<LinkEpoch> {
         let noted = Vec::from_iter(
             self.notes.with_prefix(link, PREFIX).filter_map(|note| LinkEpoch::read(&note.value)),
         );
-        if noted.is_empty() { Vec::from_iter(self.present_epoch(link)) } else { noted }
+        if noted.is_empty() { Vec::from_iter(self.current_epoch(link)) } else { noted }
     }
 
-    /// The link as it is, without its beginning.
-    pub(crate) fn present_epoch(&self, link: SessionSlot) -> Option<LinkEpoch> {
+    /// The link's current definition and filters, with `since` and `first_message` left at 0. `None` if the session is not a link.
+    pub(crate) fn current_epoch(&self, link: SessionSlot) -> Option<LinkEpoch> {
         let session = self.sessions.get(link)?;
         let subscriptions = session.filters.iter().map(|(filter, _)| filter.as_str().into()).collect();
         Some(LinkEpoch {
@@ -74,10 +76,10 @@ impl Receivers {
 }
 
 impl Broker {
-    /// A link has been defined. It was like `before`.
+    /// Adds a link's new definition to its history. `before` is the previous definition, which is added first if the history is empty.
     pub(crate) fn begin_epoch(&mut self, link: SessionSlot, before: Option<LinkEpoch>) {
-        let Some(present) =
-            self.receivers.present_epoch(link).filter(|_| self.cluster.has(Capability::LinkHistory))
+        let Some(current) =
+            self.receivers.current_epoch(link).filter(|_| self.cluster.has(Capability::LinkHistory))
         else {
             return;
         };
@@ -86,13 +88,13 @@ impl Broker {
         if let Some(before) = before.filter(|before| earlier.is_empty() && !before.subscriptions.is_empty()) {
             notes.set(link, before.into_note(LogIndex(0)));
         }
-        for note in earlier.into_iter().rev().skip(MOST_EPOCHS - 1) {
+        for note in earlier.into_iter().rev().skip(MAX_EPOCHS - 1) {
             notes.set(link, LinkNote { value: Default::default(), ..note });
         }
         let epoch = LinkEpoch {
             since: self.cluster.date(),
             first_message: self.store.messages.next().number(),
-            ..present
+            ..current
         };
         notes.set(link, epoch.into_note(self.cluster.index));
     }

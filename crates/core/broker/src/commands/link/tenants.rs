@@ -1,4 +1,7 @@
-//! Whose a link's message is. It may wait beyond the removal of its tenant, so each link has a note with the date of that removal.
+//! Determines which tenant a message in a link's queue belongs to.
+//!
+//! A message may stay queued after its tenant is removed, and a new tenant may then get the same name. So each link stores the date of each
+//! removal in a `LinkNote`.
 
 use alloc::vec::Vec;
 
@@ -12,15 +15,18 @@ use crate::values::timestamp::Timestamp;
 
 const PREFIX: &str = "tenant/";
 
-/// Most removed tenants that a link remembers. Each removal reads all their notes, and forgets the oldest.
-const MOST_REMOVED: usize = 1000;
+/// The maximum number of removed tenants that a link remembers, because each removal reads all of these notes. Beyond it, the oldest is
+/// forgotten.
+const MAX_REMOVED_TENANTS: usize = 1000;
 
-/// One unit of work reads so many notes.
-const NOTES_IN_A_UNIT: usize = 16;
+/// The number of link notes that are read for one unit of background work.
+const NOTES_PER_UNIT: usize = 16;
 
 impl Broker {
-    /// `None` if a link's message with this topic and date is of no tenant. Otherwise the date since which the name means that tenant, and
-    /// no earlier one.
+    /// Distinguishes tenants that have had the same name, for a link's message with this topic and date.
+    ///
+    /// Returns `None` if the message belongs to no tenant. Otherwise returns the date at which the previous tenant of that name was
+    /// removed, or 0 if the link knows of no such removal before the message.
     #[must_use]
     pub fn tenant_since(
         &self,
@@ -36,7 +42,7 @@ impl Broker {
         }
     }
 
-    /// Tells all links that a tenant is gone, and returns the work.
+    /// Records the date of a tenant's removal in every link. Returns the cost in work units.
     pub(crate) fn note_removed_tenant(&mut self, name: &str) -> u32 {
         let links = self.receivers.linked().filter(|(_, session)| session.kind() == ReceiverKind::Link);
         let mut work = 0;
@@ -45,10 +51,10 @@ impl Broker {
             notes.set_date(link, &[PREFIX, name].concat(), self.cluster.date());
             let count = notes.with_prefix(link, PREFIX).count();
             let oldest = || notes.with_prefix(link, PREFIX).min_by_key(|note| date_in(&note.value));
-            if let Some(oldest) = (count > MOST_REMOVED).then(oldest).flatten() {
+            if let Some(oldest) = (count > MAX_REMOVED_TENANTS).then(oldest).flatten() {
                 notes.set(link, LinkNote { value: Default::default(), ..oldest });
             }
-            work += count.div_ceil(NOTES_IN_A_UNIT);
+            work += count.div_ceil(NOTES_PER_UNIT);
         }
         u32::try_from(work).unwrap_or(u32::MAX)
     }

@@ -1,4 +1,4 @@
-//! How cluster versions before 4 tell a new QoS 2 message from a known one.
+//! How cluster versions before 4 recognise duplicate QoS 2 messages.
 
 use quartet_packet::PacketId;
 
@@ -23,7 +23,7 @@ impl Publish {
             }
             return Arrival::Known;
         }
-        // The runner of a link decides that by itself.
+        // Only for clients: the task that runs a link recognises repeated messages itself.
         let recognises = session.kind().is_of_clients()
             && broker.cluster.has(Capability::Policies)
             && broker.cluster.settings.recognise_repetitions;

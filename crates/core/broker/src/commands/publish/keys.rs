@@ -1,4 +1,7 @@
-//! The idempotency key of a PUBLISH. It is judged after an open handshake and the rights, and before the limits. Only success uses it up.
+//! Checks the idempotency key of a PUBLISH.
+//!
+//! This comes after the checks for a QoS 2 duplicate and for the publisher's rights, and before the limits. The key is stored only if the
+//! message is published.
 
 use alloc::string::ToString;
 
@@ -12,17 +15,18 @@ use crate::values::effect::effects::Effects;
 use crate::values::effect::{ServerPacket, send};
 use crate::values::publish::{KeyRefusal, Publish};
 
-/// What its key means for a PUBLISH.
+/// The result of checking the idempotency key of a PUBLISH.
 pub(super) enum KeyVerdict {
-    /// The message goes to the gate. If it is published, it uses up this key.
+    /// The message continues to the checks of rights and limits. If it is published, this key is stored as used.
     Pass(Option<Keyed>),
-    /// The message is acknowledged, and not published.
+    /// The message was published before. It is acknowledged, but not published again.
     Repeat,
-    /// The message gets this code.
+    /// The message is rejected with this reason code.
     Refuse(ReasonCode),
 }
 
 impl Publish {
+    /// The hashes of the message's idempotency key. `None` without a key, at QoS 0, and before cluster version 6.
     #[inline]
     pub(super) fn keyed(&self, broker: &Broker) -> Option<Keyed> {
         let key = self
@@ -40,7 +44,7 @@ impl Publish {
         ))
     }
 
-    pub(super) fn judge_key(&self, keyed: Keyed, broker: &mut Broker, effects: &mut Effects) -> KeyVerdict {
+    pub(super) fn check_key(&self, keyed: Keyed, broker: &mut Broker, effects: &mut Effects) -> KeyVerdict {
         if self.refusal(broker).is_some() {
             return KeyVerdict::Pass(None);
         }
@@ -53,7 +57,7 @@ impl Publish {
         }
         match refusal {
             KeyRefusal::Repeated => KeyVerdict::Repeat,
-            // Before 5.0 a client cannot be told, and what is acknowledged must be kept (invariant 20).
+            // MQTT 3.x cannot reject a message, and an acknowledged message must not be lost (invariant 20). So publish it without its key.
             KeyRefusal::OtherContent | KeyRefusal::NoRoom if !is_v5 => KeyVerdict::Pass(None),
             KeyRefusal::OtherContent => KeyVerdict::Refuse(ReasonCode::ImplementationSpecificError),
             KeyRefusal::NoRoom => KeyVerdict::Refuse(ReasonCode::QuotaExceeded),

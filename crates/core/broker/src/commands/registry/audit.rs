@@ -12,25 +12,26 @@ use crate::values::json::JsonObject;
 use crate::values::timestamp::Timestamp;
 
 impl Broker {
-    /// Adds a record, and returns its number.
+    /// Adds a record to the audit trail, and returns its number. If the trail is full, the oldest record is removed.
     pub(crate) fn record(&mut self, deed: Deed, time: Timestamp, effects: &mut Effects) -> u64 {
         let trail = &self.registry.audit;
         let number = trail.newest() + 1;
         if let Some((oldest, _)) = trail.0.first_key_value().filter(|_| trail.0.len() >= AUDIT_RECORDS) {
             self.registry.delete(RegistryKey::Audit(*oldest));
         }
-        self.keep_record(AuditRecord { number, time, deed, has_failed: false }, effects);
+        self.store_record(AuditRecord { number, time, deed, has_failed: false }, effects);
         number
     }
 
+    /// Marks the audit record with this number as failed, if it still exists.
     pub(crate) fn record_failure(&mut self, number: u64, effects: &mut Effects) {
         if let Some(record) = self.registry.audit.0.get(&number) {
-            self.keep_record(AuditRecord { has_failed: true, ..AuditRecord::clone(record) }, effects);
+            self.store_record(AuditRecord { has_failed: true, ..AuditRecord::clone(record) }, effects);
         }
     }
 
-    fn keep_record(&mut self, record: AuditRecord, effects: &mut Effects) {
-        // Also while a disk is short: there are few of them, and none may be missing.
+    fn store_record(&mut self, record: AuditRecord, effects: &mut Effects) {
+        // Unlike other events, audit events are published even while a node is short of disk: they are rare, and none may be missing.
         if self.cluster.settings.events {
             let mut json = JsonObject::default();
             json.text("event", "audit");

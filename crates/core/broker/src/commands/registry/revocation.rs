@@ -1,8 +1,8 @@
-//! Closes the connections that the registry no longer admits.
+//! Closes the connections whose access is revoked, for example because their user was removed, disabled or banned.
 //!
-//! The entry of the change closes them itself, as far as its spare work reaches. Beyond that, and for a range of addresses, a *sweep* goes
-//! over all connections in bounded steps (invariant 12). Meanwhile each command is judged before it is applied. So nothing of such a
-//! connection counts after the entry, however many there are.
+//! The log entry that makes the change closes as many as its work budget allows. For the rest, and for a ban of addresses, a *sweep* checks
+//! all connections in bounded steps (invariant 12). During a sweep, the sender of each command is checked before the command is applied. So
+//! no command of a revoked connection takes effect after that entry, however many connections there are.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -20,19 +20,20 @@ use crate::values::principal::Withdrawal;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::LogIndex;
 
-/// Connections that are judged for one unit of work. Closing one costs a whole unit.
-const JUDGED_IN_A_UNIT: u32 = 8;
+/// The number of connections that are checked for one unit of background work. Closing a connection costs a whole unit.
+const CHECKS_PER_UNIT: u32 = 8;
 
-const FIRST: ConnectionId = ConnectionId { node: NodeId(0), boot: Boot(0), serial: 0 };
+/// The lowest connection id, at which a sweep over all connections starts.
+const FIRST_CONNECTION: ConnectionId = ConnectionId { node: NodeId(0), boot: Boot(0), serial: 0 };
 
 impl Broker {
-    /// Whether all connections are closed that the entries up to this one have withdrawn.
+    /// Whether all connections that were revoked by log entries up to `index` have been closed.
     #[must_use]
     pub fn has_closed_up_to(&self, index: LogIndex) -> bool {
         self.registry.head.sweep.is_none_or(|sweep| index < sweep.since)
     }
 
-    /// Why the client of this session would be refused now. A link is no client.
+    /// Why the client of this session would be rejected if it connected now. `None` if it would be admitted, or if the session is a link's.
     pub(crate) fn withdrawal(&self, slot: SessionSlot) -> Option<Withdrawal> {
         let registry = Some(&self.registry)
             .filter(|all| all.head.has_had_users || !all.bans.is_empty() || !all.tenants.is_empty())?;
@@ -45,61 +46,65 @@ impl Broker {
         )
     }
 
-    /// Judges a connection that has sent a command, if a change may not have reached it yet.
-    pub(crate) fn judge_sender(&mut self, connection: ConnectionId, effects: &mut Effects) {
+    /// Closes the connection that sent a command, if its access is revoked and background work has not closed it yet.
+    pub(crate) fn recheck_sender(&mut self, connection: ConnectionId, effects: &mut Effects) {
         let is_due = self.registry.users.first_deadline().is_some_and(|(at, _)| at <= self.cluster.date());
         if (is_due || self.registry.head.sweep.is_some())
             && !mutant!(self.cluster.mutants, SweepAwaited)
             && let Some(slot) = self.receivers.sessions.indexes().owned_by(connection)
         {
-            self.judge(slot, effects);
+            self.close_if_revoked(slot, effects);
         }
     }
 
-    /// Judges the connections of a user after a change. With `unproved` it also closes those that name no secret: they may have come in
-    /// by a password file, before the cluster had the secret that ends now. The sweep cannot tell them, so beyond the spare work they stay.
-    pub(crate) fn judge_user(&mut self, name: &str, unproved: Option<Withdrawal>, effects: &mut Effects) {
+    /// Checks a user's connections after a change, and closes the revoked ones.
+    ///
+    /// If `if_no_secret` is set, connections that did not log in with a secret of the registry are closed too, with that reason. They may
+    /// have used the now revoked password through a password file, before the registry had it. The background sweep cannot recognise such
+    /// connections, so those beyond this entry's work budget stay open.
+    pub(crate) fn recheck_user(&mut self, name: &str, if_no_secret: Option<Withdrawal>, effects: &mut Effects) {
         for user in Vec::from_iter(self.inspect().hashes_of(name)) {
-            self.judge_connections_of(user, unproved, effects);
+            self.recheck_connections_of(user, if_no_secret, effects);
         }
     }
 
-    fn judge_connections_of(&mut self, user: u64, unproved: Option<Withdrawal>, effects: &mut Effects) {
+    fn recheck_connections_of(&mut self, user: u64, if_no_secret: Option<Withdrawal>, effects: &mut Effects) {
         let mut from = SessionSlot(0);
         while let Some(slot) = self.receivers.sessions.indexes().connected_of(user, from) {
             if self.counts.spare == 0 {
                 return self.begin_sweep();
             }
-            let unproved = unproved.filter(|_| {
+            let if_no_secret = if_no_secret.filter(|_| {
                 self.receivers.sessions.get(slot).is_some_and(|session| session.login.secret.is_none())
             });
-            let work = self.close_for(slot, self.withdrawal(slot).or(unproved), effects).max(1);
+            let work = self.close_for(slot, self.withdrawal(slot).or(if_no_secret), effects).max(1);
             self.counts.spare = self.counts.spare.saturating_sub(work);
             from = SessionSlot(slot.0 + 1);
         }
     }
 
-    /// Judges the connection of a client id after a change.
-    pub(crate) fn judge_client(&mut self, client_id: &str, effects: &mut Effects) {
+    /// Checks the connection with this client id after a change, and closes it if its access is revoked.
+    pub(crate) fn recheck_client(&mut self, client_id: &str, effects: &mut Effects) {
         let Some(slot) = self.receivers.sessions.find(client_id.as_bytes()) else { return };
         if self.counts.spare == 0 {
             return self.begin_sweep();
         }
-        let work = self.judge(slot, effects);
+        let work = self.close_if_revoked(slot, effects);
         self.counts.spare = self.counts.spare.saturating_sub(work);
     }
 
+    /// Starts a sweep: background work that checks every connection. If a sweep is under way, another one follows it.
     pub(crate) fn begin_sweep(&mut self) {
         let sweep = match self.registry.head.sweep {
-            Some(sweep) if sweep.next == FIRST => sweep,
+            Some(sweep) if sweep.next == FIRST_CONNECTION => sweep,
             Some(sweep) => Sweep { again: sweep.again.or(Some(self.cluster.index)), ..sweep },
-            None => Sweep { next: FIRST, since: self.cluster.index, again: None },
+            None => Sweep { next: FIRST_CONNECTION, since: self.cluster.index, again: None },
         };
         self.registry.set_head(RegistryHead { sweep: Some(sweep), ..self.registry.head });
     }
 
-    /// Left-over work: users and secrets whose end has come, and the sweep.
-    pub(crate) fn withdraw(&mut self, budget: &mut u32, effects: &mut Effects) {
+    /// Background work: expires users and secrets, and continues the sweep that closes revoked connections.
+    pub(crate) fn continue_revocations(&mut self, budget: &mut u32, effects: &mut Effects) {
         while *budget > 0
             && let Some((_, user)) =
                 self.registry.users.first_deadline().filter(|(at, _)| *at <= self.cluster.date())
@@ -107,7 +112,7 @@ impl Broker {
             let (before, user) = (Arc::clone(user), Arc::new(User::clone(user).at(self.cluster.date())));
             self.registry.put(RegistryRow::User(Arc::clone(&user)));
             self.counts.spare = *budget - 1;
-            self.judge_user(
+            self.recheck_user(
                 &user.name,
                 user.lacks_a_secret_of(&before).then_some(Withdrawal::SecretEnded),
                 effects,
@@ -119,32 +124,33 @@ impl Broker {
     }
 
     fn continue_sweep(&mut self, budget: &mut u32, effects: &mut Effects) {
-        let (mut left, mut sweep) = (budget.saturating_mul(JUDGED_IN_A_UNIT), self.registry.head.sweep);
+        let (mut left, mut sweep) = (budget.saturating_mul(CHECKS_PER_UNIT), self.registry.head.sweep);
         while let Some(now) = sweep.filter(|_| left > 0) {
             let next = self.receivers.sessions.indexes().owners().range(now.next..).next();
             sweep = match next.map(|(connection, slot)| (*connection, *slot)) {
                 Some((connection, slot)) => {
                     left = left
-                        .saturating_sub(self.judge(slot, effects).saturating_mul(JUDGED_IN_A_UNIT).max(1));
+                        .saturating_sub(self.close_if_revoked(slot, effects).saturating_mul(CHECKS_PER_UNIT).max(1));
                     Some(Sweep {
                         next: ConnectionId { serial: connection.serial.saturating_add(1), ..connection },
                         ..now
                     })
                 }
-                None => now.again.map(|since| Sweep { next: FIRST, since, again: None }),
+                None => now.again.map(|since| Sweep { next: FIRST_CONNECTION, since, again: None }),
             };
         }
         if self.registry.head.sweep.is_some() {
-            *budget = left / JUDGED_IN_A_UNIT;
+            *budget = left / CHECKS_PER_UNIT;
             self.registry.set_head(RegistryHead { sweep, ..self.registry.head });
         }
     }
 
-    /// Closes the connection of a session if it is withdrawn. Returns the work that this cost.
-    fn judge(&mut self, slot: SessionSlot, effects: &mut Effects) -> u32 {
+    /// Closes the connection of a session if its access is revoked. Returns the cost in work units.
+    fn close_if_revoked(&mut self, slot: SessionSlot, effects: &mut Effects) -> u32 {
         self.close_for(slot, self.withdrawal(slot), effects)
     }
 
+    /// Closes the client's connection if `why` gives a reason. Returns the cost in work units.
     fn close_for(&mut self, slot: SessionSlot, why: Option<Withdrawal>, effects: &mut Effects) -> u32 {
         let connection = self
             .receivers
@@ -155,14 +161,15 @@ impl Broker {
         let keeps = mutant!(self.cluster.mutants, WithdrawnConnectionKept);
         match connection.zip(why).filter(|_| !keeps) {
             Some((connection, why)) => {
-                // The gate could not tell: a client with a JWT or a certificate needs no user.
+                // Drop a removed user's will here. The inbound gate would admit it, because a client with a JWT or a certificate needs no
+                // user in the registry.
                 if why == Withdrawal::Removed
                     && self.cluster.has(Capability::Scopes)
                     && self.withdrawal(slot).is_none()
                 {
                     self.drop_will(slot, effects);
                 }
-                // The gate drops the will now. When its delay is over, the name may have a user again.
+                // Hand the will to the inbound gate now, so that it is rejected. After the will delay, a new user might have the same name.
                 if self.cluster.has(Capability::WillsEndWithUser)
                     && self.withdrawal(slot).is_some_and(|why| why != Withdrawal::SecretEnded)
                 {

@@ -1,6 +1,6 @@
-//! Removes a tenant with all that it has, in bounded steps (invariant 12).
+//! Removes a tenant and all its data, in bounded steps (invariant 12).
 //!
-//! Its name stays reserved until the last step. No step needs a cursor: each deletes the first thing that is left.
+//! The tenant's name stays reserved until the last step. No cursor is needed, because each step deletes the first item that is left.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -18,11 +18,12 @@ use crate::values::effect::effects::Effects;
 use crate::values::principal::Withdrawal;
 use crate::values::tenant::{Tenant, TenantId, TenantState};
 
-/// One unit of work copies so many queue rules.
-const RULES_IN_A_UNIT: usize = 64;
+/// Removing a queue rule copies the table of rules. Copying this many rules costs one unit of background work.
+const RULES_PER_UNIT: usize = 64;
 
 impl Broker {
-    /// Begins the removal. Without `deletes` the tenant has to be empty.
+    /// Deletes a tenant's API tokens, and marks the tenant for removal by background work. Unless `deletes` is set, the tenant must be
+    /// empty.
     pub(crate) fn remove_tenant(&mut self, id: TenantId, deletes: bool) -> Result<(), Obstacle> {
         let tenant = Tenant::clone(self.registry.tenants.get(id).ok_or(Obstacle::Missing)?);
         let tokens = self.registry.tokens().filter(|token| token.tenant == Some(id));
@@ -36,7 +37,8 @@ impl Broker {
         Ok(())
     }
 
-    /// Left-over work. It has a budget of its own, so that it does not delay the wills of other tenants.
+    /// Background work: deletes the data of tenants that are being removed. It has its own budget, so that it does not delay the wills of
+    /// other tenants.
     pub(crate) fn continue_removals(&mut self, mut budget: u32, effects: &mut Effects) {
         while budget > 0
             && let Some(tenant) = self.registry.tenants.first_removing().cloned()
@@ -47,7 +49,7 @@ impl Broker {
                 .or_else(|| self.delete_definition_of(&tenant, effects));
             match work {
                 Some(work) => budget = budget.saturating_sub(work),
-                // Ended sessions keep their filters until other left-over work has released them.
+                // Wait until other background work has released the tenant's ended sessions, which still hold their filters.
                 None if self.receivers.sessions.indexes().tenants().counts(tenant.id).slots > 0 => return,
                 None => {
                     budget = (budget - 1).saturating_sub(self.note_removed_tenant(&tenant.name));
@@ -60,14 +62,16 @@ impl Broker {
         }
     }
 
-    /// Deletes one stream, work queue or session, and returns the work. Queues go first, or the end of their workers would make dead
-    /// letters. A shared subscription ends with its last member.
+    /// Deletes one stream, work queue or session of the tenant. Returns the cost in work units, or `None` if none is left.
+    ///
+    /// Work queues go before sessions, because ending their workers would create dead letters. A shared subscription ends with its last
+    /// member.
     fn delete_receiver_of(&mut self, tenant: &Tenant, effects: &mut Effects) -> Option<u32> {
         let ledger = self.ledger();
         let collector = ledger.collectors_of(tenant.id).find_map(|name| ledger.session(name));
         if let Some(link) = collector.map(|session| session.kind().link(session.name())) {
             self.remove_link_with_annotations(&link, effects);
-            // That may have been as much work as one command does.
+            // Removing a stream or work queue can cost as much as a whole command, so it uses up this entry's budget.
             return Some(u32::MAX);
         }
         let (_, slot) = self.receivers.sessions.first_with_prefix(&format!("{}/", tenant.name))?;
@@ -75,7 +79,7 @@ impl Broker {
         Some(1 + self.end_session(slot, SessionEnd::Operator, effects))
     }
 
-    /// Deletes one retained or delayed message.
+    /// Deletes one retained or delayed message of the tenant. Returns the cost in work units, or `None` if none is left.
     fn delete_message_of(&mut self, tenant: &Tenant, effects: &mut Effects) -> Option<u32> {
         if let Some(topic) = self.store.retained.first_of_tenant(&tenant.name) {
             self.store.messages.release(self.store.retained.remove(&topic)?, effects);
@@ -86,7 +90,8 @@ impl Broker {
         Some(1)
     }
 
-    /// Deletes one user, or the ban or the queue rule of one client id.
+    /// Deletes one user of the tenant, or the ban or queue rule of one of its client ids. Returns the cost in work units, or `None` if none
+    /// is left.
     fn delete_definition_of(&mut self, tenant: &Tenant, effects: &mut Effects) -> Option<u32> {
         let user = self.registry.users.of_tenant(tenant.id, "").next().cloned();
         if let Some(user) = user {
@@ -109,6 +114,6 @@ impl Broker {
         let holder = self.receivers.queue_rules.first_with_prefix(&prefix)?.clone();
         self.registry.delete_annotation((&holder).into());
         self.receivers.set_queue_rule(&self.cluster, holder, QueueRule::default());
-        u32::try_from(1 + self.receivers.queue_rules.iter().len() / RULES_IN_A_UNIT).ok()
+        u32::try_from(1 + self.receivers.queue_rules.iter().len() / RULES_PER_UNIT).ok()
     }
 }

@@ -1,4 +1,7 @@
-//! Adds and changes tenants. A new tenant's names must be unused, or it would get what others have stored.
+//! Adds and changes tenants.
+//!
+//! A tenant's name is the prefix of its topics and client ids. That prefix must be unused when the tenant is added, or the tenant would get
+//! data that others have stored.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -19,26 +22,26 @@ use crate::values::tenant::namespace::Namespace;
 use crate::values::tenant::{Quota, Tenant, TenantId, TenantState};
 use crate::values::timestamp::Timestamp;
 
-/// A change of one tenant. What it does not name stays.
+/// A change to one tenant. Fields that are `None`, and quotas that are not listed, keep their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct TenantEdit {
-    /// The tenant.
+    /// The tenant's name.
     pub name: Box<str>,
-    /// Whether it has to exist.
+    /// Whether the tenant must already exist, must be new, or may be either.
     pub expects: Expects,
-    /// Whether its clients are refused.
+    /// Whether the tenant's clients are rejected.
     pub is_disabled: Option<bool>,
-    /// Quotas to set, or to lift. A lower one deletes nothing by itself.
+    /// The quotas to set. `None` removes a quota. Lowering a quota does not itself delete anything.
     pub quotas: Vec<(Quota, Option<u64>)>,
-    /// Its note.
+    /// The operator's free-text note about the tenant.
     pub note: Option<Box<str>>,
 }
 
 impl TenantEdit {
     fn applied_to(self, mut tenant: Tenant) -> Tenant {
-        for (quota, most) in self.quotas {
+        for (quota, max) in self.quotas {
             tenant.quotas.remove(&quota);
-            tenant.quotas.extend(most.map(|most| (quota, most)));
+            tenant.quotas.extend(max.map(|max| (quota, max)));
         }
         let state = match self.is_disabled {
             None => tenant.state,
@@ -50,7 +53,8 @@ impl TenantEdit {
 }
 
 impl Broker {
-    /// The first use of a namespace that the indexes know. Wills and stored messages have no index by topic: the proposer searches those.
+    /// Finds a session, assigned client id, subscription or retained message that already uses the prefix of a tenant called `name`. Wills
+    /// and stored messages have no index by topic, so the proposer searches those itself.
     #[must_use]
     pub fn name_use(&self, name: &str) -> Option<NameUse> {
         let (prefix, share) = (format!("{name}/"), format!("$share/{name}:"));
@@ -75,17 +79,17 @@ impl Broker {
             })
     }
 
-    /// Makes all edits or none. Returns how many tenants are new.
+    /// Applies all edits or none. Returns the number of tenants that were added.
     pub(crate) fn edit_tenants(
         &mut self,
         edits: Vec<TenantEdit>,
         asked_at: Timestamp,
     ) -> Result<u32, Unchanged> {
         let mut added = 0;
-        for (place, edit) in (0..).zip(&edits) {
+        for (index, edit) in (0..).zip(&edits) {
             added += u32::from(self.registry.tenants.named(&edit.name).is_none());
             if let Some(why) = self.obstacle_to(edit, added) {
-                return Err(Unchanged { why, edit: place });
+                return Err(Unchanged { why, edit: index });
             }
         }
         for edit in edits {
@@ -96,6 +100,7 @@ impl Broker {
         Ok(added)
     }
 
+    /// Why an edit cannot be applied, if it cannot. `added` is the number of new tenants in the command, up to and including this edit.
     fn obstacle_to(&self, edit: &TenantEdit, added: u32) -> Option<Obstacle> {
         let is_full = self.registry.head.tenants_added.checked_add(added).is_none()
             || usize::try_from(added)
@@ -127,6 +132,7 @@ impl Broker {
         }
     }
 
+    /// Stores a tenant. Unless the tenant is enabled, background work closes its connections.
     pub(crate) fn put_tenant(&mut self, tenant: Tenant) {
         let counts = self.receivers.sessions.indexes().tenants().counts(tenant.id);
         if tenant.state != TenantState::Enabled && counts.connections > 0 {
@@ -136,7 +142,7 @@ impl Broker {
         self.registry.put(RegistryRow::Tenant(Arc::new(tenant)));
     }
 
-    /// Gives the stores their copies of a tenant's quotas, since they cannot reach the registry.
+    /// Copies a tenant's quotas to the message stores, which have no access to the registry.
     pub(crate) fn pass_on_quotas(&mut self, tenant: &Tenant) {
         self.store.tenant_quotas.insert(tenant.id, tenant.quota(Quota::StoredBytes));
         self.store.retained.limit_tenant(tenant);

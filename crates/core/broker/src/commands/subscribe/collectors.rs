@@ -9,7 +9,8 @@ use crate::values::stream_request::StreamRequest;
 use crate::values::subscription::Subscription;
 
 impl Broker {
-    /// Adds such a subscription. One that is there keeps its place, since clients subscribe again after each reconnect.
+    /// Subscribes a session to a stream or a work queue. An existing subscription keeps its position in the stream, because clients
+    /// subscribe again after each reconnect.
     pub(crate) fn add_collecting(
         &mut self,
         slot: SessionSlot,

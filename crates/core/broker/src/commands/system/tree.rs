@@ -20,7 +20,7 @@ use crate::stores::system::NodeReport;
 use crate::stores::system::load::LOADS;
 use crate::values::connection_id::{NodeId, Origin};
 
-/// The names of the loads, in order.
+/// The topic names of the load averages under `$SYS/broker/load/`.
 const LOAD_NAMES: [&str; LOADS] = [
     "messages/received",
     "messages/sent",
@@ -33,7 +33,7 @@ const LOAD_NAMES: [&str; LOADS] = [
     "connections",
 ];
 
-/// The counters of the loads, in the same order.
+/// The counters from which the load averages are computed, in the order of `LOAD_NAMES`.
 pub(crate) fn load_counts(broker: &Broker) -> [u64; LOADS] {
     let totals = &broker.system.totals;
     [
@@ -49,15 +49,15 @@ pub(crate) fn load_counts(broker: &Broker) -> [u64; LOADS] {
     ]
 }
 
-/// PUBLISH packets dropped because of a limit, by nodes and by the state.
+/// The number of messages dropped because of a limit, either by a node or from a replicated queue.
 fn dropped(broker: &Broker) -> u64 {
     broker.system.totals.publishes_dropped.saturating_add(broker.counts.counters.overflowed)
 }
 
-/// The current tree.
+/// All `$SYS` topics with their current values.
 pub(crate) fn tree(broker: &Broker) -> BTreeMap<Topic, Bytes> {
     let mut tree = Tree::default();
-    let nodes: Vec<(NodeId, &NodeReport)> = living(broker).collect();
+    let nodes: Vec<(NodeId, &NodeReport)> = live_nodes(broker).collect();
     let leader = broker.system.leader;
     let version = nodes.iter().find(|(node, _)| *node == leader).or(nodes.first());
     if let Some((_, report)) = version {
@@ -79,8 +79,8 @@ pub(crate) fn tree(broker: &Broker) -> BTreeMap<Topic, Bytes> {
     tree.0
 }
 
-/// The nodes that are alive and have reported in their current boot.
-fn living(broker: &Broker) -> impl Iterator<Item = (NodeId, &NodeReport)> {
+/// The nodes that are up and have sent a report since they came up.
+fn live_nodes(broker: &Broker) -> impl Iterator<Item = (NodeId, &NodeReport)> {
     let nodes = broker.system.nodes.iter().map(|(node, report)| (*node, report));
     nodes.filter(|(node, report)| {
         broker.cluster.proposal_cursors.alive(Origin { node: *node, boot: report.boot })
@@ -96,7 +96,7 @@ fn put_cluster(tree: &mut Tree, broker: &Broker) {
     let disconnected = statistics.sessions.saturating_sub(statistics.connected);
     tree.put("broker/clients/total", statistics.sessions);
     tree.put("broker/clients/maximum", system.clients_maximum);
-    // Both old and new names are published.
+    // Mosquitto has a current and a deprecated name for these counts. Both are published.
     for name in ["disconnected", "inactive"] {
         tree.put(&format!("broker/clients/{name}"), disconnected);
     }
@@ -154,12 +154,12 @@ fn put_node(tree: &mut Tree, report: &NodeReport, leads: bool) {
     put("heap/maximum", &gauges.heap_maximum);
 }
 
-/// Topics and payloads.
+/// The `$SYS` topics collected so far, with their payloads.
 #[derive(Default)]
 struct Tree(BTreeMap<Topic, Bytes>);
 
 impl Tree {
-    /// Adds a topic below `$SYS/`. All its parts were checked before, so it is always valid.
+    /// Adds a topic below `$SYS/`. The topic is always valid, because node names are validated when they are reported.
     fn put(&mut self, below: &str, value: impl Display) {
         let topic = Topic::from_bytes(Bytes::from(["$SYS/", below].concat()));
         let payload: String = value.to_string();
