@@ -1,12 +1,12 @@
-//! Receivers: all that has filters and a queue.
+//! [`Receivers`]: the tables of everything that has filters and a queue, and lookups across those tables.
 //!
-//! Each rule that differs by kind is an exhaustive `match` on [`ReceiverKind`](crate::values::receiver::ReceiverKind), so a new kind does not compile until every rule has an
-//! answer for it. The kind is not stored. [`Receiver::of_link`] derives it once, when a receiver is added or loaded.
+//! Each rule that differs by kind is an exhaustive `match` on [`ReceiverKind`](crate::values::receiver::ReceiverKind), so a new kind does
+//! not compile until every rule handles it. The kind is not stored. [`Receiver::of_link`] derives it once, when a receiver is added or
+//! loaded.
 
 pub(crate) mod collector_filters;
 
 use alloc::collections::BTreeMap;
-use alloc::string::ToString;
 
 use quartet_packet::{PacketId, Utf8String};
 
@@ -26,11 +26,13 @@ use crate::receivers::work_queue::WorkQueue;
 use crate::stores::cluster::ClusterState;
 use crate::stores::samples::Samples;
 use crate::values::backlog::Backlog;
-use crate::values::collections::lazy_box::Empty;
 use crate::values::collections::prefetch::prefetch;
 use crate::values::receiver::{GroupId, QueueName, Receiver, RuleHolder, SessionSlot};
 
-/// All receivers, with their filters, queues and limits.
+/// The number of sessions from which prefetching pays off. Fewer sessions stay in the CPU cache anyway.
+const MANY_SESSIONS: usize = 512;
+
+/// All sessions, shared subscriptions, links, streams and work queues, with their filters, queues and limits.
 #[derive(Clone, Debug)]
 pub struct Receivers {
     pub(crate) sessions: Sessions,
@@ -39,15 +41,15 @@ pub struct Receivers {
     pub(crate) collectors: Collectors,
     pub(crate) ends: EndedSessions,
     pub(crate) broadcasts: Broadcasts,
-    /// Full queues for which publishers are refused.
+    /// The full queues that cause publishers to be rejected.
     pub(crate) full_queues: FullQueues,
     pub(crate) queue_rules: QueueRules,
-    /// Whether the queue rules still have to be written to their row.
+    /// Whether `queue_rules` has changed since the last checkpoint.
     pub(crate) queue_rules_changed: bool,
-    /// The sessions of links by name; derived from the sessions.
+    /// The session slot of each link, stream and work queue, by name. Derived from the sessions.
     pub(crate) links: BTreeMap<Utf8String, SessionSlot>,
     pub(crate) notes: LinkNotes,
-    /// Derived from the sessions' filters.
+    /// The index that finds the subscribers of a topic. Derived from the sessions' filters.
     pub(crate) subscriptions: Subscriptions,
 }
 
@@ -59,7 +61,7 @@ impl Receivers {
         }
     }
 
-    /// The backlog to which a receiver's new messages go: the items of a stream, or the backlog of a queue.
+    /// A receiver's messages on disk: the contents of a stream, or the on-disk part of a queue. `None` if the queue has no such part.
     pub(crate) fn backlog(&self, name: QueueName) -> Option<&Backlog> {
         if let QueueName::Session(slot) = name
             && let Some(stream) = self.collectors.stream(slot)
@@ -69,7 +71,7 @@ impl Receivers {
         self.queue(name)?.backlog()
     }
 
-    /// Changes that backlog, if there is one.
+    /// Applies `change` to a receiver's backlog (its messages on disk). Returns `None` if the receiver has no backlog.
     pub(crate) fn change_backlog<R>(
         &mut self,
         name: QueueName,
@@ -85,7 +87,8 @@ impl Receivers {
         }
     }
 
-    /// Changes the backlog of a queue. Items in memory have rows, and must not be removed here.
+    /// Applies `change` to a receiver's queue, or returns `None` if there is no such receiver. `change` may pop from the front. For
+    /// any other in-memory item use `Queues::drop_queued`, because the item's stored row must be deleted too.
     pub(crate) fn change_queue<R>(
         &mut self,
         name: QueueName,
@@ -98,21 +101,20 @@ impl Receivers {
             QueueName::Group(id) => self.groups.change(id, |group| change(group.queue_mut())),
         }
     }
-}
 
-impl Receivers {
-    /// The number of living sessions.
+    /// The number of sessions that have not ended.
     #[must_use]
     pub fn session_count(&self) -> usize {
         self.sessions.len()
     }
 
-    /// The rules that operators have set.
+    /// The queue limits that operators have set for individual sessions and users.
     #[must_use]
     pub fn queue_rules(&self) -> &QueueRules {
         &self.queue_rules
     }
 
+    /// Sets the queue limits of one session or user. Passing the default rule removes them.
     pub(crate) fn set_queue_rule(&mut self, cluster: &ClusterState, holder: RuleHolder, rule: QueueRule) {
         let others = self.queue_rules.iter().filter(|(other, _)| **other != holder);
         let others = others.map(|(other, rule)| (other.clone(), *rule));
@@ -121,7 +123,7 @@ impl Receivers {
         self.queue_rules_changed = true;
     }
 
-    /// The number of links.
+    /// The number of links (bridges to other systems). Streams and work queues are not counted.
     #[must_use]
     pub fn link_count(&self) -> usize {
         self.link_names().count()
@@ -133,24 +135,24 @@ impl Receivers {
             .map(|(_, session)| session.name().as_str())
     }
 
-    /// The receivers that operators have added, ordered by name.
+    /// The internal sessions of the receivers that operators have added, such as links, streams and work queues, ordered by name.
     pub(crate) fn linked(&self) -> impl Iterator<Item = (SessionSlot, &Session)> {
         self.links.values().filter_map(|slot| Some((*slot, self.sessions.get(*slot)?)))
     }
 
-    /// The receiver that is stored under this client id.
+    /// The kind and name of the receiver whose session has this client id. `None` if there is no such session.
     #[must_use]
     pub fn receiver(&self, client_id: &str) -> Option<Receiver> {
         self.sessions.get(self.sessions.find(client_id.as_bytes())?).map(Session::receiver)
     }
 
-    /// The notes of all links.
+    /// The key-value notes that links (bridges to other systems) keep in the replicated state.
     #[must_use]
     pub fn notes(&self) -> &LinkNotes {
         &self.notes
     }
 
-    /// Notes that a packet other than a QoS 2 PUBLISH uses this identifier.
+    /// Records, for QoS 2 duplicate detection, that the client has used `packet_id` in a packet other than a QoS 2 PUBLISH.
     pub(crate) fn pass_identifier(&mut self, slot: SessionSlot, packet_id: PacketId, dup: bool) {
         let Some(session) = self.sessions.get(slot) else { return };
         if session.inbound.repetitions.is_some() || session.inbound.deduplication.is_some() {
@@ -159,13 +161,13 @@ impl Receivers {
         }
     }
 
-    /// Whether [`prefetch`](Self::prefetch) saves more than it costs.
+    /// Whether there are enough sessions for [`prefetch`](Self::prefetch) to save more time than it costs.
     #[must_use]
     pub fn has_many_sessions(&self) -> bool {
         self.sessions.len() >= MANY_SESSIONS
     }
 
-    /// Requests the sessions that the next commands belong to, with their oldest messages in flight.
+    /// Prefetches these sessions and their oldest in-flight messages into the CPU cache, before their commands are applied.
     pub fn prefetch(&self, slots: &[SessionSlot]) {
         let sessions = || slots.iter().filter_map(|slot| self.sessions.get(*slot));
         sessions().for_each(|session| prefetch(session));
@@ -173,7 +175,7 @@ impl Receivers {
         sessions().for_each(|session| session.outbound.inflight().prefetch_first());
     }
 
-    /// Requests what a delivery to this session will write.
+    /// Prefetches into the CPU cache the part of a session's in-flight window that the next delivery will write.
     pub(crate) fn prefetch_window(&self, slot: SessionSlot) {
         self.sessions.get(slot).inspect(|session| session.outbound.inflight().prefetch_next());
     }
@@ -182,14 +184,14 @@ impl Receivers {
         self.sessions.get(slot).inspect(|session| prefetch(*session));
     }
 
-    /// The names of all collectors of one kind, ascending.
+    /// The names of all streams or of all work queues, in ascending order.
     pub fn collector_names(&self, kind: CollectorKind) -> impl Iterator<Item = &str> {
         self.linked()
             .filter(move |(_, session)| session.kind() == kind.receiver())
             .map(|(_, session)| session.name().as_str())
     }
 
-    /// The collector with this name.
+    /// The stream or work queue with this name, if it exists.
     #[must_use]
     pub fn collector(&self, kind: CollectorKind, name: &str) -> Option<&Collector> {
         self.collectors.get(self.collector_slot(kind, name)?)
@@ -211,13 +213,13 @@ impl Receivers {
         self.links.get(kind.link(name).as_bytes()).copied()
     }
 
-    /// Whether a consumer of the group is away. Its session lasts, and so does the group.
+    /// Whether a shared subscription has an offline member, whose session keeps the subscription alive.
     pub(crate) fn has_absent_consumer(&self, id: GroupId) -> bool {
         let consumers = self.groups.get(id).and_then(|group| self.sessions.consumers().of(&group.filter));
         consumers.is_some_and(|consumers| consumers.away().next().is_some())
     }
 
-    /// Whether a consumer of the group is connected.
+    /// Whether a shared subscription has a member that is connected to a live node.
     pub(crate) fn has_attached_consumer(&self, cluster: &ClusterState, id: GroupId) -> bool {
         let consumers = self.groups.get(id).and_then(|group| self.sessions.consumers().of(&group.filter));
         consumers
@@ -225,10 +227,8 @@ impl Receivers {
     }
 }
 
-/// Fewer sessions than this stay in the cache.
-const MANY_SESSIONS: usize = 512;
-
 impl Samples {
+    /// Rebuilds the reference counts of the sampled messages from the on-disk queues of all receivers.
     pub(crate) fn of(receivers: &Receivers) -> Self {
         let sessions = receivers.sessions.iter().map(|(slot, _)| QueueName::Session(slot));
         let names = sessions.chain(receivers.groups.iter().map(|(id, _)| QueueName::Group(id)));

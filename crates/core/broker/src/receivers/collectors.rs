@@ -1,11 +1,12 @@
-//! Collectors: streams and work queues. They take messages whether or not anybody reads.
+//! *Collectors* are streams and work queues. Both store matching messages even while no client is subscribed.
 //!
 //! ```text
-//!   PUBLISH ─► the collector's link ─┬─► stream: a backlog whose places are positions ─► readers (history/)
-//!              has its filters       └─► work queue: the link's queue ─► a key queue for each key ─► workers (work_queue/)
+//!   PUBLISH ─► the collector's link ─┬─► stream: messages on disk, by position ─► readers (reading.rs)
+//!              has its filters       └─► work queue: the link's queue ─► a queue for each ordering key ─► workers (jobs.rs)
 //! ```
-//! Each has a link without a runner, `NAME/stream` or `NAME/queue`. So it is matched, added, removed, limited and stored like a link, and
-//! QoS 0 messages for it take the log. This table has what a link lacks.
+//! Each collector has a *link* named `NAME/stream` or `NAME/queue`: an internal session like that of a bridge, but with no connection to
+//! another system. So a collector is matched, added, removed, limited and stored like any link, and its QoS 0 messages go through the log.
+//! `Collectors` holds the state that an ordinary link does not have.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -36,7 +37,7 @@ use crate::values::stream_request::STREAM_PREFIX;
 use crate::values::tenant::namespace::Namespace;
 use crate::values::timestamp::Timestamp;
 
-/// The options of a collector's filters. It takes no retained messages: they were published before it began.
+/// The subscription options of streams and work queues. Retained messages are not collected, because they were published earlier.
 pub(crate) const OPTIONS: SubscriptionOptions = SubscriptionOptions {
     qos: QoS::ExactlyOnce,
     no_local: false,
@@ -54,7 +55,7 @@ pub enum Collector {
     Queue(WorkQueue),
 }
 
-/// What an operator says about a collector.
+/// The configuration of a stream or a work queue, as set by an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CollectorRules {
     /// The rules of a stream.
@@ -63,7 +64,7 @@ pub enum CollectorRules {
     Queue(WorkRules),
 }
 
-/// The two kinds.
+/// Distinguishes streams from work queues.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CollectorKind {
     /// See [`MessageStream`].
@@ -72,7 +73,8 @@ pub enum CollectorKind {
     Queue,
 }
 
-/// All collectors, by the session of their link. A checkpoint shares them, and writes each changed one whole.
+/// All streams and work queues, by the slot of their internal session. A checkpoint shares them through the `Arc`, and rewrites each
+/// changed stream or work queue in full.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Collectors {
     pub(crate) used_positions: UsedPositions,
@@ -81,11 +83,11 @@ pub(crate) struct Collectors {
     pub(crate) changed: BTreeSet<SessionSlot>,
 }
 
-/// Collectors to write, or to delete.
+/// The streams and work queues that a checkpoint must write (`Some`) or delete (`None`).
 pub(crate) type CollectorChanges = Vec<(SessionSlot, Option<Arc<Collector>>)>;
 
 impl CollectorKind {
-    /// The kind's name for people.
+    /// The word for this kind in texts that users see.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -94,7 +96,8 @@ impl CollectorKind {
         }
     }
 
-    /// The name of the link of the collector `name`. No operator can give a link a name with a `/`.
+    /// The name of the internal link that feeds the stream or work queue `name`. The result contains a `/`, so it cannot collide with a
+    /// link that an operator has named.
     #[must_use]
     pub fn link(self, name: &str) -> String {
         self.receiver().link(name)
@@ -111,7 +114,7 @@ impl CollectorKind {
 }
 
 impl Collector {
-    /// The collector's name.
+    /// The name of the stream or work queue.
     #[must_use]
     pub fn name(&self) -> &str {
         match self {
@@ -120,7 +123,7 @@ impl Collector {
         }
     }
 
-    /// A copy of the collector's rules.
+    /// A copy of the configuration of the stream or work queue.
     #[must_use]
     pub fn rules(&self) -> CollectorRules {
         match self {
@@ -129,7 +132,8 @@ impl Collector {
         }
     }
 
-    /// The collector's backlogs on disk, apart from the queue of its link.
+    /// The on-disk lists of a stream (its messages) or of a work queue (failed jobs, jobs in doubt, and long per-key queues). The queue of
+    /// new jobs is not included, because it belongs to the work queue's internal session.
     pub fn backlogs(&self) -> impl Iterator<Item = &Backlog> {
         let items = match self {
             Self::Stream(stream) => [Some(&stream.items), None],
@@ -141,7 +145,7 @@ impl Collector {
             .chain(self.key_queues().filter_map(|key_queue| key_queue.backlog.as_deref()))
     }
 
-    /// The jobs that the collector has in memory.
+    /// The jobs that a work queue holds in memory in its per-key queues. A stream has none.
     pub fn jobs(&self) -> impl Iterator<Item = &Delivery> {
         self.key_queues().flat_map(|key_queue| &key_queue.jobs)
     }
@@ -160,7 +164,7 @@ impl Collector {
 }
 
 impl CollectorRules {
-    /// Whether the collector takes and publishes only topics of this tenant.
+    /// Whether all filters and the dead-letter topic are inside a tenant's namespace.
     #[must_use]
     pub fn stay_in(&self, namespace: Namespace<'_>) -> bool {
         let dead_letters = match self {
@@ -171,7 +175,8 @@ impl CollectorRules {
             && dead_letters.is_none_or(|topic| namespace.contains(topic))
     }
 
-    /// A collector named `TENANT:NAME` needs that tenant, and has to stay in it.
+    /// Whether these rules are allowed for `name`. A name of the form `TENANT:NAME` requires that the tenant exists, is not being removed,
+    /// and owns all topics in the rules.
     pub(crate) fn fit_tenant_of(&self, name: &str, tenants: &Tenants) -> bool {
         !name.contains(':')
             || tenants
@@ -179,7 +184,7 @@ impl CollectorRules {
                 .is_some_and(|tenant| tenants.stays(tenant.id) && self.stay_in(tenant.namespace()))
     }
 
-    /// The kind of collector that these rules are for.
+    /// Whether these rules are for a stream or for a work queue.
     #[must_use]
     pub fn kind(&self) -> CollectorKind {
         match self {
@@ -188,7 +193,7 @@ impl CollectorRules {
         }
     }
 
-    /// The filters of the messages that it takes.
+    /// The topic filters that select the messages to store.
     #[must_use]
     pub fn filters(&self) -> &[TopicFilter] {
         match self {
@@ -216,14 +221,14 @@ impl Collectors {
     }
 
     pub(crate) fn streams(&self) -> impl Iterator<Item = (SessionSlot, &MessageStream)> {
-        self.iter().filter_map(|(slot, one)| {
-            if let Collector::Stream(stream) = &**one { Some((slot, stream)) } else { None }
+        self.iter().filter_map(|(slot, collector)| {
+            if let Collector::Stream(stream) = &**collector { Some((slot, stream)) } else { None }
         })
     }
 
     pub(crate) fn queues(&self) -> impl Iterator<Item = (SessionSlot, &WorkQueue)> {
         self.iter().filter_map(
-            |(slot, one)| if let Collector::Queue(queue) = &**one { Some((slot, queue)) } else { None },
+            |(slot, collector)| if let Collector::Queue(queue) = &**collector { Some((slot, queue)) } else { None },
         )
     }
 
@@ -231,7 +236,7 @@ impl Collectors {
         if let Collector::Stream(stream) = self.get(slot)? { Some(stream) } else { None }
     }
 
-    /// The stream that has these items.
+    /// Finds a stream by the id under which its messages are stored on disk.
     pub(crate) fn stream_with(&self, items: BacklogId) -> Option<&MessageStream> {
         self.streams().map(|(_, stream)| stream).find(|stream| stream.items.id == items)
     }
@@ -248,13 +253,14 @@ impl Collectors {
         if let Collector::Queue(queue) = self.get_mut(slot)? { Some(queue) } else { None }
     }
 
+    /// Borrows a stream or work queue mutably, and marks it as changed for the next checkpoint.
     pub(crate) fn get_mut(&mut self, slot: SessionSlot) -> Option<&mut Collector> {
         let collector = self.by_slot.get_mut(&slot)?;
         self.changed.insert(slot);
         Some(Arc::make_mut(collector))
     }
 
-    /// Adds one that counts as written.
+    /// Inserts a stream or work queue that was loaded from storage, without marking it as changed.
     pub(crate) fn restore(&mut self, slot: SessionSlot, collector: Arc<Collector>) {
         self.by_slot.insert(slot, collector);
     }
@@ -263,7 +269,7 @@ impl Collectors {
         self.changed.len()
     }
 
-    /// The changed ones, which count as written from now on.
+    /// Returns the streams and work queues that have changed since the last call, for a checkpoint to write.
     pub(crate) fn take_changed(&mut self) -> CollectorChanges {
         mem::take(&mut self.changed)
             .into_iter()
@@ -271,12 +277,12 @@ impl Collectors {
             .collect()
     }
 
-    /// What the collectors have on disk beside the queues of their links.
+    /// The on-disk size of all streams and work queues, except new jobs that are not yet sorted by key.
     pub(crate) fn on_disk(&self) -> Amount {
         self.iter().map(|(_, collector)| collector.on_disk()).fold(Amount::default(), Amount::plus)
     }
 
-    /// The jobs that have left the queues of their links, and are not finished.
+    /// The number of jobs in the per-key queues and the failed lists of all work queues.
     pub(crate) fn jobs(&self) -> u64 {
         self.queues().map(|(_, queue)| queue.size().messages).sum()
     }
@@ -286,7 +292,8 @@ impl Collectors {
         streams.chain(self.queues().filter_map(|(_, queue)| queue.next_deadline())).min()
     }
 
-    /// 0 without any, so that older releases get the same digest. It is computed anew each time: what it visits is bounded.
+    /// The digest of all streams and work queues. It is 0 if there are none, so that older releases get the same digest. Recomputing it on
+    /// each call is affordable, because their in-memory state is bounded.
     pub(crate) fn digest(&self) -> u64 {
         self.iter().fold(0, |digest, (slot, collector)| {
             let mixer = DigestHasher::new(DigestKind::Collector).word(slot.0.into());
@@ -301,14 +308,15 @@ impl Collectors {
 }
 
 impl Session {
-    /// Ends the cursors that the queue has passed. One with a loss becomes a reading for each filter of its stream.
+    /// Removes each stream cursor whose messages have all left the session's queue. If the queue dropped some of them, the session rereads
+    /// the stream from the cursor's position, once for each of its filters on that stream.
     pub(crate) fn settle_cursors(&mut self, collectors: &Collectors) {
         if self.outbound.cursors.0.is_empty() {
             return;
         }
         let mut cursors = self.outbound.cursors.0.take();
         let outbound = &self.outbound;
-        // A filter has one reading at a time.
+        // A filter can have only one read of a stream in progress, so a cursor with lost messages waits for the current read to end.
         let still_reads = |stream| {
             outbound
                 .replays()
@@ -318,9 +326,9 @@ impl Session {
         let is_passed = |cursor: &mut Cursor| {
             outbound.reached() >= cursor.queue_end && !(cursor.loss.is_some() && still_reads(cursor.stream))
         };
-        let behind = Vec::from_iter(cursors.extract_if(.., is_passed).filter(|cursor| cursor.loss.is_some()));
+        let with_loss = Vec::from_iter(cursors.extract_if(.., is_passed).filter(|cursor| cursor.loss.is_some()));
         self.outbound.cursors.0 = cursors.into();
-        for cursor in behind {
+        for cursor in with_loss {
             let Some(stream) = collectors.stream_with(cursor.stream) else {
                 continue;
             };

@@ -9,7 +9,7 @@ use crate::receivers::all::Receivers;
 use crate::stores::cluster::ClusterState;
 use crate::stores::store::Store;
 
-/// What the leader has to read from its disk and propose, since `apply` reads no disk.
+/// A read-only view that lists the messages that the leader must read from disk and propose, because `apply` never reads the disk.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskReads<'a> {
     pub(crate) cluster: &'a ClusterState,

@@ -5,7 +5,7 @@ use crate::stores::acl::Rights;
 use crate::stores::cluster::ClusterState;
 use crate::stores::store::Store;
 
-/// Sessions, subscriptions, links and work queues as operators see them.
+/// A read-only view of sessions, subscriptions, links and work queues that answers operators' queries.
 #[derive(Clone, Copy, Debug)]
 pub struct Inspector<'a> {
     pub(crate) cluster: &'a ClusterState,

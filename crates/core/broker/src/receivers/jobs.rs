@@ -1,4 +1,6 @@
-//! [`WorkQueues`]: gives the jobs of work queues to workers, and handles their answers, timeouts and failures.
+//! [`WorkQueues`]: sends the jobs of work queues to workers, and handles acknowledgements, timeouts and failures.
+//!
+//! `work_queue.rs` holds the data, and defines the terms *job*, *worker*, *input queue* and *key queue*.
 
 mod answers;
 mod barriers;
@@ -20,7 +22,7 @@ use crate::stores::cluster::ClusterState;
 use crate::stores::counts::Counts;
 use crate::stores::store::Store;
 
-/// Moves jobs between their key queues and their workers.
+/// A mutable view that sends the jobs of work queues to workers and records the outcomes.
 pub(crate) struct WorkQueues<'a> {
     pub(crate) cluster: &'a ClusterState,
     pub(crate) receivers: &'a mut Receivers,

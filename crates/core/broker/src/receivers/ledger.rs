@@ -1,7 +1,10 @@
-//! The ledger: who owns each stored byte (invariant 27).
+//! [`Ledger`]: attributes each stored byte to an owner (invariant 27).
 //!
-//! An owner is a receiver, with all its keys and its failed jobs, or the user whose delayed messages they are. Limits, giving way and what
-//! operators see all ask here. The ledger stores nothing: it reads the sums that the parts of the state keep.
+//! An *owner* is a receiver or, for delayed messages, the user who published them. A work queue also owns its per-key queues and its failed
+//! jobs. An owner's *weight* is the bytes of its messages plus a fixed overhead per message. The *budget* is the disk space that all owners
+//! may use together.
+//!
+//! Limit checks, eviction and operators' listings all use the ledger. It stores nothing, and only reads totals that the state maintains.
 
 pub(crate) mod budget;
 pub(crate) mod freeing;
@@ -27,7 +30,7 @@ use crate::values::capability::Capability;
 use crate::values::receiver::{QueueName, ReceiverKind};
 use crate::values::settings::Settings;
 
-/// The parts of the state that own bytes or limit them.
+/// A read-only view that reports how much each receiver or user stores, and which limits apply.
 #[derive(Clone, Copy, Debug)]
 pub struct Ledger<'a> {
     pub(crate) cluster: &'a ClusterState,
@@ -41,7 +44,7 @@ impl<'a> Ledger<'a> {
         Self { cluster, receivers, store, settings: &cluster.settings }
     }
 
-    /// Returns a view of the ledger with other settings.
+    /// Returns a ledger that evaluates the same state against `settings` instead of the cluster's settings.
     #[must_use]
     pub fn with(self, settings: &'a Settings) -> Self {
         Self { settings, ..self }
@@ -58,7 +61,7 @@ impl<'a> Ledger<'a> {
         self.session(name).map_or(ReceiverKind::SharedGroup, Session::kind)
     }
 
-    /// All that a receiver owns.
+    /// The total size charged to a receiver: its queue, plus any stream contents, jobs, or messages that consumers have returned.
     pub(crate) fn size(&self, name: QueueName) -> Amount {
         let queued = self.receivers.queue(name).map(Queue::size).unwrap_or_default();
         let slot = match name {
@@ -71,7 +74,7 @@ impl<'a> Ledger<'a> {
                 return group.map_or(queued, Group::size);
             }
         };
-        let beside = match self.kind(name) {
+        let outside_queue = match self.kind(name) {
             ReceiverKind::Client
             | ReceiverKind::SharedGroup
             | ReceiverKind::Link
@@ -87,10 +90,10 @@ impl<'a> Ledger<'a> {
                 })
                 .map(WorkQueue::size),
         };
-        queued.plus(beside.unwrap_or_default())
+        queued.plus(outside_queue.unwrap_or_default())
     }
 
-    /// What all queues have in memory.
+    /// The total size of the in-memory parts of all session and shared-subscription queues.
     pub(crate) fn in_memory(&self) -> Amount {
         let (sessions, groups) =
             (self.receivers.sessions.indexes().totals(), self.receivers.groups.on_disk());
@@ -101,14 +104,14 @@ impl<'a> Ledger<'a> {
         }
     }
 
-    /// What all queues have on disk.
+    /// The total size of the on-disk parts of all session and shared-subscription queues.
     pub(crate) fn on_disk(&self) -> Amount {
         let (sessions, groups) =
             (self.receivers.sessions.indexes().totals().on_disk, self.receivers.groups.on_disk());
         Amount { messages: sessions.messages + groups.messages, bytes: sessions.bytes + groups.bytes }
     }
 
-    /// What all owners have on disk. A message counts once for each.
+    /// The on-disk size of all queues, streams, work queues and delayed messages. A message is counted once for each of its owners.
     pub(crate) fn in_backlogs(&self) -> Amount {
         self.on_disk().plus(self.receivers.collectors.on_disk()).plus(self.store.delayed.size())
     }
@@ -121,7 +124,8 @@ impl<'a> Ledger<'a> {
         queues.map(|(_, queue)| queue.in_memory()).fold(Amount::default(), Amount::plus)
     }
 
-    /// What ended sessions and groups still have in memory. It is released in steps, and nobody has to give way for it meanwhile.
+    /// The bytes that ended sessions and shared subscriptions still hold in memory. Background work releases them gradually. They are not
+    /// charged to the budget, so that they cause no eviction in the meantime.
     fn ended_bytes(&self) -> u64 {
         let Receivers { sessions, groups, .. } = self.receivers;
         if self.cluster.has(Capability::EndedQueuesFree) && !mutant!(self.cluster.mutants, EndedQueuesCounted)
@@ -132,7 +136,7 @@ impl<'a> Ledger<'a> {
         }
     }
 
-    /// The basis of the budget; `None` until it is found.
+    /// The disk space of which the budget is a percentage. `None` until it has been determined from the nodes' reports.
     #[must_use]
     pub fn budget_basis(&self) -> Option<BudgetBasis> {
         if self.cluster.has(Capability::BudgetBasis) && !mutant!(self.cluster.mutants, DiskLowersBudget) {
@@ -142,27 +146,29 @@ impl<'a> Ledger<'a> {
         }
     }
 
-    /// The budget and its use.
+    /// The size of the disk budget, and how much of it is used.
     #[must_use]
     pub fn usage(&self) -> BacklogUse {
         let (in_memory, on_disk) = (self.in_memory().plus(self.key_queues_in_memory()), self.on_disk());
 
-        // Sums over queues are too high where queues share messages, and the other two while they lag behind.
+        // Each term is the lower of two overestimates. A sum over queues counts a shared message several times, and the store's totals lag
+        // behind removals.
         let used = in_memory.bytes.saturating_sub(self.ended_bytes()).min(self.store.messages.bytes())
             + self.in_backlogs().weight().min(self.store.room.estimate());
-        let (set, percent) =
+        let (configured, percent) =
             (self.settings.backlog_budget, u64::from(self.settings.backlog_disk_percent).min(100));
         let share = |basis: BudgetBasis| basis.disk / 100 * percent;
-        let basis = self.budget_basis().filter(|basis| percent > 0 && share(*basis) < set);
+        let basis = self.budget_basis().filter(|basis| percent > 0 && share(*basis) < configured);
         BacklogUse {
             used,
-            budget: basis.map(share).or((set < u64::MAX).then_some(set)),
+            budget: basis.map(share).or((configured < u64::MAX).then_some(configured)),
             basis,
             messages_on_disk: on_disk.messages,
         }
     }
 
-    /// The bytes of all streams and delayed messages, and of the long key queues of work queues. Each counts its own.
+    /// The on-disk bytes of all streams, delayed messages, per-key job queues and failed jobs. A shared message is counted once for each of
+    /// its owners.
     #[must_use]
     pub fn collected_bytes(&self) -> u64 {
         self.receivers.collectors.on_disk().plus(self.store.delayed.size()).weight()

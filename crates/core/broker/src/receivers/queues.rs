@@ -17,7 +17,7 @@ use crate::stores::cluster::ClusterState;
 use crate::stores::counts::Counts;
 use crate::stores::store::Store;
 
-/// Queues messages, drops them, and counts that. It knows neither users nor the ACL.
+/// A mutable view that enqueues and drops messages, and updates their counters. It has no access to the user registry or the ACL.
 pub(crate) struct Queues<'a> {
     pub(crate) cluster: &'a ClusterState,
     pub(crate) receivers: &'a mut Receivers,

@@ -1,12 +1,15 @@
-//! [`WorkQueue`]: hands each message to one worker, in order for each key.
+//! [`WorkQueue`]: delivers each message (a *job*) to one subscriber (a *worker*). Jobs with the same ordering key stay in order.
+//!
+//! New jobs wait in the *input queue*, which is the queue of the work queue's link (its internal session, see `collectors.rs`). From there
+//! each job moves to the *key queue* of its key. This module holds the data, and `jobs.rs` moves the jobs.
 //!
 //! ```text
-//!   the link's queue ─► the key queue of its key ─► Ready ─► Open at a worker ─► done
-//!                                                ▲        │ refused, unanswered, its worker lost
+//!   the input queue ─► the job's key queue ─► Ready ─► Open at a worker ─► done
+//!                                                ▲         │ rejected, timed out, or worker lost
 //!                                                └ Paused ◄┴─► Dead: the last attempt ─► a dead letter, or kept as failed
 //! ```
-//! Only the first job of a key queue is worked on. A long key queue continues in a backlog of its own, so a slow key holds up no other.
-//! A key without jobs has no key queue, and costs nothing.
+//! Only the first job of a key queue is sent to a worker. A long key queue overflows to a separate backlog on disk, so a slow key delays no
+//! other key. A key without jobs has no key queue and costs nothing.
 
 mod indexes;
 pub(crate) mod key_queue;
@@ -17,7 +20,6 @@ pub(crate) mod worker;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::format;
-use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::ops::RangeInclusive;
 
@@ -35,41 +37,48 @@ use crate::values::receiver::SessionSlot;
 use crate::values::tenant::namespace::Namespace;
 use crate::values::timestamp::Timestamp;
 
-/// Most jobs that the key queues of one queue keep in memory, and most key queues. Each checkpoint writes all of them.
-pub(crate) const IN_MEMORY: u64 = 32_768;
+/// The maximum number of jobs that a work queue holds in memory in its per-key queues, and the maximum number of those queues. The limit
+/// exists because a checkpoint writes all of them.
+pub(crate) const MAX_JOBS_IN_MEMORY: u64 = 32_768;
 
-/// The bounds of what one key queue keeps in memory.
+/// The lower and upper bound of `WorkQueue::key_queue_length`, the number of jobs that one key may hold in memory.
 const SHORTEST_KEY_QUEUE: u64 = 2;
 const LONGEST_KEY_QUEUE: u64 = 256;
 
+/// The maximum number of previous filters that a work queue remembers. Each filter adds a lookup to every search for workers.
+const MAX_FORMER_FILTERS: usize = 8;
+
 pub(crate) const ALL_IDS: RangeInclusive<PacketId> = PacketId::MIN..=PacketId::MAX;
 
-/// A key queue: the slot of its queue, and its key.
+/// Identifies the queue of one ordering key: the session slot of its work queue, and the hash of the key.
 pub(crate) type KeyQueueName = (SessionSlot, u64);
 
-/// A work queue.
+/// A queue that delivers each message (a job) to one subscriber (a worker), and retries the job if it fails.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WorkQueue {
     /// The work queue's name.
     pub name: Box<str>,
-    /// The work queue's rules.
+    /// The configuration that an operator has set.
     pub rules: WorkRules,
-    /// The work queue's progress so far.
+    /// The work queue's counters and scheduling state.
     pub progress: WorkProgress,
-    /// The jobs that have failed for good, and whose dead letter nobody took. It stays when it is empty, so no place is used twice.
+    /// The permanently failed jobs whose dead letter no receiver has accepted. The list is kept when it becomes empty, so that its
+    /// positions are never reused.
     pub failed: Option<Box<Backlog>>,
-    /// The jobs that count as done, though their worker may have forgotten them (`in_doubt.rs`). It stays when it is empty too.
+    /// The jobs that count as done although their worker may have lost them in a restart (see `jobs/in_doubt.rs`). The list is kept when it
+    /// becomes empty, so that its positions are never reused.
     pub in_doubt: Option<Box<Backlog>>,
-    /// The filters that the work queue had before, the oldest first. Workers with `$share` may still name them.
+    /// The work queue's previous filters, oldest first. Workers that subscribe with `$share` may still use them.
     pub former_filters: Vec<TopicFilter>,
-    /// The attempts that have timed out and still take a place in the window of their worker, which bounds them. Each has its job, if that
-    /// is among the failed ones.
+    /// The attempts that have timed out but still occupy their worker's in-flight window, which bounds their number. The value is `Some`
+    /// once the attempt's job has been moved to `failed`.
     pub unanswered: BTreeMap<(SessionSlot, PacketId), Option<FailedJob>>,
-    /// For each worker that has jobs: the sequence of the latest job that it has answered (`begun.rs`).
+    /// For each worker that has jobs, the highest send sequence number that it has acknowledged. This shows which jobs the worker can have
+    /// started (see `jobs/begun.rs`).
     pub answered: BTreeMap<SessionSlot, u64>,
     /// The dead letters that nobody has acknowledged yet.
     pub letters: AwaitedLetters,
-    /// Where the key has changed among the waiting jobs, the oldest first.
+    /// The points among the waiting jobs at which an operator changed the ordering key, oldest first.
     pub barriers: Vec<Barrier>,
     pub(crate) key_queues: BTreeMap<u64, KeyQueue>,
     pub(crate) indexes: Indexes,
@@ -78,40 +87,61 @@ pub struct WorkQueue {
 /// A list of jobs that a work queue keeps on disk for operators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum JobList {
-    /// [`WorkQueue::failed`].
+    /// The permanently failed jobs, [`WorkQueue::failed`].
     Failed,
-    /// [`WorkQueue::in_doubt`].
+    /// The jobs that a worker may have lost in a restart, [`WorkQueue::in_doubt`].
     InDoubt,
 }
 
 /// A job in [`WorkQueue::failed`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FailedJob {
-    /// The job's place among the failed jobs.
+    /// The job's position in the list of failed jobs.
     pub place: u64,
-    /// Topic, properties and payload, in bytes.
+    /// The size of the job's topic, properties and payload, in bytes.
     pub size: u32,
 }
 
-/// The small parts of a work queue that change.
+/// The counters and scheduling state of a work queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct WorkProgress {
-    /// Jobs that workers have finished.
+    /// The number of jobs that workers have finished.
     pub done: u64,
-    /// Attempts that have failed.
+    /// The number of attempts that have failed.
     pub failed: u64,
-    /// The work of an entry ran out before all was handed out that could be.
+    /// Whether dispatching stopped at the work limit of a log entry, so that more jobs may be ready to send.
     pub is_behind: bool,
-    /// The worker that got the last job. Among equals the next one is chosen.
+    /// The session slot of the worker that got the last job. Round robin among equally loaded workers continues after this slot.
     pub last_worker: u32,
-    /// The entry in which the work queue last handed out a job; 0 before cluster version 5. Queues that share workers take turns by it.
+    /// The index of the log entry in which a job was last sent; 0 before cluster version 5. When work queues share workers, the queue with
+    /// the lowest value is served first.
     pub served_at: u64,
-    /// The number of the last [`LinkChange::Jobs`](crate::commands::link::LinkChange::Jobs); 0 if there was none.
+    /// The request number of the last applied [`LinkChange::Jobs`](crate::commands::link::LinkChange::Jobs); 0 if there was none.
     pub last_request: u64,
 }
 
+/// Marks the first job that was queued after the ordering key changed. Jobs from there on wait until all earlier jobs have ended.
+///
+/// Neither field is enough alone: positions can be reused after drops, and a will keeps the message number that it got at CONNECT.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Barrier {
+    /// The next free position in the queue of new jobs when the ordering key changed.
+    pub place: u64,
+    /// The next unused message number when the ordering key changed.
+    pub number: u64,
+}
+
+/// The dead letters that are published but not yet acknowledged. The work queue keeps their failed jobs until then.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AwaitedLetters {
+    /// The failed jobs, by the number of their dead letter's message.
+    pub jobs: BTreeMap<u64, FailedJob>,
+    /// The number of failed jobs that were removed because their dead letter was acknowledged.
+    pub acknowledged: u64,
+}
+
 impl WorkQueue {
-    /// A queue with these key queues, by the hashes of their keys.
+    /// Creates a work queue from its per-key queues, each paired with the hash of its key, and builds the indexes.
     pub fn restored(
         name: Box<str>,
         rules: WorkRules,
@@ -139,23 +169,24 @@ impl WorkQueue {
         queue
     }
 
-    /// The work queue's key queues.
+    /// The queue of each ordering key that has jobs, with the hash of the key.
     pub fn key_queues(&self) -> impl ExactSizeIterator<Item = (u64, &KeyQueue)> {
         self.key_queues.iter().map(|(key, key_queue)| (*key, key_queue))
     }
 
-    /// The jobs in its key queues.
+    /// The number of jobs in all per-key queues, in memory and on disk.
     #[must_use]
     pub fn jobs(&self) -> u64 {
         self.indexes.in_memory.messages + self.indexes.on_disk.messages
     }
 
-    /// The number of jobs that are at a worker.
+    /// The number of jobs that have been sent to a worker and await its acknowledgement.
     #[must_use]
     pub fn open(&self) -> u64 {
         length(self.indexes.open.len())
     }
 
+    /// The size of the failed jobs and of the on-disk parts of the per-key queues. Jobs in doubt are not included.
     pub(crate) fn on_disk(&self) -> Amount {
         self.indexes.on_disk.plus(self.failed.as_deref().map(Backlog::size).unwrap_or_default())
     }
@@ -172,7 +203,7 @@ impl WorkQueue {
         self.failed.as_ref().map_or(0, |failed| failed.end - 1).saturating_sub(self.letters.acknowledged)
     }
 
-    /// The jobs of one list.
+    /// The on-disk list of failed jobs or of jobs in doubt. `None` if the list has never had a job.
     #[must_use]
     pub fn list(&self, list: JobList) -> Option<&Backlog> {
         match list {
@@ -181,34 +212,36 @@ impl WorkQueue {
         }
     }
 
-    /// Whether another job can go into a key queue.
+    /// Whether the per-key queues are below their memory limit and can accept another job.
     pub(crate) fn has_room(&self) -> bool {
-        self.indexes.in_memory.messages.max(length(self.key_queues.len())) < IN_MEMORY
+        self.indexes.in_memory.messages.max(length(self.key_queues.len())) < MAX_JOBS_IN_MEMORY
     }
 
     pub(crate) fn in_memory(&self) -> Amount {
         self.indexes.in_memory
     }
 
-    /// What the work queue owns beside the queue of its link.
+    /// The size of the per-key queues and the failed jobs. New jobs that are not yet sorted by key are not included.
     pub(crate) fn size(&self) -> Amount {
         self.in_memory().plus(self.on_disk())
     }
 
-    /// The key of about the longest key queue, if that has jobs behind its first.
+    /// The key with the largest queue, to within a factor of two. `None` if no key has a job that may be evicted.
     pub(crate) fn longest_key_queue(&self) -> Option<u64> {
         self.indexes.by_size.last().map(|(_, key)| *key)
     }
 
-    /// Drops jobs of that key queue. Returns the one that was in memory, or what was on disk.
+    /// Evicts jobs of the key with the largest queue; see `KeyQueue::shed` for the result. Returns `None` if no job may be evicted.
     pub(crate) fn shed(&mut self, is_oldest: bool, wanted: Amount) -> Option<(Option<Delivery>, Amount)> {
         Some(self.change(self.longest_key_queue()?, |key_queue| key_queue.shed(is_oldest, wanted)))
     }
 
+    /// Whether `worker` has an open or timed-out attempt from this work queue.
     pub(crate) fn has_jobs_at(&self, worker: SessionSlot) -> bool {
         self.open_at(worker, ALL_IDS).next().is_some() || self.unanswered_at(worker, ALL_IDS).next().is_some()
     }
 
+    /// The timed-out attempts of `worker` whose packet identifiers are in `ids`.
     pub(crate) fn unanswered_at(
         &self,
         worker: SessionSlot,
@@ -222,7 +255,7 @@ impl WorkQueue {
         self.indexes.deadlines.first().map(|(at, _)| *at).into_iter().chain(in_doubt).min()
     }
 
-    /// The jobs at a worker, by their packet identifiers.
+    /// The open jobs of `worker` whose packet identifiers are in `ids`, each with the hash of its key.
     pub(crate) fn open_at(
         &self,
         worker: SessionSlot,
@@ -234,12 +267,13 @@ impl WorkQueue {
         })
     }
 
-    /// The jobs that one key queue keeps in memory: the more key queues, the fewer.
+    /// The maximum number of jobs that one key holds in memory. The limit shrinks as more keys have jobs.
     pub(crate) fn key_queue_length(&self) -> u64 {
-        (IN_MEMORY / 4 / length(self.key_queues.len()).max(1)).clamp(SHORTEST_KEY_QUEUE, LONGEST_KEY_QUEUE)
+        (MAX_JOBS_IN_MEMORY / 4 / length(self.key_queues.len()).max(1)).clamp(SHORTEST_KEY_QUEUE, LONGEST_KEY_QUEUE)
     }
 
-    /// Changes a key queue, and what follows from it. It begins empty, and ends when it is empty.
+    /// Applies `change` to the queue of `key` and updates the indexes. The queue is created if it is missing, and removed if it ends up
+    /// empty.
     pub(crate) fn change<R>(&mut self, key: u64, change: impl FnOnce(&mut KeyQueue) -> R) -> R {
         let key_queue = self.key_queues.entry(key).or_default();
         self.indexes.follow(key, key_queue, false);
@@ -276,26 +310,26 @@ impl WorkQueue {
         self.key_queues().fold(mixer, |mixer, (key, key_queue)| key_queue.mix(mixer.word(key)))
     }
 
-    /// The queue's name without its tenant.
+    /// The work queue's name without the tenant prefix, as the tenant's clients see it.
     pub(crate) fn seen_name(&self) -> &str {
         Namespace::split_name(&self.name).map_or(&self.name, |(_, seen)| seen)
     }
 
-    /// The place of the oldest failed job whose dead letter is not acknowledged.
+    /// The position of the oldest failed job whose dead letter still awaits an acknowledgement, if there is such a job.
     #[must_use]
     pub fn oldest_awaiting(&self) -> Option<u64> {
         let failed = self.failed.as_ref()?;
-        self.letters.jobs.values().map(|job| job.place).find(|place| failed.has(*place))
+        self.letters.jobs.values().map(|job| job.place).find(|position| failed.has(*position))
     }
 
-    /// Whether the members of this shared subscription are its workers.
+    /// Whether this work queue replaces the shared subscription `share`, whose members are then its workers.
     pub(crate) fn stands_in_for(&self, share: &TopicFilter) -> bool {
         share.share().is_some_and(|(name, pattern)| {
             *name == *self.name && self.filters().any(|filter| filter.as_str() == pattern)
         })
     }
 
-    /// The shared subscriptions that the work queue stands in for. The one with its current filter comes first.
+    /// The shared subscriptions that the work queue replaces: first for its current filter, then for its previous filters.
     pub(crate) fn shares(&self) -> impl Iterator<Item = TopicFilter> {
         self.filters()
             .filter_map(|filter| format!("$share/{}/{}", self.name, filter.as_str()).as_str().try_into().ok())
@@ -309,35 +343,14 @@ impl WorkQueue {
     pub(crate) fn remember_filter(&mut self, next: &TopicFilter) {
         self.former_filters.push(self.rules.filter.clone());
         self.former_filters.retain(|former| former != next);
-        self.former_filters.drain(..self.former_filters.len().saturating_sub(FORMER_FILTERS));
+        self.former_filters.drain(..self.former_filters.len().saturating_sub(MAX_FORMER_FILTERS));
     }
 }
 
-/// Where the jobs with a new key begin. Neither value alone tells: drops can free places, and a will has the number of its CONNECT.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Barrier {
-    /// The next place in the queue of the link.
-    pub place: u64,
-    /// The number of the next message.
-    pub number: u64,
-}
-
-/// The dead letters whose jobs a queue still keeps.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct AwaitedLetters {
-    /// The failed jobs, by the number of their dead letter's message.
-    pub jobs: BTreeMap<u64, FailedJob>,
-    /// The number of failed jobs that an acknowledgement has ended.
-    pub acknowledged: u64,
-}
-
 impl AwaitedLetters {
-    /// Adds nothing while it is empty, so that older releases get the same digest.
+    /// Adds the awaited dead letters to a digest. The default value adds nothing, so that older releases get the same digest.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         let jobs = self.jobs.iter().flat_map(|(number, job)| [*number, job.place]);
         jobs.chain((self.acknowledged > 0).then_some(self.acknowledged)).fold(mixer, DigestHasher::word)
     }
 }
-
-/// Most former filters of a queue. Each entry looks for the members of all of them.
-const FORMER_FILTERS: usize = 8;

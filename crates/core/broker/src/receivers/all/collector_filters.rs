@@ -1,4 +1,4 @@
-//! Filters that name a stream or a work queue. However a client spells them, its session has them in one form:
+//! Resolves the topic filters that name a stream or a work queue. A session stores each such filter in a canonical form:
 //!
 //! | the client's filter | in its session |
 //! | --- | --- |
@@ -6,7 +6,7 @@
 //! | `$queue/NAME`, `$queue/NAME/FILTER` | `$queue/NAME` |
 //! | `$share/NAME/FILTER`, if a queue has this name and filter | the same; `$queue/NAME/share` before cluster version 5 |
 //!
-//! No client can publish to these, so only their collectors find them.
+//! No client can publish to these names, so the subscriptions get messages only from their stream or work queue.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -21,20 +21,21 @@ use crate::values::capability::Capability;
 use crate::values::receiver::{QUEUE_PREFIX, SessionSlot, worker_filter};
 use crate::values::stream_request::{STREAM_PREFIX, Start, StreamRequest};
 
-/// The answer for a stream or a queue that does not exist, a position beyond the end, and a worker at QoS 0.
-const NOT_THERE: ReasonCode = ReasonCode::ImplementationSpecificError;
+/// The SUBACK code for an unknown stream or work queue, a start position beyond the end of a stream, or a worker that asks for QoS 0.
+const UNAVAILABLE: ReasonCode = ReasonCode::ImplementationSpecificError;
 
-/// A subscription to a collector.
+/// A subscription to a stream or a work queue.
 pub(crate) struct Collecting {
-    /// The subscription's filter in the session.
+    /// The canonical form of the filter, which the session stores.
     pub(crate) filter: TopicFilter,
-    /// The topics that the ACL is asked for.
+    /// The topics that the client would receive, which are checked against the ACL.
     pub(crate) topics: TopicFilter,
     pub(crate) reading: Option<Box<Reading>>,
 }
 
 impl Receivers {
-    /// What a filter asks of a collector; `None` for an ordinary filter.
+    /// Resolves a filter that names a stream or a work queue. Returns `None` for an ordinary filter, and the SUBACK code if the
+    /// subscription is rejected.
     pub(crate) fn collecting(
         &self,
         cluster: &ClusterState,
@@ -45,43 +46,43 @@ impl Receivers {
             return None;
         }
         if let Some((name, pattern)) = filter.share() {
-            let is_of_collector = pattern.starts_with(STREAM_PREFIX) || pattern.starts_with(QUEUE_PREFIX);
+            let names_collector = pattern.starts_with(STREAM_PREFIX) || pattern.starts_with(QUEUE_PREFIX);
             let is_queue = self.work_queue(name).is_some_and(|queue| queue.stands_in_for(filter));
-            return is_of_collector
+            return names_collector
                 .then_some(Err(ReasonCode::TopicFilterInvalid))
-                .or_else(|| is_queue.then(|| self.working(name, true, qos)));
+                .or_else(|| is_queue.then(|| self.resolve_work_queue(name, true, qos)));
         }
         if let Some(rest) = filter.as_str().strip_prefix(QUEUE_PREFIX) {
             let (name, topics) =
                 rest.split_once('/').map_or((rest, None), |(name, topics)| (name, Some(topics)));
             let fits = |found: &Collecting| topics.is_none_or(|topics| topics == found.topics.as_str());
             return Some(
-                self.working(name, false, qos)
-                    .and_then(|found| fits(&found).then_some(found).ok_or(NOT_THERE)),
+                self.resolve_work_queue(name, false, qos)
+                    .and_then(|found| fits(&found).then_some(found).ok_or(UNAVAILABLE)),
             );
         }
-        filter.as_str().starts_with(STREAM_PREFIX).then(|| self.reading(cluster, filter))
+        filter.as_str().starts_with(STREAM_PREFIX).then(|| self.resolve_stream(cluster, filter))
     }
 
-    fn working(&self, name: &str, is_shared: bool, qos: QoS) -> Result<Collecting, ReasonCode> {
-        // At QoS 0 nothing would say that a job is done.
-        let queue = self.work_queue(name).filter(|_| qos > QoS::AtMostOnce).ok_or(NOT_THERE)?;
-        let filter = worker_filter(name, is_shared).ok_or(NOT_THERE)?;
+    fn resolve_work_queue(&self, name: &str, is_shared: bool, qos: QoS) -> Result<Collecting, ReasonCode> {
+        // A worker needs QoS 1 or 2, because only an acknowledgement shows that a job is done.
+        let queue = self.work_queue(name).filter(|_| qos > QoS::AtMostOnce).ok_or(UNAVAILABLE)?;
+        let filter = worker_filter(name, is_shared).ok_or(UNAVAILABLE)?;
         Ok(Collecting { filter, topics: queue.rules.filter.clone(), reading: None })
     }
 
-    fn reading(&self, cluster: &ClusterState, filter: &TopicFilter) -> Result<Collecting, ReasonCode> {
+    fn resolve_stream(&self, cluster: &ClusterState, filter: &TopicFilter) -> Result<Collecting, ReasonCode> {
         let request = StreamRequest::parse(filter.as_str()).ok_or(ReasonCode::TopicFilterInvalid)?;
-        let stream = self.stream(request.name).ok_or(NOT_THERE)?;
+        let stream = self.stream(request.name).ok_or(UNAVAILABLE)?;
         if matches!(request.start, Some(Start::Position(position)) if position > stream.positions().end) {
-            return Err(NOT_THERE);
+            return Err(UNAVAILABLE);
         }
         let (filter, topics) =
             request.in_session().zip(request.filter.try_into().ok()).ok_or(ReasonCode::TopicFilterInvalid)?;
         Ok(Collecting { filter, topics, reading: Reading::new(stream, &request, cluster) })
     }
 
-    /// The filters of a session that an UNSUBSCRIBE means, if it has none with this very text.
+    /// The session's stream and work-queue filters that an UNSUBSCRIBE of `text` removes. Used when no stored filter equals `text`.
     pub(crate) fn collecting_filters(
         &self,
         cluster: &ClusterState,
@@ -92,7 +93,7 @@ impl Receivers {
             return Vec::new();
         };
         let name = |prefix| text.strip_prefix(prefix).and_then(|rest: &str| rest.split('/').next());
-        let one = match (
+        let canonical = match (
             name(QUEUE_PREFIX),
             name("$share/"),
             StreamRequest::parse_with(text, |_| Some(Start::Latest)),
@@ -103,7 +104,7 @@ impl Receivers {
                 .filter(|queue| text.splitn(3, '/').nth(2) == Some(queue.rules.filter.as_str()))
                 .and_then(|_| worker_filter(name, true)),
             (.., Some(request)) => request.in_session(),
-            // It has named the stream in a property.
+            // The client may have subscribed with a plain filter and named the stream in a property, so try every stream.
             (None, None, None) => {
                 let in_stream =
                     |name| StreamRequest { name, start: None, notifies: false, filter: text }.in_session();
@@ -111,10 +112,10 @@ impl Receivers {
                 return all.filter(|filter| session.filters.contains(filter)).collect();
             }
         };
-        one.into_iter().filter(|filter| session.filters.contains(filter)).collect()
+        canonical.into_iter().filter(|filter| session.filters.contains(filter)).collect()
     }
 
-    /// Whether a work queue takes a message in place of this shared subscription.
+    /// Whether a message on `topic` goes to a work queue instead of the shared subscription `share`.
     pub(crate) fn is_taken_by_queue(
         &self,
         cluster: &ClusterState,
@@ -130,7 +131,7 @@ impl Receivers {
     }
 }
 
-/// Whether a session's filter is that of a collector.
+/// Whether a session's filter names a stream or a work queue.
 pub(crate) fn is_collecting(filter: &TopicFilter) -> bool {
     [STREAM_PREFIX, QUEUE_PREFIX].iter().any(|prefix| filter.as_str().starts_with(prefix))
 }

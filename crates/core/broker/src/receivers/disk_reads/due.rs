@@ -5,49 +5,50 @@ use crate::receivers::disk_reads::DiskReads;
 use crate::values::message::MessageHandle;
 use crate::values::receiver::SessionSlot;
 
-/// Why a message is due.
+/// The reason why a stored message must be published now.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Due {
     /// The message's delay is over.
     Delayed,
-    /// The message is the first job of a key queue, and has failed for good.
+    /// The message is a job that has failed permanently. It is still first in the queue of its ordering key.
     DeadLetter {
-        /// The link of the job's work queue.
+        /// The session slot of the job's work queue.
         queue: SessionSlot,
-        /// The key of the job's key queue.
+        /// The hash of the job's ordering key.
         key: u64,
     },
 }
 
-/// A message that the leader has to read.
+/// A stored message that the leader must read, so that it can be published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct DueMessage {
-    /// Why.
+    /// Why the message must be published now.
     pub due: Due,
-    /// The message.
+    /// Identifies the message in the message store.
     pub handle: MessageHandle,
-    /// Topic, properties and payload, in bytes.
+    /// The size of the message's topic, properties and payload, in bytes.
     pub size: u32,
 }
 
 impl DiskReads<'_> {
-    /// The messages that wait for a [`PublishDue`](crate::commands::publish_due::PublishDue). Dead letters come first: each holds up a key.
+    /// The messages that wait for a [`PublishDue`](crate::commands::publish_due::PublishDue). Dead letters come first, because a failed job
+    /// blocks the later jobs with the same key.
     pub fn due_messages(self) -> impl Iterator<Item = DueMessage> {
         self.dead_jobs().chain(self.due_delayed())
     }
 
-    /// The messages that the leader has to read, in their order.
+    /// The delayed messages whose delay is over, earliest first.
     pub(crate) fn due_delayed(self) -> impl Iterator<Item = DueMessage> {
         let is_early = mutant!(self.cluster.mutants, DelayIgnored);
         let due = self
             .store
             .delayed
             .after(None, &self.cluster.calendar)
-            .take_while(move |one| one.due_time(&self.cluster.calendar) <= self.cluster.time || is_early);
-        due.map(|one| DueMessage { due: Due::Delayed, handle: one.handle(), size: one.size })
+            .take_while(move |delayed| delayed.due_time(&self.cluster.calendar) <= self.cluster.time || is_early);
+        due.map(|delayed| DueMessage { due: Due::Delayed, handle: delayed.handle(), size: delayed.size })
     }
 
-    /// The jobs whose messages the leader has to read.
+    /// The permanently failed jobs whose messages the leader must read to publish them as dead letters.
     pub(crate) fn dead_jobs(self) -> impl Iterator<Item = DueMessage> {
         self.receivers.collectors.queues().flat_map(|(slot, queue)| {
             let dead = queue

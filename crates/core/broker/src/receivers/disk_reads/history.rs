@@ -1,4 +1,4 @@
-//! The parts of streams that their readers need next.
+//! Determines which stored messages of a stream the leader must read next for each client that replays the stream.
 
 use core::ops::Range;
 
@@ -12,17 +12,17 @@ use crate::values::stream_request::StreamRequest;
 use crate::values::timestamp::Timestamp;
 use crate::values::topic_signature::SignatureFilter;
 
-/// A reader gets this many of the widest windows at once: its own says nothing at QoS 0.
-const WINDOWS: u64 = 4;
+/// One read fetches this many times `maximum_inflight` messages. The client's own window is not used, because it does not limit QoS 0.
+const WINDOWS_PER_READ: u64 = 4;
 
-/// What the leader has to look for.
+/// Asks the leader to read stored messages of a stream for one client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HistoryRequest {
-    /// The reader.
+    /// The session of the client that reads the stream.
     pub session: SessionSlot,
-    /// The stream's backlog. This field and the following ones are as in the reader's [`Reading`](crate::receivers::reading::Reading).
+    /// The id of the stream's messages on disk, copied from the client's [`Reading`](crate::receivers::reading::Reading).
     pub backlog: BacklogId,
-    /// The positions that the stream still has.
+    /// The positions that the client has not read yet and that the stream still stores.
     pub unread: Range<u64>,
     /// See [`Reading::since`](crate::receivers::reading::Reading::since).
     pub since: Timestamp,
@@ -30,23 +30,23 @@ pub struct HistoryRequest {
     pub last: u32,
     /// The topics that the reader wants.
     pub filter: TopicFilter,
-    /// Most messages.
+    /// The maximum number of messages to return.
     pub count: u64,
 }
 
 impl HistoryRequest {
-    /// Whether this request asks for the same as an earlier one, from the same position or a later one.
+    /// Whether this request is the same query as `earlier`, starting at the same or a later position.
     #[must_use]
     pub fn continues(&self, earlier: &Self) -> bool {
-        let wish = |request: &Self| (request.backlog, request.since, request.last, request.unread.end);
-        wish(self) == wish(earlier)
+        let query = |request: &Self| (request.backlog, request.since, request.last, request.unread.end);
+        query(self) == query(earlier)
             && self.filter == earlier.filter
             && self.unread.start >= earlier.unread.start
     }
 }
 
 impl<'a> DiskReads<'a> {
-    /// The readers that need messages of the past, in a circle that begins behind `after`.
+    /// The requests of all clients that need stored stream messages now, in round-robin order from the session that follows `after`.
     pub fn history_requests(self, after: Option<SessionSlot>) -> impl Iterator<Item = HistoryRequest> {
         let ration = self.ration();
         let all = self.receivers.sessions.indexes().reading().iter().copied();
@@ -57,19 +57,20 @@ impl<'a> DiskReads<'a> {
             .filter_map(move |slot| self.history_request(slot))
     }
 
-    /// The [`MessageStream::gaps`](crate::receivers::stream::MessageStream::gaps) of the stream that has these items.
+    /// The skipped positions ([`MessageStream::gaps`](crate::receivers::stream::MessageStream::gaps)) of the stream stored under `items`.
     #[must_use]
     pub fn stream_gaps(self, items: BacklogId) -> &'a [Range<u64>] {
         self.receivers.collectors.stream_with(items).map_or(&[], |stream| &stream.gaps)
     }
 
-    /// What tells the items of the messages that a filter may match.
+    /// Builds a quick test on topic signatures, with which the leader skips items that cannot match `filter` without reading their
+    /// messages.
     #[must_use]
     pub fn signature_filter(self, filter: &TopicFilter) -> SignatureFilter {
         SignatureFilter::new(self.cluster.seed, filter)
     }
 
-    /// What this session needs of the past, if anything.
+    /// The stored stream messages that a session needs next. `None` if it needs none now.
     #[must_use]
     pub fn history_request(self, slot: SessionSlot) -> Option<HistoryRequest> {
         let session = self.receivers.sessions.get(slot)?;
@@ -83,7 +84,7 @@ impl<'a> DiskReads<'a> {
             since: reading.since,
             last: reading.last,
             filter: StreamRequest::parse(filter.as_str())?.filter.try_into().ok()?,
-            count: (WINDOWS * u64::from(self.cluster.settings.maximum_inflight)).clamp(1, MAX_READ_AHEAD),
+            count: (WINDOWS_PER_READ * u64::from(self.cluster.settings.maximum_inflight)).clamp(1, MAX_READ_AHEAD),
         })
     }
 }

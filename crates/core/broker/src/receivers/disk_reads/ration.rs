@@ -1,7 +1,8 @@
-//! How many copies each client may take from disk into memory, when very many return to their backlogs or replay a stream.
+//! Limits how many messages each client may load from disk when very many clients resume long queues or replay a stream at once.
 //!
-//! A full window and a head are thousands of copies on every node. While all clients together hold few, each gets that. Beyond it the
-//! leader reads for a client only when it has acknowledged most of its ration. `apply` takes whatever the leader has read.
+//! One client's in-flight window and in-memory queue can hold thousands of message copies, on every node. Clients are not limited while the
+//! total is low. Above a threshold each client gets a *ration*, and the leader reads more for a client only when it holds at most half of
+//! that ration. Only the leader enforces rations: `apply` accepts whatever the leader has read.
 
 use crate::receivers::disk_reads::DiskReads;
 use crate::receivers::disk_reads::refills::RefillRequest;
@@ -10,69 +11,71 @@ use crate::receivers::session::outbound::Outbound;
 use crate::values::digest::length;
 use crate::values::receiver::{QueueName, SessionSlot};
 
-/// The memory of a copy in a window and in a mailbox, without its payload.
+/// The bytes of memory that one message copy takes in an in-flight window and in its connection's mailbox, without the payload.
 const COPY_BYTES: u64 = 512;
 
-/// Rations begin when the copies take this part of the smallest memory mark.
+/// Disk reads are rationed once message copies take `1 / PART_OF_MEMORY` of the lowest soft memory limit of any node.
 const PART_OF_MEMORY: u64 = 8;
 
-/// The rations of all waiting clients together are this part of that. So they alone do not keep the rationing going, and a client that
-/// acknowledges in large batches gets its whole window in turn.
+/// All waiting clients together get `1 / PART_FOR_RATIONS` of the threshold at which rationing starts. So the rations alone cannot keep
+/// rationing active, and a client that acknowledges only in large batches eventually gets its full window.
 const PART_FOR_RATIONS: u64 = 8;
 
-/// Clients that come one after the other do not wait together. Each gets this part of what is left below twice that many copies.
+/// One client gets at most `1 / PART_OF_REST` of the copies that remain below twice the rationing threshold. This bounds the total when
+/// clients arrive one by one, so that few are waiting at any moment.
 const PART_OF_REST: u64 = 64;
 
-/// The smallest ration: the usual QoS 2 window.
-const FEWEST: u64 = 20;
+/// The minimum number of messages that a rationed client may hold. It equals the usual QoS 2 window.
+const MIN_RATION: u64 = 20;
 
-/// What each client may hold now.
+/// The current limit on the messages that each client may load from disk into memory.
 #[derive(Clone, Copy, Debug)]
 pub struct Ration<'a> {
     reads: DiskReads<'a>,
-    /// `None` while there is room for all.
+    /// The maximum number of messages per client. `None` while there is enough memory for all clients.
     copies: Option<u64>,
 }
 
 impl<'a> DiskReads<'a> {
-    /// See [`Ration`].
+    /// Computes the current per-client limit on disk reads, the [`Ration`].
     #[must_use]
     pub fn ration(self) -> Ration<'a> {
         let indexes = self.receivers.sessions.indexes();
         let held = indexes.totals().inflight
             + indexes.totals().found
             + Ledger::new(self.cluster, self.receivers, self.store).in_memory().messages;
-        // The heads of absent clients stay, however long the others wait.
-        let most = self.store.room.smallest_memory().map(|mark| {
+        // The threshold includes `queued_in_memory`, because offline clients keep their in-memory messages however long other clients wait.
+        let threshold = self.store.room.smallest_memory().map(|mark| {
             mark / PART_OF_MEMORY / COPY_BYTES + u64::from(self.cluster.settings.queued_in_memory)
         });
         let waiting = length(indexes.needing_refill().len() + indexes.reading().len()).max(1);
         Ration {
             reads: self,
-            copies: most.filter(|most| held >= *most).map(|most| {
-                (most / PART_FOR_RATIONS / waiting)
-                    .min((2 * most).saturating_sub(held) / PART_OF_REST)
-                    .max(FEWEST)
+            copies: threshold.filter(|threshold| held >= *threshold).map(|threshold| {
+                (threshold / PART_FOR_RATIONS / waiting)
+                    .min((2 * threshold).saturating_sub(held) / PART_OF_REST)
+                    .max(MIN_RATION)
             }),
         }
     }
 }
 
 impl Ration<'_> {
-    /// The part of a request that is read now, if any.
+    /// Reduces `request` to the number of messages that its queue may load now. Returns `None` if the queue must wait.
     #[must_use]
     pub fn of_refill(self, request: RefillRequest) -> Option<RefillRequest> {
         let head = |outbound: &Outbound| outbound.queue().len() - outbound.queue().on_disk().messages;
         Some(RefillRequest { count: self.grant(request.queue, request.count, head)?, ..request })
     }
 
-    /// The most messages of a stream that a session gets now, if any.
+    /// The maximum number of stream messages that a session may load now. `None` if the session must wait.
     #[must_use]
     pub fn of_history(self, slot: SessionSlot) -> Option<u64> {
         self.grant(QueueName::Session(slot), u64::MAX, Outbound::found)
     }
 
-    /// Links, groups and work queues are few, and get all that they want.
+    /// How many of `wanted` messages a queue may load now, or `None` if it must wait. `ahead` counts its loaded but unsent messages. Links,
+    /// shared subscriptions and work queues are not limited, because there are few of them.
     fn grant(self, queue: QueueName, wanted: u64, ahead: impl Fn(&Outbound) -> u64) -> Option<u64> {
         let (Some(copies), QueueName::Session(slot)) = (self.copies, queue) else { return Some(wanted) };
         let Some(session) = self.reads.receivers.sessions.get(slot).filter(|session| session.link.is_none())

@@ -1,34 +1,38 @@
-//! The items of backlogs that their receivers need in memory next.
+//! Determines the *refills* that queues need: the items to load next from a backlog (the on-disk part of a queue) into memory.
 
 use crate::receivers::disk_reads::DiskReads;
 use crate::stores::cluster::ClusterState;
 use crate::values::backlog::BacklogId;
 use crate::values::receiver::{QueueName, SessionSlot};
 
-/// A reader gets this many windows at once, and the next refill is read when two are left.
-const WINDOWS: u64 = 4;
+/// One read from disk loads this many in-flight windows of messages. The next read starts when two windows are left.
+const WINDOWS_PER_REFILL: u64 = 4;
 
-/// A reader gets at least this many items, since even a short refill costs a read and a log entry.
-const FEWEST: u64 = 128;
+/// The lower bound for the size of a read from disk, in items. Even a short read costs a disk access and a log entry.
+const MIN_REFILL_ITEMS: u64 = 128;
 
-/// Most items of one refill: about a millisecond of `apply`.
-const MOST: u64 = 4096;
+/// The maximum number of items in one read from disk. Applying that many takes about a millisecond.
+const MAX_REFILL_ITEMS: u64 = 4096;
 
-/// The items that a queue needs next.
+/// A single queue may use `1 / QUEUE_PART` of `Settings::queued_in_memory`.
+const QUEUE_PART: u64 = 8;
+
+/// Asks the leader to load the next items of a queue from disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct RefillRequest {
-    /// The queue.
+    /// The queue that needs the items.
     pub queue: QueueName,
-    /// The queue's backlog.
+    /// The id of the queue's on-disk part.
     pub backlog: BacklogId,
-    /// The place of the first item.
+    /// The position of the first item to load.
     pub from: u64,
-    /// The number of items. Their places are consecutive.
+    /// The number of items to load. Their positions are consecutive.
     pub count: u64,
 }
 
 impl DiskReads<'_> {
-    /// The queues whose readers need items from disk, in a circle that begins behind `after`.
+    /// The requests of all queues that need items from disk, in round-robin order from the queue that follows `after`. The per-key queues
+    /// of work queues come last.
     pub fn refill_requests(self, after: Option<QueueName>) -> impl Iterator<Item = RefillRequest> {
         let sessions =
             self.receivers.sessions.indexes().needing_refill().iter().copied().map(QueueName::Session);
@@ -41,7 +45,8 @@ impl DiskReads<'_> {
             .chain(self.receivers.collectors.queues().flat_map(move |(slot, _)| self.key_queue_refills(slot)))
     }
 
-    /// What this backlog of a queue has to give, if anything. A work queue has one for each long key queue too.
+    /// The items that `queue` needs from the on-disk list `backlog`, or `None` if it needs none. The id is required because a work queue
+    /// has an additional list for each key with many jobs.
     #[must_use]
     pub fn refill_of(self, queue: QueueName, backlog: BacklogId) -> Option<RefillRequest> {
         let of_key_queue =
@@ -49,7 +54,7 @@ impl DiskReads<'_> {
         self.refill_request(queue).filter(|wanted| wanted.backlog == backlog).or_else(of_key_queue)
     }
 
-    /// What this queue needs from disk, if anything.
+    /// The items that a queue needs from disk next. `None` if it needs none now.
     fn refill_request(self, queue: QueueName) -> Option<RefillRequest> {
         let window = match queue {
             QueueName::Session(slot) => {
@@ -70,16 +75,16 @@ impl DiskReads<'_> {
             }
         };
         let (window, backlog) = (u64::from(window).max(1), self.receivers.queue(queue)?.backlog()?);
-        let most = (WINDOWS * window).clamp(FEWEST, MOST).min(self.cluster.longest_head().max(window));
+        let max_items = (WINDOWS_PER_REFILL * window).clamp(MIN_REFILL_ITEMS, MAX_REFILL_ITEMS).min(self.cluster.longest_head().max(window));
         Some(RefillRequest {
             queue,
             backlog: backlog.id,
             from: backlog.first(),
-            count: backlog.consecutive(most),
+            count: backlog.consecutive(max_items),
         })
     }
 
-    /// The key queues of a queue that need items from disk.
+    /// The requests of all per-key queues of a work queue that need jobs from disk.
     pub(crate) fn key_queue_refills(self, slot: SessionSlot) -> impl Iterator<Item = RefillRequest> {
         let needing_refill = self
             .receivers
@@ -90,7 +95,7 @@ impl DiskReads<'_> {
         needing_refill.filter_map(move |backlog| self.key_queue_refill(slot, *backlog))
     }
 
-    /// What the key queue with this backlog needs, if anything.
+    /// The jobs that a per-key queue needs from its on-disk part `id`. `None` if it needs none now.
     pub(crate) fn key_queue_refill(self, slot: SessionSlot, id: BacklogId) -> Option<RefillRequest> {
         let queue = self.receivers.collectors.queue(slot)?;
         let backlog = queue.key_queues.get(queue.indexes.needing_refill.get(&id)?)?.backlog.as_ref()?;
@@ -99,11 +104,8 @@ impl DiskReads<'_> {
     }
 }
 
-/// One queue may have this part of `Settings::queued_in_memory`.
-const QUEUE_PART: u64 = 8;
-
 impl ClusterState {
-    /// The most messages that one queue keeps in memory without a need.
+    /// The maximum number of messages that one queue keeps in memory, unless its client's in-flight window needs more.
     pub(crate) fn longest_head(&self) -> u64 {
         u64::from(self.settings.queued_in_memory) / QUEUE_PART
     }

@@ -1,12 +1,12 @@
-//! How an attempt ends.
+//! Handles the end of an attempt to deliver a job. The table shows what happens to the job; "dead" means permanently failed.
 //!
 //! | | QoS 1 | QoS 2 |
 //! | --- | --- | --- |
 //! | done | PUBACK | PUBCOMP |
-//! | refused | tried again; dead for `$share` [MQTT-4.8.2-6] | the same |
-//! | the worker may not get it | it waits for another | the same |
-//! | no answer in time | tried again; a late answer counts | it waits |
-//! | the connection ends | tried again at once | it waits for that session [MQTT-4.8.2-4] |
+//! | rejected by the worker | retried; dead for `$share` [MQTT-4.8.2-6] | the same |
+//! | the worker cannot receive the job | waits for another worker | the same |
+//! | timeout | retried; a late PUBACK still completes the job | keeps waiting |
+//! | the connection ends | retried at once | waits for that session [MQTT-4.8.2-4] |
 //! | the session ends | | dead: no other worker may get it [MQTT-4.8.2-5] |
 
 use alloc::vec::Vec;
@@ -25,10 +25,10 @@ use crate::values::mark::JobFailure;
 use crate::values::receiver::SessionSlot;
 use crate::values::undelivered::Undelivered;
 
-/// Seconds after which the workers that may not get a job are asked again. Their rights may have changed.
-const ASK_AGAIN: u32 = 30;
+/// How long until a job is offered again to the workers that could not receive it. Their permissions may have changed by then.
+const WITHHOLD_SECONDS: u32 = 30;
 
-/// What follows a failure, unless it was the last attempt.
+/// When a failed job is retried, provided that it has attempts left.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Retry {
     AfterPause,
@@ -37,14 +37,14 @@ pub(crate) enum Retry {
 }
 
 impl WorkQueues<'_> {
-    /// A message that a worker has not got yet has a new identifier.
+    /// Updates an open job after its message, which the worker has not received yet, was given a new packet identifier.
     pub(crate) fn renumber(&mut self, worker: SessionSlot, old: PacketId, packet_id: PacketId) {
         let Some((name, open)) = self.open_jobs(worker, old..=old).next() else { return };
         self.change_key_queue(name, |key_queue| key_queue.stage = Stage::Open(OpenJob { packet_id, ..open }));
     }
 
-    /// Ends the jobs that these acknowledgements have ended in a worker's session. `earliest` is the identifier and the
-    /// sequence of the answered message that was sent first.
+    /// Completes or fails the jobs that `acks` refer to. The worker's session must have processed `acks` already. `earliest` is the packet
+    /// identifier and the send sequence number of the acknowledged message that was sent first.
     pub(crate) fn jobs_answered(
         &mut self,
         worker: SessionSlot,
@@ -83,7 +83,7 @@ impl WorkQueues<'_> {
                         effects,
                     );
                 }
-                // An earlier connection may have got it, or no worker ever can.
+                // Do not retry: either an earlier connection may have received the job, or the message is damaged and can never be sent.
                 (AckKind::Discard, _)
                     if [Undelivered::TOO_LARGE_AFTER_A_SEND, Undelivered::Damaged.code()]
                         .contains(&ack.reason) =>
@@ -105,15 +105,16 @@ impl WorkQueues<'_> {
                 _ => {}
             }
         }
-        if let Some(earliest) = earliest.filter(|_| {
+        if let Some((id, sequence)) = earliest.filter(|_| {
             self.cluster.has(Capability::TimeoutFollowsAnswers)
                 && !mutant!(self.cluster.mutants, TimeoutWhileAnswering)
         }) {
-            self.restart_next_clock(worker, earliest);
+            self.restart_next_clock(worker, id, sequence);
         }
     }
 
-    /// Timed-out attempts have left the window of their worker, which may have done them after all.
+    /// Removes the timed-out attempts in `ids`, which have left the worker's in-flight window. If `is_done`, the worker has acknowledged
+    /// them late, and their jobs count as done.
     fn end_late_attempts(
         &mut self,
         worker: SessionSlot,
@@ -157,15 +158,15 @@ impl WorkQueues<'_> {
         };
         let size = key_queue.jobs.front().map_or(0, |job| job.size);
         self.receivers.workers(self.cluster, self.rights, queue).iter().any(|other| {
-            let most =
+            let max_size =
                 self.receivers.sessions.get(other.slot).and_then(|session| session.maximum_packet_size());
             other.slot != worker
                 && key_queue.handling.denied.binary_search(&other.connection).is_err()
-                && most.is_none_or(|most| most > size)
+                && max_size.is_none_or(|max_size| max_size > size)
         })
     }
 
-    /// A job was not sent, because its worker may not or cannot take it. That costs no attempt.
+    /// Holds a job for other workers, because the ACL or the packet size prevented sending it to `worker`. This uses up no attempt.
     fn withhold(&mut self, name: KeyQueueName, worker: SessionSlot, effects: &mut Effects) {
         let mut denied = self
             .change_key_queue(name, |key_queue| core::mem::take(&mut key_queue.handling.denied))
@@ -175,10 +176,10 @@ impl WorkQueues<'_> {
         denied.sort_unstable();
         denied.dedup();
         self.change_key_queue(name, |key_queue| key_queue.handling.denied = denied);
-        self.end_attempt(name, Stage::Withheld(self.cluster.time.plus_seconds(ASK_AGAIN)), effects);
+        self.end_attempt(name, Stage::Withheld(self.cluster.time.plus_seconds(WITHHOLD_SECONDS)), effects);
     }
 
-    /// An open job goes on to this stage, unless an earlier attempt has done it.
+    /// Moves an open job to `stage`. If an earlier, timed-out attempt was acknowledged in the meantime, completes the job instead.
     pub(crate) fn end_attempt(&mut self, name: KeyQueueName, stage: Stage, effects: &mut Effects) {
         let is_done = self.change_key_queue(name, |key_queue| {
             key_queue.stage = stage;
@@ -197,11 +198,12 @@ impl WorkQueues<'_> {
         Some(self.receivers.collectors.queue_mut(slot)?.change(key, change))
     }
 
-    /// A worker's connection has ended, or with `for_good` its session. Returns the work that this cost.
-    pub(crate) fn worker_lost(&mut self, worker: SessionSlot, for_good: bool, effects: &mut Effects) -> u32 {
+    /// Retries or fails the jobs of a worker whose connection has ended. QoS 2 jobs stay with the worker unless `session_ended` is true.
+    /// Returns the number of affected jobs, as a measure of the work done.
+    pub(crate) fn worker_lost(&mut self, worker: SessionSlot, session_ended: bool, effects: &mut Effects) -> u32 {
         let has_jobs =
             self.receivers.sessions.get(worker).is_some_and(|session| session.outbound.held().jobs > 0);
-        let moves_all = for_good || mutant!(self.cluster.mutants, OpenJobMoved);
+        let moves_all = session_ended || mutant!(self.cluster.mutants, OpenJobMoved);
         let mut lost = Vec::from_iter(
             self.open_jobs(worker, ALL_IDS).filter(|(_, open)| moves_all || open.qos == QoS::AtLeastOnce),
         );
@@ -213,12 +215,12 @@ impl WorkQueues<'_> {
         };
         lost.sort_by_key(|(_, open)| sent(open));
         let current = lost.first().and_then(|_| self.current_job(worker));
-        for (place, ((slot, key), open)) in lost.iter().enumerate() {
-            match place {
-                _ if open.qos == QoS::ExactlyOnce && for_good => {
+        for (index, ((slot, key), open)) in lost.iter().enumerate() {
+            match index {
+                _ if open.qos == QoS::ExactlyOnce && session_ended => {
                     self.fail((*slot, *key), JobFailure::WorkerLost, Retry::Never, effects)
                 }
-                // It was at work on the first one, which may have killed it. The others only waited there.
+                // Only the first job uses up an attempt, because it may have crashed the worker. The later jobs were only waiting.
                 0 if self.can_have_begun(worker, open.packet_id, current) => {
                     self.fail((*slot, *key), JobFailure::WorkerLost, Retry::AtOnce, effects)
                 }
@@ -236,7 +238,7 @@ impl WorkQueues<'_> {
         u32::try_from(lost.len()).unwrap_or(u32::MAX)
     }
 
-    /// The jobs of a worker with these identifiers, of all queues.
+    /// The open jobs of `worker` in all work queues whose packet identifiers are in `ids`.
     pub(crate) fn open_jobs(
         &self,
         worker: SessionSlot,
@@ -257,6 +259,7 @@ impl WorkQueues<'_> {
         self.queues().count_delivered(1);
     }
 
+    /// Counts a failed attempt for the first job of a key, and either schedules a retry or marks the job as permanently failed.
     pub(crate) fn fail(
         &mut self,
         (slot, key): KeyQueueName,

@@ -1,7 +1,7 @@
-//! Which jobs a worker can have begun. Only those lose an attempt when their time is over, or when the worker is lost.
+//! Determines which jobs a worker can have started. Only those jobs use up an attempt when they time out or the worker disconnects.
 //!
-//! A worker reads its jobs in order. So it has seen all up to the latest one that it has answered, and the next one. The others may only
-//! wait in its socket.
+//! A worker reads its jobs in order. So it has seen every job up to the latest that it acknowledged, and the job after that. Later jobs may
+//! still be unread in its socket.
 
 use alloc::vec::Vec;
 
@@ -13,7 +13,7 @@ use crate::values::capability::Capability;
 use crate::values::message::MessageHandle;
 use crate::values::receiver::SessionSlot;
 
-/// The job that a worker is at.
+/// The job that a worker is presumably processing: the first that was sent after its latest acknowledged job.
 #[derive(Clone, Copy)]
 pub(crate) struct CurrentJob {
     id: PacketId,
@@ -22,7 +22,8 @@ pub(crate) struct CurrentJob {
 }
 
 impl WorkQueues<'_> {
-    /// A worker has answered jobs up to this sequence, or has lost some.
+    /// Records `latest`, the highest send sequence number that a worker has acknowledged, in each work queue from which it has jobs.
+    /// Removes the record from the other work queues. `None` means that nothing new was acknowledged.
     pub(crate) fn note_answered(&mut self, worker: SessionSlot, latest: Option<u64>) {
         let latest =
             latest.max(self.latest_answered(worker)).filter(|_| self.cluster.has(Capability::FairAttempts));
@@ -42,7 +43,8 @@ impl WorkQueues<'_> {
         self.receivers.collectors.queues().filter_map(|(_, queue)| queue.answered.get(&worker).copied()).max()
     }
 
-    /// `None` if the worker has seen all its jobs. It looks at the whole window.
+    /// The first job that was sent to a worker after its latest acknowledged job, or `None` if there is none. Scans the whole in-flight
+    /// window.
     pub(crate) fn current_job(&self, worker: SessionSlot) -> Option<CurrentJob> {
         let session =
             self.receivers.sessions.get(worker).filter(|_| self.cluster.has(Capability::FairAttempts))?;
@@ -59,8 +61,9 @@ impl WorkQueues<'_> {
         })
     }
 
-    /// Whether a worker is at a job that has ended, while another has timed out behind that for the second time. It may have left both
-    /// unanswered on purpose. Only a new connection can tell, and then the other job is its first.
+    /// Whether the worker's `current` job has already ended without its acknowledgement, while the job of `key` has timed out twice at this
+    /// worker. The worker may be stuck, or may have left both jobs unacknowledged on purpose. Only a reconnect shows which, because the job
+    /// of `key` is then sent first.
     pub(crate) fn is_at_ended_job(
         &self,
         worker: SessionSlot,
@@ -81,7 +84,8 @@ impl WorkQueues<'_> {
             })
     }
 
-    /// A further attempt of the current job counts too: many libraries can fail a job only by leaving it unanswered.
+    /// Whether the worker can have started the job with packet identifier `id`, because it was sent no later than `current`. A retry of the
+    /// current job also counts, because many client libraries can fail a job only by not acknowledging it.
     pub(crate) fn can_have_begun(
         &self,
         worker: SessionSlot,

@@ -1,4 +1,4 @@
-//! Moves jobs from the link's queue into their key queues, and from there to workers. That happens at the end of each entry.
+//! Sorts the new jobs of a work queue into per-key queues, and sends them from there to workers. This runs at the end of each log entry.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -9,6 +9,7 @@ use crate::mutant;
 use crate::receivers::jobs::WorkQueues;
 use crate::receivers::queue::QueueItem;
 use crate::receivers::queues::Queues;
+use crate::receivers::work_queue::KeyQueueName;
 use crate::receivers::work_queue::key_queue::{OpenJob, Stage};
 use crate::receivers::work_queue::rules::JobKey;
 use crate::receivers::work_queue::worker::Worker;
@@ -22,20 +23,22 @@ use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 use crate::values::mark::Mark;
 use crate::values::message::MessageHandle;
-use crate::values::receiver::{QUEUE_PREFIX, QueueName, SessionSlot};
+use crate::values::receiver::{QUEUE_PREFIX, QueueName, SessionSlot, makes_worker};
 use crate::values::timestamp::Timestamp;
 
-/// A run of a key queue's backlog is not closed below this.
+/// The size that a run (a range of on-disk jobs with one summary in memory) must reach before a new run is started.
 pub(crate) const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
-/// Most sets of denied workers whose jobs one entry offers to the others. Further jobs wait until all workers are asked again.
-const DENIED_SETS: usize = 64;
+/// Withheld jobs are grouped by the set of workers that cannot receive them. One dispatch skips at most this many groups for which no other
+/// worker is free. The remaining jobs wait until they are offered to all workers again.
+const MAX_DENIED_SETS: usize = 64;
 
-/// The steps of a queue after one acknowledgement: enough to fill the usual window.
+/// The dispatch steps that each work queue gets directly after an acknowledgement. They are enough to fill the usual window.
 const STEPS_BEFORE_BACKLOG: u32 = 40;
 
 impl WorkQueues<'_> {
-    /// Hands out jobs, or returns a stuck worker that has to be closed first.
+    /// Sends jobs to workers until jobs, free workers or `steps` run out. If a worker's window is full of timed-out jobs, sends nothing and
+    /// returns that worker's connection, which must be closed first.
     pub(crate) fn dispatch(
         &mut self,
         slot: SessionSlot,
@@ -75,7 +78,8 @@ impl WorkQueues<'_> {
         None
     }
 
-    /// A client has freed places. If it is a worker whose other messages wait, those would take all of them before the entry ends.
+    /// Dispatches jobs as soon as a worker has freed slots in its window, if ordinary messages are queued for it too. Those messages would
+    /// otherwise take all free slots before the regular dispatch at the end of the log entry.
     pub(crate) fn serve_before_backlog(&mut self, worker: SessionSlot, effects: &mut Effects) {
         if self.receivers.collectors.is_empty() || !self.cluster.has(Capability::FairAttempts) {
             return;
@@ -90,7 +94,7 @@ impl WorkQueues<'_> {
                 .filters
                 .beginning_with(QUEUE_PREFIX)
                 .next()
-                .is_none_or(|(filter, _)| !crate::values::receiver::makes_worker(filter))
+                .is_none_or(|(filter, _)| !makes_worker(filter))
         {
             return;
         }
@@ -104,7 +108,7 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Hands the jobs that some workers may not get to the others.
+    /// Sends each job that some workers cannot receive to one of the other workers.
     fn offer_withheld(
         &mut self,
         slot: SessionSlot,
@@ -114,7 +118,7 @@ impl WorkQueues<'_> {
     ) {
         let (mut from, mut sets) = Default::default();
         while *steps > 0
-            && DENIED_SETS > sets
+            && MAX_DENIED_SETS > sets
             && let Some(queue) = self.receivers.collectors.queue(slot)
             && let Some((denied, _, key)) = queue.indexes.withheld.range::<(_, _, _), _>(&from..).next()
         {
@@ -128,8 +132,8 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Sends the first job of a key queue to a worker.
-    fn hand_out(&mut self, (slot, key): (SessionSlot, u64), worker: Worker, effects: &mut Effects) {
+    /// Sends the first job of `key` to a worker, unless the job has expired.
+    fn hand_out(&mut self, (slot, key): KeyQueueName, worker: Worker, effects: &mut Effects) {
         let served_at = if self.cluster.has(Capability::WindowPerQueue)
             && !mutant!(self.cluster.mutants, SecondQueueStarves)
         {
@@ -155,7 +159,7 @@ impl WorkQueues<'_> {
         }
         let (Worker { connection, subscription, is_shared, .. }, mark) =
             (worker, Mark::Attempt(attempts.saturating_add(1)));
-        // The standard lets no member of a shared subscription have a higher QoS than the publisher.
+        // MQTT does not allow a member of a shared subscription to receive a message at a higher QoS than it was published with.
         let qos = if is_shared { job.qos } else { QoS::ExactlyOnce };
         let delivery = Delivery { qos, mark, link_time: Timestamp(0), ..job }.for_consumer(&subscription);
         let (qos, deadline) =
@@ -183,12 +187,12 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Moves the next job of the link's queue to the end of its key queue. False if there is none in memory, or no room.
+    /// Moves the next new job to the end of the queue for its key. Returns false if no new job is in memory, or if it must wait.
     pub(crate) fn fill_key_queues(&mut self, slot: SessionSlot, effects: &mut Effects) -> bool {
-        let is_there = self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| {
+        let has_next = self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| {
             queue.front().is_some() || queue.backlog().is_some_and(|backlog| !backlog.is_pulled)
         });
-        if !is_there || !self.receivers.admits_next_job(slot) {
+        if !has_next || !self.receivers.admits_next_job(slot) {
             return false;
         }
         self.pass_barriers(slot);
@@ -201,6 +205,7 @@ impl WorkQueues<'_> {
         true
     }
 
+    /// Appends a job to the queue for its ordering key, in memory or on disk.
     pub(crate) fn put_in_key_queue(&mut self, slot: SessionSlot, job: Delivery, effects: &mut Effects) {
         let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         let key = if let Mark::Key(key) = job.mark
@@ -212,11 +217,11 @@ impl WorkQueues<'_> {
         } else {
             JobKey::own(job.handle)
         };
-        let most = queue.key_queue_length().min(u64::from(self.cluster.settings.queued_in_memory).max(1));
+        let max_in_memory = queue.key_queue_length().min(u64::from(self.cluster.settings.queued_in_memory).max(1));
         if queue
             .key_queues
             .get(&key)
-            .is_some_and(|key_queue| key_queue.backlog.is_some() || length(key_queue.jobs.len()) >= most)
+            .is_some_and(|key_queue| key_queue.backlog.is_some() || length(key_queue.jobs.len()) >= max_in_memory)
         {
             self.spill_job((slot, key), job, effects);
         } else {
@@ -224,21 +229,21 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Adds a job to the backlog of its key queue, and gives up its reference.
-    fn spill_job(&mut self, (slot, key): (SessionSlot, u64), job: Delivery, effects: &mut Effects) {
-        let (delivery, now, room) =
+    /// Appends a job to the on-disk part of its key's queue, and releases its reference to the in-memory message.
+    fn spill_job(&mut self, (slot, key): KeyQueueName, job: Delivery, effects: &mut Effects) {
+        let (delivery, now, budget) =
             (self.queues().move_to_disk(job, effects), self.cluster.time, &mut self.store.room);
         let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
-        let (backlog, place) = queue.change(key, |key_queue| {
+        let (backlog, position) = queue.change(key, |key_queue| {
             let backlog =
-                key_queue.backlog.get_or_insert_with(|| Box::new(Backlog::new(room.name_backlog(), 0)));
+                key_queue.backlog.get_or_insert_with(|| Box::new(Backlog::new(budget.name_backlog(), 0)));
             (backlog.id, backlog.push(&delivery, now, SHORTEST_RUN))
         });
-        room.add(ITEM_BYTES);
-        effects.push(Effect::Spill { backlog, place, delivery });
+        budget.add(ITEM_BYTES);
+        effects.push(Effect::Spill { backlog, place: position, delivery });
     }
 
-    /// Moves the first items of a key queue's backlog into memory.
+    /// Moves `items`, which the leader has read from the on-disk list `id`, to the in-memory part of their key's queue.
     pub(crate) fn refill_key_queue(&mut self, slot: SessionSlot, id: BacklogId, items: Vec<Delivery>) {
         let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         let Some(key) = queue.indexes.needing_refill.get(&id).copied() else { return };
@@ -253,7 +258,8 @@ impl WorkQueues<'_> {
 }
 
 impl Queues<'_> {
-    /// Returns the job in the form for a backlog, and gives up its reference to the message.
+    /// Copies a job's message to the on-disk store unless it is already there, and releases the job's reference to the message. Returns the
+    /// job with the on-disk handle.
     pub(crate) fn move_to_disk(&mut self, job: Delivery, effects: &mut Effects) -> Delivery {
         let handle = if job.handle.is_in_backlog() {
             job.handle

@@ -1,5 +1,7 @@
-//! A job expires while no worker has it. In a queue with dead letters that happens when it is the first of its key queue, since the leader
-//! has to read its message.
+//! Expires the jobs of work queues. A job expires only while it is not in flight to a worker.
+//!
+//! If the work queue has a dead-letter topic, a job expires only once it is first in the queue of its key, because the leader must read its
+//! message to publish the dead letter.
 
 use crate::mutant;
 use crate::receivers::all::Receivers;
@@ -16,7 +18,7 @@ use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::timestamp::Timestamp;
 
 impl Delivery {
-    /// Returns the job with its expiry in its mark, where the queue of the link does not see it.
+    /// Moves the job's expiry time from `expires_at` into `mark`, so that ordinary queue expiry cannot drop the job without a dead letter.
     fn hide_expiry(self) -> Self {
         let Some(at) = self.expires_at else { return self };
         let key = if let Mark::Key(key) = self.mark { key } else { JobKey::own(self.handle) };
@@ -24,7 +26,7 @@ impl Delivery {
         Self { mark: Mark::Expiring(key, seconds), expires_at: None, ..self }
     }
 
-    /// The inverse of [`hide_expiry`](Self::hide_expiry).
+    /// Restores the expiry time that [`hide_expiry`](Self::hide_expiry) has moved into `mark`.
     pub(crate) fn show_expiry(self) -> Self {
         let Mark::Expiring(key, _) = self.mark else { return self };
         Self { mark: Mark::Key(key), expires_at: self.hidden_expiry(), ..self }
@@ -40,21 +42,22 @@ impl Delivery {
 }
 
 impl Receivers {
-    /// A new message as it waits in this queue.
+    /// Prepares a new message for the queue `name`. If that is a work queue with a dead-letter topic, hides the message's expiry time, so
+    /// that ordinary queue expiry does not drop it.
     pub(crate) fn as_waiting(&self, cluster: &ClusterState, name: QueueName, delivery: Delivery) -> Delivery {
         match name {
-            QueueName::Session(slot) if self.buries_expired(cluster, slot) => delivery.hide_expiry(),
+            QueueName::Session(slot) if self.dead_letters_expired_jobs(cluster, slot) => delivery.hide_expiry(),
             QueueName::Session(_) | QueueName::Group(_) => delivery,
         }
     }
 
-    fn buries_expired(&self, cluster: &ClusterState, slot: SessionSlot) -> bool {
+    fn dead_letters_expired_jobs(&self, cluster: &ClusterState, slot: SessionSlot) -> bool {
         self.collectors.queue(slot).is_some_and(|queue| queue.rules.dead_letters.is_some())
             && cluster.has(Capability::JobExpiry)
             && !mutant!(cluster.mutants, JobExpiryUnseen)
     }
 
-    /// When `expire_jobs` has work next.
+    /// The earliest time at which `expire_jobs` has a job to expire in any work queue. `None` if there is no such job.
     pub(crate) fn next_job_expiry(&self, cluster: &ClusterState) -> Option<Timestamp> {
         self.collectors
             .queues()
@@ -63,7 +66,8 @@ impl Receivers {
             .min()
     }
 
-    /// The time, with the key of a key queue. Without a key it is the first job that is in no key queue yet.
+    /// The time at which the next job of a work queue expires, and the job's key. The key is `None` for a new job that is not yet sorted
+    /// into a per-key queue.
     fn first_to_expire(&self, cluster: &ClusterState, slot: SessionSlot) -> Option<(Timestamp, Option<u64>)> {
         let queue = self
             .collectors
@@ -76,6 +80,7 @@ impl Receivers {
 }
 
 impl WorkQueues<'_> {
+    /// Expires the due jobs of a work queue until `steps` is used up.
     pub(crate) fn expire_jobs(&mut self, slot: SessionSlot, steps: &mut u32, effects: &mut Effects) {
         while *steps > 0
             && let Some((_, key)) =
@@ -87,16 +92,17 @@ impl WorkQueues<'_> {
                 None => _ = self.fill_key_queues(slot, effects),
             }
         }
-        // With no job in memory this only asks for a refill, so that the next expiry is known without a worker.
-        if self.receivers.buries_expired(self.cluster, slot)
+        // With no new job in memory, this call only requests a read from disk. So jobs expire even while no worker is connected.
+        if self.receivers.dead_letters_expired_jobs(self.cluster, slot)
             && self.receivers.queue(QueueName::Session(slot)).is_some_and(|queue| queue.front().is_none())
         {
             self.fill_key_queues(slot, effects);
         }
     }
 
+    /// Expires the first job of a key. The job becomes a dead letter if the work queue has a dead-letter topic, and is dropped otherwise.
     pub(crate) fn expire_job(&mut self, name @ (slot, _): KeyQueueName, effects: &mut Effects) {
-        if self.receivers.buries_expired(self.cluster, slot) {
+        if self.receivers.dead_letters_expired_jobs(self.cluster, slot) {
             self.change_key_queue(name, |key_queue| key_queue.stage = Stage::Dead(JobFailure::Expired));
         } else if let Some(job) = self.change_key_queue(name, KeyQueue::finish).flatten() {
             self.store.messages.release(job.handle, effects);

@@ -1,4 +1,5 @@
-//! A job that has failed for good becomes a dead letter. If nobody takes that, its queue keeps it on disk (invariant 29).
+//! A permanently failed job is published as a dead letter. The work queue keeps the job on disk until a receiver accepts that dead letter
+//! (invariant 29).
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -18,7 +19,8 @@ use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::undelivered::Undelivered;
 
 impl WorkQueues<'_> {
-    /// `late` are its attempts that workers may still acknowledge.
+    /// Appends a job to the work queue's on-disk list of failed jobs. `late` lists the job's timed-out attempts, which workers may still
+    /// acknowledge. Returns `None` if there is no such work queue.
     pub(crate) fn keep_failed(
         &mut self,
         slot: SessionSlot,
@@ -38,7 +40,8 @@ impl WorkQueues<'_> {
         kept
     }
 
-    /// A worker has done a failed job after all. An operator may have taken it meanwhile.
+    /// Counts a failed job as done after a late acknowledgement. Does nothing if the job has left the failed list in the meantime, for
+    /// example because an operator purged it.
     pub(crate) fn finish_failed(&mut self, slot: SessionSlot, FailedJob { place, size }: FailedJob) {
         if let Some(queue) = self.receivers.collectors.queue_mut(slot)
             && let Some(removed) = queue.failed.as_mut().and_then(|failed| failed.remove(place, size))
@@ -49,7 +52,7 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Drops the jobs of a queue that is removed.
+    /// Drops the jobs of a work queue that is being removed.
     pub(crate) fn drop_jobs(&mut self, slot: SessionSlot, queue: &WorkQueue, effects: &mut Effects) {
         queue
             .key_queues()
@@ -66,7 +69,7 @@ impl WorkQueues<'_> {
         );
     }
 
-    /// A receiver has taken these messages. Those that are awaited dead letters end their failed jobs.
+    /// Removes the failed jobs whose dead letters are among `taken`, the messages that a receiver has just accepted.
     pub(crate) fn letters_taken(&mut self, taken: &[MessageHandle], effects: &mut Effects) {
         let awaited = self.receivers.collectors.queues().flat_map(|(slot, queue)| {
             taken

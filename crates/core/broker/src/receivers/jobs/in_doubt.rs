@@ -1,7 +1,8 @@
-//! Jobs at QoS 2 whose worker has reconnected between PUBREC and PUBCOMP.
+//! A QoS 2 job is *in doubt* if its worker reconnected between PUBREC and PUBCOMP.
 //!
-//! A worker that has lived on does such a job. One that has restarted has forgotten it, and its library answers the PUBREL all the same,
-//! or never. The broker cannot tell these apart, and each failover makes some. So the job counts as done, and stays listed for a day.
+//! If only the connection broke, the worker still processes the job. If the worker restarted, it has lost the job, and its client library
+//! either answers the PUBREL anyway or never answers. The broker cannot distinguish these cases, and every failover causes some. So the job
+//! counts as done, but is listed for operators for a day.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -22,22 +23,25 @@ use crate::values::effect::effects::Effects;
 use crate::values::mark::Mark;
 use crate::values::receiver::{QueueName, SessionSlot};
 
-/// Seconds for which a job stays listed: time for a person to look.
-const LISTED: u32 = 24 * 60 * 60;
+/// How long a job stays on the in-doubt list. A day gives an operator time to check it.
+const LISTED_SECONDS: u32 = 24 * 60 * 60;
 
-/// Jobs leave the list by runs. A run spans so many seconds at most.
-const RUN_SPAN: u32 = 10 * 60;
+/// Jobs expire from the in-doubt list in batches (runs). One batch covers at most this many seconds.
+const RUN_SPAN_SECONDS: u32 = 10 * 60;
 
-/// What one queue lists; beyond it the oldest go. It holds some hundred crashes with a full window. The queue's limits do not count it.
-const MOST: Amount = Amount { messages: 10_000, bytes: 64 << 20 };
+/// The maximum size of a work queue's in-doubt list, enough for a few hundred crashes with a full window. Beyond it the oldest jobs are
+/// removed. The list does not count towards the work queue's limits.
+const MAX_IN_DOUBT: Amount = Amount { messages: 10_000, bytes: 64 << 20 };
 
 impl WorkQueues<'_> {
-    /// A client has connected. Its resumed jobs give up their places, and their keys wait no longer than the queue's time-out.
+    /// Called when a client has connected. Its jobs with a resumed QoS 2 handshake stop counting towards the window. They also get the work
+    /// queue's timeout, so that they do not block their keys for longer.
     pub(crate) fn worker_resumed(&mut self, worker: SessionSlot) {
         self.time_resumed_jobs(worker, true);
     }
 
-    /// Starts or stops the clocks of a worker's resumed jobs. An absent worker may still return and do them.
+    /// Starts the timeouts of a worker's resumed QoS 2 jobs if it is connected. Otherwise stops them, because the worker may still return
+    /// and process the jobs.
     pub(crate) fn time_resumed_jobs(&mut self, worker: SessionSlot, is_connected: bool) {
         let session =
             self.receivers.sessions.get(worker).filter(|session| session.outbound.held().resumed > 0);
@@ -55,7 +59,7 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Ends a resumed job as done, and lists it.
+    /// Counts a job with a resumed QoS 2 handshake as done, and adds it to the in-doubt list.
     pub(crate) fn finish_in_doubt(
         &mut self,
         (slot, key): KeyQueueName,
@@ -65,25 +69,25 @@ impl WorkQueues<'_> {
         let Some(job) = self.change_key_queue((slot, key), KeyQueue::finish).flatten() else { return };
         let now = self.cluster.time;
         let check = self.receivers.sessions.get(worker).map_or(0, |session| short_hash(&session.client_id));
-        let (mark, expires_at) = (Mark::InDoubt(key, worker, check), Some(now.plus_seconds(LISTED)));
+        let (mark, expires_at) = (Mark::InDoubt(key, worker, check), Some(now.plus_seconds(LISTED_SECONDS)));
         let delivery = self
             .queues()
             .move_to_disk(Delivery { mark, expires_at, outlives: 0, link_time: now, ..job }, effects);
         self.queues().count_delivered(1);
         let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         queue.progress.done += 1;
-        let room = &mut self.store.room;
-        let list = queue.in_doubt.get_or_insert_with(|| Box::new(Backlog::new(room.name_backlog(), 1)));
-        while list.messages() >= MOST.messages || list.size().bytes >= MOST.bytes {
-            room.free(list.drop_oldest(Amount { messages: 1, bytes: 0 }).size);
+        let budget = &mut self.store.room;
+        let list = queue.in_doubt.get_or_insert_with(|| Box::new(Backlog::new(budget.name_backlog(), 1)));
+        while list.messages() >= MAX_IN_DOUBT.messages || list.size().bytes >= MAX_IN_DOUBT.bytes {
+            budget.free(list.drop_oldest(Amount { messages: 1, bytes: 0 }).size);
         }
-        let is_recent = list.runs().last().is_some_and(|run| now < run.since.plus_seconds(RUN_SPAN));
-        let place = list.push_to(&delivery, now, is_recent.then_some(SHORTEST_RUN));
-        room.add(ITEM_BYTES);
-        effects.push(Effect::Spill { backlog: list.id, place, delivery });
+        let is_recent = list.runs().last().is_some_and(|run| now < run.since.plus_seconds(RUN_SPAN_SECONDS));
+        let position = list.push_to(&delivery, now, is_recent.then_some(SHORTEST_RUN));
+        budget.add(ITEM_BYTES);
+        effects.push(Effect::Spill { backlog: list.id, place: position, delivery });
     }
 
-    /// Forgets the jobs that have been listed for long enough.
+    /// Removes the oldest batch of jobs from the in-doubt list, if it has expired.
     pub(crate) fn expire_in_doubt(&mut self, slot: SessionSlot) {
         let is_due = |list: &Backlog| list.expires_at().is_some_and(|at| at <= self.cluster.time);
         if self
@@ -99,16 +103,18 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// An operator repeats or forgets a listed job. It was counted as delivered, so a repeated one is a new copy.
+    /// Retries or purges a job on the in-doubt list for an operator. The job was already counted as delivered, so a retry is counted as a
+    /// newly matched message.
     pub(crate) fn change_in_doubt(
         &mut self,
-        (slot, place): (SessionSlot, u64),
+        slot: SessionSlot,
+        position: u64,
         job: Delivery,
         action: JobAction,
         effects: &mut Effects,
     ) {
         let list = self.receivers.collectors.queue_mut(slot).and_then(|queue| queue.in_doubt.as_mut());
-        let Some(removed) = list.and_then(|list| list.remove(place, job.size)) else { return };
+        let Some(removed) = list.and_then(|list| list.remove(position, job.size)) else { return };
         if action == JobAction::Purge {
             return self.store.room.free(removed);
         }
@@ -128,6 +134,7 @@ impl WorkQueues<'_> {
     }
 }
 
+/// A 16-bit hash of a worker's client id. It is stored with a job in doubt, to detect that another client has reused the session slot.
 pub(crate) fn short_hash(client_id: &Utf8String) -> u16 {
     let [low, high, ..] =
         DigestHasher::new(DigestKind::Collector).bytes(client_id.as_bytes()).finish().to_le_bytes();

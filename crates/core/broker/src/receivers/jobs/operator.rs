@@ -1,4 +1,5 @@
-//! An operator repeats or removes jobs. A job at a connected worker is not touched, unless that may have forgotten it.
+//! Retries or deletes jobs at an operator's request. A job in flight to a connected worker is left alone, unless the worker has reconnected
+//! during the handshake and may have lost the job.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -21,26 +22,27 @@ use crate::values::undelivered::Undelivered;
 /// What an operator does with jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum JobAction {
-    /// A failed job goes to the end of the queue, with all its attempts. A current one is handed out at once.
+    /// Retries the jobs. A failed job moves to the end of the queue with its attempt count reset. A job that is first for its key becomes
+    /// ready to send at once.
     Retry,
     /// The jobs are deleted.
     Purge,
 }
 
-/// A change of the jobs of one work queue. The proposer keeps the lists short.
+/// An operator's change to the jobs of one work queue. The proposing node keeps the lists short.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum JobChange {
-    /// Failed jobs at their places, as the proposer has read them from disk.
+    /// Retries or deletes these failed jobs. Each is given with its position in the list, as the proposing node read it from disk.
     Failed(JobAction, Vec<(u64, Delivery)>),
-    /// Jobs in doubt, likewise.
+    /// Retries or deletes these jobs from the in-doubt list. Each is given with its position in the list.
     InDoubt(JobAction, Vec<(u64, Delivery)>),
-    /// The first jobs of key queues, by the numbers of their messages.
+    /// Retries or deletes jobs that are first for their ordering key. Each is identified by the number of its message.
     Current(JobAction, Vec<u64>),
     /// Deletes all failed jobs.
     PurgeFailed,
-    /// Forgets all jobs in doubt.
+    /// Clears the list of jobs in doubt.
     PurgeInDoubt,
-    /// Deletes all jobs, failed or not. What a queue has in memory bounds the work.
+    /// Deletes all jobs, failed or not. The cost is bounded by the number of jobs in memory.
     PurgeAll,
 }
 
@@ -50,7 +52,7 @@ impl JobChange {
         let purged = match self {
             Self::Failed(action, jobs) => length(
                 jobs.into_iter()
-                    .filter_map(|(place, job)| change_failed(work, (slot, place), job, action, effects))
+                    .filter_map(|(position, job)| change_failed(work, slot, position, job, action, effects))
                     .count(),
             ),
             Self::Current(action, numbers) => {
@@ -65,11 +67,11 @@ impl JobChange {
                         .count(),
                 )
             }
-            // These jobs are counted already.
+            // Jobs in doubt were already counted as delivered, so return without counting them as removed.
             Self::InDoubt(action, jobs) => {
                 return jobs
                     .into_iter()
-                    .for_each(|(place, job)| work.change_in_doubt((slot, place), job, action, effects));
+                    .for_each(|(position, job)| work.change_in_doubt(slot, position, job, action, effects));
             }
             Self::PurgeInDoubt => return work.clear_in_doubt(slot),
             Self::PurgeFailed => purge_failed(work, slot),
@@ -85,16 +87,17 @@ impl JobChange {
     }
 }
 
-/// Returns the job if it has deleted it.
+/// Retries or deletes one failed job. Returns the job only if it was deleted.
 fn change_failed(
     work: &mut WorkQueues<'_>,
-    (slot, place): (SessionSlot, u64),
+    slot: SessionSlot,
+    position: u64,
     job: Delivery,
     action: JobAction,
     effects: &mut Effects,
 ) -> Option<Delivery> {
     let Mark::Failed(key, ..) = job.mark else { return None };
-    let removed = work.receivers.collectors.queue_mut(slot)?.failed.as_mut()?.remove(place, job.size)?;
+    let removed = work.receivers.collectors.queue_mut(slot)?.failed.as_mut()?.remove(position, job.size)?;
     if action == JobAction::Purge {
         work.store.room.free(removed);
         return Some(job);
@@ -105,7 +108,7 @@ fn change_failed(
     None
 }
 
-/// Returns the first job of the key queue if it has deleted it.
+/// Retries or deletes the first job of a key. Returns the job only if it was deleted.
 fn change_current(
     work: &mut WorkQueues<'_>,
     name: KeyQueueName,
@@ -117,7 +120,8 @@ fn change_current(
             .sessions
             .get(open.worker)
             .filter(|session| open.is_resumed || work.cluster.live(session).is_none())?;
-        // If the worker returns, it gets PUBREL in place of the job, which frees the identifier on both sides.
+        // Act as if PUBREC had arrived. If the worker returns, it gets PUBREL instead of the job, which frees the packet identifier on both
+        // sides.
         let outcome = work
             .receivers
             .sessions
@@ -137,13 +141,13 @@ fn change_current(
 }
 
 fn purge_key_queue(work: &mut WorkQueues<'_>, name: KeyQueueName, effects: &mut Effects) -> u64 {
-    let behind = |key_queue: &mut KeyQueue| {
+    let take_later_jobs = |key_queue: &mut KeyQueue| {
         (
             Vec::from_iter(core::iter::from_fn(|| key_queue.remove(1))),
             key_queue.backlog.take().map(|backlog| backlog.size()).unwrap_or_default(),
         )
     };
-    let (jobs, on_disk) = work.change_key_queue(name, behind).unwrap_or_default();
+    let (jobs, on_disk) = work.change_key_queue(name, take_later_jobs).unwrap_or_default();
     jobs.iter().for_each(|job| work.store.messages.release(job.handle, effects));
     work.store.room.free(on_disk);
     length(jobs.len())
@@ -151,7 +155,7 @@ fn purge_key_queue(work: &mut WorkQueues<'_>, name: KeyQueueName, effects: &mut 
         + u64::from(change_current(work, name, JobAction::Purge, effects).is_some())
 }
 
-/// Deletes the jobs that are in no key queue yet.
+/// Deletes the new jobs that are not yet sorted into per-key queues, and returns their number.
 fn purge_new(work: &mut WorkQueues<'_>, slot: SessionSlot, effects: &mut Effects) -> u64 {
     let name = QueueName::Session(slot);
     let jobs = work

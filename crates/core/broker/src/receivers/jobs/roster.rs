@@ -1,4 +1,4 @@
-//! Keeps the [`Roster`] of each work queue up to date.
+//! Keeps the [`Roster`] (the cached ranking of workers) of each work queue up to date.
 
 use alloc::collections::BTreeMap;
 use core::mem;
@@ -14,7 +14,7 @@ use crate::values::receiver::{SessionSlot, worker_filter};
 
 impl Roster {
     fn of(queue: &WorkQueue, state: Inspector<'_>) -> Self {
-        let own = [false, true]
+        let queue_filters = [false, true]
             .into_iter()
             .filter_map(|is_shared| Some((worker_filter(&queue.name, is_shared)?, is_shared)));
         let shares = queue.shares().filter(|_| {
@@ -22,7 +22,7 @@ impl Roster {
                 && !mutant!(state.cluster.mutants, ShareBesideQueue)
         });
         let mut roster =
-            Self { filters: own.chain(shares.map(|share| (share, true))).collect(), ..Self::default() };
+            Self { filters: queue_filters.chain(shares.map(|share| (share, true))).collect(), ..Self::default() };
         for worker in state.receivers.workers(state.cluster, state.rights, queue) {
             if !roster.workers.contains_key(&worker.slot) {
                 roster.add(worker, queue, &state.receivers.sessions);
@@ -48,7 +48,8 @@ impl Roster {
 }
 
 impl WorkQueues<'_> {
-    /// Tells the rosters what has changed.
+    /// Marks changed workers as stale in the cached rankings. Discards all rankings if the access rights, the cluster version or the live
+    /// nodes have changed.
     pub(crate) fn outdate_rosters(&mut self) {
         let rosters = &mut self.receivers.collectors.rosters;
         if !rosters.hold_for(self.cluster, self.rights.version) {
@@ -60,7 +61,7 @@ impl WorkQueues<'_> {
         self.receivers.sessions.forget_changed_workers();
     }
 
-    /// The roster of a queue, brought up to date.
+    /// Updates and returns the ranking of a work queue's workers. Returns `None` if there is no such work queue.
     pub(crate) fn roster(&mut self, slot: SessionSlot) -> Option<&Roster> {
         self.outdate_rosters();
         let known = self.receivers.collectors.rosters.by_queue.get_mut(&slot).map(mem::take);
@@ -73,12 +74,12 @@ impl WorkQueues<'_> {
         let queue = self.receivers.collectors.queue(slot)?;
         let mut roster = known.unwrap_or_else(|| Roster::of(queue, state));
         roster.refresh(queue, state);
-        let place = self.receivers.collectors.rosters.by_queue.entry(slot).or_default();
-        *place = roster;
-        Some(place)
+        let cached = self.receivers.collectors.rosters.by_queue.entry(slot).or_default();
+        *cached = roster;
+        Some(cached)
     }
 
-    /// The worker for the next job of a queue.
+    /// Chooses the worker for the next job of a work queue. Returns `None` if no worker can take a job now.
     pub(crate) fn next_worker(&mut self, slot: SessionSlot) -> Option<Worker> {
         self.roster(slot)?;
         let collectors = &self.receivers.collectors;
@@ -87,10 +88,11 @@ impl WorkQueues<'_> {
 }
 
 impl Inspector<'_> {
-    /// Whether each roster, brought up to date, equals a new one and chooses as a search of all workers does.
+    /// Checks an invariant: after a refresh, each cached worker ranking equals a rebuilt ranking, and selects the same worker as a full
+    /// scan.
     pub(crate) fn has_true_rosters(self) -> bool {
         let (rosters, sessions) = (&self.receivers.collectors.rosters, &self.receivers.sessions);
-        let is_true = |(slot, roster): (&SessionSlot, &Roster)| {
+        let is_consistent = |(slot, roster): (&SessionSlot, &Roster)| {
             self.receivers.collectors.queue(*slot).is_some_and(|queue| {
                 let mut roster = roster.clone();
                 roster.stale.extend(sessions.changed_workers());
@@ -99,6 +101,6 @@ impl Inspector<'_> {
                     && roster.choose(queue, sessions) == queue.choose_worker(&roster.workers(), sessions)
             })
         };
-        !rosters.hold_for(self.cluster, self.rights.version) || rosters.by_queue.iter().all(is_true)
+        !rosters.hold_for(self.cluster, self.rights.version) || rosters.by_queue.iter().all(is_consistent)
     }
 }

@@ -1,7 +1,7 @@
-//! A work queue stands in for the shared subscription with its name and filter.
+//! A work queue replaces the shared subscription that has the same name and filter, and takes over its messages.
 //!
-//! The members keep their `$share/NAME/FILTER`. While the queue exists they are its workers, and their group gets nothing that the queue
-//! takes. So adding and removing a queue needs no new SUBSCRIBE.
+//! The members stay subscribed to `$share/NAME/FILTER`. While the work queue exists they are its workers, and the shared subscription gets
+//! no message that the work queue takes. So clients need not subscribe again when a work queue is added or removed.
 
 use alloc::vec::Vec;
 
@@ -17,12 +17,12 @@ use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
 use crate::values::receiver::{QueueName, SessionSlot};
 
-/// A new queue takes over the windows of its members until it has so many jobs: 256 full windows, and a part of a second for the entry.
-/// Further messages stay those of the shared subscription.
-const MOST_INHERITED: u64 = 1 << 18;
+/// A new work queue stops taking over in-flight messages once it has this many jobs. That is 256 full windows, and takes a fraction of a
+/// second to apply. Further messages stay with the shared subscription.
+const MAX_INHERITED_JOBS: u64 = 1 << 18;
 
 impl WorkQueues<'_> {
-    /// Makes the messages that members have not acknowledged open jobs of their new queue.
+    /// Converts the unacknowledged messages of a shared subscription's members into open jobs of the work queue that replaces it.
     pub(crate) fn inherit_inflight(&mut self, slot: SessionSlot, effects: &mut Effects) {
         let queue =
             self.receivers.collectors.queue(slot).filter(|_| self.cluster.has(Capability::QueueChanges));
@@ -35,7 +35,7 @@ impl WorkQueues<'_> {
         let now = self.cluster.time;
         for worker in Vec::from_iter(members.attached().chain(members.away())) {
             let Some(queue) =
-                self.receivers.collectors.queue_mut(slot).filter(|queue| queue.jobs() < MOST_INHERITED)
+                self.receivers.collectors.queue_mut(slot).filter(|queue| queue.jobs() < MAX_INHERITED_JOBS)
             else {
                 return;
             };
@@ -66,7 +66,8 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Makes what waits for a shared subscription the first jobs of its new queue. Its backlog moves unread, so these jobs have no keys.
+    /// Moves the queued messages of a shared subscription to the new work queue that replaces it. These jobs get no ordering keys, because
+    /// the messages on disk are moved without being read.
     pub(crate) fn inherit_backlog(&mut self, slot: SessionSlot, effects: &mut Effects) {
         let Some(id) = self
             .receivers
@@ -80,15 +81,16 @@ impl WorkQueues<'_> {
             (Vec::from_iter(core::iter::from_fn(|| group.pop())), group.queue_mut().take_backlog())
         });
         let ((head, backlog), now) = (taken.unwrap_or_default(), self.cluster.time);
-        // The head must end where the backlog begins. Messages that members have given back may leave too few places for that.
-        let places = backlog.as_ref().map_or(length(head.len()), |backlog| backlog.first());
+        // The in-memory jobs need the positions directly before the first on-disk job. If members have returned messages, there may be too
+        // few such positions. The surplus jobs then go straight to the per-key queues.
+        let free_positions = backlog.as_ref().map_or(length(head.len()), |backlog| backlog.first());
         let mut jobs = head.into_iter().map(|job| Delivery { link_time: now, ..job });
-        while length(jobs.len()) > places
+        while length(jobs.len()) > free_positions
             && let Some(job) = jobs.next()
         {
             self.put_in_key_queue(slot, job, effects);
         }
-        let first = places - length(jobs.len());
+        let first = free_positions - length(jobs.len());
         self.receivers.change_queue(QueueName::Session(slot), |queue| {
             jobs.for_each(|job| queue.push(first, QueueItem::Message(job)));
             backlog.into_iter().for_each(|backlog| queue.adopt_backlog(backlog));

@@ -1,7 +1,8 @@
-//! When an attempt has had its time, and when a pause ends.
+//! Times out unacknowledged jobs, and ends the pauses between retries.
 //!
-//! A worker does its jobs one after the other, so a job's time does not run while the worker answers earlier ones. An answer restarts
-//! only the clock of the next job, which costs the same for every window. The jobs behind that one catch up when their deadline comes.
+//! A worker processes its jobs in sequence, so a job must not time out while the worker is still acknowledging earlier jobs. An
+//! acknowledgement restarts only the timeout of the next job, so its cost does not depend on the window size. The deadlines of later jobs
+//! are extended when they are reached.
 
 use alloc::vec::Vec;
 
@@ -30,7 +31,8 @@ impl KeyQueue {
 }
 
 impl WorkQueue {
-    /// A new time-out begins now for the jobs at workers, and a shorter pause holds for those that wait.
+    /// Applies a change of the rules to existing jobs. A changed timeout restarts at `now` for open QoS 1 jobs, and a shorter pause brings
+    /// pending retries forward.
     pub(crate) fn follow_new_times(&mut self, before: &WorkRules, now: Timestamp) {
         let rules = self.rules.clone();
         if (rules.timeout, rules.pause) == (before.timeout, before.pause) {
@@ -49,17 +51,18 @@ impl WorkQueue {
 }
 
 impl WorkQueues<'_> {
-    /// A worker has answered the message with this identifier and this number among its first sends.
-    pub(crate) fn restart_next_clock(&mut self, worker: SessionSlot, (id, sequence): (PacketId, u64)) {
+    /// Restarts the timeout of a worker's next job, after the worker has acknowledged the message with packet identifier `id` and send
+    /// sequence number `sequence`.
+    pub(crate) fn restart_next_clock(&mut self, worker: SessionSlot, id: PacketId, sequence: u64) {
         let (now, Some(session)) = (self.cluster.time, self.receivers.sessions.get(worker)) else { return };
-        // Jobs at QoS 2 have no deadline to hand on, so each QoS has its own next job.
+        // Find the next job separately for each QoS, because a QoS 2 job has no deadline that later QoS 1 jobs could inherit.
         let lanes = self.receivers.collectors.queues().flat_map(|(slot, queue)| {
             let counts =
                 [QoS::AtLeastOnce, QoS::ExactlyOnce].into_iter().zip(queue.indexes.open_counts(worker));
             counts.filter(|(_, count)| *count > 0).map(move |(qos, _)| (slot, queue, qos))
         });
         let next = lanes.filter_map(|(slot, queue, qos)| {
-            // Identifiers are chosen in a circle.
+            // Packet identifiers wrap around, so search upwards from `id` and then from the start.
             let mut jobs =
                 queue.open_at(worker, id..=PacketId::MAX).chain(queue.open_at(worker, PacketId::MIN..=id));
             Some((
@@ -84,7 +87,8 @@ impl WorkQueues<'_> {
         }
     }
 
-    /// Ends pauses, and attempts without an answer. Returns the workers that have to be closed.
+    /// Handles the due deadlines of a work queue: paused and withheld jobs become ready, and unacknowledged attempts time out. Returns the
+    /// connections of stuck workers, which must be closed.
     pub(crate) fn follow_job_deadlines(
         &mut self,
         slot: SessionSlot,
@@ -103,7 +107,7 @@ impl WorkQueues<'_> {
                     if self.cluster.has(Capability::TimeoutFollowsAnswers)
                         && !mutant!(self.cluster.mutants, TimeoutWhileAnswering) =>
                 {
-                    stuck.extend(self.judge_clocks(slot, open.worker, steps, effects))
+                    stuck.extend(self.check_worker_deadlines(slot, open.worker, steps, effects))
                 }
                 Some(Stage::Open(open)) => self.time_out((slot, key), open, None, effects),
                 _ => {
@@ -117,9 +121,9 @@ impl WorkQueues<'_> {
         stuck
     }
 
-    /// Gives each job of a worker at least the deadline of the one before it, and ends the attempts that are late even so. Returns
-    /// its connection if that has to be closed.
-    fn judge_clocks(
+    /// Extends the deadline of each of a worker's jobs to at least that of the preceding job, and times out the jobs that are still
+    /// overdue. Returns the worker's connection if it is stuck and must be closed.
+    fn check_worker_deadlines(
         &mut self,
         slot: SessionSlot,
         worker: SessionSlot,
@@ -147,7 +151,7 @@ impl WorkQueues<'_> {
         connection.filter(|_| is_stuck)
     }
 
-    /// The worker keeps such a job in its window, and may still acknowledge it.
+    /// Ends an attempt that has timed out. The message stays in the worker's in-flight window, so the worker may still acknowledge it.
     fn time_out(
         &mut self,
         name: KeyQueueName,

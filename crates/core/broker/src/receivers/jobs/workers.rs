@@ -1,4 +1,4 @@
-//! The workers of a queue, and which of them gets the next job.
+//! Finds the sessions that are workers of a work queue, and counts the jobs that each has in flight.
 
 use alloc::vec::Vec;
 
@@ -16,7 +16,7 @@ use crate::values::receiver::{SessionSlot, worker_filter};
 use crate::values::subscription::Subscription;
 
 impl Receivers {
-    /// The connected workers of a queue that may read all of its topics, ascending.
+    /// The connected workers of a work queue that may read all of its topics, ordered by session slot.
     pub(crate) fn workers(
         &self,
         cluster: &ClusterState,
@@ -47,6 +47,8 @@ impl Receivers {
         workers
     }
 
+    /// Describes the session in `slot` as a worker of `queue`. Returns `None` unless it is a connected, authorized client that subscribes
+    /// to `filter` at QoS 1 or 2.
     pub(crate) fn worker(
         &self,
         cluster: &ClusterState,
@@ -57,7 +59,7 @@ impl Receivers {
         is_shared: bool,
     ) -> Option<Worker> {
         let session = self.sessions.get(slot).filter(|session| session.kind().is_of_clients())?;
-        // An older release has let clients subscribe to anything under `$queue`.
+        // Check the QoS again here, because an older release accepted any subscription under `$queue`, even at QoS 0.
         let subscription =
             *session.filters.get(filter).filter(|subscription| subscription.options.qos > QoS::AtMostOnce)?;
         let connection = cluster.live(session).filter(|_| {

@@ -1,4 +1,5 @@
-//! Which owner gives way when there is no room: the largest, whatever its kind. So a forgotten subscriber costs nobody else a message.
+//! Chooses the receiver from which messages are evicted at a shared limit: the largest, whatever its kind. So an abandoned subscriber does
+//! not cause other receivers to lose messages.
 
 use crate::mutant;
 use crate::receivers::ledger::Ledger;
@@ -11,30 +12,33 @@ use crate::values::receiver::{GroupId, QueueName, ReceiverKind, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 use crate::values::tenant::TenantId;
 
-/// Most of the longest queues that are asked to give way for one message. Only those that keep say no, and links are fewer.
+/// The maximum number of queues that are examined for one eviction, longest first. Queues with the policy `keep` are skipped. Those usually
+/// belong to links, and a cluster has fewer links than this.
 pub(super) const ASKED: usize = 256;
 
-/// For a queue that keeps, any receiver above this part of the budget gives way too, even if it is shorter.
+/// A queue with the policy `keep` may also evict from a smaller receiver, if that receiver uses more than `1 / LARGE_PART` of the budget.
 const LARGE_PART: u64 = 4;
 
-/// A loser must be larger than this, or owners of one size would take turns in dropping runs.
+/// The size that a receiver must exceed to lose messages in favour of a receiver of `weight` bytes. Without the margin of 25%, receivers of
+/// equal size would evict from each other in turn.
 pub(crate) fn clearly_above(weight: u64) -> u64 {
     weight + weight / 4
 }
 
-/// The weight above which others give way for an owner of this weight. `room` is what they share, if the owner keeps its messages.
-fn yields_above(weight: u64, room: Option<u64>) -> u64 {
-    clearly_above(weight).min(room.map_or(u64::MAX, |room| room / LARGE_PART))
+/// The size above which receivers lose messages in favour of a receiver of `weight` bytes. `shared_limit` is the budget or quota in bytes,
+/// and is passed only if the favoured receiver has the policy `keep`.
+fn eviction_threshold(weight: u64, shared_limit: Option<u64>) -> u64 {
+    clearly_above(weight).min(shared_limit.map_or(u64::MAX, |shared_limit| shared_limit / LARGE_PART))
 }
 
-/// Merges two lists that descend by size class.
+/// Merges sessions and shared subscriptions into one list, largest first. Both inputs must be sorted by descending size class.
 pub(super) fn by_size<'a>(
     sessions: impl Iterator<Item = &'a (u32, SessionSlot)>,
     groups: impl Iterator<Item = &'a (u32, GroupId)>,
 ) -> impl Iterator<Item = QueueName> {
     let (mut sessions, mut groups) = (sessions.peekable(), groups.peekable());
     core::iter::from_fn(move || match (sessions.peek(), groups.peek()) {
-        (Some((one, _)), Some((other, _))) if one < other => {
+        (Some((session_class, _)), Some((other, _))) if session_class < other => {
             groups.next().map(|(_, id)| QueueName::Group(*id))
         }
         (Some(_), _) => sessions.next().map(|(_, slot)| QueueName::Session(*slot)),
@@ -43,7 +47,7 @@ pub(super) fn by_size<'a>(
 }
 
 impl Ledger<'_> {
-    /// Sessions and groups with the longest queues, about the longest first.
+    /// The queues of sessions and shared subscriptions, in approximately descending order of size.
     pub(crate) fn longest(&self) -> impl Iterator<Item = QueueName> {
         by_size(
             self.receivers.sessions.indexes().by_size().iter().rev(),
@@ -51,20 +55,20 @@ impl Ledger<'_> {
         )
     }
 
-    /// The receiver that gives way for the receiver `name` at this limit.
+    /// Chooses another receiver to evict from when the receiver `name` has reached `limit`. Returns `None` if no receiver qualifies.
     pub(crate) fn loser(&self, name: QueueName, limit: Limit) -> Option<QueueName> {
         let weight = |name| self.size(name).weight();
-        let (least, rule) = (clearly_above(weight(name)), |name| self.limits(name).when_full);
+        let (threshold, rule) = (clearly_above(weight(name)), |name| self.limits(name).when_full);
         if limit == Limit::BacklogBudget {
             return self.budget_losers(self.claim_of(name)).first().map(|(loser, _)| *loser);
         }
         if limit == Limit::TenantStorage {
             let tenant = self.tenant_of(name)?;
             let quota = self.stored_quota(tenant).filter(|_| rule(name) == WhenQueueFull::Keep);
-            return self.largest_of(tenant, yields_above(weight(name), quota));
+            return self.largest_of(tenant, eviction_threshold(weight(name), quota));
         }
         let session = self.session(name).filter(|_| limit == Limit::UserQueue)?;
-        // Absent sessions do not count for a connected one, so their messages would make no room.
+        // The user limit of a connected session ignores offline sessions, so evicting their messages would not help it.
         let kinds: &[bool] = if session.connection.is_some() { &[true] } else { &[false, true] };
         let longest_of = |is_connected: &bool| {
             let of_user = self
@@ -73,13 +77,13 @@ impl Ledger<'_> {
                 .indexes()
                 .of_user_by_size(session.user, *is_connected)
                 .map(QueueName::Session);
-            let mut longer = of_user.take(ASKED).take_while(|other| weight(*other) > least);
+            let mut longer = of_user.take(ASKED).take_while(|other| weight(*other) > threshold);
             longer.find(|other| matches!(rule(*other), WhenQueueFull::Drop | WhenQueueFull::DropOldest))
         };
         kinds.iter().filter_map(longest_of).max_by_key(|other| weight(*other))
     }
 
-    /// From whom the receiver `name` may take room at the budget.
+    /// Determines which receivers may lose messages in favour of the receiver `name` when the disk budget is used up.
     pub(crate) fn claim_of(&self, name: QueueName) -> Claim {
         self.claim(
             self.tenant_of(name),
@@ -88,34 +92,36 @@ impl Ledger<'_> {
         )
     }
 
-    /// From whom an owner of this weight may take room at the budget.
+    /// Determines which receivers may lose messages in favour of an owner of `weight` bytes when the disk budget is used up. `keeps` says
+    /// whether that owner has the policy `keep`.
     pub(crate) fn claim(&self, tenant: Option<TenantId>, weight: u64, keeps: bool) -> Claim {
         let budget = keeps.then(|| self.usage().budget).flatten();
-        let above = yields_above(weight, budget);
-        // A tenant's rule `keep` takes nothing from a smaller tenant.
+        let above = eviction_threshold(weight, budget);
+        // The threshold for other tenants ignores `keeps`, so that a tenant cannot use that policy to evict from a smaller tenant.
         let tenant = tenant.map(|tenant| (tenant, clearly_above(self.tenant_size(tenant).weight())));
         Claim { above, oldest_above: above, keeps, tenant }
     }
 
-    /// The largest receiver without a tenant above so many bytes that may lose messages.
-    pub(crate) fn largest_above(&self, least: u64) -> Option<QueueName> {
+    /// The largest receiver that has no tenant, exceeds `threshold` bytes, and allows eviction.
+    pub(crate) fn largest_above(&self, threshold: u64) -> Option<QueueName> {
         let weight = |name: &QueueName| self.size(*name).weight();
         let may_lose = |name: &QueueName| self.tenant_of(*name).is_none() && self.may_lose(*name);
-        let queue = self.longest().take(ASKED).take_while(|name| weight(name) > least).find(may_lose);
+        let queue = self.longest().take(ASKED).take_while(|name| weight(name) > threshold).find(may_lose);
         let others = self.beyond_queues(1).filter(|_| {
             self.cluster.has(Capability::EvictionBySize)
                 && !mutant!(self.cluster.mutants, SmallerStreamGivesWay)
         });
-        others.filter(|name| weight(name) > least && may_lose(name)).chain(queue).max_by_key(weight)
+        others.filter(|name| weight(name) > threshold && may_lose(name)).chain(queue).max_by_key(weight)
     }
 
-    /// The receivers that own more than their queues, which are all that the index of sizes knows: all streams and work queues, and so
-    /// many of the largest groups.
+    /// The receivers that hold messages outside their queue, and which the index of queue sizes therefore underestimates: all streams and
+    /// work queues, and up to `groups` of the largest shared subscriptions with returned messages.
     pub(super) fn beyond_queues(&self, groups: usize) -> impl Iterator<Item = QueueName> {
         let collectors = self.receivers.collectors.iter().map(|(slot, _)| QueueName::Session(slot));
         collectors.chain(self.receivers.groups.with_returned().take(groups).map(QueueName::Group))
     }
 
+    /// Whether messages may be evicted from a receiver. Its policy must not be `keep`, and a work queue must have an evictable job.
     pub(super) fn may_lose(&self, name: QueueName) -> bool {
         let has_any = match (self.kind(name), name) {
             (ReceiverKind::WorkQueue, QueueName::Session(slot)) => {

@@ -1,4 +1,4 @@
-//! Whether an owner has room: by its own limits, by those of its user and its tenant, and by the budget.
+//! Checks whether new messages fit within the limits of their receiver, its user and its tenant, and within the disk budget.
 
 use quartet_packet::Utf8String;
 
@@ -15,7 +15,8 @@ use crate::values::settings::{WhenLinkQueueFull, WhenQueueFull};
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::NEVER;
 
-/// An owner may grow while the budget has this part (an eighth) of the owner's size left. So no owner takes the room of the others.
+/// A receiver may grow only while the free disk budget is at least its size divided by this number. So no single receiver can use up the
+/// whole budget.
 pub const LEFT_FOR_OTHERS: u64 = 8;
 
 /// New messages for a queue, all of one size.
@@ -23,9 +24,10 @@ pub const LEFT_FOR_OTHERS: u64 = 8;
 pub(crate) struct QueueLoad {
     pub(crate) count: u64,
     pub(crate) size: u32,
-    /// The publisher of these messages cannot be refused. They may use a reserve of a quarter, for what it sent before it was slowed down.
+    /// Whether the messages may exceed a limit by a quarter. This reserve is for a publisher that cannot be rejected, and covers what it
+    /// sent before it was slowed down.
     pub(crate) takes_reserve: bool,
-    /// Another queue has the message already, so the budget counts its bytes.
+    /// Whether another queue already holds the message, so that its bytes are already charged to the disk budget.
     pub(crate) is_stored: bool,
 }
 
@@ -38,17 +40,18 @@ impl QueueLoad {
         self.count.saturating_mul(self.size.into())
     }
 
+    /// Returns by how much adding these messages to `waiting` would exceed the given maximum of messages and bytes. `None` if they fit.
     pub(crate) fn over(self, limit: Limit, waiting: Amount, (messages, bytes): (u64, u64)) -> Option<Excess> {
-        let most = |most: u64| if self.takes_reserve { most.saturating_add(most / 4) } else { most };
+        let max = |max: u64| if self.takes_reserve { max.saturating_add(max / 4) } else { max };
         let by = Amount {
-            messages: waiting.messages.saturating_add(self.count).saturating_sub(most(messages)),
-            bytes: waiting.bytes.saturating_add(self.bytes()).saturating_sub(most(bytes)),
+            messages: waiting.messages.saturating_add(self.count).saturating_sub(max(messages)),
+            bytes: waiting.bytes.saturating_add(self.bytes()).saturating_sub(max(bytes)),
         };
         (by != Amount::default()).then_some(Excess { limit, by })
     }
 }
 
-/// A limit that would be passed, and how far.
+/// A limit that new messages would exceed, and by how much.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Excess {
     pub(crate) limit: Limit,
@@ -65,7 +68,7 @@ impl Ledger<'_> {
     pub(super) fn limits_by(&self, rules: &QueueRules, name: QueueName) -> QueueLimits {
         let settings = self.settings;
         let cluster = QueueLimits {
-            messages: unlimited_at_most(settings.maximum_queued_messages),
+            messages: widen_limit(settings.maximum_queued_messages),
             bytes: settings.maximum_queued_bytes,
             age: settings.maximum_queued_age,
             when_full: settings.when_queue_full,
@@ -80,7 +83,8 @@ impl Ledger<'_> {
         let of_kind = match session.kind() {
             ReceiverKind::Client | ReceiverKind::SharedGroup => None,
             ReceiverKind::Link | ReceiverKind::DeadLetters => of_links,
-            // A cluster from before 0.4.0 has `Same` without anybody's choice, and only an operator may have jobs dropped.
+            // A cluster created before 0.4.0 has `Same` although no operator chose it. Jobs may be dropped only by an operator's choice, so
+            // `Same` means `Keep` here.
             ReceiverKind::WorkQueue => {
                 of_links.or(self.cluster.has(Capability::CommonGates).then_some(WhenQueueFull::Keep))
             }
@@ -103,7 +107,7 @@ impl Ledger<'_> {
         }
     }
 
-    /// Most messages and bytes for all sessions of a user.
+    /// The maximum number of messages and of bytes that all sessions of a user may queue together.
     fn user_limits(&self, user: &Utf8String) -> (u64, u64) {
         self.user_limits_by(&self.receivers.queue_rules, user)
     }
@@ -112,12 +116,13 @@ impl Ledger<'_> {
     pub(super) fn user_limits_by(&self, rules: &QueueRules, user: &Utf8String) -> (u64, u64) {
         let rule = rules.of(RuleHolder::User, user);
         (
-            rule.messages.unwrap_or(unlimited_at_most(self.settings.maximum_user_queued_messages)),
+            rule.messages.unwrap_or(widen_limit(self.settings.maximum_user_queued_messages)),
             rule.bytes.unwrap_or(self.settings.maximum_user_queued_bytes),
         )
     }
 
-    /// A user's limits hold for its delayed messages apart from its sessions, so that its timers make none of its queues drop.
+    /// The limits for a user's delayed messages. They are counted separately from the user's queues, so that delayed messages never push
+    /// those queues over the user's limit.
     pub(super) fn delayed_limits(&self, user: &str) -> QueueLimits {
         let user = Utf8String::try_from(user).ok().filter(|user| !user.is_empty());
         let (messages, bytes) = user.map_or((u64::MAX, u64::MAX), |user| self.user_limits(&user));
@@ -129,7 +134,7 @@ impl Ledger<'_> {
         }
     }
 
-    /// Whether an empty queue would have room for these. If not, neither waiting nor dropping others would help.
+    /// Whether `load` would fit if all queues were empty. If not, neither waiting nor eviction can help.
     pub(crate) fn could_take(&self, name: QueueName, load: QueueLoad) -> bool {
         let (own, settings) = (self.limits(name), self.settings);
         let user = match self.session(name) {
@@ -137,26 +142,28 @@ impl Ledger<'_> {
             None => (settings.maximum_user_queued_messages.into(), settings.maximum_user_queued_bytes),
         };
         let budget = (u64::MAX, self.usage().budget.unwrap_or(u64::MAX));
-        let fits = |most| load.over(Limit::SessionQueue, Amount::default(), most).is_none();
+        let fits = |max| load.over(Limit::SessionQueue, Amount::default(), max).is_none();
         let tenant =
             (u64::MAX, self.tenant_of(name).and_then(|tenant| self.stored_quota(tenant)).unwrap_or(u64::MAX));
         [(own.messages, own.bytes), user, tenant, budget].into_iter().all(fits)
     }
 
-    /// The first limit that a receiver would pass. `others` counts messages that other sessions of its user are about to get.
+    /// The first limit that adding `load` to a receiver would exceed, or `None` if it fits. `others` is the number of messages that other
+    /// sessions of the same user are about to get.
     pub(crate) fn excess(&self, name: QueueName, load: QueueLoad, others: u64) -> Option<Excess> {
         let queue = self.receivers.queue(name)?;
         let (limits, size) = (self.limits(name), self.size(name));
-        let most = (limits.messages, limits.bytes);
+        let max = (limits.messages, limits.bytes);
         let own = match self.session(name) {
             Some(session) => {
-                // Each replay counts as an item too.
+                // Each pending replay of retained or stream messages counts as one queued message.
                 let waiting =
                     Amount { messages: size.messages + length(session.outbound.replays().len()), ..size };
-                load.over(Limit::SessionQueue, waiting, most).or_else(|| {
+                load.over(Limit::SessionQueue, waiting, max).or_else(|| {
                     let usage = (session.user != ANONYMOUS)
                         .then(|| self.receivers.sessions.indexes().users().of(session.user))?;
-                    // Sessions that were left behind do not fill the quota of one that is in use.
+                    // A connected session is checked against the user's connected sessions only, so abandoned sessions cannot fill its
+                    // quota.
                     let is_in_use = session.connection.is_some() && self.cluster.has(Capability::Backlogs);
                     let waiting = if is_in_use { usage.queued_connected } else { usage.queued };
                     QueueLoad { count: load.count + others, ..load }.over(
@@ -166,13 +173,14 @@ impl Ledger<'_> {
                     )
                 })
             }
-            // A message that a consumer returns has had its place in the queue.
-            None => load.over(Limit::SharedQueue, queue.size(), most),
+            // Messages that consumers have returned are not counted here, because they were already admitted to the queue once.
+            None => load.over(Limit::SharedQueue, queue.size(), max),
         };
-        own.or_else(|| self.over_shared_room(self.tenant_of(name), load, size.weight() / LEFT_FOR_OTHERS))
+        own.or_else(|| self.over_quota_or_budget(self.tenant_of(name), load, size.weight() / LEFT_FOR_OTHERS))
     }
 
-    /// The first limit that a user's delayed message of this size would pass. It may replace one of the size `replaced`.
+    /// The first limit that a new delayed message of `size` bytes would exceed, or `None` if it fits. `replaced` is the size of the delayed
+    /// message that it replaces, if any.
     pub(crate) fn delayed_excess(
         &self,
         user: &str,
@@ -181,52 +189,55 @@ impl Ledger<'_> {
         replaced: Option<u32>,
     ) -> Option<Excess> {
         let (limits, own) = (self.delayed_limits(user), self.store.delayed.of_user(&owner.user));
-        let left = own.weight() / LEFT_FOR_OTHERS;
+        let headroom = own.weight() / LEFT_FOR_OTHERS;
         if let Some(replaced) = replaced {
-            // A watchdog whose reset is refused raises a false alarm. So only growth counts, and it has a reserve.
+            // Clients reset a watchdog timer by replacing a delayed message, and a rejected reset would raise a false alarm. So only the
+            // growth in size is checked, and it may use the reserve above the limit.
             let load = QueueLoad::new(1, size.checked_sub(replaced).filter(|more| *more > 0)?);
             let of_user = QueueLoad { takes_reserve: true, ..load }.over(
                 Limit::UserQueue,
                 own,
                 (u64::MAX, limits.bytes),
             );
-            return of_user.or_else(|| self.over_shared_room(owner.tenant, load, left / 2));
+            return of_user.or_else(|| self.over_quota_or_budget(owner.tenant, load, headroom / 2));
         }
         let load = QueueLoad::new(1, size);
-        // The rows in memory are shared like the budget. All users of a tenant are one owner there.
+        // Each delayed message also takes a row in a bounded table in memory. As with the disk budget, an owner must leave some rows free
+        // for others. All users of a tenant count as one owner.
         let held = owner.tenant.map_or(own, |tenant| self.store.delayed.tenants().of(tenant));
         let rows =
             Amount { messages: length(self.store.delayed.len()) + held.messages / LEFT_FOR_OTHERS, bytes: 0 };
-        let most_rows = length(MAXIMUM_DELAYED) + length(MAXIMUM_DELAYED) / LEFT_FOR_OTHERS;
+        let max_rows = length(MAXIMUM_DELAYED) + length(MAXIMUM_DELAYED) / LEFT_FOR_OTHERS;
         load.over(Limit::UserQueue, own, (limits.messages, limits.bytes))
-            .or_else(|| load.over(Limit::UserQueue, rows, (most_rows, u64::MAX)))
-            .or_else(|| self.over_shared_room(owner.tenant, load, left))
+            .or_else(|| load.over(Limit::UserQueue, rows, (max_rows, u64::MAX)))
+            .or_else(|| self.over_quota_or_budget(owner.tenant, load, headroom))
     }
 
-    /// By how much a load would pass its tenant's quota, or else the budget.
-    fn over_shared_room(&self, tenant: Option<TenantId>, load: QueueLoad, left: u64) -> Option<Excess> {
-        let Some(tenant) = tenant else { return self.over_budget(load, left) };
-        self.over_quota(tenant, load, left)
-            .or_else(|| self.over_budget(load, self.left_by_tenant(tenant).max(left)))
+    /// By how much `load` would exceed the tenant's quota or, if it fits there, the disk budget. `headroom` bytes must stay free.
+    fn over_quota_or_budget(&self, tenant: Option<TenantId>, load: QueueLoad, headroom: u64) -> Option<Excess> {
+        let Some(tenant) = tenant else { return self.over_budget(load, headroom) };
+        self.over_quota(tenant, load, headroom)
+            .or_else(|| self.over_budget(load, self.left_by_tenant(tenant).max(headroom)))
     }
 
-    /// By how much a load would pass the budget, of which `left` bytes have to stay free.
-    fn over_budget(&self, load: QueueLoad, left: u64) -> Option<Excess> {
-        // Equal queues all get a message that one of them has got, though the first copy has used room.
-        let (load, left) =
-            if load.is_stored { (QueueLoad { size: 0, ..load }, left / 2) } else { (load, left) };
+    /// By how much `load` would exceed the disk budget, of which `headroom` bytes must stay free. `None` if it fits.
+    fn over_budget(&self, load: QueueLoad, headroom: u64) -> Option<Excess> {
+        // Relax the check for a message that is already stored. Otherwise its first copy could use up the space, and queues of the same
+        // size would not all get the message.
+        let (load, headroom) =
+            if load.is_stored { (QueueLoad { size: 0, ..load }, headroom / 2) } else { (load, headroom) };
         let all = self.usage();
-        let bytes = all.used + left + weight(load.count, 0);
+        let bytes = all.used + headroom + weight(load.count, 0);
         load.over(Limit::BacklogBudget, Amount { messages: 0, bytes }, (u64::MAX, all.budget?))
     }
 
-    /// The limits of a session's own queue.
+    /// The limits that apply to the queue of a single session.
     #[must_use]
     pub fn queue_limits(&self, slot: SessionSlot) -> QueueLimits {
         self.limits(QueueName::Session(slot))
     }
 
-    /// Whether any queue may have the rule `keep`.
+    /// Whether any queue might have the policy `keep`. This check is cheap, and can return true although no queue has that policy.
     pub(crate) fn may_keep(&self) -> bool {
         let settings = &self.settings;
         settings.when_queue_full == WhenQueueFull::Keep
@@ -237,6 +248,7 @@ impl Ledger<'_> {
     }
 }
 
-fn unlimited_at_most(messages: u32) -> u64 {
+/// Widens a limit on the number of messages to 64 bits, and preserves the value that means "unlimited".
+fn widen_limit(messages: u32) -> u64 {
     if messages == NEVER { u64::MAX } else { messages.into() }
 }

@@ -1,4 +1,4 @@
-//! The largest owners, for operators.
+//! Lists for operators which receivers and users store the most, and which would lose messages under lower limits.
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
@@ -15,23 +15,23 @@ use crate::values::amount::{Amount, weight};
 use crate::values::receiver::{QueueName, Receiver};
 use crate::values::settings::WhenQueueFull;
 
-/// Whom stored bytes belong to.
+/// The receiver or user to which stored bytes are charged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Owner {
-    /// The bytes wait for this receiver.
+    /// The bytes are queued for this receiver.
     Receiver(Receiver),
-    /// The bytes are the delayed messages of this user. The name is empty for all publishers without one.
+    /// The bytes are the delayed messages of this user. The name is empty for anonymous publishers.
     Delayed(Arc<str>),
 }
 
-/// What one owner has, and may have.
+/// The storage use and the limits of one receiver, or of one user's delayed messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Holding {
-    /// The owner.
+    /// The receiver or user to which the messages are charged.
     pub owner: Owner,
     /// The number of the owner's messages.
     pub messages: u64,
-    /// The bytes of their topics, properties and payloads.
+    /// The total size of the messages' topics, properties and payloads.
     pub bytes: u64,
     /// The number of the owner's messages that are not in memory.
     pub on_disk: u64,
@@ -40,7 +40,7 @@ pub struct Holding {
 }
 
 impl Holding {
-    /// The owner's bytes as the budget counts them.
+    /// The bytes charged to the disk budget: the size of the messages plus a fixed overhead for each.
     #[must_use]
     pub fn weight(&self) -> u64 {
         weight(self.messages, self.bytes)
@@ -48,13 +48,13 @@ impl Holding {
 }
 
 impl Ledger<'_> {
-    /// Up to `most` owners, the largest first. Short queues that are being read are left out.
+    /// Up to `max` receivers and users that store the most bytes, largest first. Short queues that are being read are omitted.
     #[must_use]
-    pub fn largest(&self, most: usize) -> Vec<Holding> {
-        // The index is coarse, so some more are compared.
+    pub fn largest(&self, max: usize) -> Vec<Holding> {
+        // The size index is only approximately sorted, so take extra candidates and sort them exactly.
         let receivers =
-            BTreeSet::from_iter(self.longest().take(most.saturating_mul(4)).chain(self.beyond_queues(most)));
-        let delayed = self.store.delayed.largest_users().take(most).map(|user| {
+            BTreeSet::from_iter(self.longest().take(max.saturating_mul(4)).chain(self.beyond_queues(max)));
+        let delayed = self.store.delayed.largest_users().take(max).map(|user| {
             let Amount { messages, bytes } = self.store.delayed.of_user(user);
             Holding {
                 owner: Owner::Delayed(Arc::clone(user)),
@@ -67,11 +67,11 @@ impl Ledger<'_> {
         let all = receivers.into_iter().filter_map(|name| self.holding(name)).chain(delayed);
         let mut all = Vec::from_iter(all.filter(|holding| holding.messages > 0));
         all.sort_by_key(|holding| Reverse(holding.bytes));
-        all.truncate(most);
+        all.truncate(max);
         all
     }
 
-    /// What one receiver has.
+    /// The storage use and the limits of one receiver. `None` if there is no such receiver.
     #[must_use]
     pub fn holding(&self, name: QueueName) -> Option<Holding> {
         let (receiver, collector) = match name {
@@ -103,14 +103,15 @@ impl Ledger<'_> {
         self.store.delayed.of_user(user).messages
     }
 
-    /// The receivers that have more than `rules` allow and would drop it, each with what it may keep. Only the `most` largest are asked.
+    /// The receivers that exceed the limits in `rules` and would drop messages, each with the exceeded limit as (messages, bytes). Of the
+    /// ordinary queues, only the `max` largest are checked.
     pub fn over_limits<'a>(
         &'a self,
         rules: &'a QueueRules,
-        most: usize,
+        max: usize,
     ) -> impl Iterator<Item = (QueueName, (u64, u64))> + 'a {
-        let is_over = |has: Amount, (messages, bytes)| has.messages > messages || has.bytes > bytes;
-        self.longest().take(most).chain(self.beyond_queues(most)).filter_map(move |name| {
+        let is_over = |used: Amount, (messages, bytes)| used.messages > messages || used.bytes > bytes;
+        self.longest().take(max).chain(self.beyond_queues(max)).filter_map(move |name| {
             let limits = self.limits_by(rules, name);
             let own = Some((limits.messages, limits.bytes)).filter(|own| {
                 limits.when_full == WhenQueueFull::DropOldest && is_over(self.size(name), *own)
@@ -119,14 +120,15 @@ impl Ledger<'_> {
                 let session = self
                     .session(name)
                     .filter(|session| session.user != ANONYMOUS && limits.when_full != WhenQueueFull::Keep)?;
-                let has = self.receivers.sessions.indexes().users().of(session.user).queued;
-                Some(self.user_limits_by(rules, &session.principal.0)).filter(|most| is_over(has, *most))
+                let used = self.receivers.sessions.indexes().users().of(session.user).queued;
+                Some(self.user_limits_by(rules, &session.principal.0)).filter(|max| is_over(used, *max))
             };
             Some((name, own.or_else(of_user)?))
         })
     }
 
-    /// If the budget is too low for what is stored: the most bytes that would be deleted, and who would lose them, the largest first.
+    /// Estimates what a budget that is too low would delete: the maximum number of bytes, and the receivers that could lose them, largest
+    /// first. Returns `None` if everything fits or nothing can be evicted.
     #[must_use]
     pub fn at_risk(&self) -> Option<(u64, Vec<Holding>)> {
         let (all, mut owners) = (self.usage(), self.largest(ASKED));

@@ -1,4 +1,7 @@
-//! A receiver's messages as slices that can be dropped, and who else holds each.
+//! Splits a receiver's messages into *slices*, the units of eviction, and estimates how many receivers hold each slice.
+//!
+//! On disk, messages are summarized in *runs* (ranges of consecutive items). Only some shared messages, the *samples*, have a reference
+//! count. A sample represents the shared bytes that were queued before it (see `stores/samples.rs`).
 
 use alloc::boxed::Box;
 use core::ops::Range;
@@ -11,30 +14,41 @@ use crate::values::message::MessageHandle;
 use crate::values::receiver::QueueName;
 use crate::values::settings::WhenQueueFull;
 
-/// A drop is worth making alone if it frees this part of what it takes from its receiver.
+/// Evicting from a single receiver is worthwhile if at least `1 / FREED_PART` of the dropped bytes become free.
 const FREED_PART: u64 = 4;
 
-/// Bytes that several receivers hold.
+/// A sampled message represents at least `1 / PARTS` of the largest on-disk queue that holds it. So the in-memory summary of a queue grows
+/// only logarithmically with the queue's size.
+const PARTS: u64 = 32;
+
+/// The minimum bytes between sampled messages while most of the budget is free. Most on-disk queues then need only one summary record.
+const MIN_SAMPLE_BYTES: u64 = 64 << 10;
+
+/// Once a quarter of the budget is used, a short on-disk queue is sampled at this fraction (one eighth) of its size, so that its shared
+/// messages can be evicted too.
+const PARTS_OF_SHORT: u64 = 8;
+
+/// Identifies stored bytes that several receivers may hold.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SharedBytes {
     InMemory(MessageHandle),
-    /// Those of the sample with this number.
+    /// The on-disk bytes that the sampled message with this number represents.
     OnDisk(u64),
 }
 
-/// One message in memory, or the runs of a backlog up to a sample.
+/// A unit of eviction: one message in memory, or a range of on-disk messages up to the next sampled (reference-counted) message.
 #[derive(Clone, Debug)]
 pub(crate) struct Slice {
     pub(crate) places: Range<u64>,
     pub(crate) weight: u64,
-    /// What it holds with others, and the number of all holders; `None` if no sample tells.
+    /// Identifies the slice's shared bytes, with the number of their holders. `None` if that is unknown because no message was sampled.
     pub(crate) shared: Option<(SharedBytes, u32)>,
-    /// The places whose drop frees room, whatever the others do.
+    /// The positions that free space when only this receiver drops them. `None` if other holders would have to drop them too.
     pub(crate) own: Option<Range<u64>>,
 }
 
 impl Ledger<'_> {
-    /// The slices of a receiver, from the end at which its rule drops.
+    /// A receiver's slices (units of eviction) in the order in which it drops them: oldest first for `drop-oldest`, otherwise newest first.
     pub(crate) fn slices(&self, name: QueueName) -> Box<dyn Iterator<Item = Slice> + '_> {
         let is_oldest = self.limits(name).when_full == WhenQueueFull::DropOldest;
         let head = self.receivers.queue(name).into_iter().flat_map(|queue| queue.placed());
@@ -42,17 +56,18 @@ impl Ledger<'_> {
         let on_disk = runs
             .split_inclusive(|run| run.sample.is_some())
             .filter_map(move |runs| self.slice_on_disk(runs, is_oldest));
-        let all = head.map(|(place, item)| self.slice_in_memory(*place, item)).chain(on_disk);
+        let all = head.map(|(position, item)| self.slice_in_memory(*position, item)).chain(on_disk);
         if is_oldest { Box::new(all) } else { Box::new(all.rev()) }
     }
 
-    /// Whether the next drop that a receiver's rule makes frees room.
+    /// Whether the next eviction from this receiver frees space even if no other receiver drops the same messages.
     pub(crate) fn frees_alone(&self, name: QueueName) -> bool {
         let (Some(queue), backlog) = (self.receivers.queue(name), self.receivers.backlog(name)) else {
             return false;
         };
         let is_oldest = self.limits(name).when_full == WhenQueueFull::DropOldest;
-        // The jobs of key queues, and messages that consumers have returned, are older than the queue. They count as their owner's.
+        // Jobs in per-key queues and messages that consumers have returned are older than all queued messages, so `drop-oldest` evicts them
+        // first. They are treated as unshared.
         let has_older = match name {
             QueueName::Session(slot) => {
                 self.receivers.collectors.queue(slot).is_some_and(|queue| queue.longest_key_queue().is_some())
@@ -65,11 +80,12 @@ impl Ledger<'_> {
         let next_run =
             if is_oldest { runs.first().filter(|_| queue.places().is_empty()) } else { runs.last() };
         (is_oldest && has_older)
-            || next_run.is_some_and(|run| is_own(run.size().weight(), run.shared))
+            || next_run.is_some_and(|run| frees_enough(run.size().weight(), run.shared))
             || self.slices(name).next().is_none_or(|slice| slice.own.is_some())
     }
 
-    /// The weight of the newest runs of a backlog that have fewer holders than its oldest sample, if there are such.
+    /// The size in bytes of a queue's newest on-disk messages, as far as fewer queues share them than share its oldest sampled message.
+    /// `None` if no such messages are known.
     pub(crate) fn newer_weight(&self, name: QueueName) -> Option<u64> {
         let (runs, holders) = (self.receivers.backlog(name)?.runs(), |run: &BacklogRun| {
             Some(self.store.samples.holders(run.sample?))
@@ -82,8 +98,8 @@ impl Ledger<'_> {
             .then(|| Removed::of(newer).size.weight())
     }
 
-    fn slice_in_memory(&self, place: u64, item: &QueueItem) -> Slice {
-        let (places, holders) = (place..place + 1, self.store.messages.references(item.handle()));
+    fn slice_in_memory(&self, position: u64, item: &QueueItem) -> Slice {
+        let (places, holders) = (position..position + 1, self.store.messages.references(item.handle()));
         let shared = Some((SharedBytes::InMemory(item.handle()), holders));
         Slice {
             own: (holders == 1).then(|| places.clone()),
@@ -98,9 +114,9 @@ impl Ledger<'_> {
         let shared = last
             .sample
             .map(|sample| (SharedBytes::OnDisk(sample.number), self.store.samples.holders(sample)));
-        let frees = is_own(all.size.weight(), all.shared)
+        let frees = frees_enough(all.size.weight(), all.shared)
             || match shared {
-                // With very many holders, their items take more room than the messages.
+                // With very many holders, the queue items take more space than the shared messages, so dropping items alone helps.
                 Some((_, holders)) => {
                     holders == 1
                         || all.size.messages.saturating_mul(ITEM_BYTES * u64::from(holders)) >= all.shared
@@ -111,30 +127,23 @@ impl Ledger<'_> {
         Some(Slice { places: first.first..last.places().end, weight: all.size.weight(), shared, own })
     }
 
-    /// The shared bytes after which a backlog of this weight gets its next sample.
+    /// The interval, in shared bytes, at which messages are sampled for reference counting in an on-disk queue of `weight` bytes.
     pub(crate) fn bytes_of_sample(&self, weight: u64) -> u64 {
-        let all = self.usage();
-        let budget = all.budget.unwrap_or(u64::MAX);
-        let of_short = if all.used > budget / 4 { weight / PARTS_OF_SHORT } else { u64::MAX };
-        FEWEST_BYTES.min(budget / PARTS).min(of_short).max(weight / PARTS)
+        let usage = self.usage();
+        let budget = usage.budget.unwrap_or(u64::MAX);
+        let of_short = if usage.used > budget / 4 { weight / PARTS_OF_SHORT } else { u64::MAX };
+        MIN_SAMPLE_BYTES.min(budget / PARTS).min(of_short).max(weight / PARTS)
     }
 
-    /// Whether the backlogs together count hardly more than is stored. Then what was shared has one holder left.
+    /// Whether the sizes of all on-disk queues add up to little more than the disk space in use. If so, messages that were once shared can
+    /// be assumed to have only one holder left.
     pub(crate) fn shares_little(&self) -> bool {
         let counted = self.in_backlogs().weight();
         counted - counted / PARTS <= self.store.room.estimate()
     }
 }
 
-fn is_own(weight: u64, shared: u64) -> bool {
+/// Whether enough of `weight` bytes are unshared that evicting them from a single receiver is worthwhile.
+fn frees_enough(weight: u64, shared: u64) -> bool {
     weight - shared >= weight / FREED_PART
 }
-
-/// A sample stands for at least this part of the largest backlog that holds it. So the runs grow with the logarithm of a backlog.
-const PARTS: u64 = 32;
-
-/// While the budget is far away, a sample stands for at least so many bytes. Most backlogs then have one run.
-const FEWEST_BYTES: u64 = 64 << 10;
-
-/// Near the budget a short backlog gets a sample for each such part, so that it can give way.
-const PARTS_OF_SHORT: u64 = 8;

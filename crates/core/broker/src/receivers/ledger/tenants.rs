@@ -1,5 +1,7 @@
-//! Tenants in the ledger. Towards others a tenant is one owner, so its many short queues cost no other tenant its one long queue. Within a
-//! tenant the largest receiver gives way, at the tenant's quota as at the budget.
+//! Storage accounting and eviction for tenants.
+//!
+//! Tenants are compared by their total size, so a tenant with many short queues cannot displace a smaller tenant's single long queue.
+//! Within a tenant, messages are evicted from the largest receiver, both at the tenant's quota and at the disk budget.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
@@ -15,11 +17,11 @@ use crate::values::receiver::{QueueName, Receiver, ReceiverKind, SessionSlot};
 use crate::values::settings::WhenQueueFull;
 use crate::values::tenant::TenantId;
 
-/// So many of the largest tenants of each kind of store are compared for one message.
-const COMPARED: usize = 32;
+/// For one eviction, this many of the largest tenants are taken from each size index (sessions, shared subscriptions, delayed messages).
+const MAX_COMPARED_TENANTS: usize = 32;
 
-/// Most owners that are asked for room for one message. The first one gives it, unless others keep the same messages.
-const TRIED: usize = 3;
+/// The maximum number of other tenants that one eviction tries. The first is enough unless other receivers hold the same messages.
+const MAX_TRIED_TENANTS: usize = 3;
 
 impl Ledger<'_> {
     pub(crate) fn tenant_of(&self, name: QueueName) -> Option<TenantId> {
@@ -29,6 +31,7 @@ impl Ledger<'_> {
         }
     }
 
+    /// A tenant's storage quota in bytes. `None` if it has no quota.
     pub(crate) fn stored_quota(&self, tenant: TenantId) -> Option<u64> {
         *self.store.tenant_quotas.get(&tenant)?
     }
@@ -45,46 +48,47 @@ impl Ledger<'_> {
             .map(|(_, slot)| QueueName::Session(*slot))
     }
 
-    /// A tenant's sessions and groups, about the longest queue first.
+    /// The queues of a tenant's sessions and shared subscriptions, in approximately descending order of size.
     pub(super) fn longest_of(&self, tenant: TenantId) -> impl Iterator<Item = QueueName> {
         let sessions = self.receivers.sessions.indexes().tenants().queues.largest_of(tenant);
         by_size(sessions, self.receivers.groups.tenants().largest_of(tenant))
     }
 
-    /// All that a tenant stores. A message counts once for each receiver.
+    /// The total size of a tenant's queues, streams, work queues and delayed messages. A message is counted once for each receiver.
     pub(crate) fn tenant_size(&self, tenant: TenantId) -> Amount {
         let queues = self.receivers.sessions.indexes().tenants().queues.of(tenant);
         let others = [self.receivers.groups.tenants().of(tenant), self.store.delayed.tenants().of(tenant)];
         self.collectors_of(tenant).map(|name| self.size(name)).chain(others).fold(queues, Amount::plus)
     }
 
-    /// By how much a load would pass a tenant's quota, of which `left` bytes have to stay free.
-    pub(crate) fn over_quota(&self, tenant: TenantId, load: QueueLoad, left: u64) -> Option<Excess> {
+    /// By how much `load` would exceed a tenant's quota, of which `headroom` bytes must stay free. `None` if it fits or there is no quota.
+    pub(crate) fn over_quota(&self, tenant: TenantId, load: QueueLoad, headroom: u64) -> Option<Excess> {
         let quota = self.stored_quota(tenant)?;
-        let bytes = self.tenant_size(tenant).weight() + left + weight(load.count, 0);
+        let bytes = self.tenant_size(tenant).weight() + headroom + weight(load.count, 0);
         load.over(Limit::TenantStorage, Amount { messages: 0, bytes }, (u64::MAX, quota))
     }
 
-    /// The part of the budget that a tenant leaves to the others. Where its queues share messages, their sum is more than all that is used.
+    /// The bytes of the disk budget that a tenant must leave free for others. The tenant's size is capped at the total usage, because that
+    /// size counts a shared message once per queue.
     pub(super) fn left_by_tenant(&self, tenant: TenantId) -> u64 {
         self.tenant_size(tenant).weight().min(self.usage().used) / LEFT_FOR_OTHERS
     }
 
-    /// A tenant's largest receiver above so many bytes that may lose messages.
-    pub(crate) fn largest_of(&self, tenant: TenantId, least: u64) -> Option<QueueName> {
+    /// The tenant's largest receiver that exceeds `threshold` bytes and allows eviction.
+    pub(crate) fn largest_of(&self, tenant: TenantId, threshold: u64) -> Option<QueueName> {
         let weight = |name: &QueueName| self.size(*name).weight();
-        let mut queues = self.longest_of(tenant).take(ASKED).take_while(|name| weight(name) > least);
+        let mut queues = self.longest_of(tenant).take(ASKED).take_while(|name| weight(name) > threshold);
         let collectors =
-            self.collectors_of(tenant).filter(|name| weight(name) > least && self.may_lose(*name));
+            self.collectors_of(tenant).filter(|name| weight(name) > threshold && self.may_lose(*name));
         collectors.chain(queues.find(|name| self.may_lose(*name))).max_by_key(weight)
     }
 
-    /// The receivers that give way for a claim at the budget, in their order, each with the claim to it: those of larger tenants and
-    /// larger ones without a tenant, and then a larger one of the claim's own tenant.
+    /// The receivers to evict from when the disk budget is used up, each with the thresholds that apply to it. Receivers of larger tenants
+    /// and a larger receiver without a tenant come first, by size. A larger receiver in the same tenant as `claim` comes last.
     pub(crate) fn budget_losers(&self, claim: Claim) -> Vec<(QueueName, Claim)> {
         let above = claim.tenant.map_or(claim.above, |(_, outside_above)| outside_above);
         let plain = Claim { above, oldest_above: above, tenant: None, ..claim };
-        let mut losers =
+        let mut victims =
             Vec::from_iter(self.largest_above(above).map(|name| (self.size(name).weight(), name, plain)));
         let own = claim.tenant.map(|(tenant, _)| tenant);
         let others = self.tenants_above(above).into_iter().filter(|(_, tenant)| Some(*tenant) != own);
@@ -92,21 +96,21 @@ impl Ledger<'_> {
             let to_all = Claim { above: 0, oldest_above: 0, tenant: Some((tenant, above)), ..claim };
             Some((weight, self.largest_of(tenant, 0)?, to_all))
         });
-        losers.extend(others.take(TRIED));
-        losers.sort_by_key(|(weight, ..)| Reverse(*weight));
+        victims.extend(others.take(MAX_TRIED_TENANTS));
+        victims.sort_by_key(|(weight, ..)| Reverse(*weight));
         let within = own.and_then(|tenant| self.largest_of(tenant, claim.above)).map(|name| (name, claim));
-        losers.into_iter().map(|(_, name, claim)| (name, claim)).chain(within).collect()
+        victims.into_iter().map(|(_, name, claim)| (name, claim)).chain(within).collect()
     }
 
-    /// A receiver without a tenant that is full and refuses publishers. One tenant may have filled it for all.
+    /// Finds a full receiver that belongs to no tenant and rejects publishers. One tenant may have filled it and so blocked all others.
     #[must_use]
     pub fn full_receiver_without_tenant(&self) -> Option<Receiver> {
         let is_full = |name: &QueueName| {
             let size = self.size(*name);
-            let usual = QueueLoad::new(1, (size.bytes / size.messages.max(1)).try_into().unwrap_or(u32::MAX));
+            let average_message = QueueLoad::new(1, (size.bytes / size.messages.max(1)).try_into().unwrap_or(u32::MAX));
             self.tenant_of(*name).is_none()
                 && matches!(self.limits(*name).when_full, WhenQueueFull::Keep | WhenQueueFull::Refuse)
-                && self.excess(*name, usual, 0).is_some()
+                && self.excess(*name, average_message, 0).is_some()
         };
         let links = self.receivers.links.values().copied().map(QueueName::Session);
         match links.chain(self.longest().take(ASKED)).find(is_full)? {
@@ -118,15 +122,15 @@ impl Ledger<'_> {
         }
     }
 
-    /// The largest tenants above a weight, the largest first.
-    fn tenants_above(&self, least: u64) -> Vec<(u64, TenantId)> {
+    /// The largest tenants that store more than `threshold` bytes, each with its size, largest first.
+    fn tenants_above(&self, threshold: u64) -> Vec<(u64, TenantId)> {
         let sessions = self.receivers.sessions.indexes().tenants();
         let mut compared = BTreeSet::from_iter(sessions.collectors.iter().map(|(tenant, _)| *tenant));
-        compared.extend(sessions.queues.largest_tenants().take(COMPARED));
-        compared.extend(self.receivers.groups.tenants().largest_tenants().take(COMPARED));
-        compared.extend(self.store.delayed.tenants().largest_tenants().take(COMPARED));
+        compared.extend(sessions.queues.largest_tenants().take(MAX_COMPARED_TENANTS));
+        compared.extend(self.receivers.groups.tenants().largest_tenants().take(MAX_COMPARED_TENANTS));
+        compared.extend(self.store.delayed.tenants().largest_tenants().take(MAX_COMPARED_TENANTS));
         let weighed = compared.into_iter().map(|tenant| (self.tenant_size(tenant).weight(), tenant));
-        let mut above = Vec::from_iter(weighed.filter(|(weight, _)| *weight > least));
+        let mut above = Vec::from_iter(weighed.filter(|(weight, _)| *weight > threshold));
         above.sort_by_key(|(weight, _)| Reverse(*weight));
         above
     }

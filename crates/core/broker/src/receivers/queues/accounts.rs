@@ -1,4 +1,4 @@
-//! What becomes of each copy of a message that passes the log.
+//! Counts what happens to each *copy* (one message for one receiver) of the messages that go through the log.
 //!
 //! ```text
 //!   matched ──► waits: queued, or sent and not confirmed ──► delivered: PUBACK or PUBREC came, or it was sent at QoS 0
@@ -20,20 +20,21 @@ use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::undelivered::{Undelivered, UndeliveredCounts};
 
 impl Receivers {
-    /// The QoS 0 messages that an offline session has missed beyond its own counts.
+    /// The number of QoS 0 messages that an offline session has missed, but that are so far counted only per filter (see
+    /// `subscriptions/crowds.rs`).
     pub(crate) fn missed_in_crowds(&self, slot: SessionSlot) -> u64 {
         let before = self.sessions.get(slot).map_or(0, |session| session.missed_before);
         self.subscriptions.crowds.missed_by(slot).saturating_sub(before)
     }
 
-    /// The copies that are neither delivered nor counted as undelivered.
+    /// The number of message copies that are neither delivered nor counted as undelivered.
     pub(crate) fn waiting(&self) -> u64 {
         self.sessions.indexes().totals().waiting + self.groups.waiting().0 + self.collectors.jobs()
     }
 }
 
 impl Queues<'_> {
-    /// Begins the accounts of a state that has none.
+    /// Initializes the delivery counters of a state that has none yet. Messages that are already waiting count as matched.
     pub(crate) fn open_accounts(&mut self) {
         self.counts.counters.accounts = Accounts { matched: self.receivers.waiting(), ..Accounts::default() };
     }
@@ -54,7 +55,7 @@ impl Queues<'_> {
         }
     }
 
-    /// A message was acknowledged to a publisher that may not publish it. It counts as one copy, of no receiver.
+    /// Counts a message that was denied but still acknowledged to its publisher. It counts as one undelivered copy without a receiver.
     pub(crate) fn count_publisher_denied(&mut self) {
         self.counts.counters.newer.publishes_denied += 1;
         if let Some(accounts) = self.accounts() {
@@ -63,7 +64,7 @@ impl Queues<'_> {
         }
     }
 
-    /// A receiver will never get so many copies.
+    /// Records that `count` messages will never be delivered to `receiver`.
     pub(crate) fn count_undelivered(
         &mut self,
         receiver: QueueName,
@@ -76,7 +77,8 @@ impl Queues<'_> {
         self.count_for_receiver(receiver, reason, count, effects);
     }
 
-    /// A session's client has left or returned, or the session has ended. What its crowds have missed meanwhile becomes its own count.
+    /// Called when a client disconnects or reconnects, or its session ends. Adds the QoS 0 messages that the session missed while offline,
+    /// which were counted per filter, to the session's counters.
     pub(crate) fn follow_presence(&mut self, slot: SessionSlot, effects: &mut Effects) {
         let Some(session) = self.receivers.sessions.get(slot) else { return };
         let (missed, before) = (self.receivers.missed_in_crowds(slot), session.missed_before);
@@ -117,7 +119,7 @@ impl Queues<'_> {
     /// Records that `count` copies have expired before they were sent.
     pub(crate) fn count_expired(&mut self, receiver: QueueName, count: u64, effects: &mut Effects) {
         self.counts.counters.expired += count;
-        // The queue of a session that has ended was counted then.
+        // The messages of an ended session were already counted as undelivered when the session ended.
         let has_ended = |slot| self.receivers.sessions.get(slot).is_none_or(|session| session.ending);
         if count > 0 && !matches!(receiver, QueueName::Session(slot) if has_ended(slot)) {
             self.note_drop(receiver, DropNote::Oldest);

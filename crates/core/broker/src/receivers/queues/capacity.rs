@@ -1,5 +1,5 @@
-//! Whether a queue has room: by its own limits, by those of its user, and by the budget. Expired messages are removed first, and then a
-//! queue may give way (`receivers/queues/eviction.rs`).
+//! Makes space for new messages in a queue that has reached a limit. Expired messages are removed first, and then other messages may be
+//! evicted (`eviction.rs`).
 
 use crate::receivers::ledger::limits::QueueLoad;
 use crate::receivers::queues::Queues;
@@ -8,12 +8,12 @@ use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
 use crate::values::receiver::QueueName;
 
-/// Most times that others give way for one message. Later messages continue the work.
+/// The maximum number of evictions for one new message. If more are needed, later messages continue the work.
 pub(crate) const GIVING_WAY: u32 = 64;
 
 impl Queues<'_> {
-    /// The limit that keeps messages out of a queue, after room was made. `others` counts messages that other sessions of the same user
-    /// are about to get.
+    /// Tries to make space for `load` by expiry and eviction. Returns the limit that still rejects the messages, or `None` if they may be
+    /// queued. `others` is the number of messages that other sessions of the same user are about to get.
     pub(crate) fn queue_limit(
         &mut self,
         name: QueueName,
@@ -21,16 +21,16 @@ impl Queues<'_> {
         others: u64,
         effects: &mut Effects,
     ) -> Option<Limit> {
-        let (mut steps, mut given_way) = (load.count, 0);
+        let (mut steps, mut evictions) = (load.count, 0);
         loop {
             let excess = self.ledger().excess(name, load, others)?;
-            // For a limit of many queues, an expired message may be in another one.
+            // If the limit covers several queues, removing an expired message from another queue can help too.
             let expires = |queues: &mut Self, effects: &mut Effects| match (name, excess.limit) {
                 (QueueName::Session(slot), Limit::SessionQueue) => queues.expire_of_session(slot, effects),
                 (QueueName::Group(id), Limit::SharedQueue) => queues.expire_of_group(id, effects),
                 _ => queues.expire_next(effects),
             };
-            if given_way == 0 && self.may_make_room(&mut steps) && expires(self, effects) {
+            if evictions == 0 && self.take_expiry_step(&mut steps) && expires(self, effects) {
                 continue;
             }
             if !self.cluster.has(Capability::Backlogs) || !self.ledger().could_take(name, load) {
@@ -41,16 +41,16 @@ impl Queues<'_> {
                     && self.takes_newest_anyway(name, excess, load.size, effects);
                 return (!is_taken).then_some(excess.limit);
             }
-            given_way += 1;
-            if given_way == GIVING_WAY {
+            evictions += 1;
+            if evictions == GIVING_WAY {
                 return None;
             }
         }
     }
 
-    /// Whether one more expired message may be removed to make room: always one for each new message, and further ones with this entry's
-    /// spare work, since the new messages may be larger.
-    fn may_make_room(&mut self, steps: &mut u64) -> bool {
+    /// Returns whether another expired message may be removed, and charges for that work. `steps` allows one removal per new message. New
+    /// messages may be larger than expired messages, so further removals are charged to the log entry's work limit.
+    fn take_expiry_step(&mut self, steps: &mut u64) -> bool {
         if *steps > 0 {
             *steps -= 1;
             return true;

@@ -1,4 +1,4 @@
-//! Removes the messages of the receiver that gives way. The ledger chooses it (`receivers/ledger/largest.rs`).
+//! Evicts queued messages to make space for new messages. `receivers/ledger/largest.rs` chooses the receiver that loses them.
 
 use crate::mutant;
 use crate::receivers::ledger::limits::Excess;
@@ -18,12 +18,12 @@ use crate::values::tenant::TenantId;
 use crate::values::undelivered::Undelivered;
 
 impl Queues<'_> {
-    /// Drops some messages to make room in the queue `name`; false if no queue gives way.
+    /// Evicts some messages, from any eligible receiver, to make space for the queue `name`. Returns false if nothing can be evicted.
     pub(crate) fn give_way(&mut self, name: QueueName, excess: Excess, effects: &mut Effects) -> bool {
         if excess.limit == Limit::BacklogBudget
             && (!self.cluster.has(Capability::EvictionBySize)
                 || mutant!(self.cluster.mutants, SmallerStreamGivesWay))
-            && self.stream_gives_way(None, excess.by.bytes, self.stream_to_beat(name))
+            && self.stream_gives_way(None, excess.by.bytes, self.stream_eviction_threshold(name))
         {
             return true;
         }
@@ -32,11 +32,12 @@ impl Queues<'_> {
         }
         let drops_own =
             || (self.ledger().limits(name).when_full == WhenQueueFull::DropOldest).then_some(name);
-        let loser = self.ledger().loser(name, excess.limit).or_else(drops_own);
-        loser.is_some_and(|loser| self.shed(loser, excess, effects))
+        let victim = self.ledger().loser(name, excess.limit).or_else(drops_own);
+        victim.is_some_and(|victim| self.shed(victim, excess, effects))
     }
 
-    /// Like `give_way`, for an owner of `weight` bytes that has no queue: a stream, or a user's delayed messages.
+    /// Evicts from a larger receiver in favour of a stream or of a user's delayed messages, whose size is `weight` bytes. Returns false if
+    /// nothing can be evicted.
     pub(crate) fn larger_gives_way(
         &mut self,
         tenant: Option<TenantId>,
@@ -45,56 +46,58 @@ impl Queues<'_> {
         effects: &mut Effects,
     ) -> bool {
         let claim = self.ledger().claim(tenant, weight, false);
-        let loser = match tenant.filter(|_| excess.limit == Limit::TenantStorage) {
+        let victim = match tenant.filter(|_| excess.limit == Limit::TenantStorage) {
             Some(tenant) => self.ledger().largest_of(tenant, claim.above),
             None if self.cluster.has(Capability::SharedBytes) => {
                 return self.free_budget(claim, excess, effects);
             }
             None => self.ledger().largest_above(claim.above),
         };
-        loser.is_some_and(|loser| self.shed(loser, excess, effects))
+        victim.is_some_and(|victim| self.shed(victim, excess, effects))
     }
 
-    /// Drops some messages of a receiver, by its own rule.
-    pub(crate) fn shed(&mut self, loser: QueueName, excess: Excess, effects: &mut Effects) -> bool {
-        let is_oldest = self.ledger().limits(loser).when_full == WhenQueueFull::DropOldest;
-        let beside_queue = match loser {
+    /// Evicts some of the oldest or newest messages of `victim`, according to its policy. Returns false if nothing can be evicted.
+    pub(crate) fn shed(&mut self, victim: QueueName, excess: Excess, effects: &mut Effects) -> bool {
+        let is_oldest = self.ledger().limits(victim).when_full == WhenQueueFull::DropOldest;
+        let outside_queue = match victim {
             QueueName::Group(_) if !excess.limit.is_shared_room() => None,
-            QueueName::Group(id) => self.shed_returned(id, is_oldest, effects),
-            QueueName::Session(slot) => match self.ledger().kind(loser) {
+            QueueName::Group(id) => self.evict_returned(id, is_oldest, effects),
+            QueueName::Session(slot) => match self.ledger().kind(victim) {
                 ReceiverKind::Client
                 | ReceiverKind::SharedGroup
                 | ReceiverKind::Link
                 | ReceiverKind::DeadLetters => None,
                 ReceiverKind::Stream => return self.trim_stream(slot, excess.by.bytes),
-                ReceiverKind::WorkQueue => self.shed_key_queue(slot, is_oldest, excess.by, effects),
+                ReceiverKind::WorkQueue => self.evict_from_key_queue(slot, is_oldest, excess.by, effects),
             },
         };
-        let dropped = beside_queue.unwrap_or_else(|| self.shed_queue(loser, is_oldest, excess, effects));
-        self.count_given_way(loser, excess.limit, dropped, effects);
+        let dropped = outside_queue.unwrap_or_else(|| self.evict_from_queue(victim, is_oldest, excess, effects));
+        self.count_given_way(victim, excess.limit, dropped, effects);
         dropped > 0
     }
 
+    /// Records that `dropped` messages were evicted from `victim` because of `limit`.
     pub(crate) fn count_given_way(
         &mut self,
-        loser: QueueName,
+        victim: QueueName,
         limit: Limit,
         dropped: u64,
         effects: &mut Effects,
     ) {
         if dropped > 0 && !mutant!(self.cluster.mutants, GivingWayUncounted) {
-            let is_oldest = self.ledger().limits(loser).when_full == WhenQueueFull::DropOldest;
-            // A reader gets these messages from its stream again.
-            if self.ledger().session(loser).is_some_and(|session| session.outbound.cursors.0.is_empty()) {
-                self.note_drop(loser, if is_oldest { DropNote::Oldest } else { DropNote::Newest });
+            let is_oldest = self.ledger().limits(victim).when_full == WhenQueueFull::DropOldest;
+            // A session with a stream cursor rereads the dropped messages from the stream, so no gap is recorded for it.
+            if self.ledger().session(victim).is_some_and(|session| session.outbound.cursors.0.is_empty()) {
+                self.note_drop(victim, if is_oldest { DropNote::Oldest } else { DropNote::Newest });
             }
-            self.count_overflow(loser, limit, dropped);
-            self.count_undelivered(loser, Undelivered::QueueFull, dropped, effects);
+            self.count_overflow(victim, limit, dropped);
+            self.count_undelivered(victim, Undelivered::QueueFull, dropped, effects);
         }
     }
 
-    /// Drops jobs of the longest key queue of a work queue, unless it is the turn of the newer jobs that are in no key queue yet.
-    fn shed_key_queue(
+    /// Evicts jobs from the largest per-key queue of a work queue, and returns their number. Returns `None` if the caller should evict from
+    /// the new jobs instead, which are not yet sorted by key.
+    fn evict_from_key_queue(
         &mut self,
         slot: SessionSlot,
         is_oldest: bool,
@@ -113,8 +116,9 @@ impl Queues<'_> {
         Some(on_disk.messages + u64::from(job.is_some()))
     }
 
-    /// Drops a message that a consumer has returned to its group, unless it is the turn of the group's queue.
-    fn shed_returned(&mut self, id: GroupId, is_oldest: bool, effects: &mut Effects) -> Option<u64> {
+    /// Evicts one message that a consumer has returned to its shared subscription. Returns `None` if the caller should evict from the
+    /// subscription's queue instead.
+    fn evict_returned(&mut self, id: GroupId, is_oldest: bool, effects: &mut Effects) -> Option<u64> {
         if !self.cluster.has(Capability::ReturnedCharged) || mutant!(self.cluster.mutants, ReturnedUnowned) {
             return None;
         }
@@ -122,37 +126,38 @@ impl Queues<'_> {
         Some(1)
     }
 
-    fn shed_queue(
+    fn evict_from_queue(
         &mut self,
-        loser: QueueName,
+        victim: QueueName,
         is_oldest: bool,
         excess: Excess,
         effects: &mut Effects,
     ) -> u64 {
-        if let QueueName::Session(slot) = loser
+        if let QueueName::Session(slot) = victim
             && self.receivers.sessions.get(slot).is_some_and(|session| !session.outbound.cursors.0.is_empty())
         {
             self.receivers.sessions.change(slot, |session| {
                 session.outbound.cursors.lose(if is_oldest { Loss::Oldest } else { Loss::Newest })
             });
         }
-        let Some(queue) = self.receivers.queue(loser) else { return 0 };
+        let Some(queue) = self.receivers.queue(victim) else { return 0 };
         let (head, has_backlog) = (queue.places(), queue.backlog().is_some());
         let in_memory = match (head.is_empty(), is_oldest) {
             (false, true) => Some(head.start),
             (false, false) if !has_backlog => Some(head.end - 1),
             _ => None,
         };
-        self.shorten(loser, effects, |queues, effects| match in_memory {
-            Some(place) => queues.drop_queued(loser, place, effects),
+        self.shorten(victim, effects, |queues, effects| match in_memory {
+            Some(position) => queues.drop_queued(victim, position, effects),
             None if is_oldest => queues
-                .drop_from_backlog(loser, |queue| queue.change_backlog(|all| all.drop_oldest(excess.by))),
-            None => queues.drop_from_backlog(loser, |queue| queue.change_backlog(Backlog::drop_newest)),
+                .drop_from_backlog(victim, |queue| queue.change_backlog(|backlog| backlog.drop_oldest(excess.by))),
+            None => queues.drop_from_backlog(victim, |queue| queue.change_backlog(Backlog::drop_newest)),
         })
     }
 
-    /// Before cluster version 5, a stream that is larger than this gives way for the queue `name`. For one that keeps, any stream does.
-    fn stream_to_beat(&self, name: QueueName) -> u64 {
+    /// The size in bytes that a stream must exceed to lose messages in favour of the queue `name`. It is 0 if that queue has the policy
+    /// `keep`. Used only before cluster version 5.
+    fn stream_eviction_threshold(&self, name: QueueName) -> u64 {
         let keeps = self.ledger().limits(name).when_full == WhenQueueFull::Keep;
         self.ledger()
             .longest()
@@ -162,7 +167,8 @@ impl Queues<'_> {
             .map_or(0, |queue| queue.size().weight())
     }
 
-    /// Removes messages that no reader has taken, and lets a session's reader go on with what is behind them.
+    /// Runs `remove`, which drops unsent messages from a queue. If a connected session then has a new first message, schedules sending. If
+    /// its last queued QoS 0 message is gone, reports that as a route change.
     pub(crate) fn shorten<R>(
         &mut self,
         name: QueueName,
@@ -188,7 +194,7 @@ impl Queues<'_> {
         result
     }
 
-    /// Removes items from a backlog, and returns their number.
+    /// Runs `drop` on a queue that has an on-disk part, and credits the freed bytes to the budget. Returns the number of dropped items.
     pub(crate) fn drop_from_backlog(
         &mut self,
         name: QueueName,
@@ -202,11 +208,11 @@ impl Queues<'_> {
         dropped.size.messages
     }
 
-    /// Drops an item that is in memory, and returns the number of dropped items.
-    pub(crate) fn drop_queued(&mut self, name: QueueName, place: u64, effects: &mut Effects) -> u64 {
+    /// Drops the in-memory item at `position`. Returns 1, or 0 if there is no such item.
+    pub(crate) fn drop_queued(&mut self, name: QueueName, position: u64, effects: &mut Effects) -> u64 {
         let handle = match name {
-            QueueName::Session(slot) => self.receivers.sessions.remove_queued(slot, place),
-            QueueName::Group(id) => self.receivers.groups.remove_queued(id, place),
+            QueueName::Session(slot) => self.receivers.sessions.remove_queued(slot, position),
+            QueueName::Group(id) => self.receivers.groups.remove_queued(id, position),
         };
         handle.inspect(|handle| self.store.messages.release(*handle, effects)).is_some().into()
     }

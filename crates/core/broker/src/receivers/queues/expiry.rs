@@ -1,8 +1,8 @@
 //! Messages whose Message Expiry Interval has passed are removed from queues, from the retained messages, and from all limits and counts.
 //!
-//! An index finds them anywhere in a queue. A bounded number is removed at the end of each entry, in the order in which they expired.
-//! Before a queue is found full, its expired messages are removed. Expiry acts only before the first send: messages in flight stay.
-//! On disk a message is removed with its run, or when it is read.
+//! An index finds expired messages anywhere in a queue. A bounded number is removed at the end of each log entry, in order of expiry.
+//! Expired messages are also removed before a queue is declared full. Messages in flight are kept. A message on disk is removed when it
+//! is read, or when its whole *run* (a range of consecutive items) has expired.
 
 use quartet_packet::Topic;
 
@@ -19,7 +19,7 @@ use crate::values::receiver::{GroupId, QueueName, SessionSlot};
 use crate::values::timestamp::Timestamp;
 
 impl Receivers {
-    /// When the next queued message expires, if the cluster version in force removes it.
+    /// When the next queued message expires. `None` if none expires, or if the cluster version does not remove expired messages early.
     pub(crate) fn next_expiry(&self, cluster: &ClusterState) -> Option<Timestamp> {
         let first = self.sessions.first_expiry().map(|(at, _)| at);
         let first = first.into_iter().chain(self.groups.first_expiry().map(|(at, _)| at)).min();
@@ -28,7 +28,7 @@ impl Receivers {
 }
 
 impl Queues<'_> {
-    /// Removes expired messages from queues, one unit of the budget each.
+    /// Removes expired messages from queues. Each removal uses one unit of the work `budget`.
     pub(crate) fn expire_queued(&mut self, budget: &mut u32, effects: &mut Effects) {
         while *budget > 0 && self.expire_next(effects) {
             *budget -= 1;
@@ -66,10 +66,10 @@ impl Queues<'_> {
         if held_qos0 && !holds_qos0(self) {
             effects.push(Effect::Route(RouteChange::Drained { session: slot }));
         }
-        self.forget(QueueName::Session(slot), expired, effects)
+        self.release_expired(QueueName::Session(slot), expired, effects)
     }
 
-    /// Removes the message of a group that expired first; false if none has expired.
+    /// Removes the message of a shared subscription that expired first. Returns false if none has expired.
     pub(crate) fn expire_of_group(&mut self, id: GroupId, effects: &mut Effects) -> bool {
         if !self.cluster.has(Capability::EarlyExpiry) {
             return false;
@@ -78,10 +78,10 @@ impl Queues<'_> {
             return self.expire_run(QueueName::Group(id), effects);
         }
         let expired = self.receivers.groups.expire(id, self.cluster.time);
-        self.forget(QueueName::Group(id), expired, effects)
+        self.release_expired(QueueName::Group(id), expired, effects)
     }
 
-    /// The limit that keeps a message from being retained, after expired ones were removed.
+    /// The limit that prevents retaining a message, even after expired retained messages are removed. `None` if the message fits.
     pub(crate) fn retained_limit(
         &mut self,
         topic: &Topic,
@@ -93,14 +93,15 @@ impl Queues<'_> {
         if !self.cluster.has(Capability::EarlyExpiry) {
             return Some(limit);
         }
-        // One expired message makes room for one of its size. A larger one may use this entry's spare work to remove more.
+        // One removal is always allowed, which is enough for a new message of the same size. A larger message needs more removals, which
+        // are charged to the log entry's work limit.
         let mut budget = self.counts.spare.max(1);
         self.expire_retained(&mut budget, effects);
         self.counts.spare = self.counts.spare.min(budget);
         self.store.retained.limit(topic, size, user, &self.cluster.settings)
     }
 
-    /// Drops the run of a backlog that expired first.
+    /// Drops the range of on-disk messages that expired first in a queue. Returns whether anything was dropped.
     fn expire_run(&mut self, queue: QueueName, effects: &mut Effects) -> bool {
         let expire = |queues: &mut Self, _: &mut Effects| {
             queues.drop_from_backlog(queue, |queue| queue.change_backlog(Backlog::expire))
@@ -110,7 +111,7 @@ impl Queues<'_> {
         count > 0
     }
 
-    fn forget(&mut self, queue: QueueName, expired: Option<MessageHandle>, effects: &mut Effects) -> bool {
+    fn release_expired(&mut self, queue: QueueName, expired: Option<MessageHandle>, effects: &mut Effects) -> bool {
         let Some(handle) = expired else {
             return false;
         };
@@ -119,6 +120,7 @@ impl Queues<'_> {
         true
     }
 
+    /// Removes expired retained messages. Each removal uses one unit of the work `budget`.
     pub(crate) fn expire_retained(&mut self, budget: &mut u32, effects: &mut Effects) {
         while *budget > 0
             && let Some(handle) = self.store.retained.expire(self.cluster.time)
@@ -131,7 +133,7 @@ impl Queues<'_> {
 }
 
 impl ClusterState {
-    /// Whether a message that has to wait has expired already.
+    /// Whether a message has already expired, and so must be dropped instead of queued.
     pub(crate) fn expires_at_once(&self, expires_at: Option<Timestamp>) -> bool {
         Capability::EarlyExpiry.is_in(self.cluster_version) && expires_at.is_some_and(|at| at <= self.time)
     }

@@ -9,46 +9,48 @@ use crate::values::receiver::QueueName;
 use crate::values::settings::WhenQueueFull;
 use crate::values::timestamp::Timestamp;
 
-/// Seconds that publishers wait for a client that takes nothing. A lost node is noticed within ten, and its clients need some more to
-/// reconnect.
-const PATIENCE: u32 = 60;
+/// How long a full queue blocks publishers while its client makes no progress. A failed node is detected within ten seconds, and its
+/// clients need some more time to reconnect.
+const MAX_WAIT_SECONDS: u32 = 60;
 
-/// Most queues that publishers wait for. All of them are written with each checkpoint. Messages for further full queues are dropped.
+/// The maximum number of full queues that block publishers, because each checkpoint writes the whole list. Messages for further full queues
+/// are dropped.
 const MAXIMUM_AWAITED: usize = 1024;
 
-/// Whether a client can take from a queue.
-enum Attendance {
+/// Whether a queue has a connected consumer.
+enum Presence {
     /// A client is connected.
     Connected,
-    /// No client has been connected since then.
+    /// No client has been connected since this time.
     Left(Timestamp),
-    /// No client is connected and the time is unknown: for shared subscriptions, and clients that left before publishers waited.
+    /// No client is connected, and the time of the disconnect is unknown. This applies to shared subscriptions, and to clients that left
+    /// before full queues were set to block publishers.
     Away,
 }
 
 impl ClusterState {
-    /// Whether publishers are refused for full queues at all.
+    /// Whether the cluster is configured to reject publishers temporarily when a queue is full.
     pub(crate) fn awaits_full_queues(&self) -> bool {
         self.settings.when_queue_full == WhenQueueFull::Refuse
     }
 }
 
 impl Queues<'_> {
-    /// Whether publishers wait for this full queue.
+    /// Records that a queue is full. Returns true if publishers must wait for it, and false if its new messages are dropped.
     pub(crate) fn awaits(&mut self, name: QueueName) -> bool {
-        let found = self.attendance(name);
-        let (attendance, taken) =
-            self.counts.faults.expect(found, FaultKind::Queue).unwrap_or((Attendance::Away, 0));
+        let found = self.presence(name);
+        let (presence, taken) =
+            self.counts.faults.expect(found, FaultKind::Queue).unwrap_or((Presence::Away, 0));
         let (now, known) = (self.cluster.time, self.receivers.full_queues.by_name.get(&name).copied());
-        let since = match (known, attendance) {
+        let since = match (known, presence) {
             (Some(full), _) if full.taken == taken => full.since,
-            (_, Attendance::Connected) => now,
-            (_, Attendance::Left(at)) => at,
-            (known, Attendance::Away) => known.map_or(now, |full| full.since),
+            (_, Presence::Connected) => now,
+            (_, Presence::Left(at)) => at,
+            (known, Presence::Away) => known.map_or(now, |full| full.since),
         };
-        let (full, waits) = (FullQueue { since, taken }, now < since.plus_seconds(PATIENCE));
+        let (full, waits) = (FullQueue { since, taken }, now < since.plus_seconds(MAX_WAIT_SECONDS));
         if known != Some(full) {
-            if known.is_none() && !(waits && self.has_room_for(name)) {
+            if known.is_none() && !(waits && self.ensure_tracking_slot(name)) {
                 return false;
             }
             self.receivers.full_queues.by_name.insert(name, full);
@@ -56,35 +58,35 @@ impl Queues<'_> {
         waits
     }
 
-    /// Whether a client that takes from the queue is connected, and a count that grows as clients take from it. `None` if there is no
-    /// such queue.
-    fn attendance(&self, name: QueueName) -> Option<(Attendance, u64)> {
+    /// Returns whether the queue has a connected consumer, and a counter that grows as messages are consumed. `None` if there is no such
+    /// queue.
+    fn presence(&self, name: QueueName) -> Option<(Presence, u64)> {
         match name {
             QueueName::Session(slot) => self.receivers.sessions.get(slot).map(|session| {
-                let over = session
+                let boot_ended_at = session
                     .connection
                     .and_then(|connection| self.cluster.ended_boots.get(&connection.origin()));
-                let attendance = match (self.cluster.live(session), session.left_at.or(over.copied())) {
-                    (Some(_), _) => Attendance::Connected,
-                    (None, Some(at)) => Attendance::Left(at),
-                    (None, None) => Attendance::Away,
+                let presence = match (self.cluster.live(session), session.left_at.or(boot_ended_at.copied())) {
+                    (Some(_), _) => Presence::Connected,
+                    (None, Some(at)) => Presence::Left(at),
+                    (None, None) => Presence::Away,
                 };
-                (attendance, session.outbound.next_sequence())
+                (presence, session.outbound.next_sequence())
             }),
             QueueName::Group(id) => self.receivers.groups.get(id).map(|group| {
-                let attendance = if self.receivers.has_attached_consumer(self.cluster, id) {
-                    Attendance::Connected
+                let presence = if self.receivers.has_attached_consumer(self.cluster, id) {
+                    Presence::Connected
                 } else {
-                    Attendance::Away
+                    Presence::Away
                 };
-                (attendance, group.queue().passed())
+                (presence, group.queue().passed())
             }),
         }
     }
 
-    /// Whether one more full queue can be kept. At the limit it replaces its neighbour, if publishers no longer wait for that one and would
-    /// not wait again.
-    fn has_room_for(&mut self, name: QueueName) -> bool {
+    /// Returns whether one more full queue can be tracked. If the table is full, the entry after `name` is removed, provided that its wait
+    /// is over and that forgetting it would not restart the wait.
+    fn ensure_tracking_slot(&mut self, name: QueueName) -> bool {
         let queues = &self.receivers.full_queues.by_name;
         if queues.len() < MAXIMUM_AWAITED {
             return true;
@@ -93,20 +95,20 @@ impl Queues<'_> {
         let Some((neighbour, full)) = neighbour.map(|(name, full)| (*name, *full)) else {
             return false;
         };
-        let found = self.attendance(neighbour);
+        let found = self.presence(neighbour);
         let begins_again = match self.counts.faults.expect(found, FaultKind::Queue) {
-            Some((Attendance::Connected, taken)) => taken == full.taken,
-            Some((Attendance::Left(at), _)) => self.cluster.time < at.plus_seconds(PATIENCE),
-            Some((Attendance::Away, _)) | None => true,
+            Some((Presence::Connected, taken)) => taken == full.taken,
+            Some((Presence::Left(at), _)) => self.cluster.time < at.plus_seconds(MAX_WAIT_SECONDS),
+            Some((Presence::Away, _)) | None => true,
         };
-        let is_over = full.since.plus_seconds(PATIENCE) <= self.cluster.time && !begins_again;
+        let is_over = full.since.plus_seconds(MAX_WAIT_SECONDS) <= self.cluster.time && !begins_again;
         if is_over {
             self.receivers.full_queues.by_name.remove(&neighbour);
         }
         is_over
     }
 
-    /// A message was refused for a full queue.
+    /// Counts a message that was rejected because a queue was full.
     pub(crate) fn count_refused(&mut self, limit: Limit) {
         self.counts.counters.newer.refused_for_full_queue += 1;
         self.counts.counters.reached.count(limit);

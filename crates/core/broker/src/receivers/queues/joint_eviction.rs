@@ -1,4 +1,5 @@
-//! Makes room in the budget by drops that free some (`receivers/ledger/freeing.rs` finds them).
+//! Frees disk budget when queues share messages, by evicting the same messages from all queues that hold them.
+//! `receivers/ledger/freeing.rs` searches for such messages.
 
 use core::ops::Range;
 
@@ -15,20 +16,23 @@ use crate::values::receiver::{QueueName, ReceiverKind};
 use crate::values::settings::WhenQueueFull;
 use crate::values::timestamp::Timestamp;
 
-/// A search first looks at so many slices of each receiver. That is enough where queues hold the same messages.
-const SHALLOW: usize = 2;
+/// The first pass of an eviction search examines this many slices (ranges of messages) per receiver. That is enough when the queues hold
+/// the same messages.
+const SHALLOW_DEPTH: usize = 2;
 
-/// A search that found nothing pauses for a millisecond after so many steps, which take a small part of that time.
-const STEPS_IN_A_MILLISECOND: u64 = 256;
+/// After an eviction search finds nothing, searches pause for one millisecond per this many steps taken. The steps take much less time than
+/// the pause.
+const STEPS_PER_PAUSE_MILLISECOND: u64 = 256;
 
-/// A search frees so many bytes for each step, so that the next messages need none.
-const BYTES_FOR_A_STEP: u64 = 64;
+/// An eviction frees this many bytes per step of its search, so that an expensive search is not repeated for the next messages.
+const BYTES_PER_STEP: u64 = 64;
 
-/// It frees no more than this part of the budget in advance.
+/// An eviction frees at most `1 / ADVANCE_PART` of the disk budget in advance for later messages.
 const ADVANCE_PART: u64 = 64;
 
 impl Queues<'_> {
-    /// Frees some of the budget for the queue `name`: from clearly larger receivers, or else by its own oldest messages.
+    /// Frees disk budget for the queue `name` by evicting from clearly larger receivers. Failing that, a `drop-oldest` queue drops its own
+    /// oldest messages. Returns whether anything was evicted.
     pub(crate) fn free_budget_for(&mut self, name: QueueName, excess: Excess, effects: &mut Effects) -> bool {
         let ledger = self.ledger();
         let (rule, claim) = (ledger.limits(name).when_full, ledger.claim_of(name));
@@ -36,8 +40,9 @@ impl Queues<'_> {
             || (rule == WhenQueueFull::DropOldest && self.drop_own_oldest(name, claim, excess, effects))
     }
 
-    /// If others keep the queue's oldest messages, those cost no room. It first uses what is left of the budget. Then it claims room like a
-    /// queue that has only its newer messages.
+    /// Makes space for a `drop-oldest` queue, and returns whether anything was evicted. If other queues hold its oldest messages, they are
+    /// dropped together with queues of similar size. If that fails, the queue first uses the rest of the budget. Then it evicts from others
+    /// as if it held only its newer messages, because the shared older messages cost no extra space.
     fn drop_own_oldest(
         &mut self,
         name: QueueName,
@@ -51,7 +56,7 @@ impl Queues<'_> {
         }
         let (weight, all) = (ledger.size(name).weight(), ledger.usage());
         let with_equals = Claim { oldest_above: weight - weight / 4, ..claim };
-        // The excess has the eighth that the queue would leave to the others.
+        // `excess` includes the headroom that the queue must leave for others. The budget is full only when that is nearly used up too.
         let is_full = excess.by.bytes + all.budget.unwrap_or(0) / ADVANCE_PART > weight / LEFT_FOR_OTHERS;
         let deep = |ledger: Ledger<'_>| {
             is_full.then(|| Claim {
@@ -62,17 +67,19 @@ impl Queues<'_> {
         self.drop_jointly(with_equals, deep, excess, effects)
     }
 
-    /// Drops messages of the largest owner if that frees room, and otherwise whatever does within the claim.
+    /// Evicts from the largest receiver that `claim` allows. If that alone would free no space, searches for messages that all their
+    /// holders can drop. Returns whether anything was evicted.
     pub(crate) fn free_budget(&mut self, claim: Claim, excess: Excess, effects: &mut Effects) -> bool {
-        self.ledger().budget_losers(claim).into_iter().any(|(loser, claim)| {
-            if self.ledger().frees_alone(loser) {
-                return self.shed(loser, excess, effects);
+        self.ledger().budget_losers(claim).into_iter().any(|(victim, claim)| {
+            if self.ledger().frees_alone(victim) {
+                return self.shed(victim, excess, effects);
             }
             self.drop_jointly(claim, |_| Some(claim), excess, effects)
         })
     }
 
-    /// Searches the ends of the queues for the claim, and then all of them for the `deep` claim, if there is one.
+    /// Evicts shared messages from all their holders, and returns whether any were found. The first pass searches only the ends of the
+    /// queues. If it finds nothing and `deep` returns a claim, a second pass searches the whole queues with that claim.
     fn drop_jointly(
         &mut self,
         claim: Claim,
@@ -87,16 +94,16 @@ impl Queues<'_> {
         }) {
             return false;
         }
-        let (mut drops, mut steps) = self.ledger().joint_drops(claim, SHALLOW);
+        let (mut drops, mut steps) = self.ledger().joint_drops(claim, SHALLOW_DEPTH);
         if drops.is_empty()
             && let Some(deep) = deep(self.ledger())
         {
             (drops, steps) = self.ledger().joint_drops(deep, usize::MAX);
         }
         if drops.is_empty() {
-            if steps >= STEPS_IN_A_MILLISECOND {
+            if steps >= STEPS_PER_PAUSE_MILLISECOND {
                 let next = SearchPause {
-                    until: Timestamp(now.0 + steps / STEPS_IN_A_MILLISECOND),
+                    until: Timestamp(now.0 + steps / STEPS_PER_PAUSE_MILLISECOND),
                     from_weight: (claim.oldest_above / 3 * 2)
                         .min(pause.map_or(u64::MAX, |pause| pause.from_weight)),
                     holds_for_keeping: claim.keeps || pause.is_some_and(|pause| pause.holds_for_keeping),
@@ -107,9 +114,9 @@ impl Queues<'_> {
         }
         let before = self.ledger().usage();
         let wanted =
-            excess.by.bytes.max((steps * BYTES_FOR_A_STEP).min(before.budget.unwrap_or(0) / ADVANCE_PART));
+            excess.by.bytes.max((steps * BYTES_PER_STEP).min(before.budget.unwrap_or(0) / ADVANCE_PART));
         for holders in drops {
-            holders.into_iter().for_each(|(name, places)| self.drop_places(name, &places, effects));
+            holders.into_iter().for_each(|(name, positions)| self.drop_positions(name, &positions, effects));
             if self.ledger().usage().used + wanted <= before.used {
                 break;
             }
@@ -117,7 +124,8 @@ impl Queues<'_> {
         true
     }
 
-    /// A queue that drops its oldest messages has found no drop that frees room. Returns whether it takes a new message all the same.
+    /// Decides whether a `drop-oldest` queue accepts a new message although no eviction could free disk budget. May drop the queue's oldest
+    /// messages in exchange.
     pub(crate) fn takes_newest_anyway(
         &mut self,
         name: QueueName,
@@ -130,12 +138,13 @@ impl Queues<'_> {
         {
             return false;
         }
-        // Others hold its messages, so it takes no room from them by its size.
+        // Other queues hold the same messages, so this queue takes no space from them. It need not leave any of the budget free.
         let all = ledger.usage();
         if all.budget.is_some_and(|budget| all.used + u64::from(size) < budget) {
             return true;
         }
-        // No sample tells who else holds the messages of a short queue. It swaps old for new, and does not grow.
+        // A short queue has no sampled message, so the other holders of its messages are unknown. The queue drops old messages in exchange
+        // for the new message, and so does not grow.
         let can_swap = ledger
             .slices(name)
             .next()
@@ -144,16 +153,17 @@ impl Queues<'_> {
             && self.shed(name, Excess { by: Amount { messages: 1, bytes: size.into() }, ..excess }, effects)
     }
 
-    fn drop_places(&mut self, name: QueueName, places: &Range<u64>, effects: &mut Effects) {
+    fn drop_positions(&mut self, name: QueueName, positions: &Range<u64>, effects: &mut Effects) {
         let in_memory = |queues: &Self| {
             queues
                 .receivers
                 .queue(name)
-                .and_then(|queue| queue.items_at(places.start).next())
-                .is_some_and(|(place, _)| place == places.start)
+                .and_then(|queue| queue.items_at(positions.start).next())
+                .is_some_and(|(position, _)| position == positions.start)
         };
         let ledger = self.ledger();
-        // A stream has no gaps, and its readers are told only of losses at the ends of their queues.
+        // A stream cannot lose messages in the middle, and its readers can recover only from losses at the ends of their queues. So evict
+        // from the end until the requested positions are gone.
         if ledger.kind(name) == ReceiverKind::Stream
             || ledger.session(name).is_some_and(|session| !session.outbound.cursors.0.is_empty())
         {
@@ -163,17 +173,17 @@ impl Queues<'_> {
                 queues
                     .receivers
                     .backlog(name)
-                    .is_some_and(|all| all.has(places.start) || all.has(places.end - 1))
+                    .is_some_and(|all| all.has(positions.start) || all.has(positions.end - 1))
             };
             while (in_memory(self) || on_disk(self)) && self.shed(name, run, effects) {}
             return;
         }
         let dropped = self.shorten(name, effects, |queues, effects| {
             if in_memory(queues) {
-                return queues.drop_queued(name, places.start, effects);
+                return queues.drop_queued(name, positions.start, effects);
             }
             let next = || {
-                queues.drop_from_backlog(name, |queue| queue.change_backlog(|all| all.drop_within(places)))
+                queues.drop_from_backlog(name, |queue| queue.change_backlog(|all| all.drop_within(positions)))
             };
             core::iter::repeat_with(next).take_while(|dropped| *dropped > 0).sum()
         });

@@ -1,5 +1,8 @@
-//! Where a link has lost messages to its limits. Sparkplug has QoS 0, so a full queue or disk drops it. The link must not read the data
-//! behind a dropped birth by an earlier one.
+//! Records when and where the queue of a link (a bridge to another system) has dropped messages. The records are stored in the link's
+//! *notes*, its key-value pairs in the replicated state.
+//!
+//! Sparkplug uses QoS 0, so a full queue or disk drops its messages. If a birth message is dropped, the link must not decode the data that
+//! follows with the definitions of an earlier birth.
 
 use alloc::format;
 use alloc::string::String;
@@ -11,39 +14,40 @@ use crate::values::capability::Capability;
 use crate::values::digest::text_digest;
 use crate::values::receiver::QueueName;
 
-/// Topics share this many notes, since publishers choose them. A birth that shares its note with a missed one counts as possibly missed
-/// too.
+/// The topics of dropped Sparkplug births are hashed into this many records, because publishers can create any number of topics. After a
+/// hash collision, a birth that was not dropped also counts as possibly missed.
 const BIRTH_NOTES: u64 = 1 << 16;
 
-/// Most spans in one of those notes, and in each of the other three.
-const SPANS_OF_BIRTHS: usize = 4;
-const SPANS: usize = 64;
+/// The maximum number of intervals in a `DropNote::Birth` record.
+const MAX_BIRTH_SPANS: usize = 4;
+/// The maximum number of intervals in every other kind of `DropNote` record.
+const MAX_SPANS: usize = 64;
 
-/// Arrivals that are dropped within so many milliseconds share a span.
-const RUN: u64 = 1000;
+/// Drops of new messages that are less than this many milliseconds apart are merged into one interval.
+const MERGE_MILLISECONDS: u64 = 1000;
 
-/// A note that has [`Spans`].
+/// Selects one of the records of messages that a link's queue has dropped. The value of each record is a list of intervals, [`Spans`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DropNote<'a> {
-    /// The dates at which a birth on this topic, or its death, was not queued.
+    /// The times at which a Sparkplug birth on this topic, or the matching death, was dropped on arrival.
     Birth(&'a str),
-    /// The dates at which any message was not queued.
+    /// The times at which any message was dropped on arrival.
     Arrivals,
-    /// The dates at which the queue has lost its newest messages, whatever they were.
+    /// The times at which the queue's newest messages were evicted. Their topics are unknown.
     Newest,
-    /// The positions before which it has lost its oldest ones.
+    /// The positions before which the queue's oldest messages were evicted or expired.
     Oldest,
 }
 
-/// Spans of dates or positions, the oldest first. Each has its first and its last value.
+/// Inclusive intervals of times or positions at which messages were dropped, oldest first.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Spans(Vec<[u64; 2]>);
 
 impl DropNote<'_> {
-    /// The keys of these notes begin with this.
+    /// The common prefix of the keys under which drops are recorded.
     pub const PREFIX: &'static str = "missed/";
 
-    /// The key of the note.
+    /// The key under which this record is stored in the link's notes.
     #[must_use]
     pub fn key(self) -> String {
         let prefix = Self::PREFIX;
@@ -57,7 +61,7 @@ impl DropNote<'_> {
 }
 
 impl Spans {
-    /// Reads the value of a note.
+    /// Decodes stored intervals, which are pairs of big-endian 64-bit numbers.
     #[must_use]
     pub fn read(value: &[u8]) -> Self {
         Self(
@@ -72,23 +76,24 @@ impl Spans {
         )
     }
 
-    /// Whether a span has one of these two values, or any between them.
+    /// Whether any interval overlaps `from..=to`.
     #[must_use]
     pub fn any_between(&self, from: u64, to: u64) -> bool {
         from <= to && self.0.iter().any(|[first, last]| *first <= to && from <= *last)
     }
 
-    /// Adds a drop within this span. Returns whether that has changed anything.
+    /// Records a drop somewhere in `from..=at`. Returns false if the last interval already records it.
     pub fn add(&mut self, note: DropNote<'_>, [from, at]: [u64; 2]) -> bool {
         let (Self(spans), is_birth) = (self, matches!(note, DropNote::Birth(_)));
         match spans.last_mut() {
             Some([first, last]) if *first <= from && *last == at && !is_birth => return false,
-            Some([_, last]) if note == DropNote::Arrivals && (*last..*last + RUN).contains(&at) => *last = at,
+            Some([_, last]) if note == DropNote::Arrivals && (*last..*last + MERGE_MILLISECONDS).contains(&at) => *last = at,
             _ => spans.push([from, at]),
         }
-        if spans.len() > if is_birth { SPANS_OF_BIRTHS } else { SPANS } {
+        if spans.len() > if is_birth { MAX_BIRTH_SPANS } else { MAX_SPANS } {
             let [first, _] = spans.remove(0);
-            // Dropped arrivals excuse a gap, so too few are safe. The others cast doubt, so too many are.
+            // An `Arrivals` interval explains a gap in the data, so forgetting it errs on the safe side. The other kinds mark data as
+            // unreliable, so their two oldest intervals are merged instead.
             if note != DropNote::Arrivals {
                 spans[0][0] = first;
             }
@@ -98,12 +103,12 @@ impl Spans {
 }
 
 impl Queues<'_> {
-    /// Notes a drop, if the receiver is a link.
+    /// Records a drop at the current time or queue position. Does nothing unless the receiver is a link (a bridge to another system).
     pub(crate) fn note_drop(&mut self, receiver: QueueName, note: DropNote<'_>) {
         self.note_drop_within(receiver, note, None);
     }
 
-    /// The same for a drop within these positions.
+    /// Records that a link's queue has dropped messages within `span`. `None` means the current time or queue position.
     pub(crate) fn note_drop_within(
         &mut self,
         receiver: QueueName,

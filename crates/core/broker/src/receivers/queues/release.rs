@@ -9,6 +9,7 @@ use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::undelivered::Undelivered;
 
 impl Queues<'_> {
+    /// Releases the subscriptions and messages of ended sessions until the work `budget` is used up.
     pub(crate) fn release_ended(&mut self, budget: &mut u32, effects: &mut Effects) {
         while let Some(slot) = self.receivers.sessions.indexes().first_ending() {
             if *budget == 0 {
@@ -18,7 +19,8 @@ impl Queues<'_> {
         }
     }
 
-    /// Releases the content of an ended session, one unit of the budget each, and frees its slot at the end.
+    /// Releases the subscriptions and messages of an ended session, each for one unit of the work `budget`. Frees the session's slot once
+    /// nothing is left.
     pub(crate) fn release_content(&mut self, slot: SessionSlot, budget: &mut u32, effects: &mut Effects) {
         let (groups, messages, subscriptions) =
             (&mut self.receivers.groups, &mut self.store.messages, &mut self.receivers.subscriptions);
@@ -26,7 +28,7 @@ impl Queues<'_> {
         let released = self.receivers.sessions.change(slot, |session| {
             while *budget > 0 && !session.is_released() {
                 *budget -= 1;
-                // An ended session is no consumer of a group any more, so the index of consumers does not change.
+                // An ended session has already left its shared subscriptions, so the index of consumers needs no update.
                 if let Some(filter) = session.filters.first().cloned() {
                     session.filters.remove(filter.as_bytes());
                     faults.require(subscriptions.remove(&filter, slot), FaultKind::Subscription);
@@ -51,10 +53,10 @@ impl Queues<'_> {
         }
     }
 
-    /// Releases the content of an ended session with this entry's spare work.
+    /// Releases as much of an ended session as the current log entry's work limit allows.
     pub(crate) fn release_session(&mut self, slot: SessionSlot, effects: &mut Effects) {
-        let mut spare = self.counts.spare;
-        self.release_content(slot, &mut spare, effects);
-        self.counts.spare = spare;
+        let mut work_left = self.counts.spare;
+        self.release_content(slot, &mut work_left, effects);
+        self.counts.spare = work_left;
     }
 }

@@ -1,4 +1,4 @@
-//! Whether a message that has to wait stays in memory, and how it goes to a backlog.
+//! Decides whether a queued message stays in memory, and otherwise *spills* it to the backlog (the on-disk part of the queue).
 
 use crate::receivers::ledger::Ledger;
 use crate::receivers::queue::Queue;
@@ -12,17 +12,18 @@ use crate::values::effect::effects::Effects;
 use crate::values::message::MessageHandle;
 use crate::values::receiver::QueueName;
 
-/// Bytes that queues may keep in memory for each message that they may keep there.
+/// The assumed average message size, which converts `Settings::queued_in_memory` from messages to a limit in bytes.
 const MESSAGE_BYTES: u64 = 512;
 
-/// Most items and bytes at which a short backlog closes a run. A run costs 72 bytes of memory.
+/// The size at which a short on-disk queue starts a new run (a range of items with one summary). Each run costs 72 bytes of memory.
 const SHORTEST_RUN: Amount = Amount { messages: 256, bytes: 64 << 10 };
 
-/// Expired items count until their whole run has expired. So a run of them is at most this part of its queue's limit.
+/// A run (a range of on-disk items) that can expire is kept to `1 / EXPIRED_PART` of its queue's limit, because expired items count towards
+/// that limit until their whole run has expired.
 const EXPIRED_PART: u64 = 16;
 
 impl Ledger<'_> {
-    /// The number of items below which this item joins the last run of its queue.
+    /// The number of items that the queue's last run (a range of on-disk items) must reach before `delivery` starts a new run.
     fn shortest_run(&self, name: QueueName, delivery: &Delivery) -> u64 {
         let usual = (self.cluster.longest_head() / 4).clamp(2, SHORTEST_RUN.messages);
         let last_expires =
@@ -34,7 +35,7 @@ impl Ledger<'_> {
         }
     }
 
-    /// Whether the next message of this queue goes to its backlog.
+    /// Whether the next message for this queue must be stored on disk rather than in memory.
     pub(crate) fn spills(&self, name: QueueName) -> bool {
         let Some(queue) = self.receivers.queue(name).filter(|_| self.cluster.has(Capability::Backlogs))
         else {
@@ -50,18 +51,20 @@ impl Ledger<'_> {
             }
             QueueName::Group(id) => (self.receivers.has_attached_consumer(self.cluster, id), 0),
         };
-        // Queues that are read have a second share, so that absent clients do not send every burst to disk.
+        // The memory limit is doubled for queues with a connected consumer. Otherwise offline clients could use it up, and every burst
+        // would go to disk.
         let share = u64::from(self.settings.queued_in_memory) * if is_read { 2 } else { 1 };
         let all = self.in_memory();
-        let has_room = queue.len() < self.cluster.longest_head()
+        let fits_in_memory = queue.len() < self.cluster.longest_head()
             && all.messages < share
             && all.bytes < share * MESSAGE_BYTES;
-        !has_room && queue.len() >= u64::from(window)
+        !fits_in_memory && queue.len() >= u64::from(window)
     }
 }
 
 impl Queues<'_> {
-    /// Adds an item to the backlog of a queue. Its message must be in the store of backlogs. `is_shared`: another backlog has got it.
+    /// Appends an item to the on-disk part of a queue. Its message must already be in the on-disk message store. `is_shared` says whether
+    /// another on-disk queue holds the same message.
     pub(crate) fn spill(
         &mut self,
         name: QueueName,
@@ -70,14 +73,14 @@ impl Queues<'_> {
         effects: &mut Effects,
     ) {
         let messages = self.ledger().shortest_run(name, &delivery);
-        let (now, shortest_run, room) =
+        let (now, shortest_run, budget) =
             (self.cluster.time, Amount { messages, ..SHORTEST_RUN }, &mut self.store.room);
         let mut push = |queue: &mut Queue, from| {
-            let (id, place) = queue.spill(from, &delivery, now, shortest_run, || room.name_backlog())?;
+            let (id, position) = queue.spill(from, &delivery, now, shortest_run, || budget.name_backlog())?;
             if is_shared {
-                queue.change_backlog(|backlog| backlog.mark_shared(place, delivery.size));
+                queue.change_backlog(|backlog| backlog.mark_shared(position, delivery.size));
             }
-            Some((id, place))
+            Some((id, position))
         };
         let pushed = match name {
             QueueName::Session(slot) => self.receivers.sessions.change(slot, |session| {
@@ -86,13 +89,14 @@ impl Queues<'_> {
             }),
             QueueName::Group(id) => self.receivers.groups.change(id, |group| push(group.queue_mut(), 0)),
         };
-        if let Some((backlog, place)) = pushed.flatten() {
+        if let Some((backlog, position)) = pushed.flatten() {
             self.store.room.add(ITEM_BYTES);
-            effects.push(Effect::Spill { backlog, place, delivery });
+            effects.push(Effect::Spill { backlog, place: position, delivery });
         }
     }
 
-    /// Copies a message that was stored earlier for backlogs. The copy gets a new number, since their store only appends.
+    /// Copies a stored message to the on-disk message store, and returns the copy's handle. The copy needs a new number, because that store
+    /// is append-only.
     pub(crate) fn copy_for_backlogs(
         &mut self,
         from: MessageHandle,
@@ -105,7 +109,7 @@ impl Queues<'_> {
         to
     }
 
-    /// Gives the budget back what a drop has freed.
+    /// Credits the bytes of dropped items to the disk budget. Shared bytes are credited only when their last holder drops them.
     pub(crate) fn free(&mut self, dropped: &Removed) {
         let released: u64 = dropped.samples.iter().map(|sample| self.store.samples.release(*sample)).sum();
         self.store

@@ -1,4 +1,4 @@
-//! Appends messages to streams, and deletes the oldest ones at the limits.
+//! Appends messages to streams, and deletes their oldest messages when a limit is reached.
 
 use crate::mutant;
 use crate::receivers::ledger::limits::{Excess, QueueLoad};
@@ -13,14 +13,16 @@ use crate::values::limit::Limit;
 use crate::values::receiver::{QueueName, SessionSlot};
 use crate::values::tenant::TenantId;
 
-/// Streams delete nothing for their own new messages while all together have less than this part of the budget, or of their quota.
-const OWN_PART: u64 = 16;
+/// Streams are not trimmed to make space for their new messages while together they use at most `1 / RESERVED_PART` of the disk budget, or
+/// of their tenant's quota.
+const RESERVED_PART: u64 = 16;
 
-/// Most times that streams are shortened for one message. Later messages continue that.
-const SHORTENINGS: usize = 8;
+/// The maximum number of evictions for one new stream message. If more are needed, later messages continue the work.
+const MAX_EVICTIONS_PER_APPEND: usize = 8;
 
 impl Queues<'_> {
-    /// Adds an item to a stream. Its message must be in the store of backlogs.
+    /// Appends an item to a stream, and evicts messages if that exceeds the budget. The item's message must already be in the on-disk
+    /// message store. `is_shared` says whether another on-disk queue holds the same message.
     pub(crate) fn append(
         &mut self,
         slot: SessionSlot,
@@ -29,30 +31,30 @@ impl Queues<'_> {
         effects: &mut Effects,
     ) {
         let Some(stream) = self.receivers.collectors.stream_mut(slot) else { return };
-        let (backlog, place) = (stream.items.id, stream.push(&item, self.cluster.time));
+        let (backlog, position) = (stream.items.id, stream.push(&item, self.cluster.time));
         if is_shared {
-            stream.items.mark_shared(place, item.size);
+            stream.items.mark_shared(position, item.size);
         }
         self.store.room.add(ITEM_BYTES);
-        effects.push(Effect::Spill { backlog, place, delivery: item });
+        effects.push(Effect::Spill { backlog, place: position, delivery: item });
         if self.cluster.has(Capability::EvictionBySize)
             && !mutant!(self.cluster.mutants, SmallerStreamGivesWay)
         {
-            self.let_larger_give_way(slot, effects);
+            self.evict_after_append(slot, effects);
         } else {
             self.make_room(0);
         }
     }
 
-    /// Brings the use back to the budget and to its tenant's quota after a stream has grown.
-    fn let_larger_give_way(&mut self, slot: SessionSlot, effects: &mut Effects) {
+    /// After a stream has grown, evicts messages to bring usage back within the tenant's quota and the disk budget.
+    fn evict_after_append(&mut self, slot: SessionSlot, effects: &mut Effects) {
         let tenant = self.ledger().tenant_of(QueueName::Session(slot));
-        for _ in 0..SHORTENINGS {
-            let own = self.receivers.collectors.stream(slot).map_or(0, MessageStream::bytes);
+        for _ in 0..MAX_EVICTIONS_PER_APPEND {
+            let stream_bytes = self.receivers.collectors.stream(slot).map_or(0, MessageStream::bytes);
             if let Some(excess) =
                 tenant.and_then(|tenant| self.ledger().over_quota(tenant, QueueLoad::new(0, 0), 0))
-                && (self.larger_gives_way(tenant, own, excess, effects)
-                    || self.stream_gives_way_at_quota(tenant, excess.by.bytes))
+                && (self.larger_gives_way(tenant, stream_bytes, excess, effects)
+                    || self.trim_largest_stream_at_quota(tenant, excess.by.bytes))
             {
                 continue;
             }
@@ -60,7 +62,7 @@ impl Queues<'_> {
             let bytes = all.used.saturating_sub(all.budget.unwrap_or(u64::MAX));
             let excess = Excess { limit: Limit::BacklogBudget, by: Amount { messages: 0, bytes } };
             if bytes == 0
-                || !(self.larger_gives_way(tenant, own, excess, effects)
+                || !(self.larger_gives_way(tenant, stream_bytes, excess, effects)
                     || self.stream_gives_way(tenant, bytes, 0))
             {
                 return;
@@ -68,13 +70,13 @@ impl Queues<'_> {
         }
     }
 
-    /// Before cluster version 5: lets streams give way until the budget has room for so many bytes. Returns whether it has.
+    /// Trims streams until `bytes` more bytes fit in the disk budget, and returns whether they fit. Used only before cluster version 5.
     pub(crate) fn make_room(&mut self, bytes: u64) -> bool {
         let missing = |queues: &Self| {
             let all = queues.ledger().usage();
             all.used.saturating_add(bytes).saturating_sub(all.budget.unwrap_or(u64::MAX))
         };
-        for _ in 0..SHORTENINGS {
+        for _ in 0..MAX_EVICTIONS_PER_APPEND {
             match missing(self) {
                 0 => return true,
                 bytes if self.stream_gives_way(None, bytes, 0) => {}
@@ -84,34 +86,36 @@ impl Queues<'_> {
         missing(self) == 0
     }
 
-    /// The largest stream of this tenant, or without one, drops its oldest messages, if it has more than `least` bytes.
-    pub(crate) fn stream_gives_way(&mut self, tenant: Option<TenantId>, bytes: u64, least: u64) -> bool {
-        let Some((_, slot)) = self.streams_of(tenant).max().filter(|(largest, _)| *largest > least) else {
+    /// Trims the largest stream of `tenant` (`None`: of no tenant) if it exceeds `threshold` bytes, unless all streams together are within
+    /// their reserved share of the budget. Returns whether a stream was trimmed.
+    pub(crate) fn stream_gives_way(&mut self, tenant: Option<TenantId>, bytes: u64, threshold: u64) -> bool {
+        let Some((_, slot)) = self.streams_of(tenant).max().filter(|(largest, _)| *largest > threshold) else {
             return false;
         };
         if self.receivers.collectors.streams().map(|(_, stream)| stream.bytes()).sum::<u64>()
-            <= self.ledger().usage().budget.unwrap_or(u64::MAX) / OWN_PART
+            <= self.ledger().usage().budget.unwrap_or(u64::MAX) / RESERVED_PART
         {
             return false;
         }
         self.trim_stream(slot, bytes)
     }
 
-    /// A tenant's largest stream drops its oldest messages, unless its streams are within their own part of its quota.
-    fn stream_gives_way_at_quota(&mut self, tenant: Option<TenantId>, bytes: u64) -> bool {
+    /// Trims a tenant's largest stream, unless its streams are within their reserved share of its quota. Returns whether a stream was
+    /// trimmed.
+    fn trim_largest_stream_at_quota(&mut self, tenant: Option<TenantId>, bytes: u64) -> bool {
         let quota = tenant.and_then(|tenant| self.ledger().stored_quota(tenant)).unwrap_or(u64::MAX);
         let used: u64 = self.streams_of(tenant).map(|(bytes, _)| bytes).sum();
-        let largest = self.streams_of(tenant).max().filter(|_| used > quota / OWN_PART);
-        largest.is_some_and(|(_, slot)| self.trim_stream(slot, bytes.min(used - quota / OWN_PART)))
+        let largest = self.streams_of(tenant).max().filter(|_| used > quota / RESERVED_PART);
+        largest.is_some_and(|(_, slot)| self.trim_stream(slot, bytes.min(used - quota / RESERVED_PART)))
     }
 
-    /// The bytes of each stream of this tenant, or without one.
+    /// The size in bytes and the slot of each stream of `tenant`. `None` selects the streams that have no tenant.
     fn streams_of(&self, tenant: Option<TenantId>) -> impl Iterator<Item = (u64, SessionSlot)> {
         let all = self.receivers.collectors.streams().map(|(slot, stream)| (stream.bytes(), slot));
         all.filter(move |(_, slot)| self.ledger().tenant_of(QueueName::Session(*slot)) == tenant)
     }
 
-    /// Deletes the oldest messages of a stream before their time.
+    /// Evicts up to about `bytes` bytes of a stream's oldest messages. Returns false if there is no such stream.
     pub(crate) fn trim_stream(&mut self, slot: SessionSlot, bytes: u64) -> bool {
         let Some(stream) = self.receivers.collectors.stream_mut(slot) else { return false };
         let dropped = stream.items.drop_oldest(Amount { messages: 0, bytes });
@@ -120,7 +124,7 @@ impl Queues<'_> {
         true
     }
 
-    /// Left-over work: drops what is too old or too much, one unit of the budget for each run.
+    /// Background work: deletes the messages that exceed their stream's age or size limit. Each deleted range uses one unit of `budget`.
     pub(crate) fn shorten_streams(&mut self, budget: &mut u32) {
         let is_due = |stream: &MessageStream, now| stream.next_deadline().is_some_and(|at| at <= now);
         while *budget > 0 {

@@ -1,4 +1,4 @@
-//! The indexes and sums of a work queue. All of them follow from its key queues, and name a key queue by its key.
+//! The indexes and totals of a work queue. All are derived from its per-key queues, and refer to such a queue by the hash of its key.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -17,22 +17,22 @@ use crate::values::timestamp::Timestamp;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Indexes {
-    /// The oldest job first.
+    /// The keys whose first job is waiting for a worker, oldest job first.
     pub(crate) ready: BTreeSet<(MessageHandle, u64)>,
-    /// By the workers that may not get the job, and then by its age.
+    /// The keys whose first job some workers cannot receive, ordered by the set of those workers and then by the job's age.
     pub(crate) withheld: BTreeSet<(Vec<ConnectionId>, MessageHandle, u64)>,
     pub(crate) open: BTreeMap<(SessionSlot, PacketId), u64>,
-    /// The number of open jobs of each worker at each QoS, without the resumed ones.
+    /// The number of open jobs per worker and QoS. Jobs whose QoS 2 handshake was resumed after a reconnect are not counted.
     counts: BTreeMap<(SessionSlot, QoS), u64>,
-    /// Attempts that have timed out.
+    /// The key of each attempt that has timed out but may still be acknowledged, by worker and packet identifier.
     pub(crate) late: BTreeMap<(SessionSlot, PacketId), u64>,
     pub(crate) deadlines: BTreeSet<(Timestamp, u64)>,
-    /// First jobs that can expire, and that no worker has.
+    /// The keys whose first job is waiting and can expire, ordered by expiry time.
     pub(crate) expiries: BTreeSet<(Timestamp, u64)>,
     pub(crate) dead: BTreeSet<(MessageHandle, u64)>,
-    /// Key queues that need items from their backlogs.
+    /// The keys that need more jobs loaded from disk, by the id of their on-disk queue.
     pub(crate) needing_refill: BTreeMap<BacklogId, u64>,
-    /// Key queues by their [`KeyQueue::size_class`].
+    /// The keys that have evictable jobs, ordered by [`KeyQueue::size_class`].
     pub(super) by_size: BTreeSet<(u32, u64)>,
     pub(super) in_memory: Amount,
     pub(super) on_disk: Amount,
@@ -44,27 +44,27 @@ impl Indexes {
         [QoS::AtLeastOnce, QoS::ExactlyOnce].map(|qos| self.counts.get(&(worker, qos)).copied().unwrap_or(0))
     }
 
-    /// Adds a key queue, or takes it out.
-    pub(super) fn follow(&mut self, key: u64, key_queue: &KeyQueue, is_there: bool) {
-        let (first, value) = (key_queue.jobs.front().map(|job| (job.handle, key)), is_there.then_some(key));
+    /// Adds the queue of `key` to the indexes and totals, or removes it if `is_present` is false. The caller updates `by_size`.
+    pub(super) fn follow(&mut self, key: u64, key_queue: &KeyQueue, is_present: bool) {
+        let (first, value) = (key_queue.jobs.front().map(|job| (job.handle, key)), is_present.then_some(key));
         match key_queue.stage {
-            Stage::Ready => set(&mut self.ready, first, is_there),
-            Stage::Dead(_) => set(&mut self.dead, first, is_there),
-            Stage::Paused(until) => set(&mut self.deadlines, Some((until, key)), is_there),
+            Stage::Ready => update_set(&mut self.ready, first, is_present),
+            Stage::Dead(_) => update_set(&mut self.dead, first, is_present),
+            Stage::Paused(until) => update_set(&mut self.deadlines, Some((until, key)), is_present),
             Stage::Withheld(until) => {
-                set(&mut self.deadlines, Some((until, key)), is_there);
-                set(
+                update_set(&mut self.deadlines, Some((until, key)), is_present);
+                update_set(
                     &mut self.withheld,
                     first.map(|(handle, _)| (key_queue.handling.denied.clone(), handle, key)),
-                    is_there,
+                    is_present,
                 );
             }
             Stage::Open(open) => {
-                set(&mut self.deadlines, open.deadline.map(|at| (at, key)), is_there);
-                map(&mut self.open, [(open.worker, open.packet_id)], value);
-                let (count, one) =
+                update_set(&mut self.deadlines, open.deadline.map(|at| (at, key)), is_present);
+                update_map(&mut self.open, [(open.worker, open.packet_id)], value);
+                let (count, delta) =
                     (self.counts.entry((open.worker, open.qos)).or_default(), u64::from(!open.is_resumed));
-                *count = if is_there { *count + one } else { *count - one };
+                *count = if is_present { *count + delta } else { *count - delta };
                 if *count == 0 {
                     self.counts.remove(&(open.worker, open.qos));
                 }
@@ -72,26 +72,26 @@ impl Indexes {
         }
         let waiting =
             key_queue.jobs.front().filter(|_| !matches!(key_queue.stage, Stage::Open(_) | Stage::Dead(_)));
-        set(&mut self.expiries, waiting.and_then(|job| Some((job.expires_at?, key))), is_there);
-        map(&mut self.late, key_queue.handling.late.iter().copied(), value);
+        update_set(&mut self.expiries, waiting.and_then(|job| Some((job.expires_at?, key))), is_present);
+        update_map(&mut self.late, key_queue.handling.late.iter().copied(), value);
         let needing_refill =
             key_queue.backlog.as_ref().filter(|_| length(key_queue.jobs.len()) <= SHORTEST_KEY_QUEUE);
-        map(&mut self.needing_refill, needing_refill.map(|backlog| backlog.id), value);
+        update_map(&mut self.needing_refill, needing_refill.map(|backlog| backlog.id), value);
         for (sum, part) in
             [(&mut self.in_memory, key_queue.in_memory()), (&mut self.on_disk, key_queue.on_disk())]
         {
-            if is_there { sum.follow(Amount::default(), part) } else { sum.follow(part, Amount::default()) }
+            if is_present { sum.follow(Amount::default(), part) } else { sum.follow(part, Amount::default()) }
         }
     }
 }
 
-fn set<K: Ord>(index: &mut BTreeSet<K>, entry: Option<K>, is_there: bool) {
+fn update_set<K: Ord>(index: &mut BTreeSet<K>, entry: Option<K>, is_present: bool) {
     if let Some(entry) = entry {
-        _ = if is_there { index.insert(entry) } else { index.remove(&entry) };
+        _ = if is_present { index.insert(entry) } else { index.remove(&entry) };
     }
 }
 
-fn map<K: Ord>(index: &mut BTreeMap<K, u64>, entries: impl IntoIterator<Item = K>, key: Option<u64>) {
+fn update_map<K: Ord>(index: &mut BTreeMap<K, u64>, entries: impl IntoIterator<Item = K>, key: Option<u64>) {
     for entry in entries {
         _ = if let Some(key) = key { index.insert(entry, key) } else { index.remove(&entry) };
     }

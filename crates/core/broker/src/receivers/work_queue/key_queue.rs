@@ -1,4 +1,4 @@
-//! [`KeyQueue`]: the jobs of one key.
+//! [`KeyQueue`]: the jobs of a work queue that have the same ordering key, and the delivery state of the first job.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -15,34 +15,35 @@ use crate::values::mark::JobFailure;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::Timestamp;
 
-/// The jobs of one key, in order. It holds a reference to each that is in memory, also while a worker has it.
+/// The jobs with the same ordering key, oldest first. The queue holds a reference to the message of each in-memory job, even while the job
+/// is in flight to a worker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KeyQueue {
     /// The first jobs, which are in memory.
     pub jobs: VecDeque<Delivery>,
     /// The later jobs, which are on disk.
     pub backlog: Option<Box<Backlog>>,
-    /// Where the first one is.
+    /// The delivery state of the first job.
     pub stage: Stage,
-    /// The attempts of the first one that have failed.
+    /// The number of failed attempts of the first job.
     pub attempts: u32,
-    /// The bytes of `jobs`. [`WorkQueue::restored`](crate::receivers::work_queue::WorkQueue::restored) derives them.
+    /// The total size of `jobs`. [`WorkQueue::restored`](crate::receivers::work_queue::WorkQueue::restored) recomputes it.
     pub bytes: u64,
-    /// What workers have done with the first one.
+    /// The delivery history of the first job.
     pub handling: Handling,
 }
 
-/// What workers have done with a job. It is empty before cluster version 5.
+/// The delivery history of a job across its attempts. All fields are empty before cluster version 5.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Handling {
-    /// When the job's turn at a worker began.
+    /// When a worker could first start the job: when it was sent, or when the worker acknowledged the preceding job. `None` until then.
     pub since: Option<Timestamp>,
-    /// The attempts that have timed out, and that their workers may still acknowledge. The workers' windows bound them.
+    /// The attempts that have timed out but may still be acknowledged. The workers' in-flight windows bound their number.
     pub late: Vec<(SessionSlot, PacketId)>,
-    /// A late attempt was acknowledged while a newer one was open. The job completes with the newer attempt, so that its key has only one
-    /// job open at a time.
+    /// Whether a timed-out attempt was acknowledged while a newer attempt was open. The job then completes when the newer attempt ends, so
+    /// that its key never has two jobs open at once.
     pub is_done: bool,
-    /// The connected workers that may not get the job, ascending.
+    /// The connections of the workers that cannot receive the job because of the ACL or its size, in ascending order.
     pub denied: Vec<ConnectionId>,
 }
 
@@ -59,41 +60,42 @@ impl Handling {
     }
 }
 
-/// Where a job is.
+/// The delivery state of a job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Stage {
     /// The job waits for a worker.
     #[default]
     Ready,
-    /// A worker has the job.
+    /// The job has been sent to a worker and awaits its acknowledgement.
     Open(OpenJob),
-    /// The job has failed, and waits until this time.
+    /// An attempt has failed, and the job is retried at this time.
     Paused(Timestamp),
-    /// The job waits for a worker that may get it. At this time all workers are asked again.
+    /// Some workers cannot receive the job, so it waits for another worker. At this time it is offered to all workers again.
     Withheld(Timestamp),
-    /// The job has failed for good. The leader reads its message, for the dead letter.
+    /// The job has failed permanently. It waits for the leader to read its message, which is needed for the dead letter.
     Dead(JobFailure),
 }
 
-/// A job at a worker.
+/// A job that has been sent to a worker and awaits its acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenJob {
     /// The worker's session.
     pub worker: SessionSlot,
     /// The job's packet identifier in the worker's session.
     pub packet_id: PacketId,
-    /// 1 or 2.
+    /// The QoS at which the job was sent: 1 or 2.
     pub qos: QoS,
     /// Whether the worker has subscribed with `$share`.
     pub is_shared: bool,
-    /// When the job counts as unanswered.
+    /// When the attempt times out. `None` if it has no timeout.
     pub deadline: Option<Timestamp>,
-    /// Whether its handshake [is resumed](crate::receivers::session::inflight::InflightMessage::is_resumed). It then takes no place in the queue's window.
+    /// Whether the QoS 2 handshake [was resumed](crate::receivers::session::inflight::InflightMessage::is_resumed) after a reconnect. A
+    /// resumed job does not count towards the work queue's window.
     pub is_resumed: bool,
 }
 
 impl KeyQueue {
-    /// Ends the first job.
+    /// Removes and returns the first job, and resets the delivery state for the next job.
     pub(crate) fn finish(&mut self) -> Option<Delivery> {
         (self.stage, self.attempts, self.handling) = Default::default();
         self.remove(0)
@@ -116,13 +118,15 @@ impl KeyQueue {
         self.backlog.as_deref().map(Backlog::size).unwrap_or_default()
     }
 
-    /// The doublings of its size, if it has jobs that a limit may drop. The first job stays: a worker may have it.
+    /// The base-2 logarithm of the queue's size in bytes, or `None` if no job can be evicted. The first job is never evicted, because a
+    /// worker may be processing it.
     pub(super) fn size_class(&self) -> Option<u32> {
         (self.jobs.len() > 1 || self.backlog.is_some())
             .then(|| self.in_memory().plus(self.on_disk()).weight().max(1).ilog2())
     }
 
-    /// Drops one job in memory, or some on disk. The key queue must have a [`size_class`](Self::size_class).
+    /// Evicts from the oldest end if `is_oldest`, otherwise from the newest end. Returns either one job removed from memory, or the amount
+    /// dropped from disk. The queue must have a [`size_class`](Self::size_class).
     pub(super) fn shed(&mut self, is_oldest: bool, wanted: Amount) -> (Option<Delivery>, Amount) {
         let in_memory = self.jobs.len();
         let dropped = match (&mut self.backlog, is_oldest) {

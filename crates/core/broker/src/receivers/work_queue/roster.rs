@@ -1,7 +1,8 @@
-//! The workers of each queue, in the order in which they get jobs. So a job costs the same however many workers wait.
+//! A *roster* lists the workers of a work queue in the order in which they get jobs, so that sending a job need not scan all workers.
 //!
-//! A roster is a cache, and no part of the state. It chooses what [`WorkQueue::choose_worker`] chooses among all workers. A worker is
-//! looked at again when its session has changed, or when one of its jobs has timed out. Whatever concerns all workers drops the rosters.
+//! A roster is a cache and not part of the replicated state. It selects the same worker as [`WorkQueue::choose_worker`] would among all
+//! workers. A worker is ranked again when its session changes or one of its jobs times out. A change that affects all workers discards the
+//! rosters. `jobs/roster.rs` performs these updates.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -17,28 +18,31 @@ use crate::stores::cluster::ClusterState;
 use crate::values::connection_id::Origin;
 use crate::values::receiver::SessionSlot;
 
-/// The worker with the lowest rank gets the next job.
+/// The worker with the lowest rank gets the next job. The rank is (jobs in flight, 0), or for `JobKey::All` (timed-out jobs, log index of
+/// the worker's CONNECT).
 type Rank = (u64, u64);
 
-/// The workers of one queue.
+/// A cache of one work queue's workers, in the order in which they get jobs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Roster {
-    /// The filters that make a worker, and whether each counts as shared. The first one that a session has holds for it.
+    /// The filters whose subscribers are workers, each with whether it counts as a shared subscription. If a session has several of these
+    /// filters, the first applies.
     pub(crate) filters: Vec<(TopicFilter, bool)>,
     pub(crate) workers: BTreeMap<SessionSlot, (Worker, Option<Rank>)>,
     pub(crate) ranked: BTreeSet<(Rank, SessionSlot)>,
+    /// The workers whose window is full of timed-out jobs.
     pub(crate) stuck: BTreeSet<SessionSlot>,
-    /// The sessions to look at before the next choice.
+    /// The sessions that must be ranked again before the next worker is chosen.
     pub(crate) stale: BTreeSet<SessionSlot>,
 }
 
-/// The rosters of the queues that have had jobs, by the slot of their link.
+/// The cached worker lists of all work queues that have had jobs, by the work queue's session slot.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rosters {
     pub(crate) by_queue: BTreeMap<SessionSlot, Roster>,
-    /// The version of the rights and the cluster version for which they hold.
+    /// The version of the access rights and the cluster version for which the cache is valid.
     pub(crate) versions: (u64, u16),
-    /// The living boots for which they hold.
+    /// The live boots (runs of a node's process) for which the cache is valid.
     pub(crate) boots: Vec<Origin>,
 }
 
@@ -56,7 +60,7 @@ impl Roster {
         self.stuck.extend(queue.is_stuck(&worker, sessions).then_some(worker.slot));
     }
 
-    /// All workers, ascending.
+    /// All workers, ordered by session slot.
     pub(crate) fn workers(&self) -> Vec<Worker> {
         self.workers.values().map(|(worker, _)| *worker).collect()
     }
@@ -66,6 +70,7 @@ impl Roster {
         Some(self.workers.get(self.stuck.first()?)?.0)
     }
 
+    /// Chooses the worker for the next job. Returns `None` if no worker can take a job now.
     pub(crate) fn choose(&self, queue: &WorkQueue, sessions: &Sessions) -> Option<Worker> {
         let first = self.ranked.first()?;
         let later_equals = (
@@ -78,22 +83,24 @@ impl Roster {
 }
 
 impl Rosters {
-    /// An operator has changed a queue or its jobs.
+    /// Discards the cached worker lists. Called when an operator has changed a work queue or its jobs.
     pub(crate) fn clear(&mut self) {
         self.by_queue.clear();
     }
 
-    /// These sessions may have another rank now.
+    /// Marks these sessions to be ranked again in every work queue.
     pub(crate) fn mark_stale(&mut self, workers: &[SessionSlot]) {
         self.by_queue.values_mut().for_each(|roster| roster.stale.extend(workers));
     }
 
-    pub(crate) fn hold_for(&self, cluster: &ClusterState, rights: u64) -> bool {
-        self.versions == (rights, cluster.cluster_version)
+    /// Whether the cache is still valid: the access rights, the cluster version and the live nodes are unchanged.
+    pub(crate) fn hold_for(&self, cluster: &ClusterState, rights_version: u64) -> bool {
+        self.versions == (rights_version, cluster.cluster_version)
             && living_boots(cluster).eq(self.boots.iter().copied())
     }
 }
 
+/// The current boot (run of the process) of each live node.
 pub(crate) fn living_boots(cluster: &ClusterState) -> impl Iterator<Item = Origin> {
     let living = cluster.proposal_cursors.iter().filter(|(_, stream)| stream.alive);
     living.map(|(node, stream)| Origin { node, boot: stream.boot })

@@ -1,4 +1,4 @@
-//! What an operator says about a work queue.
+//! [`WorkRules`]: the configuration of a work queue, and [`JobKey`], its ordering key.
 
 use alloc::string::ToString;
 
@@ -8,48 +8,50 @@ use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::message::MessageHandle;
 use crate::values::timestamp::{NEVER, Timestamp};
 
-/// The pause doubles with each attempt, so many times at most.
-const DOUBLINGS: u32 = 6;
+/// The retry pause doubles after each failed attempt, up to this many times.
+const MAX_DOUBLINGS: u32 = 6;
 
-/// The rules of a work queue.
+/// The configuration of a work queue, as set by an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct WorkRules {
     /// The work queue takes the messages that match this filter.
     pub filter: TopicFilter,
-    /// Which jobs keep their order.
+    /// The ordering key. Jobs with the same key are processed in order.
     pub key: JobKey,
-    /// A worker with so many jobs gets no further one. Before 5.0 a client cannot say that itself.
+    /// The maximum number of unacknowledged jobs per worker. Clients before MQTT 5.0 have no Receive Maximum to set such a limit
+    /// themselves.
     pub window: u16,
-    /// Limits a worker without a persistent session to one QoS 2 job at a time. If it disconnects, the outcome of its open jobs is unknown.
-    /// It is set unless an operator has named a window.
+    /// Limits a worker without a persistent session to one QoS 2 job at a time, because the outcome of its open jobs is unknown if it
+    /// disconnects. True unless an operator has set `window` explicitly.
     pub one_in_doubt: bool,
-    /// After so many attempts a job is dead; `u32::MAX`: never.
+    /// The number of failed attempts after which a job fails permanently. `u32::MAX` means no limit.
     pub attempts: u32,
-    /// Seconds after the first attempt that fails.
+    /// The seconds to wait before the first retry. The pause doubles for later retries.
     pub pause: u32,
-    /// Seconds in which a worker has to answer at QoS 1; `u32::MAX`: it has all time.
+    /// The seconds within which a worker must acknowledge a QoS 1 job. `u32::MAX` means no timeout.
     pub timeout: u32,
-    /// Where dead jobs are published.
+    /// The topic to which permanently failed jobs are published. `None` if they are not published.
     pub dead_letters: Option<Topic>,
 }
 
-/// Jobs with the same key are worked on in order, one at a time.
+/// Selects the ordering key of a job. Jobs with the same key are processed in order, one at a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum JobKey {
-    /// Each job has its own key.
+    /// Each job has a separate key, so no order is guaranteed.
     None,
-    /// All have the same. The worker that has been connected longest gets them.
+    /// All jobs have the same key. The worker that has been connected longest gets them.
     All,
-    /// The client id of the publisher.
+    /// The key is the publisher's client id.
     Publisher,
-    /// The topic.
+    /// The key is the whole topic.
     Topic,
-    /// This level of the topic, from 1. All topics that lack it have one key.
+    /// The key is this level of the topic, counted from 1. All topics with fewer levels share one key.
     Level(u8),
 }
 
 impl JobKey {
-    /// The hash of a job's key. Two keys with one hash would only share their order.
+    /// The hash of a job's ordering key, or `None` if jobs are unordered. A collision is harmless: the jobs of both keys are then processed
+    /// in one sequence.
     pub(crate) fn of(self, seed: u64, topic: &Topic, publisher: &[u8]) -> Option<u64> {
         Some(Self::hash(seed, self.text(topic, publisher)?))
     }
@@ -58,7 +60,7 @@ impl JobKey {
         DigestHasher::new(DigestKind::Collector).word(seed).bytes(text).finish()
     }
 
-    /// The key of a job with this topic and this publisher's client id.
+    /// The ordering key of a job with this topic and this publisher's client id. `None` if jobs are unordered.
     #[must_use]
     pub fn text<'a>(self, topic: &'a Topic, publisher: &'a [u8]) -> Option<&'a [u8]> {
         Some(match self {
@@ -72,7 +74,7 @@ impl JobKey {
         })
     }
 
-    /// The inverse of its `Display`.
+    /// Parses the text that `Display` writes, such as `publisher` or `topic.2`. Returns `None` for invalid text.
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let level =
@@ -83,12 +85,12 @@ impl JobKey {
             .or_else(level)
     }
 
-    /// The key of a job that has none.
+    /// A unique key for an unordered job: the number of its message.
     pub(crate) fn own(handle: MessageHandle) -> u64 {
         handle.number()
     }
 
-    /// The key's number in stored forms.
+    /// The number that encodes this value in storage and in the digest.
     #[must_use]
     pub fn number(self) -> u16 {
         match self {
@@ -100,7 +102,7 @@ impl JobKey {
         }
     }
 
-    /// The inverse of [`number`](Self::number).
+    /// Decodes the result of [`number`](Self::number). Returns `None` for an unknown number.
     #[must_use]
     pub fn of_number(number: u16) -> Option<Self> {
         let level = || Some(Self::Level(number.checked_sub(256)?.try_into().ok()?));
@@ -121,11 +123,12 @@ impl core::fmt::Display for JobKey {
 }
 
 impl WorkRules {
-    /// When a job is tried again whose attempt with this number fails now.
+    /// The time at which a job is retried if its attempt number `attempt` (counted from 1) fails at `now`.
     pub(crate) fn next_attempt(&self, attempt: u32, now: Timestamp) -> Timestamp {
-        now.plus_seconds(self.pause.saturating_mul(1 << attempt.saturating_sub(1).min(DOUBLINGS)))
+        now.plus_seconds(self.pause.saturating_mul(1 << attempt.saturating_sub(1).min(MAX_DOUBLINGS)))
     }
 
+    /// The time at which an attempt that starts at `now` times out. `None` if the work queue has no timeout.
     pub(crate) fn deadline(&self, now: Timestamp) -> Option<Timestamp> {
         (self.timeout != NEVER).then(|| now.plus_seconds(self.timeout))
     }
@@ -134,7 +137,7 @@ impl WorkRules {
         let mixer = mixer
             .bytes(self.filter.as_bytes())
             .bytes(self.dead_letters.as_ref().map_or(&[], Topic::as_bytes));
-        // Left out while it is off, so that older releases get the same digest.
+        // The flag is hashed only when it is set, so that older releases get the same digest.
         let mixer = if self.one_in_doubt { mixer.flag(true) } else { mixer };
         [self.key.number().into(), self.window.into(), self.attempts, self.pause, self.timeout]
             .map(u64::from)

@@ -17,16 +17,18 @@ pub(crate) struct Worker {
     pub(crate) is_shared: bool,
     /// The number of jobs that the worker has from other queues. They do not count towards this queue's window.
     pub(crate) elsewhere: u64,
-    /// The jobs in its window that have timed out. Only its answer or a new connection frees their places.
+    /// The number of timed-out jobs in the worker's in-flight window. Only an acknowledgement or a reconnect frees their slots.
     pub(crate) timed_out: u64,
     /// The number of timed-out jobs that belong to other queues.
     pub(crate) timed_out_elsewhere: u64,
-    /// Its jobs at QoS 1 and at QoS 2 that are not open in this queue. `None` where all its messages count as jobs.
+    /// The numbers of the worker's QoS 1 and QoS 2 jobs that have timed out or belong to other work queues. `None` before cluster version
+    /// 6, where every in-flight message counts as a job.
     pub(crate) other_jobs: Option<[u64; 2]>,
 }
 
 impl WorkQueue {
-    /// The worker for the next job: the least loaded one that has room.
+    /// Chooses the least loaded worker for the next job, with round robin among equals. With `JobKey::All`, only one worker is active: the
+    /// longest connected among those with the fewest timed-out jobs. Returns `None` if no worker can take the job now.
     pub(crate) fn choose_worker<'a>(
         &self,
         workers: impl IntoIterator<Item = &'a Worker>,
@@ -55,22 +57,22 @@ impl WorkQueue {
             })
     }
 
-    /// The jobs that a worker has in flight, if it has room for another.
+    /// The number of jobs that a worker has in flight. `None` if it cannot take another job.
     pub(super) fn load(&self, worker: Worker, session: &Session) -> Option<u64> {
-        let has_its_one = || {
+        let is_at_qos2_limit = || {
             self.rules.one_in_doubt
                 && session.session_expiry == 0
                 && matches!(self.indexes.open_counts(worker.slot), [_, at_qos2] if at_qos2 > 0)
         };
-        // A window that an operator has set takes the place of the one that follows the reader.
+        // If an operator has set a window (`one_in_doubt` is false), that window replaces the session's adaptive QoS 2 limit.
         let load = match (worker.other_jobs, self.indexes.open_counts(worker.slot)) {
-            (Some(other), own) => {
-                let (jobs, at_qos2) = (own.iter().chain(&other).sum(), own[1] + other[1]);
+            (Some(other), here) => {
+                let (jobs, at_qos2) = (here.iter().chain(&other).sum(), here[1] + other[1]);
                 session.outbound.takes_job(jobs, at_qos2, self.rules.one_in_doubt).then_some(jobs)
             }
             (None, _) if self.rules.one_in_doubt => session.outbound.load(),
             (None, _) => session.outbound.load_for_job(),
         };
-        load.filter(|load| *load < u64::from(self.rules.window) + worker.elsewhere && !has_its_one())
+        load.filter(|load| *load < u64::from(self.rules.window) + worker.elsewhere && !is_at_qos2_limit())
     }
 }
