@@ -1,6 +1,7 @@
 //! [`Broker`]: the whole replicated state, and its basic queries. `commands/apply.rs` has the methods that apply log entries.
 
 mod digest;
+mod key_capacity;
 mod views;
 
 use alloc::boxed::Box;

@@ -27,9 +27,10 @@ impl Broker {
     /// Computes the digest from scratch. If it differs from [`digest`](Self::digest), the incremental update has a bug.
     #[must_use]
     pub fn recompute_digest(&self) -> u64 {
-        let sessions = self.receivers.sessions.iter().fold(0, |digest, (slot, session)| {
-            digest ^ sessions::element(slot, session.recompute_digest())
-        });
+        let sessions =
+            self.receivers.sessions.iter().fold(0, |digest, (slot, session)| {
+                digest ^ sessions::element(slot, session.recompute_digest())
+            });
         let retained = self.store.retained.recompute_digest();
         let access = self.acl.access.element(text_digest(self.acl.access.list.text()));
         self.combine_digests(

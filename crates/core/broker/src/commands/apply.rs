@@ -1,6 +1,5 @@
 //! The entry points that apply a log entry, and the dispatch of its commands.
 
-
 use crate::broker::Broker;
 use crate::commands::{ClusterCommand, Command, ConnectionCommand};
 use crate::stores::acl::FILTER_STEPS;
@@ -31,7 +30,9 @@ impl Broker {
     /// Applies one command and appends its effects, in order.
     pub fn apply(&mut self, command: impl Into<Command>, effects: &mut Effects) {
         let command = command.into();
-        if self.cluster.sites.standing.resolve != Resolve::Stays && !self.admit_after_promotion(&command, effects) {
+        if self.cluster.sites.standing.resolve != Resolve::Stays
+            && !self.admit_after_promotion(&command, effects)
+        {
             return;
         }
         if let Some(connection) = command.connection() {

@@ -114,7 +114,8 @@ impl Connect {
             return self.begin(broker, None, effects);
         };
         // A session with expiry 0 cannot be resumed: it ends when the takeover closes its connection ([MQTT3-3.1.2-6]).
-        let is_persistent = broker.receivers.sessions.get(slot).is_some_and(|session| session.session_expiry > 0);
+        let is_persistent =
+            broker.receivers.sessions.get(slot).is_some_and(|session| session.session_expiry > 0);
         // The old connection is closed before the new one gets the session ([MQTT-3.1.4-3]).
         broker.take_from_owner(slot, CloseReason::SessionTakenOver, effects);
         if is_persistent

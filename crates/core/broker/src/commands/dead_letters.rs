@@ -66,7 +66,8 @@ impl Broker {
             return;
         };
         let publish = |broker: &mut Self, effects: &mut Effects| {
-            let accepted = broker.admit_message(Publisher::DeadLetter, Content::New(letter?), effects).ok()?;
+            let accepted =
+                broker.admit_message(Publisher::DeadLetter, Content::New(letter?), effects).ok()?;
             Some((broker.store.messages.next().number(), accepted.publish(broker, effects)))
         };
         let end = |broker: &mut Self, effects: &mut Effects| {

@@ -69,7 +69,9 @@ impl History {
                 } else {
                     count(reading.unread.start..wanted.unread.start)
                 };
-                reading.ahead.extend((missed > 0 && reports_missed).then_some(Past::Missed(wanted.unread.start)));
+                reading
+                    .ahead
+                    .extend((missed > 0 && reports_missed).then_some(Past::Missed(wanted.unread.start)));
                 reading.ahead.extend(items.into_iter().filter(is_new).map(Past::Message));
                 reading.unread.start = found.unread.end.clamp(wanted.unread.start, until);
                 reading.notify_at_end();

@@ -122,7 +122,8 @@ impl Broker {
         {
             self.registry.note_use(
                 &self.cluster,
-                (session.principal.0.as_str(), session.login),
+                session.principal.0.as_str(),
+                session.login,
                 Some(session.client_id.as_str()),
             );
         }

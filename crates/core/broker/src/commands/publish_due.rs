@@ -30,7 +30,9 @@ impl PublishDue {
             }
             match due {
                 Due::Delayed => broker.publish_delayed(handle, message, effects),
-                Due::DeadLetter { queue, key } => broker.publish_dead_letter((queue, key), handle, message, effects),
+                Due::DeadLetter { queue, key } => {
+                    broker.publish_dead_letter((queue, key), handle, message, effects)
+                }
             }
             if broker.is_entry_full() {
                 return;

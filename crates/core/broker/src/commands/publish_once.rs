@@ -99,7 +99,7 @@ impl PublishOnce {
     /// Publishes the message unless its key was used before, and returns the outcome for the requester.
     pub(super) fn outcome(self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
         if let Some((user, login)) = self.user().zip(self.login.as_deref()) {
-            broker.registry.note_use(&broker.cluster, (user, *login), None);
+            broker.registry.note_use(&broker.cluster, user, *login, None);
         }
         match self.earlier_use(broker) {
             Some(used) if used.content == self.content => PublishOutcome::Repeated,

@@ -201,7 +201,8 @@ impl RelaySink {
     fn may_exceed_budget(self, queue: SessionSlot, broker: &Broker) -> bool {
         let weight =
             broker.receivers.queue(QueueName::Session(queue)).map_or(0, |queue| queue.size().weight());
-        self != Self::DeadLetters || weight <= broker.ledger().usage().budget.unwrap_or(0) / DEAD_LETTER_BUDGET_DIVISOR
+        self != Self::DeadLetters
+            || weight <= broker.ledger().usage().budget.unwrap_or(0) / DEAD_LETTER_BUDGET_DIVISOR
     }
 
     /// Queues all messages, or queues none and returns the limit that rejects one. `name` and `slot` identify the link.
@@ -229,7 +230,8 @@ impl RelaySink {
         if sole_receiver.is_none() && self != Self::Subscribers {
             return Ok(());
         }
-        let publisher = sole_receiver.map_or(Publisher::Link(slot), |(to, time)| Publisher::Moved { to, time });
+        let publisher =
+            sole_receiver.map_or(Publisher::Link(slot), |(to, time)| Publisher::Moved { to, time });
         let may_exceed_budget =
             |broker: &Broker| sole_receiver.is_some_and(|(queue, _)| self.may_exceed_budget(queue, broker));
         let refusal = broker.publish_all(publisher, messages, may_exceed_budget, effects).err();

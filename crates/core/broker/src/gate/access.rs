@@ -75,7 +75,11 @@ impl Broker {
     ///
     /// The client's node has already checked the filter against the client's token. Here the token matters only for a shared subscription
     /// to Sparkplug certificates, which also needs the right to read the original birth topics.
-    pub(crate) fn subscription_refusal(&mut self, slot: SessionSlot, filter: &TopicFilter) -> Option<ReasonCode> {
+    pub(crate) fn subscription_refusal(
+        &mut self,
+        slot: SessionSlot,
+        filter: &TopicFilter,
+    ) -> Option<ReasonCode> {
         let session = self.receivers.sessions.get(slot).filter(|_| !self.acl_filters_messages_only())?;
         let rights = self.acl.rights(&self.registry, &self.cluster);
         if !rights.limits(session.client()) {

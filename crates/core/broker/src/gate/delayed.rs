@@ -78,7 +78,8 @@ impl Broker {
                 return Ok(());
             };
             limit = excess.limit;
-            if !limit.is_shared_room() || !self.queues().larger_gives_way(owner.tenant, owner_weight, excess, effects)
+            if !limit.is_shared_room()
+                || !self.queues().larger_gives_way(owner.tenant, owner_weight, excess, effects)
             {
                 break;
             }

@@ -25,15 +25,6 @@ use crate::values::publish::KeyRefusal;
 /// The name of the user property that carries an idempotency key.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
 
-/// Unless `idempotency_key_memory` is set, keys may use the smallest memory limit among the nodes, divided by this number.
-const MEMORY_DIVISOR: u64 = 8;
-
-/// The minimum of the key table's default capacity, in bytes. It fits the two million keys that earlier releases could hold.
-const MIN_DEFAULT_CAPACITY: u64 = 100_000_000;
-
-/// The maximum capacity of the key table in bytes, because its slots have 32-bit numbers.
-const MAX_CAPACITY: u64 = 128 << 30;
-
 /// The user hash under which the keys of all operators are counted.
 const OPERATORS: NonZeroU64 = NonZeroU64::MIN;
 
@@ -87,7 +78,7 @@ impl Broker {
     ) -> Keyed {
         // The `$delayed/…` prefix is not hashed, because a repeated message may have a shorter delay. A cancellation keeps its prefix, so
         // that it is not taken for a repeat of the message that it cancels.
-        let delay = self.cluster.delay_of(&message.topic).filter(|delay| !delay.is_cancellation());
+        let delay = self.cluster.delay_of(&message.topic).filter(|delay| !delay.cancels());
         let topic = delay.as_ref().map_or(&message.topic, |delay| &delay.topic);
         Keyed {
             key: self.hash(&[b"mqtt", name.as_bytes(), &self.added(name), topic.as_bytes(), key]),
@@ -149,15 +140,6 @@ impl Broker {
         let (capacity, now, keys) = (self.key_room(), self.cluster.time, &mut self.store.publish_keys);
         keys.earlier.expire(now, budget);
         keys.table.expire(capacity, now, &mut self.cluster.settings.work_per_entry.max(1));
-    }
-
-    /// The memory that idempotency keys may use, in bytes.
-    pub(crate) fn key_room(&self) -> u64 {
-        match self.cluster.settings.idempotency_key_memory {
-            0 => (self.store.room.smallest_memory().unwrap_or(0) / MEMORY_DIVISOR).max(MIN_DEFAULT_CAPACITY),
-            set => set,
-        }
-        .min(MAX_CAPACITY)
     }
 
     /// The date at which this user was added, as bytes to hash. 0 if the user is not in the registry.

@@ -1,6 +1,5 @@
 //! Statistics of the replicated state: its current size, and event counts since the cluster was formed.
 
-
 use crate::broker::Broker;
 use crate::stores::counts::EventCounters;
 use crate::stores::publish_keys::{KeyCounts, PROMISED, REMEMBERED};

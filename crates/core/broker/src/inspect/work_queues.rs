@@ -155,10 +155,9 @@ impl Inspector<'_> {
                     // A worker may forget a job when it reconnects. Without a timeout, that job would stay open for ever.
                     let is_forgotten = open.is_resumed
                         && open.deadline.is_none()
-                        && key_queue
-                            .handling
-                            .since
-                            .is_none_or(|since| since.plus_seconds(FORGOTTEN_AFTER_SECONDS) <= self.cluster.time);
+                        && key_queue.handling.since.is_none_or(|since| {
+                            since.plus_seconds(FORGOTTEN_AFTER_SECONDS) <= self.cluster.time
+                        });
                     if self.cluster.live(session).is_none() || is_forgotten {
                         stalled.push(key_queue);
                     } else if open.is_resumed {
@@ -216,7 +215,8 @@ impl Inspector<'_> {
     pub fn listed_jobs(self, name: &str, list: JobList, from: u64, limit: u64) -> Option<RefillRequest> {
         let slot = self.receivers.collector_slot(CollectorKind::Queue, name)?;
         let listed = self.receivers.collectors.queue(slot)?.list(list)?;
-        let positions = listed.runs().iter().map(|run| run.places()).find(|positions| positions.end > from)?;
+        let positions =
+            listed.runs().iter().map(|run| run.places()).find(|positions| positions.end > from)?;
         let from = from.max(positions.start);
         Some(RefillRequest {
             queue: QueueName::Session(slot),

@@ -227,9 +227,9 @@ impl Collectors {
     }
 
     pub(crate) fn queues(&self) -> impl Iterator<Item = (SessionSlot, &WorkQueue)> {
-        self.iter().filter_map(
-            |(slot, collector)| if let Collector::Queue(queue) = &**collector { Some((slot, queue)) } else { None },
-        )
+        self.iter().filter_map(|(slot, collector)| {
+            if let Collector::Queue(queue) = &**collector { Some((slot, queue)) } else { None }
+        })
     }
 
     pub(crate) fn stream(&self, slot: SessionSlot) -> Option<&MessageStream> {
@@ -326,7 +326,8 @@ impl Session {
         let is_passed = |cursor: &mut Cursor| {
             outbound.reached() >= cursor.queue_end && !(cursor.loss.is_some() && still_reads(cursor.stream))
         };
-        let with_loss = Vec::from_iter(cursors.extract_if(.., is_passed).filter(|cursor| cursor.loss.is_some()));
+        let with_loss =
+            Vec::from_iter(cursors.extract_if(.., is_passed).filter(|cursor| cursor.loss.is_some()));
         self.outbound.cursors.0 = cursors.into();
         for cursor in with_loss {
             let Some(stream) = collectors.stream_with(cursor.stream) else {

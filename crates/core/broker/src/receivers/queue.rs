@@ -175,9 +175,11 @@ impl Queue {
 
     /// Removes the in-memory item at a position. `None` if there is no such item.
     pub(crate) fn remove(&mut self, position: u64) -> Option<QueueItem> {
-        let first = |chunk: &Arc<VecDeque<PositionedItem>>| chunk.front().map_or(0, |(position, _)| *position);
+        let first =
+            |chunk: &Arc<VecDeque<PositionedItem>>| chunk.front().map_or(0, |(position, _)| *position);
         let at = self.content.chunks.partition_point(|chunk| first(chunk) <= position).checked_sub(1)?;
-        let found = self.content.chunks[at].binary_search_by_key(&position, |(position, _)| *position).ok()?;
+        let found =
+            self.content.chunks[at].binary_search_by_key(&position, |(position, _)| *position).ok()?;
         let chunk = Arc::make_mut(&mut self.content.chunks[at]);
         let (_, item) = chunk.remove(found)?;
         if chunk.is_empty() {
@@ -274,8 +276,9 @@ impl Queue {
 
     /// The in-memory items at position `from` and later, with their positions. Earlier chunks are skipped as a whole.
     pub(crate) fn items_at(&self, from: u64) -> impl Iterator<Item = (u64, &QueueItem)> {
-        let ends_before =
-            move |chunk: &&Arc<VecDeque<PositionedItem>>| chunk.back().is_some_and(|(position, _)| *position < from);
+        let ends_before = move |chunk: &&Arc<VecDeque<PositionedItem>>| {
+            chunk.back().is_some_and(|(position, _)| *position < from)
+        };
         self.content.chunks.iter().skip_while(ends_before).flat_map(move |chunk| {
             let skipped = chunk.partition_point(|(position, _)| *position < from);
             chunk.iter().skip(skipped).map(|(position, item)| (*position, item))
@@ -287,9 +290,10 @@ impl Queue {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        self.items_at(0).fold(self.backlog().map_or(0, Backlog::recompute_digest), |digest, (position, item)| {
-            digest ^ element(position, item)
-        })
+        self.items_at(0)
+            .fold(self.backlog().map_or(0, Backlog::recompute_digest), |digest, (position, item)| {
+                digest ^ element(position, item)
+            })
     }
 }
 
@@ -388,7 +392,10 @@ mod tests {
         assert_eq!((queue.remove(1_000), queue.passed()), (Some(item(1_000)), 2_000));
         queue.push(7_000, item(1));
         queue.push(0, item(2));
-        assert_eq!(queue.items_at(4_000).map(|(position, _)| position).collect::<Vec<_>>(), [4_000, 7_000, 7_001]);
+        assert_eq!(
+            queue.items_at(4_000).map(|(position, _)| position).collect::<Vec<_>>(),
+            [4_000, 7_000, 7_001]
+        );
         while queue.pop().is_some() {}
         assert_eq!((queue.places(), queue.content.chunks.len()), (7_002..7_002, 0));
         assert_eq!(

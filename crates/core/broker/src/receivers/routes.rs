@@ -171,7 +171,8 @@ impl Routes {
         let visit = |session: SessionSlot, subscription: &Subscription| {
             let is_no_local = subscription.options.no_local && Some(session) == publisher;
             takes |= self.links.contains(&session);
-            takes |= !is_no_local && self.slot_owner(session).map_or(self.queues_qos0, |owner| owner.holds_qos0);
+            takes |=
+                !is_no_local && self.slot_owner(session).map_or(self.queues_qos0, |owner| owner.holds_qos0);
         };
         let mut offline = 0;
         self.subscriptions.matching(

@@ -283,7 +283,12 @@ impl Session {
     }
 
     pub(crate) fn digest(&self) -> u64 {
-        self.combine_digests(self.identity, self.inbound.digest(), self.outbound.digest(), self.filters.digest())
+        self.combine_digests(
+            self.identity,
+            self.inbound.digest(),
+            self.outbound.digest(),
+            self.filters.digest(),
+        )
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {

@@ -370,7 +370,12 @@ impl Sessions {
         if !entry.session.ending {
             self.faults.expect(self.by_client.remove(&entry.session.client_id), FaultKind::Index);
         }
-        self.indexes.follow(slot, IndexedProperties::of(&entry.session), IndexedProperties::default(), &mut self.faults);
+        self.indexes.follow(
+            slot,
+            IndexedProperties::of(&entry.session),
+            IndexedProperties::default(),
+            &mut self.faults,
+        );
         // Free slots at the end are removed, so that the slab ends with its last session.
         while let Some(None) = self.slots.last() {
             self.slots.pop();

@@ -70,7 +70,11 @@ pub struct MessageStream {
 /// A position that a stream at `start` cannot have reached within `milliseconds`. A restored stream continues there, so
 /// it reuses no position.
 pub(crate) fn position_after_gap(start: u64, milliseconds: u64) -> u64 {
-    milliseconds.saturating_mul(MAX_MESSAGES_PER_MILLISECOND).saturating_add(start + MIN_GAP).min(MAX_GAP_END).max(start)
+    milliseconds
+        .saturating_mul(MAX_MESSAGES_PER_MILLISECOND)
+        .saturating_add(start + MIN_GAP)
+        .min(MAX_GAP_END)
+        .max(start)
 }
 
 impl MessageStream {

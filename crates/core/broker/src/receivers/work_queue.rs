@@ -269,7 +269,8 @@ impl WorkQueue {
 
     /// The maximum number of jobs that one key holds in memory. The limit shrinks as more keys have jobs.
     pub(crate) fn key_queue_length(&self) -> u64 {
-        (MAX_JOBS_IN_MEMORY / 4 / length(self.key_queues.len()).max(1)).clamp(SHORTEST_KEY_QUEUE, LONGEST_KEY_QUEUE)
+        (MAX_JOBS_IN_MEMORY / 4 / length(self.key_queues.len()).max(1))
+            .clamp(SHORTEST_KEY_QUEUE, LONGEST_KEY_QUEUE)
     }
 
     /// Applies `change` to the queue of `key` and updates the indexes. The queue is created if it is missing, and removed if it ends up

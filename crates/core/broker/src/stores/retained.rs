@@ -16,7 +16,7 @@
 //!
 //! A QoS 1 or 2 message that exceeds the limits is rejected with 0x97 and not published. MQTT 3 can only reject by closing the
 //! connection. So for MQTT 3, for QoS 0 and for wills, the message is published but not retained, and the topic loses its old value. A
-//! message that replaces a larger one is always kept.
+//! message that replaces a larger one of the same user is always kept.
 
 pub(crate) mod lookup;
 mod tenants;
@@ -151,14 +151,13 @@ impl RetainedMessages {
             return None;
         }
         let size = u64::from(size);
-        let fits = |replaced: Option<&RetainedMessage>,
-                    (count, bytes): (u64, u64),
-                    (max, max_bytes): (u32, u64)| {
-            let replaced = replaced.map(|old| u64::from(old.size));
-            let count_fits = replaced.is_some() || count < u64::from(max);
-            let bytes_fit = bytes - replaced.unwrap_or(0) + size <= max_bytes;
-            count_fits && (bytes_fit || replaced.is_some_and(|replaced| size <= replaced))
-        };
+        let fits =
+            |replaced: Option<&RetainedMessage>, (count, bytes): (u64, u64), (max, max_bytes): (u32, u64)| {
+                let replaced = replaced.map(|old| u64::from(old.size));
+                let count_fits = replaced.is_some() || count < u64::from(max);
+                let bytes_fit = bytes - replaced.unwrap_or(0) + size <= max_bytes;
+                count_fits && (bytes_fit || replaced.is_some_and(|replaced| size <= replaced))
+            };
         let old = self.get(topic);
         if let Some(Account { used, quota }) = self.tenants.account_of(topic)
             && !fits(

@@ -311,13 +311,18 @@ impl Backlog {
         if items_before > 0 && items_after > 0 && self.runs.len() >= MAX_RUNS {
             return None;
         }
-        let bytes_before = if items_after == 0 { bytes } else { bytes / (items_before + items_after) * items_before };
+        let bytes_before =
+            if items_after == 0 { bytes } else { bytes / (items_before + items_after) * items_before };
         if items_after > 0 {
-            let rest = BacklogRun { first: position + 1, count: items_after, bytes: bytes - bytes_before, ..run };
+            let rest =
+                BacklogRun { first: position + 1, count: items_after, bytes: bytes - bytes_before, ..run };
             self.runs.insert(at + 1, rest);
             self.add_to_totals(&rest);
         }
-        self.replace(at, (items_before > 0).then_some(BacklogRun { count: items_before, bytes: bytes_before, ..run }));
+        self.replace(
+            at,
+            (items_before > 0).then_some(BacklogRun { count: items_before, bytes: bytes_before, ..run }),
+        );
         Some(Amount { messages: 1, bytes: before.bytes - self.size.bytes })
     }
 

@@ -30,7 +30,7 @@ impl Delay {
     /// Whether the topic cancels a pending message (`$delayed/cancel:KEY/TOPIC`) instead of scheduling a new message.
     #[must_use]
     pub fn cancels(&self) -> bool {
-        self.due(Timestamp(0)).is_none()
+        self.when.is_none()
     }
 
     /// Parses a `$delayed/` topic. Returns `None` if the topic lacks that prefix or is malformed.
@@ -40,7 +40,9 @@ impl Delay {
         let (when, key) = head.split_once(':').map_or((head, None), |(when, key)| (when, Some(key.into())));
         let when = match when {
             "cancel" if key.is_some() => None,
-            _ => Some(when.parse().ok().filter(|number| *number < UNIX_TIME_LIMIT && !when.starts_with('+'))?),
+            _ => {
+                Some(when.parse().ok().filter(|number| *number < UNIX_TIME_LIMIT && !when.starts_with('+'))?)
+            }
         };
         Some(Self { when, key, topic: Topic::try_from(real).ok().filter(|real| !real.is_reserved())? })
     }
@@ -51,10 +53,6 @@ impl Delay {
         self.when.map(|seconds| {
             Timestamp(if seconds < MIN_UNIX_TIME { now.0 + seconds * 1000 } else { seconds * 1000 })
         })
-    }
-
-    pub(crate) fn is_cancellation(&self) -> bool {
-        self.when.is_none()
     }
 
     /// Whether the topic gives an absolute Unix time instead of a relative delay.

@@ -62,7 +62,12 @@ impl Broker {
     /// If `if_no_secret` is set, connections that did not log in with a secret of the registry are closed too, with that reason. They may
     /// have used the now revoked password through a password file, before the registry had it. The background sweep cannot recognise such
     /// connections, so those beyond this entry's work budget stay open.
-    pub(crate) fn recheck_user(&mut self, name: &str, if_no_secret: Option<Withdrawal>, effects: &mut Effects) {
+    pub(crate) fn recheck_user(
+        &mut self,
+        name: &str,
+        if_no_secret: Option<Withdrawal>,
+        effects: &mut Effects,
+    ) {
         for user in Vec::from_iter(self.inspect().hashes_of(name)) {
             self.recheck_connections_of(user, if_no_secret, effects);
         }
@@ -129,8 +134,9 @@ impl Broker {
             let next = self.receivers.sessions.indexes().owners().range(now.next..).next();
             sweep = match next.map(|(connection, slot)| (*connection, *slot)) {
                 Some((connection, slot)) => {
-                    left = left
-                        .saturating_sub(self.close_if_revoked(slot, effects).saturating_mul(CHECKS_PER_UNIT).max(1));
+                    left = left.saturating_sub(
+                        self.close_if_revoked(slot, effects).saturating_mul(CHECKS_PER_UNIT).max(1),
+                    );
                     Some(Sweep {
                         next: ConnectionId { serial: connection.serial.saturating_add(1), ..connection },
                         ..now

@@ -79,7 +79,9 @@ impl FanOutRun<'_> {
                 bytes
             })
         });
-        if let Some(bytes) = NonZeroU64::new(counted.unwrap_or(size)).filter(|bytes| bytes.get() >= sample_bytes) {
+        if let Some(bytes) =
+            NonZeroU64::new(counted.unwrap_or(size)).filter(|bytes| bytes.get() >= sample_bytes)
+        {
             let sample = Sample { number: handle.number(), bytes };
             self.mark_sample(sample);
             let postponed = self

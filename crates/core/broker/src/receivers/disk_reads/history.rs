@@ -84,7 +84,8 @@ impl<'a> DiskReads<'a> {
             since: reading.since,
             last: reading.last,
             filter: StreamRequest::parse(filter.as_str())?.filter.try_into().ok()?,
-            count: (WINDOWS_PER_READ * u64::from(self.cluster.settings.maximum_inflight)).clamp(1, MAX_READ_AHEAD),
+            count: (WINDOWS_PER_READ * u64::from(self.cluster.settings.maximum_inflight))
+                .clamp(1, MAX_READ_AHEAD),
         })
     }
 }

@@ -75,7 +75,9 @@ impl DiskReads<'_> {
             }
         };
         let (window, backlog) = (u64::from(window).max(1), self.receivers.queue(queue)?.backlog()?);
-        let max_items = (WINDOWS_PER_REFILL * window).clamp(MIN_REFILL_ITEMS, MAX_REFILL_ITEMS).min(self.cluster.longest_head().max(window));
+        let max_items = (WINDOWS_PER_REFILL * window)
+            .clamp(MIN_REFILL_ITEMS, MAX_REFILL_ITEMS)
+            .min(self.cluster.longest_head().max(window));
         Some(RefillRequest {
             queue,
             backlog: backlog.id,

@@ -145,11 +145,7 @@ impl GroupConsumers {
 
     /// The consumers to choose from: all except those that are known to be denied under version `rights` of the access rights.
     pub(crate) fn candidates(&self, rights: u64) -> &Self {
-        self.cached
-            .0
-            .as_ref()
-            .filter(|(version, _)| *version == rights)
-            .map_or(self, |(_, cached)| cached)
+        self.cached.0.as_ref().filter(|(version, _)| *version == rights).map_or(self, |(_, cached)| cached)
     }
 
     /// Whether any QoS 1 or 2 consumer is connected to a node that is alive.
@@ -211,7 +207,9 @@ impl GroupConsumers {
         let next = |alive: &dyn Fn(Origin) -> bool| {
             self.next(last, alive, &is_allowed, |attached| [&attached.acknowledging, &NOBODY])
         };
-        next(&alive).or_else(|| next(&|_| true)).or_else(|| self.away.iter().copied().find(|slot| is_allowed(*slot)))
+        next(&alive)
+            .or_else(|| next(&|_| true))
+            .or_else(|| self.away.iter().copied().find(|slot| is_allowed(*slot)))
     }
 
     fn next<'a>(

@@ -17,7 +17,7 @@ use crate::receivers::queue::rows::{QueueChange, QueueRows};
 use crate::receivers::queue::{follow_expiries, size_class};
 use crate::stores::references::Messages;
 use crate::values::amount::{Amount, weight_class};
-use crate::values::collections::index::{first, replace, reschedule};
+use crate::values::collections::index::{first, replace, reschedule, set_membership};
 use crate::values::delivery::Delivery;
 use crate::values::digest::{DigestHasher, DigestKind, length};
 use crate::values::effect::effects::Effects;
@@ -360,7 +360,12 @@ impl Groups {
             if !indexed.group.abandoned {
                 self.faults.expect(self.by_filter.remove(&indexed.group.filter), FaultKind::Index);
             }
-            self.update_indexes(id, indexed.tenant, IndexedProperties::of(&indexed.group), IndexedProperties::default());
+            self.update_indexes(
+                id,
+                indexed.tenant,
+                IndexedProperties::of(&indexed.group),
+                IndexedProperties::default(),
+            );
         }
     }
 
@@ -462,7 +467,13 @@ impl Groups {
             .finish()
     }
 
-    fn update_indexes(&mut self, id: GroupId, tenant: Option<TenantId>, before: IndexedProperties, after: IndexedProperties) {
+    fn update_indexes(
+        &mut self,
+        id: GroupId,
+        tenant: Option<TenantId>,
+        before: IndexedProperties,
+        after: IndexedProperties,
+    ) {
         if let Some(tenant) = tenant {
             self.tenants.follow(tenant, id, [before, after].map(IndexedProperties::for_tenant));
         }
@@ -473,24 +484,21 @@ impl Groups {
         set_membership(&mut self.needing_refill, id, after.needs_refill);
         replace(
             &mut self.by_size,
-            [before, after].map(|properties| (properties.size_class > 0).then_some((properties.size_class, id))),
+            [before, after]
+                .map(|properties| (properties.size_class > 0).then_some((properties.size_class, id))),
         );
-        replace(&mut self.with_returned, [before, after].map(|properties| Some((properties.with_returned?, id))));
-        let [had, has] = [before, after]
-            .map(|properties| if properties.abandoned { properties.waiting.1 - properties.on_disk.bytes } else { 0 });
+        replace(
+            &mut self.with_returned,
+            [before, after].map(|properties| Some((properties.with_returned?, id))),
+        );
+        let [had, has] = [before, after].map(|properties| {
+            if properties.abandoned { properties.waiting.1 - properties.on_disk.bytes } else { 0 }
+        });
         self.abandoned_bytes = self.abandoned_bytes + has - had;
         self.on_disk.follow(before.on_disk, after.on_disk);
         let (messages, bytes) = self.waiting;
         self.waiting =
             (messages + after.waiting.0 - before.waiting.0, bytes + after.waiting.1 - before.waiting.1);
-    }
-}
-
-fn set_membership(set: &mut BTreeSet<GroupId>, id: GroupId, marked: bool) {
-    if marked {
-        set.insert(id);
-    } else if !set.is_empty() {
-        set.remove(&id);
     }
 }
 

@@ -200,7 +200,12 @@ impl WorkQueues<'_> {
 
     /// Retries or fails the jobs of a worker whose connection has ended. QoS 2 jobs stay with the worker unless `session_ended` is true.
     /// Returns the number of affected jobs, as a measure of the work done.
-    pub(crate) fn worker_lost(&mut self, worker: SessionSlot, session_ended: bool, effects: &mut Effects) -> u32 {
+    pub(crate) fn worker_lost(
+        &mut self,
+        worker: SessionSlot,
+        session_ended: bool,
+        effects: &mut Effects,
+    ) -> u32 {
         let has_jobs =
             self.receivers.sessions.get(worker).is_some_and(|session| session.outbound.held().jobs > 0);
         let moves_all = session_ended || mutant!(self.cluster.mutants, OpenJobMoved);

@@ -27,7 +27,9 @@ impl Receivers {
         self.collectors.queue(slot)?.barriers.iter().rposition(|barrier| {
             let next =
                 self.queue(QueueName::Session(slot)).and_then(|queue| queue.first_place().zip(queue.front()));
-            next.is_some_and(|(position, job)| position >= barrier.place || job.handle().number() >= barrier.number)
+            next.is_some_and(|(position, job)| {
+                position >= barrier.place || job.handle().number() >= barrier.number
+            })
         })
     }
 }

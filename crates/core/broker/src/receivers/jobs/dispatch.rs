@@ -217,12 +217,11 @@ impl WorkQueues<'_> {
         } else {
             JobKey::own(job.handle)
         };
-        let max_in_memory = queue.key_queue_length().min(u64::from(self.cluster.settings.queued_in_memory).max(1));
-        if queue
-            .key_queues
-            .get(&key)
-            .is_some_and(|key_queue| key_queue.backlog.is_some() || length(key_queue.jobs.len()) >= max_in_memory)
-        {
+        let max_in_memory =
+            queue.key_queue_length().min(u64::from(self.cluster.settings.queued_in_memory).max(1));
+        if queue.key_queues.get(&key).is_some_and(|key_queue| {
+            key_queue.backlog.is_some() || length(key_queue.jobs.len()) >= max_in_memory
+        }) {
             self.spill_job((slot, key), job, effects);
         } else {
             queue.change(key, |key_queue| key_queue.push(job));

@@ -46,7 +46,9 @@ impl Receivers {
     /// that ordinary queue expiry does not drop it.
     pub(crate) fn as_waiting(&self, cluster: &ClusterState, name: QueueName, delivery: Delivery) -> Delivery {
         match name {
-            QueueName::Session(slot) if self.dead_letters_expired_jobs(cluster, slot) => delivery.hide_expiry(),
+            QueueName::Session(slot) if self.dead_letters_expired_jobs(cluster, slot) => {
+                delivery.hide_expiry()
+            }
             QueueName::Session(_) | QueueName::Group(_) => delivery,
         }
     }

@@ -21,8 +21,10 @@ impl Roster {
             state.cluster.has(Capability::QueueReplacesShare)
                 && !mutant!(state.cluster.mutants, ShareBesideQueue)
         });
-        let mut roster =
-            Self { filters: queue_filters.chain(shares.map(|share| (share, true))).collect(), ..Self::default() };
+        let mut roster = Self {
+            filters: queue_filters.chain(shares.map(|share| (share, true))).collect(),
+            ..Self::default()
+        };
         for worker in state.receivers.workers(state.cluster, state.rights, queue) {
             if !roster.workers.contains_key(&worker.slot) {
                 roster.add(worker, queue, &state.receivers.sessions);

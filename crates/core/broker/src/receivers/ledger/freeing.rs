@@ -76,7 +76,8 @@ impl Ledger<'_> {
         let (candidates, mut steps) = self.candidates(claim);
         let slices = |candidate: Candidate| {
             // The policy `drop-newest` guarantees the older half of a queue, unless a `keep` queue needs the space.
-            let mut left = if candidate.drops_oldest || claim.keeps { u64::MAX } else { candidate.weight.div_ceil(2) };
+            let mut left =
+                if candidate.drops_oldest || claim.keeps { u64::MAX } else { candidate.weight.div_ceil(2) };
             let is_offered = move |slice: &Slice| {
                 let before = left;
                 left = left.saturating_sub(slice.weight);
@@ -137,8 +138,10 @@ impl Ledger<'_> {
     /// Returns the receivers from which `claim` allows eviction, largest first, and the number of receivers examined.
     fn candidates(&self, claim: Claim) -> (Vec<Candidate>, u64) {
         // The size index is sorted only to within an eighth, so scan down to 7/8 of the threshold.
-        let is_about = |threshold: u64| move |name: &QueueName| self.size(*name).weight() >= threshold / 8 * 7;
-        let (threshold, (tenant, outside_above)) = (claim.oldest_above.min(claim.above), claim.tenant.unzip());
+        let is_about =
+            |threshold: u64| move |name: &QueueName| self.size(*name).weight() >= threshold / 8 * 7;
+        let (threshold, (tenant, outside_above)) =
+            (claim.oldest_above.min(claim.above), claim.tenant.unzip());
         let queues = self.longest().take_while(is_about(outside_above.unwrap_or(threshold)));
         let of_tenant =
             tenant.into_iter().flat_map(|tenant| self.longest_of(tenant).take_while(is_about(threshold)));
@@ -148,13 +151,14 @@ impl Ledger<'_> {
             weight: self.size(name).weight(),
             drops_oldest: self.limits(name).when_full == WhenQueueFull::DropOldest,
         });
-        let mut candidates = Vec::from_iter(candidates.filter(|candidate| match self.tenant_of(candidate.name) {
-            own if own == tenant => {
-                candidate.weight > if candidate.drops_oldest { claim.oldest_above } else { claim.above }
-            }
-            Some(_) => false,
-            None => outside_above.is_some_and(|above| candidate.weight > above),
-        }));
+        let mut candidates =
+            Vec::from_iter(candidates.filter(|candidate| match self.tenant_of(candidate.name) {
+                own if own == tenant => {
+                    candidate.weight > if candidate.drops_oldest { claim.oldest_above } else { claim.above }
+                }
+                Some(_) => false,
+                None => outside_above.is_some_and(|above| candidate.weight > above),
+            }));
         candidates.sort_by_key(|candidate| Reverse(candidate.weight));
         (candidates, length(names.len()))
     }

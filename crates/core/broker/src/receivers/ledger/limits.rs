@@ -214,7 +214,12 @@ impl Ledger<'_> {
     }
 
     /// By how much `load` would exceed the tenant's quota or, if it fits there, the disk budget. `headroom` bytes must stay free.
-    fn over_quota_or_budget(&self, tenant: Option<TenantId>, load: QueueLoad, headroom: u64) -> Option<Excess> {
+    fn over_quota_or_budget(
+        &self,
+        tenant: Option<TenantId>,
+        load: QueueLoad,
+        headroom: u64,
+    ) -> Option<Excess> {
         let Some(tenant) = tenant else { return self.over_budget(load, headroom) };
         self.over_quota(tenant, load, headroom)
             .or_else(|| self.over_budget(load, self.left_by_tenant(tenant).max(headroom)))

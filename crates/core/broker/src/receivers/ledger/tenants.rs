@@ -107,7 +107,8 @@ impl Ledger<'_> {
     pub fn full_receiver_without_tenant(&self) -> Option<Receiver> {
         let is_full = |name: &QueueName| {
             let size = self.size(*name);
-            let average_message = QueueLoad::new(1, (size.bytes / size.messages.max(1)).try_into().unwrap_or(u32::MAX));
+            let average_message =
+                QueueLoad::new(1, (size.bytes / size.messages.max(1)).try_into().unwrap_or(u32::MAX));
             self.tenant_of(*name).is_none()
                 && matches!(self.limits(*name).when_full, WhenQueueFull::Keep | WhenQueueFull::Refuse)
                 && self.excess(*name, average_message, 0).is_some()

@@ -55,7 +55,8 @@ impl QueueRows {
         // This also applies if the removed item had no row: the queue may now end before the rows of items that expired earlier.
         let end = queue.places().end;
         if end <= position {
-            self.expired.rewrite_from = Some(self.expired.rewrite_from.map_or(end, |rewrite_from| rewrite_from.min(end)));
+            self.expired.rewrite_from =
+                Some(self.expired.rewrite_from.map_or(end, |rewrite_from| rewrite_from.min(end)));
         }
     }
 

@@ -71,7 +71,8 @@ impl Queues<'_> {
                 ReceiverKind::WorkQueue => self.evict_from_key_queue(slot, is_oldest, excess.by, effects),
             },
         };
-        let dropped = outside_queue.unwrap_or_else(|| self.evict_from_queue(victim, is_oldest, excess, effects));
+        let dropped =
+            outside_queue.unwrap_or_else(|| self.evict_from_queue(victim, is_oldest, excess, effects));
         self.count_given_way(victim, excess.limit, dropped, effects);
         dropped > 0
     }
@@ -149,8 +150,9 @@ impl Queues<'_> {
         };
         self.shorten(victim, effects, |queues, effects| match in_memory {
             Some(position) => queues.drop_queued(victim, position, effects),
-            None if is_oldest => queues
-                .drop_from_backlog(victim, |queue| queue.change_backlog(|backlog| backlog.drop_oldest(excess.by))),
+            None if is_oldest => queues.drop_from_backlog(victim, |queue| {
+                queue.change_backlog(|backlog| backlog.drop_oldest(excess.by))
+            }),
             None => queues.drop_from_backlog(victim, |queue| queue.change_backlog(Backlog::drop_newest)),
         })
     }

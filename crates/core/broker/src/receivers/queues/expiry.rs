@@ -111,7 +111,12 @@ impl Queues<'_> {
         count > 0
     }
 
-    fn release_expired(&mut self, queue: QueueName, expired: Option<MessageHandle>, effects: &mut Effects) -> bool {
+    fn release_expired(
+        &mut self,
+        queue: QueueName,
+        expired: Option<MessageHandle>,
+        effects: &mut Effects,
+    ) -> bool {
         let Some(handle) = expired else {
             return false;
         };

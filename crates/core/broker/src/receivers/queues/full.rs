@@ -66,7 +66,8 @@ impl Queues<'_> {
                 let boot_ended_at = session
                     .connection
                     .and_then(|connection| self.cluster.ended_boots.get(&connection.origin()));
-                let presence = match (self.cluster.live(session), session.left_at.or(boot_ended_at.copied())) {
+                let presence = match (self.cluster.live(session), session.left_at.or(boot_ended_at.copied()))
+                {
                     (Some(_), _) => Presence::Connected,
                     (None, Some(at)) => Presence::Left(at),
                     (None, None) => Presence::Away,

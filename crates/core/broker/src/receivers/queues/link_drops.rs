@@ -87,7 +87,11 @@ impl Spans {
         let (Self(spans), is_birth) = (self, matches!(note, DropNote::Birth(_)));
         match spans.last_mut() {
             Some([first, last]) if *first <= from && *last == at && !is_birth => return false,
-            Some([_, last]) if note == DropNote::Arrivals && (*last..*last + MERGE_MILLISECONDS).contains(&at) => *last = at,
+            Some([_, last])
+                if note == DropNote::Arrivals && (*last..*last + MERGE_MILLISECONDS).contains(&at) =>
+            {
+                *last = at
+            }
             _ => spans.push([from, at]),
         }
         if spans.len() > if is_birth { MAX_BIRTH_SPANS } else { MAX_SPANS } {

@@ -89,7 +89,8 @@ impl Queues<'_> {
     /// Trims the largest stream of `tenant` (`None`: of no tenant) if it exceeds `threshold` bytes, unless all streams together are within
     /// their reserved share of the budget. Returns whether a stream was trimmed.
     pub(crate) fn stream_gives_way(&mut self, tenant: Option<TenantId>, bytes: u64, threshold: u64) -> bool {
-        let Some((_, slot)) = self.streams_of(tenant).max().filter(|(largest, _)| *largest > threshold) else {
+        let Some((_, slot)) = self.streams_of(tenant).max().filter(|(largest, _)| *largest > threshold)
+        else {
             return false;
         };
         if self.receivers.collectors.streams().map(|(_, stream)| stream.bytes()).sum::<u64>()

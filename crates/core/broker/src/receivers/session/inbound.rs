@@ -206,7 +206,8 @@ impl Inbound {
     }
 
     pub(crate) fn recompute_digest(&self) -> u64 {
-        self.messages().fold(self.deduplication_digest(), |digest, (id, message)| digest ^ element(id, message))
+        self.messages()
+            .fold(self.deduplication_digest(), |digest, (id, message)| digest ^ element(id, message))
     }
 
     /// The deduplication state is hashed on demand, since it changes with each packet.

@@ -85,14 +85,19 @@ impl<'a> Pulls<'a> {
                 }
                 self.skips_left -= 1;
             }
-            let fronts = self.subscribed_groups().filter_map(|id| Some((self.groups.get(id)?.front()?.handle, id)));
+            let fronts =
+                self.subscribed_groups().filter_map(|id| Some((self.groups.get(id)?.front()?.handle, id)));
             self.fronts = Some(fronts.filter(|(_, id)| self.may_take(*id)).collect());
         }
         self.fronts.as_ref()?.first().copied()
     }
 
     /// Takes the oldest message of the session's groups, unless `queue_front`, the first message of the session's own queue, is older.
-    pub(crate) fn next(&mut self, queue_front: Option<MessageHandle>, context: &mut PumpContext<'_>) -> PullOutcome {
+    pub(crate) fn next(
+        &mut self,
+        queue_front: Option<MessageHandle>,
+        context: &mut PumpContext<'_>,
+    ) -> PullOutcome {
         let now = context.now;
         while let Some((handle, id)) = self.oldest() {
             if queue_front.is_some_and(|queue_front| queue_front < handle) {

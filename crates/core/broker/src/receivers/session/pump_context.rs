@@ -55,7 +55,11 @@ pub(crate) struct Subscriber<'a> {
 
 impl Subscriber<'_> {
     /// Whether the subscription has No Local, and this client published the retained message ([MQTT-3.8.3-3]).
-    pub(super) fn is_excluded_by_no_local(&self, subscription: &Subscription, retained: &RetainedMessage) -> bool {
+    pub(super) fn is_excluded_by_no_local(
+        &self,
+        subscription: &Subscription,
+        retained: &RetainedMessage,
+    ) -> bool {
         subscription.options.no_local
             && retained.publisher == retained::publisher(self.seed, self.client.client_id.as_bytes())
     }

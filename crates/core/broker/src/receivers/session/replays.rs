@@ -90,7 +90,11 @@ impl Replays {
     }
 
     /// Removes and returns the first replay, if its position is at or before `queue_front`, the position of the first queued item.
-    pub(crate) fn take_due(&mut self, queue_front: u64, faults: &mut Faults) -> Option<(TopicFilter, Replay)> {
+    pub(crate) fn take_due(
+        &mut self,
+        queue_front: u64,
+        faults: &mut Faults,
+    ) -> Option<(TopicFilter, Replay)> {
         let entry = self.due.first_entry().filter(|entry| entry.key().0 <= queue_front)?;
         let ((_, filter), replay) = entry.remove_entry();
         faults.expect(self.positions.remove(&filter), FaultKind::Index);

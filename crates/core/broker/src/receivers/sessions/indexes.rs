@@ -9,7 +9,7 @@ use crate::receivers::sessions::consumer_state;
 use crate::receivers::sessions::tenants::{Contribution, SessionCounts, TenantSessions};
 use crate::stores::user_usage::{ANONYMOUS, UserUsage, Users};
 use crate::values::amount::{Amount, weight_class};
-use crate::values::collections::index::{replace, reschedule};
+use crate::values::collections::index::{replace, reschedule, set_membership};
 use crate::values::connection_id::{ConnectionId, Origin};
 use crate::values::digest::length;
 use crate::values::faults::{FaultKind, Faults};
@@ -275,7 +275,13 @@ impl Indexes {
     }
 
     /// Updates all indexes and totals after one session has changed.
-    pub(super) fn follow(&mut self, slot: SessionSlot, before: IndexedProperties, after: IndexedProperties, faults: &mut Faults) {
+    pub(super) fn follow(
+        &mut self,
+        slot: SessionSlot,
+        before: IndexedProperties,
+        after: IndexedProperties,
+        faults: &mut Faults,
+    ) {
         if before.connection != after.connection {
             if let Some(connection) = before.connection {
                 faults.expect(self.attached.remove(&connection), FaultKind::Index);
@@ -285,7 +291,8 @@ impl Indexes {
                 faults.require(other.is_none(), FaultKind::Index);
             }
         }
-        let is_connected = |properties: &IndexedProperties| properties.connection.is_some() && properties.user != ANONYMOUS;
+        let is_connected =
+            |properties: &IndexedProperties| properties.connection.is_some() && properties.user != ANONYMOUS;
         replace(
             &mut self.connected,
             [before, after].map(|properties| is_connected(&properties).then_some((properties.user, slot))),
@@ -300,8 +307,8 @@ impl Indexes {
         set_membership(&mut self.needing_refill, slot, after.needs_refill);
         set_membership(&mut self.stuck, slot, after.is_stuck);
         set_membership(&mut self.reading, slot, after.is_reading);
-        let sizes =
-            [before, after].map(|properties| (properties.size_class > 0).then_some((properties.size_class, slot)));
+        let sizes = [before, after]
+            .map(|properties| (properties.size_class > 0).then_some((properties.size_class, slot)));
         replace(&mut self.by_size, sizes);
         replace(&mut self.by_user_and_size, [before.user_size(slot), after.user_size(slot)]);
         if before.user == after.user {
@@ -335,13 +342,5 @@ impl Indexes {
         totals.replays = totals.replays + after.totals.replays - before.totals.replays;
         totals.found = totals.found + after.totals.found - before.totals.found;
         totals.wills = totals.wills + after.totals.wills - before.totals.wills;
-    }
-}
-
-fn set_membership(set: &mut BTreeSet<SessionSlot>, slot: SessionSlot, is_member: bool) {
-    if is_member {
-        set.insert(slot);
-    } else if !set.is_empty() {
-        set.remove(&slot);
     }
 }

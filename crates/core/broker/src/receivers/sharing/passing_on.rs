@@ -109,7 +109,11 @@ impl SharedGroups<'_> {
             if is_allowed(chosen) {
                 return Some(chosen);
             }
-            match consumers.choose_once(chosen, |origin| self.cluster.proposal_cursors.alive(origin), is_allowed) {
+            match consumers.choose_once(
+                chosen,
+                |origin| self.cluster.proposal_cursors.alive(origin),
+                is_allowed,
+            ) {
                 ConsumerChoice::Once(other) => Some(other),
                 ConsumerChoice::Begin(_) | ConsumerChoice::Wait | ConsumerChoice::Nobody => None,
             }

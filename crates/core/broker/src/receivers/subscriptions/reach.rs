@@ -55,7 +55,10 @@ impl Reach {
     }
 
     fn max_subscribers(&self, shape: u64) -> usize {
-        self.filters.range((shape, 0)..=(shape, usize::MAX)).next_back().map_or(0, |((_, max_subscribers), _)| *max_subscribers)
+        self.filters
+            .range((shape, 0)..=(shape, usize::MAX))
+            .next_back()
+            .map_or(0, |((_, max_subscribers), _)| *max_subscribers)
     }
 }
 

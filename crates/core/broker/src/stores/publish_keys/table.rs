@@ -102,8 +102,11 @@ impl KeyTable {
         }
         self.update_evictable(now);
         for _ in 0..MAX_EVICTIONS {
-            let is_protected = |count: u32| count < held && self.evictable_keys * KEY_BYTES <= capacity / PROTECTED_DIVISOR;
-            let Some((_, largest)) = self.evictable.last().copied().filter(|(count, _)| !is_protected(*count)) else {
+            let is_protected =
+                |count: u32| count < held && self.evictable_keys * KEY_BYTES <= capacity / PROTECTED_DIVISOR;
+            let Some((_, largest)) =
+                self.evictable.last().copied().filter(|(count, _)| !is_protected(*count))
+            else {
                 break;
             };
             self.evict(largest, now);
@@ -227,12 +230,18 @@ impl KeyTable {
     }
 
     /// Updates the indexes and totals. `states` holds the time of the client's oldest key and its key count, before and after a change.
-    fn update_indexes(&mut self, id: NonZeroU64, user: Option<NonZeroU64>, states: [(Option<Timestamp>, u32); 2]) {
+    fn update_indexes(
+        &mut self,
+        id: NonZeroU64,
+        user: Option<NonZeroU64>,
+        states: [(Option<Timestamp>, u32); 2],
+    ) {
         replace(&mut self.by_age, states.map(|(oldest, _)| Some((oldest?, id))));
         let evictable =
             states.map(|(oldest, keys)| (oldest.is_some() && oldest <= self.evictable_until).then_some(keys));
         replace(&mut self.evictable, evictable.map(|keys| Some((keys?, id))));
-        self.evictable_keys = self.evictable_keys + u64::from(evictable[1].unwrap_or(0)) - u64::from(evictable[0].unwrap_or(0));
+        self.evictable_keys =
+            self.evictable_keys + u64::from(evictable[1].unwrap_or(0)) - u64::from(evictable[0].unwrap_or(0));
         let [before, after] =
             states.map(|(_, keys)| if keys == 0 { 0 } else { HOLDER_BYTES + u64::from(keys) * KEY_BYTES });
         self.bytes = self.bytes + after - before;

@@ -90,8 +90,8 @@ impl Registry {
             keys.into_iter().for_each(|key| self.delete_annotation(key));
             return true;
         };
-        let fits =
-            self.annotations.len() + keys.len() <= 2 * self.users.len() + self.tenants.len() + MAX_OTHER_ANNOTATIONS;
+        let fits = self.annotations.len() + keys.len()
+            <= 2 * self.users.len() + self.tenants.len() + MAX_OTHER_ANNOTATIONS;
         if fits {
             keys.into_iter().for_each(|key| self.put(RegistryRow::Annotation(key, text.into())));
         }

@@ -50,7 +50,8 @@ impl Registry {
     pub(crate) fn note_use(
         &mut self,
         cluster: &ClusterState,
-        (name, login): (&str, Login),
+        name: &str,
+        login: Login,
         client_id: Option<&str>,
     ) {
         let scoped = || self.tokens().filter(|token| token.is_scoped());

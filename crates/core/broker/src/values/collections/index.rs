@@ -33,3 +33,12 @@ pub(crate) fn reschedule<K: Ord + Copy>(
     let inserted = after.is_none_or(|at| index.insert((at, key)));
     removed && inserted
 }
+
+/// Adds `key` to the index or removes it, so that the index contains it exactly if `is_member`.
+pub(crate) fn set_membership<K: Ord>(index: &mut BTreeSet<K>, key: K, is_member: bool) {
+    if is_member {
+        index.insert(key);
+    } else if !index.is_empty() {
+        index.remove(&key);
+    }
+}

@@ -51,7 +51,8 @@ impl<K: Copy + Ord> TenantSums<K> {
         let old = sum.amount;
         sum.amount.follow(before.0, after.0);
         replace(&mut sum.by_size, [before, after].map(|(_, class)| (class > 0).then_some((class, key))));
-        let index_key = |amount: Amount| (amount.messages > 0).then(|| (weight_class(amount.weight()), tenant));
+        let index_key =
+            |amount: Amount| (amount.messages > 0).then(|| (weight_class(amount.weight()), tenant));
         replace(&mut self.by_size, [old, sum.amount].map(index_key));
         if sum.amount == Amount::default() {
             self.by_tenant.remove(&tenant);
