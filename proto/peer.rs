@@ -410,7 +410,7 @@ pub struct Segment {
     pub count: u32,
     #[prost(bytes = "bytes", tag = "4")]
     pub commands: ::prost::bytes::Bytes,
-    /// The work of applying them. Missing before 0.5.0.
+    /// The work of applying them. Always set.
     #[prost(uint64, optional, tag = "5")]
     pub steps: ::core::option::Option<u64>,
 }

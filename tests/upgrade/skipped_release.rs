@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story, until};
 
-use super::{replace_all, start, start_all, stop};
+use super::{release, replace_all, start, start_all, stop};
 
 const ADVICE: [&str; 2] = ["runs 0.3.0, which cannot run beside", "stop all nodes and replace the program"];
 
@@ -30,6 +30,19 @@ fn a_new_node_refuses_peers_of_0_3_and_they_go_on_serving() -> Result<()> {
 
         replace_all(&mut cluster).await?;
         ensure!(Client::connect(cluster.address(2), &connect).await?.take().await?.payload == b"meanwhile");
+        cluster.healthy().await
+    })
+}
+
+#[test]
+fn no_cluster_forms_until_a_seed_of_0_3_is_replaced() -> Result<()> {
+    story(LIMIT, async {
+        let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 2, ..ClusterOptions::default() })?;
+        start(&mut cluster, 1, Some(release("0.3.0")?))?;
+        start(&mut cluster, 0, None)?;
+        cluster.logs(0, &["no cluster is formed: node-2 runs 0.3.0", "install the same release"]).await?;
+        stop(&mut cluster, 1).await?;
+        start(&mut cluster, 1, None)?;
         cluster.healthy().await
     })
 }

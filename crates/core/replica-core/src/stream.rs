@@ -53,8 +53,8 @@ pub struct Proposals {
 pub struct PricedCommands {
     /// The encoded commands and their sequence numbers.
     pub numbered: NumberedCommands,
-    /// The sending node's estimate of the work, in steps (about one per command and one per receiver). `None` if it sent no estimate.
-    pub steps: Option<u64>,
+    /// The sending node's estimate of the work, in steps (about one per command and one per receiver).
+    pub steps: u64,
 }
 
 impl Proposals {

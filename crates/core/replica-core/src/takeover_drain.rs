@@ -39,8 +39,6 @@ pub enum PeerAnswer {
     Applied(LogIndex),
     /// Some commands of the connection are still queued at the peer.
     Busy,
-    /// The peer does not implement the call.
-    Unknown,
     /// The peer cannot be reached.
     Failed,
     /// The request was sent, but timed out.
@@ -102,7 +100,6 @@ impl TakeoverDrain {
                 self.busy.insert(node, now);
                 return outputs.push(Output::AskAgain(ticket));
             }
-            PeerAnswer::Unknown => {}
         }
         outputs.push(Output::WaitOver { ticket, is_complete: false });
     }

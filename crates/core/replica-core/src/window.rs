@@ -60,7 +60,7 @@ impl Window {
         self.segments.push_back((
             PricedCommands {
                 numbered: NumberedCommands { origin, first, count, commands: commands.freeze() },
-                steps: Some(steps),
+                steps,
             },
             cost,
         ));

@@ -8,7 +8,6 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::{Stream, StreamExt};
-use openraft::async_runtime::WatchReceiver;
 use openraft::raft::TransferLeaderRequest;
 use openraft::storage::Snapshot;
 use quartet_broker::{Boot, ConnectionId, NodeId};
@@ -182,7 +181,7 @@ impl Peer for PeerService {
     ) -> Result<Response<proto::VoteResponse>, Status> {
         let (formed, _) = self.enter(&request)?;
         let request = request.into_inner();
-        let vote = wire::vote_request(&request, || formed.raft.server_metrics().borrow_watched().vote)?;
+        let vote = wire::vote_request(&request)?;
         let answer =
             if request.pre_vote { formed.raft.pre_vote(vote).await } else { formed.raft.vote(vote).await };
         let answer = answer.map_err(|error| Status::unavailable(error.to_string()))?;

@@ -106,10 +106,10 @@ impl Queues {
             let Some(PricedCommands { numbered: segment, steps }) = queue.segments.front_mut() else {
                 continue;
             };
-            let Some(taken) = segment.take_first(|command| entry.try_add(command, steps.is_some())) else {
+            let Some(taken) = segment.take_first(|command| entry.try_add(command, true)) else {
                 continue;
             };
-            entry.add_segment(taken.encoded_len() - taken.commands.len(), steps.unwrap_or(0));
+            entry.add_segment(taken.encoded_len() - taken.commands.len(), *steps);
             if segment.count == 0 {
                 queue.segments.pop_front();
             }
@@ -176,10 +176,7 @@ mod tests {
             commands: bytes.freeze(),
         };
         segment.check().expect("a segment");
-        Proposals {
-            cluster: Vec::new(),
-            segments: vec![PricedCommands { numbered: segment, steps: Some(1) }],
-        }
+        Proposals { cluster: Vec::new(), segments: vec![PricedCommands { numbered: segment, steps: 1 }] }
     }
 
     fn open(queues: &mut Queues, node: u64, number: u64) -> StreamId {
@@ -227,7 +224,7 @@ mod tests {
         let mut queues = Queues::default();
         for node in 1..=3 {
             let (stream, mut wide) = (open(&mut queues, node, 1), segment(node, 1, &[10]));
-            wide.segments[0].steps = Some(10_000);
+            wide.segments[0].steps = 10_000;
             queues.push(stream, wide);
         }
         assert_eq!(entry(&mut queues, 1000), [(1, 1, 1), (2, 1, 1)]);

@@ -59,7 +59,7 @@ pub struct ClientEvents {
     pub reach: u64,
     /// For how many milliseconds the client has been connected to this node, and from where
     pub connected: Option<(u64, String)>,
-    // Nodes of 0.4.0 use this name.
+    // Nodes of 0.5.0 use this name.
     #[serde(rename = "mishaps")]
     pub client_events: Vec<ClientEvent>,
     /// QoS 0 messages that were dropped since the client read too slowly

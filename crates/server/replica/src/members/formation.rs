@@ -375,6 +375,10 @@ SeedsState::Ready(None) if !self.config.placement.site.is_empty() && self.strang
         cluster_id: Option<u128>,
         answers: &[proto::HelloResponse],
     ) -> Result<(), String> {
+        if let Some(old) = answers.iter().find(|answer| release_of(answer).is_too_old()) {
+            let what = release_of(old).too_old_on(&old.name);
+            return Err(format!("no cluster is formed: {what}; install the same release on all seeds"));
+        }
         let access_list = self.config.access_list || answers.iter().any(|answer| answer.access_list);
         let cluster_id = cluster_id.unwrap_or_else(rand::random);
         let own = Identity { cluster_id, node_id: FIRST, name: self.config.name.clone() };

@@ -89,10 +89,9 @@ impl SnapshotSender<'_> {
         expected: LogIndex,
         jobs: &mpsc::Sender<Job>,
     ) -> Result<Vote, Status> {
-        let first = self.offer(offer.clone()).await?;
+        let mut from = self.offer(offer.clone()).await?;
         // Only now: a follower that does not answer must not keep the log.
         let _transfer = self.peers.transfers.begin(self.node, expected);
-        let Some(mut from) = first else { return self.attempt(StreamPosition::default(), 0, jobs).await };
         let mut advanced = None;
         loop {
             let mut broke = match self.attempt(from.clone(), offer.transfer, jobs).await {
@@ -109,11 +108,11 @@ impl SnapshotSender<'_> {
             let next = loop {
                 tokio::time::sleep(PAUSE).await;
                 match self.offer(offer.clone()).await {
-                    Ok(Some(next)) if next != from => {
+                    Ok(next) if next != from => {
                         advanced = None;
                         break next;
                     }
-                    Ok(Some(next)) if since.elapsed() < PATIENCE => break next,
+                    Ok(next) if since.elapsed() < PATIENCE => break next,
                     Err(status) if broke_at.elapsed() < PATIENCE => broke = status,
                     Ok(_) | Err(_) => return Err(broke),
                 }
@@ -123,15 +122,12 @@ impl SnapshotSender<'_> {
         }
     }
 
-    /// What the follower has already; `None` if its release cannot say.
-    async fn offer(&self, offer: proto::OfferSnapshotRequest) -> Result<Option<StreamPosition>, Status> {
+    /// What the follower has already.
+    async fn offer(&self, offer: proto::OfferSnapshotRequest) -> Result<StreamPosition, Status> {
         let mut client = (self.channels)()?.snapshot.clone();
         let ask =
             async { self.peers.answer(self.node, client.offer_snapshot(self.peers.request(offer)).await) };
-        let proto::OfferSnapshotResponse { family, key, backlog_below, at_least } = match within(ask).await {
-            Err(status) if status.code() == Code::Unimplemented => return Ok(None),
-            answer => answer?,
-        };
+        let proto::OfferSnapshotResponse { family, key, backlog_below, at_least } = within(ask).await?;
         if at_least > 0 {
             self.peers.transfers.ask_for_checkpoint();
             return Err(Status::unavailable(format!(
@@ -139,7 +135,7 @@ impl SnapshotSender<'_> {
             )));
         }
         let family = u8::try_from(family).ok().and_then(RowFamily::of_number);
-        Ok(Some(StreamPosition { row: family.map(|family| (family, key.to_vec())), backlog_below }))
+        Ok(StreamPosition { row: family.map(|family| (family, key.to_vec())), backlog_below })
     }
 
     async fn attempt(

@@ -149,10 +149,7 @@ pub(crate) fn put_vote_request(request: &VoteRequest<TypeConfig>, pre_vote: bool
     }
 }
 
-pub(crate) fn vote_request(
-    request: &proto::VoteRequest,
-    _own: impl FnOnce() -> Vote,
-) -> Result<VoteRequest<TypeConfig>, Status> {
+pub(crate) fn vote_request(request: &proto::VoteRequest) -> Result<VoteRequest<TypeConfig>, Status> {
     let mut decoded = VoteRequest::new(vote(&request.vote)?, log_id(&request.last)?);
     decoded.leadership_transfer_from = match &request.transfer_from[..] {
         [] => None,
@@ -184,7 +181,7 @@ pub(crate) fn snapshot_meta(head: &proto::SnapshotHead) -> Result<Meta, Status> 
 pub(crate) fn put_proposals(Proposals { cluster, segments }: Proposals) -> proto::ProposeRequest {
     let segment =
         |PricedCommands { numbered: NumberedCommands { origin, first, count, commands }, steps }| {
-            proto::Segment { steps, boot: origin.boot.0, first: first.0, count, commands }
+            proto::Segment { steps: Some(steps), boot: origin.boot.0, first: first.0, count, commands }
         };
     proto::ProposeRequest { cluster, segments: segments.into_iter().map(segment).collect() }
 }
@@ -194,6 +191,7 @@ pub(crate) fn proposals(node: NodeId, request: proto::ProposeRequest) -> Result<
     let segment = |proto::Segment { boot, first, count, commands, steps }| {
         let origin = Origin { node, boot: Boot(boot) };
         let segment = NumberedCommands { origin, first: CommandNumber(first), count, commands };
+        let steps = steps.ok_or_else(|| malformed("a segment without an estimate of its work"))?;
         segment.check().map(|()| PricedCommands { numbered: segment, steps }).map_err(malformed)
     };
     Ok(Proposals {
@@ -319,7 +317,7 @@ mod tests {
     fn a_transfer_request_names_the_leader() {
         let leader = Vote::new_committed(3, 1);
         let mut request = VoteRequest::new(Vote::new(4, 2), Some(log_id_at(3, 7)));
-        let back = |sent: &proto::VoteRequest| vote_request(sent, || leader).unwrap();
+        let back = |sent: &proto::VoteRequest| vote_request(sent).unwrap();
         assert_eq!(back(&put_vote_request(&request, true)), request);
         request.leadership_transfer_from = Some(leader);
         assert_eq!(back(&put_vote_request(&request, false)), request);
