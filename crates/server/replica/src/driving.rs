@@ -130,6 +130,7 @@ impl Driver {
         }
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     async fn perform<'a>(&'a self, output: Output, work: &mut Work<'a>) -> Result<(), Error> {
         let formed = &*self.formed;
         let stopped = |fatal: openraft::errors::Fatal<_>| Error::Raft { why: fatal.to_string() };
@@ -206,8 +207,17 @@ impl Driver {
                 "another node of this new cluster names an ACL: start that node, or load a list with quartet acl load FILE, or \
                  continue without a list with quartet acl clear"
             ),
-            // The handle has performed them, and the state machine stops a node that has diverged.
-            _ => {}
+            // The state machine stops a node that has diverged.
+            Output::Fail(Failure::Diverged(_)) => {}
+            // The handle has performed these under its lock.
+            Output::Free(_)
+            | Output::Live(_)
+            | Output::Serving(_)
+            | Output::CloseAll(_)
+            | Output::EndPeerStreams
+            | Output::WaitOver { .. }
+            | Output::AskAgain(_)
+            | Output::Notice(_) => {}
         }
         Ok(())
     }

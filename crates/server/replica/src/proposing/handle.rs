@@ -82,9 +82,9 @@ impl MemberHandle {
     pub(crate) fn tell(&self, input: Input<'_>) -> Option<Failure> {
         let mut locked = self.locked.lock();
         self.handle(&mut locked, input);
-        let failure = locked.outputs.iter().find_map(|output| match output {
-            Output::Fail(failure) => Some(*failure),
-            _ => None,
+        let failure = locked.outputs.iter().find_map(|output| {
+            let Output::Fail(failure) = output else { return None };
+            Some(*failure)
         });
         self.wake_if_needed(&locked);
         failure
@@ -179,6 +179,7 @@ impl MemberHandle {
         }
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn handle(&self, locked: &mut Locked, input: Input<'_>) {
         let Locked { member, outputs, waits, .. } = locked;
         member.handle(tick::now(), input, outputs);
@@ -203,7 +204,21 @@ impl MemberHandle {
                 Output::WaitOver { ticket, .. } => drop(waits.remove(ticket)),
                 Output::AskAgain(ticket) => _ = waits.remove(ticket).map(|wait| wait.send(())),
                 Output::Notice(notice) => notices::record(notice, &self.counters, &self.view),
-                _ => return true,
+                // The loop performs these: they wait for I/O, or need its stream.
+                Output::OpenStream(_)
+                | Output::CloseStream
+                | Output::Send(_)
+                | Output::Append { .. }
+                | Output::NextBoot
+                | Output::Serving(_)
+                | Output::HandOver(..)
+                | Output::Checkpoint
+                | Output::ReadBacklog(_)
+                | Output::Purge(_)
+                | Output::Upgrade
+                | Output::AskPeer(..)
+                | Output::ReadToEnd(..)
+                | Output::Fail(_) => return true,
             }
             false
         });
