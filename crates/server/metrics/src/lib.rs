@@ -286,6 +286,21 @@ impl From<DisconnectReason> for EndReason {
     }
 }
 
+/// The figures that are read anew for each scrape.
+#[derive(Clone, Copy)]
+pub struct Reports<'a> {
+    /// One report for each link.
+    pub links: &'a [links::LinkReport],
+    /// Streams, work queues and delayed messages.
+    pub collectors: &'a collectors::CollectorReport,
+    /// What each tenant uses.
+    pub tenants: &'a tenants::TenantReport,
+    /// The queued messages and their budget.
+    pub backlog: &'a quartet_admin::backlog::Backlog,
+    /// The files that hold the backlog on this node.
+    pub files: &'a quartet_replica::BacklogFiles,
+}
+
 impl Metrics {
     /// Counts a new socket.
     pub fn opened(&self, protocol: ProtocolLabel) {
@@ -361,17 +376,8 @@ impl Metrics {
     }
 
     /// All metrics of this node in the Prometheus text format (OpenMetrics). `uptime` is the time since the start.
-    pub fn text(
-        &self,
-        status: &Status,
-        (links, collectors, tenants): (
-            &[links::LinkReport],
-            &collectors::CollectorReport,
-            &tenants::TenantReport,
-        ),
-        (backlog, files): (&quartet_admin::backlog::Backlog, &quartet_replica::BacklogFiles),
-        uptime: Duration,
-    ) -> String {
+    pub fn text(&self, status: &Status, reports: Reports<'_>, uptime: Duration) -> String {
+        let Reports { links, collectors, tenants, backlog, files } = reports;
         let mut registry = Registry::with_prefix("quartet");
         let build = Info::new([("version", env!("CARGO_PKG_VERSION"))]);
         registry.register("build", "The release of this node", build);

@@ -61,12 +61,13 @@ impl Handle {
             .set(alarms::files::refused(self).len().try_into().unwrap_or(i64::MAX));
         self.metrics.text(
             status,
-            (
-                &self.links.reports(&self.replica),
-                &self.replica.read(|broker| CollectorReport::of(broker, now)),
-                &TenantReport::of(&self.replica, |tenant| self.context.tenant_rates.counts(tenant)),
-            ),
-            (&backlog, &files),
+            quartet_metrics::Reports {
+                links: &self.links.reports(&self.replica),
+                collectors: &self.replica.read(|broker| CollectorReport::of(broker, now)),
+                tenants: &TenantReport::of(&self.replica, |tenant| self.context.tenant_rates.counts(tenant)),
+                backlog: &backlog,
+                files: &files,
+            },
             self.started.elapsed(),
         )
     }

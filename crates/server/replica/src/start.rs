@@ -197,8 +197,16 @@ async fn start(
         warnings: Default::default(),
         log_at_start,
     };
-    let (undelivered, disk) = (performer.undelivered.clone(), (log.clone(), checkpoints.clone()));
-    let machine = StateMachine::new(disk, applier.clone(), member.clone(), shutdown.clone(), performer).await;
+    let undelivered = performer.undelivered.clone();
+    let machine = StateMachine::new(
+        log.clone(),
+        checkpoints.clone(),
+        applier.clone(),
+        member.clone(),
+        shutdown.clone(),
+        performer,
+    )
+    .await;
     let network = PeerNetworkFactory {
         peers: peers.clone(),
         own: member.clone(),

@@ -71,7 +71,8 @@ impl SimulatedEntry {
     /// Applies the entry at the node of the boot `own`. With `sees_all`, also returns the effects on all nodes.
     pub(crate) fn apply(
         &self,
-        (broker, messages): (&mut Broker, &mut MessageStore),
+        broker: &mut Broker,
+        messages: &mut MessageStore,
         own: Option<Origin>,
         sees_all: bool,
     ) -> Result<(EntryOutcome, Option<Vec<Effect>>), Finding> {

@@ -101,7 +101,7 @@ impl Log {
     /// Commits the next entry. Returns its effects.
     pub(crate) fn commit(&mut self, entry: SimulatedEntry) -> Result<Vec<Effect>, Finding> {
         let before = self.strict.then(|| self.tip.clone());
-        let effects = entry.apply((&mut self.tip, &mut self.messages), None, true)?.1.unwrap_or_default();
+        let effects = entry.apply(&mut self.tip, &mut self.messages, None, true)?.1.unwrap_or_default();
         self.last_commands = entry.batch().map(commands_of).unwrap_or_default();
         let applied = Applied { digest: self.tip.digest(), effects_hash: hash_of(&*effects) };
         self.entries.push((entry, applied));

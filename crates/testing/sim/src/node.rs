@@ -147,7 +147,7 @@ impl SimulatedNode {
         let (origin, Committed { entry, applied }) = (process.origin(), next);
         // A node of the product sees all effects only while an operator traces.
         let (outcome, effects) =
-            entry.apply((&mut process.broker, &mut process.messages), Some(origin), self.id.0 == 2)?;
+            entry.apply(&mut process.broker, &mut process.messages, Some(origin), self.id.0 == 2)?;
         if process.broker.digest() != applied.digest
             || effects.is_some_and(|effects| hash_of(&*effects) != applied.effects_hash)
         {

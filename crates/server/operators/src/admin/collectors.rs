@@ -48,7 +48,7 @@ impl Service {
         if let Ok(LinkChange::Collect(CollectorRules::Queue(rules))) = &change {
             replica.read(|broker| check_dead_letters(broker, rules))?;
         }
-        commit(replica, &link, (read_at, before.as_ref()), change?).await
+        commit(replica, &link, read_at, before.as_ref(), change?).await
     }
 }
 

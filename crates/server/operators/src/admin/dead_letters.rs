@@ -113,7 +113,7 @@ impl Perform<RetryRefused> for Service {
 impl Perform<ClearRefused> for Service {
     async fn perform(&self, ClearRefused { name }: ClearRefused) -> Result<Cleared, Status> {
         let (read_at, link, queue) = self.with_refused(&name)?;
-        commit(self.replica(), &dead_letter_queue_name(&name), (read_at, queue.as_ref()), LinkChange::Remove)
+        commit(self.replica(), &dead_letter_queue_name(&name), read_at, queue.as_ref(), LinkChange::Remove)
             .await?;
         Ok(Cleared { dropped: link.dead_letters })
     }
@@ -153,7 +153,7 @@ impl Perform<SkipMessages> for Service {
                 quartet_units::words::count(here, "waiting message")
             )));
         }
-        commit(self.replica(), &name, (read_at, Some(&link)), change).await?;
+        commit(self.replica(), &name, read_at, Some(&link), change).await?;
         Ok(ChangedLink { link: find(&self.handle, &name).unwrap_or_default(), added: false })
     }
 }

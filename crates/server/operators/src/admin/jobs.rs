@@ -144,7 +144,7 @@ impl Service {
 
     async fn change_jobs(&self, name: &str, (read_at, link): Seen, change: JobChange) -> Result<(), Status> {
         let change = LinkChange::Jobs(rand::random::<u64>().max(1), change);
-        commit(self.replica(), &CollectorKind::Queue.link(name), (read_at, link.as_ref()), change).await
+        commit(self.replica(), &CollectorKind::Queue.link(name), read_at, link.as_ref(), change).await
     }
 
     /// The end of a list, and the number of its jobs.

@@ -83,8 +83,7 @@ impl Perform<DismissLosses> for Service {
         let losses =
             quartet_clients::links::losses(self.replica(), link.as_ref().ok_or_else(|| no_such_link(&name))?);
         if losses.open().is_some() {
-            commit(self.replica(), &name, (read_at, link.as_ref()), LinkChange::Note(losses.dismiss()))
-                .await?;
+            commit(self.replica(), &name, read_at, link.as_ref(), LinkChange::Note(losses.dismiss())).await?;
         }
         Ok(ChangedLink { link: find(&self.handle, &name).unwrap_or_default(), added: false })
     }
@@ -169,7 +168,7 @@ async fn change(handle: &Handle, request: ChangeLink) -> Result<ChangedLink, Sta
         (LinkAction::Remove, _) => LinkChange::Remove,
     };
     let last_seen = find(handle, name);
-    commit(replica, name, (read_at, before.as_ref()), change).await?;
+    commit(replica, name, read_at, before.as_ref(), change).await?;
     Ok(ChangedLink { link: find(handle, name).or(last_seen).unwrap_or_default(), added: before.is_none() })
 }
 
@@ -195,7 +194,8 @@ pub(super) fn no_such_link(name: &str) -> Status {
 pub(super) async fn commit(
     replica: &Replica,
     name: &str,
-    (read_at, before): (LogIndex, Option<&LinkView>),
+    read_at: LogIndex,
+    before: Option<&LinkView>,
     change: LinkChange,
 ) -> Result<(), Status> {
     if !replica.read(|broker| is_done(&change, broker, name)) {

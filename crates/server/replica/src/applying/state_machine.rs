@@ -46,7 +46,8 @@ pub(crate) struct StateMachine {
 
 impl StateMachine {
     pub(crate) async fn new(
-        (mut log, checkpoints): (RaftLog, Arc<Checkpoints>),
+        mut log: RaftLog,
+        checkpoints: Arc<Checkpoints>,
         applier: Arc<StateLock>,
         member: Arc<MemberHandle>,
         shutdown: Shutdown,
