@@ -101,7 +101,8 @@ fn a_module_of_the_broker_calls_no_method_of_a_higher_module() -> Result<()> {
     }
     let mut lowest_definitions = BTreeMap::new();
     for (path, (rank, code)) in &ranked {
-        for name in names_after(code, "fn ") {
+        // Most types derive `clone`, which leaves no definition in the text.
+        for name in names_after(code, "fn ").filter(|name| *name != "clone") {
             let lowest = lowest_definitions.entry(name).or_insert((rank, path));
             *lowest = (rank, path).min(*lowest);
         }
