@@ -1,7 +1,7 @@
-//! Properties that every state must have, one in each file, for tests, simulation and model check.
+//! Invariants of the broker's state, one in each file. The tests, the simulation and the model check verify them.
 //!
-//! The properties in [`ALL`] need one state. [`boots_and_cursors_never_go_back`] compares a state with a later one;
-//! [`publishing_order_is_kept`] needs to know which messages were published.
+//! The invariants in [`ALL`] are checked on a single state. Two others need more input: [`boots_and_cursors_never_go_back`] compares a
+//! state with a later one, and [`publishing_order_is_kept`] needs to know which messages were stored before they were published.
 
 mod accounts_are_right;
 mod backlogs_follow_their_heads;
@@ -39,26 +39,26 @@ use alloc::string::String;
 
 use crate::broker::Broker;
 
-/// A property of one state.
+/// An invariant that can be checked on a single state.
 #[derive(Clone, Copy, Debug)]
 pub struct Invariant {
     /// The invariant's name in reports.
     pub id: &'static str,
-    /// Checks the invariant. Walks the whole state: for tests, not for a serving node.
+    /// Checks the invariant. This scans the whole state, so it is too slow for a node that serves clients.
     pub check: fn(&Broker) -> Result<(), Violation>,
 }
 
-/// A property that does not hold.
+/// The report of a violated invariant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invariant {id} is violated: {detail}")]
 pub struct Violation {
-    /// The property.
+    /// The name of the violated invariant.
     pub id: &'static str,
     /// Where and how the invariant is violated.
     pub detail: String,
 }
 
-/// All properties of one state.
+/// All invariants that can be checked on a single state.
 pub const ALL: &[Invariant] = &[
     accounts_are_right::INVARIANT,
     backlogs_follow_their_heads::INVARIANT,
@@ -90,15 +90,15 @@ pub const ALL: &[Invariant] = &[
     withdrawn_are_closed::INVARIANT,
 ];
 
-/// Checks every property of one state.
+/// Checks every invariant in [`ALL`].
 ///
 /// # Errors
-/// The first property that does not hold.
+/// Returns the first violation found.
 pub fn check_all(broker: &Broker) -> Result<(), Violation> {
     ALL.iter().try_for_each(|invariant| (invariant.check)(broker))
 }
 
-/// A violation unless `holds`.
+/// Returns a violation of the invariant `id` if `holds` is false.
 fn require(holds: bool, id: &'static str, detail: impl FnOnce() -> String) -> Result<(), Violation> {
     if holds {
         return Ok(());

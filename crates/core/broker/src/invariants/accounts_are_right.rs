@@ -1,4 +1,4 @@
-//! No internal inconsistency was found ([`Faults`](crate::values::faults::Faults)).
+//! Invariant: the broker has not recorded any internal inconsistency ([`Faults`](crate::values::faults::Faults)).
 
 use alloc::string::ToString;
 
@@ -22,9 +22,9 @@ mod tests {
     use crate::values::receiver::SessionSlot;
     use crate::values::settings::Settings;
 
-    /// Older releases do not count faults, so nodes that do must have the same state.
+    /// Older releases do not record faults. Recording a fault must not change the state, or nodes of different releases would diverge.
     #[test]
-    fn a_fault_is_no_part_of_the_state() {
+    fn recorded_fault_does_not_change_state_or_digest() {
         let sound = Broker::new(1, Settings::default());
         let mut broker = sound.clone();
         broker.store.messages.release(MessageHandle(7), &mut Effects::all());

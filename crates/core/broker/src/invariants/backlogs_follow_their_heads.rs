@@ -1,4 +1,9 @@
-//! A backlog is not empty, has a name of its own, and its runs ascend behind the head. The indexes of refills and sizes have it.
+//! Invariant: every backlog (the on-disk part of a queue) is consistent with its head (the in-memory part).
+//!
+//! - The backlog is not empty, and has a unique id.
+//! - Its ranges of positions ascend, and come after the positions of the head.
+//! - It is correctly listed in the index of queues that need a refill from disk, and in the index of queues by size.
+//! - The reference counts of sampled messages (`stores/samples.rs`) match the backlogs.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -33,7 +38,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
             .runs()
             .iter()
             .all(|run| run.count > 0 && core::mem::replace(&mut end, run.places().end) <= run.first);
-        let is_named = ids.insert(backlog.id) && backlog.id.0 <= broker.store.room.backlogs;
+        let has_unique_id = ids.insert(backlog.id) && backlog.id.0 <= broker.store.room.backlogs;
         let is_indexed = needs_refill
             == broker
                 .disk_reads()
@@ -41,7 +46,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
                 .any(|request| (request.queue, request.backlog) == (name, backlog.id))
             && has_ended != broker.ledger().longest().any(|other| other == name);
         require(
-            backlog.messages() > 0 && ascend && end <= backlog.end && is_named && is_indexed,
+            backlog.messages() > 0 && ascend && end <= backlog.end && has_unique_id && is_indexed,
             INVARIANT.id,
             || format!("{name:?} has {:?} in memory, and {backlog:?}", queue.places()),
         )?;

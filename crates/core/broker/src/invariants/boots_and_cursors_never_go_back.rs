@@ -1,5 +1,7 @@
-//! From one state to a later one: no node's highest boot goes down, no ended boot is alive again, no cursor goes back within a boot, and no
-//! node is forgotten.
+//! Invariant: a node's boot (the number of its current run) and cursor (the number of its last applied command) only move forward.
+//!
+//! Between a state and any later one, no node's highest boot decreases, no ended boot becomes alive again, no cursor decreases within a
+//! boot, and no node is forgotten.
 
 use alloc::format;
 
@@ -9,10 +11,10 @@ use crate::invariants::{Violation, require};
 /// The invariant's name in reports.
 pub const ID: &str = "boots-and-cursors-never-go-back";
 
-/// Checks the step from `before` to `after`.
+/// Checks the invariant between the state `before` and the later state `after`.
 ///
 /// # Errors
-/// The first node for which it does not hold.
+/// Reports the first node that violates the invariant.
 pub fn check(before: &Broker, after: &Broker) -> Result<(), Violation> {
     for (node, earlier) in before.cluster.proposal_cursors.iter() {
         let later = after.cluster.proposal_cursors.get(node);

@@ -1,4 +1,4 @@
-//! A session has an expiry time exactly while it is detached and can expire, and the index of deadlines agrees.
+//! Invariant: a session has an expiry time if and only if it is offline and can expire. The index of deadlines lists exactly these times.
 
 use alloc::collections::BTreeSet;
 use alloc::format;

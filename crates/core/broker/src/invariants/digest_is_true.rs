@@ -1,4 +1,4 @@
-//! The incrementally updated digest equals the digest computed from scratch.
+//! Invariant: the incrementally updated digest of the state equals the digest computed from scratch.
 
 use alloc::format;
 

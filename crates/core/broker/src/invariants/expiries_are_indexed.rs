@@ -1,4 +1,5 @@
-//! The index of expiries contains every queued message that can expire, and the first of each queue.
+//! Invariant: the indexes of message expiry match the queues of sessions and shared subscriptions. They contain every queued message that
+//! can expire, and the earliest expiry of each queue.
 
 use crate::broker::Broker;
 use crate::invariants::{Invariant, Violation, require};

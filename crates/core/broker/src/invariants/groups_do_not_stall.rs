@@ -1,4 +1,5 @@
-//! No message waits in a group while a living consumer is free, unless left-over work or a refill will deliver it.
+//! Invariant: no message waits in a shared subscription while a connected consumer could take it, unless pending background work or a
+//! pending refill from disk will deliver the message.
 
 use alloc::format;
 
@@ -15,17 +16,17 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         if let Some((ConsumerChoice::Begin(slot), _)) =
             broker.receivers.find_consumer(&broker.cluster, broker.rights(), id, QoS::AtLeastOnce)
         {
-            let goes_on = broker
+            let will_resume = broker
                 .receivers
                 .sessions
                 .iter()
                 .any(|(_, session)| session.unpumped && session.filters.get(&group.filter).is_some());
-            // This consumer may be allowed to take it only since the ACL changed.
-            let is_looked_at = broker.acl.recheck_from.is_some_and(|from| from <= id);
-            let is_refilled =
+            // An ACL change may have just allowed this consumer to take the message. Background work then revisits the group.
+            let awaits_recheck = broker.acl.recheck_from.is_some_and(|from| from <= id);
+            let awaits_refill =
                 group.front().is_none() && broker.receivers.groups.needing_refill().contains(&id);
-            require(group.unpumped || is_refilled || goes_on || is_looked_at, INVARIANT.id, || {
-                format!("{:?} wait in {}, and {slot:?} has a place", group.waiting(), group.filter)
+            require(group.unpumped || awaits_refill || will_resume || awaits_recheck, INVARIANT.id, || {
+                format!("{:?} wait in {}, and {slot:?} has a free slot", group.waiting(), group.filter)
             })?;
         }
     }

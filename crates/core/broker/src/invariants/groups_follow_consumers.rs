@@ -1,5 +1,9 @@
-//! Each shared filter of a living session has exactly one group. The index of consumers agrees with the sessions; abandoned and unpumped
-//! groups are indexed; sums are correct.
+//! Invariant: the groups (shared subscriptions) match the subscriptions of the sessions.
+//!
+//! - Each shared filter of a live session has exactly one group.
+//! - The index of consumers matches the sessions.
+//! - Groups that need background work are indexed: those without consumers (`abandoned`), and those that have to send (`unpumped`).
+//! - The counts of waiting messages and bytes match the queues.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

@@ -1,5 +1,7 @@
-//! Every message in flight has a unique sequence number, and the index of owed messages agrees with the messages. (Their map and type
-//! ensure that identifiers are unique and not 0.)
+//! Invariant: each in-flight message of a session has a unique sequence number. The session's counters, and its index of messages that
+//! await a resend (`owed`), match the in-flight messages.
+//!
+//! Packet identifiers need no check: they are unique because they are map keys, and their type excludes 0.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

@@ -1,4 +1,8 @@
-//! An open job is in the window of its worker, the indexes of a work queue follow from its key queues, and each collector has its link.
+//! Invariant: work queues are consistent with the sessions of their workers.
+//!
+//! - A job that a queue has assigned to a worker is in flight in that worker's session.
+//! - A queue's list of workers is up to date, and its indexes equal indexes rebuilt from its jobs.
+//! - Each collector (a stream or work queue) has an entry in the table of links.
 
 use alloc::format;
 
@@ -29,7 +33,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         fresh.letters.clone_from(&queue.letters);
         fresh.barriers.clone_from(&queue.barriers);
         fresh.former_filters.clone_from(&queue.former_filters);
-        require(fresh == *queue, INVARIANT.id, || format!("the indexes differ from the lines: {queue:?}"))?;
+        require(fresh == *queue, INVARIANT.id, || format!("the indexes differ from the key queues: {queue:?}"))?;
         for (worker, id) in queue.unanswered.keys() {
             let is_there =
                 broker.receivers.sessions.get(*worker).is_some_and(|session| session.outbound.has_job(*id));

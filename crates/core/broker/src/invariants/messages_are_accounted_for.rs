@@ -1,4 +1,5 @@
-//! What was matched is delivered, waits, or is counted under a reason. No receiver has more of a reason than the cluster.
+//! Invariant: every message that matched a subscription is delivered, still waiting, or counted as undelivered with a reason. For each
+//! reason, the counts of all receivers add up to at most the count of the cluster.
 
 use alloc::format;
 

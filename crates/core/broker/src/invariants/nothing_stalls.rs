@@ -1,5 +1,7 @@
-//! While a living owner's window has a free place, no message waits for one, and QoS 0 messages, which need none, do not wait at all.
-//! Exceptions: left-over work or a refill will continue with it, or the connection has not written the previous batch yet.
+//! Invariant: no message waits for a connected client whose send window has a free slot. A QoS 0 message needs no slot, so it never waits
+//! at the front of such a client's queue.
+//!
+//! A message may wait if background work or a read from disk will resume sending, or if the connection is still writing the previous batch.
 
 use alloc::format;
 
@@ -15,14 +17,14 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let unfinished = outbound.inflight().len() - outbound.owed().len();
         let replays = outbound.replays();
         let waits = !outbound.owed().is_empty() || !outbound.queue().is_empty() || !replays.is_empty();
-        let once = outbound.owed().is_empty() && outbound.queue().front().is_some_and(QueueItem::is_qos0);
-        let once = once && !outbound.replay_is_due();
-        let place = once || outbound.has_place();
-        let is_refilled = outbound.queue().front().is_none()
+        let next_is_qos0 = outbound.owed().is_empty() && outbound.queue().front().is_some_and(QueueItem::is_qos0);
+        let next_is_qos0 = next_is_qos0 && !outbound.replay_is_due();
+        let can_send = next_is_qos0 || outbound.has_place();
+        let awaits_refill = outbound.queue().front().is_none()
             && broker.receivers.sessions.indexes().needing_refill().contains(&slot);
-        let is_read = session.reading_to_refill().is_some_and(|(_, reading)| reading.ahead.is_empty());
-        let going_on = session.unpumped || outbound.awaits_writing() || is_refilled || is_read;
-        let stalls = broker.cluster.live(session).is_some() && place && waits && !going_on;
+        let awaits_history = session.reading_to_refill().is_some_and(|(_, reading)| reading.ahead.is_empty());
+        let will_resume = session.unpumped || outbound.awaits_writing() || awaits_refill || awaits_history;
+        let stalls = broker.cluster.live(session).is_some() && can_send && waits && !will_resume;
         require(!stalls, INVARIANT.id, || {
             format!(
                 "{slot:?} of {}: {unfinished} of {} unfinished, {} owed, {} queued, {} replays",

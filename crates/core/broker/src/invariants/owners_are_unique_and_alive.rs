@@ -1,4 +1,5 @@
-//! A connection owns at most one session. Its boot is alive, or has ended and its sessions are being detached.
+//! Invariant: a connection owns at most one session. The connection's boot (the run of its node) is either alive, or has ended and
+//! background work is still detaching its sessions.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

@@ -1,8 +1,10 @@
-//! Messages in flight, in the order of their first sends, and then the queue of a session have ascending handles ([MQTT-4.6.0-6]), since
-//! handles count up in publishing order. Copies of one message for several subscription identifiers are neighbours.
+//! Invariant: a session gets its messages in publishing order ([MQTT-4.6.0-6]).
 //!
-//! Exceptions are replays, which are ordered by topic, and messages that the state kept before they were published: a will has its handle
-//! since its CONNECT. The caller knows these from the effects.
+//! Message handles are allocated in publishing order. So the handles must ascend through the in-flight messages (ordered by their first
+//! send) and then through the queue. Copies of one message for different subscription identifiers are adjacent.
+//!
+//! Replayed retained messages are exempt, because they are ordered by topic. So are messages that were stored before they were published: a
+//! will, for example, gets its handle at CONNECT. The caller learns these handles from the effects.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -15,19 +17,19 @@ use crate::values::delivery::Delivery;
 use crate::values::mark::Mark;
 use crate::values::message::MessageHandle;
 
-/// The property's name.
+/// The invariant's name in reports.
 pub const ID: &str = "publishing-order-is-kept";
 
-/// Checks the invariant; `kept` are the messages that were stored before they were published.
+/// Checks the invariant. `stored_early` lists the messages that were stored before they were published, such as wills.
 ///
 /// # Errors
-/// The first session that does not keep the order.
-pub fn check(broker: &Broker, kept: &BTreeSet<MessageHandle>) -> Result<(), Violation> {
+/// Reports the first session whose messages are out of order.
+pub fn check(broker: &Broker, stored_early: &BTreeSet<MessageHandle>) -> Result<(), Violation> {
     for (slot, session) in broker.receivers.sessions.iter() {
         let outbound = &session.outbound;
         let mut flights: Vec<_> = outbound.inflight().values().collect();
         flights.sort_unstable_by_key(|message| message.sequence);
-        // A message from a group may be older, or returned by another consumer.
+        // Skip messages from shared subscriptions: they may have waited in the group, or been returned by another consumer.
         let flights = flights.iter().filter(|message| message.from.is_none());
         let flights = flights.filter_map(|message| message.step.delivery());
         let flights = flights.filter(|delivery| !delivery.retain);
@@ -35,15 +37,15 @@ pub fn check(broker: &Broker, kept: &BTreeSet<MessageHandle>) -> Result<(), Viol
         let mut last: Option<&Delivery> = None;
         for delivery in flights.chain(queued) {
             let handle = delivery.handle;
-            let is_kept = kept.contains(&handle) || delivery.passed_on || delivery.mark != Mark::None;
+            let is_exempt = stored_early.contains(&handle) || delivery.passed_on || delivery.mark != Mark::None;
             let follows = last.is_none_or(|last| {
                 let copy = last.subscription_identifiers != delivery.subscription_identifiers;
                 last.handle < handle || (copy && last.handle == handle)
             });
-            require((is_kept || follows) && handle < broker.store.messages.next(), ID, || {
+            require((is_exempt || follows) && handle < broker.store.messages.next(), ID, || {
                 format!("{slot:?} of {}: {delivery:?} after {last:?}", session.client_id)
             })?;
-            last = if is_kept { last } else { Some(delivery) };
+            last = if is_exempt { last } else { Some(delivery) };
         }
     }
     Ok(())

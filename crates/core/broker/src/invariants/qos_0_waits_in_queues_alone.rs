@@ -1,5 +1,5 @@
-//! A QoS 0 message waits only in a session's own queue. It is never in flight, which would send it again, and never in a group, where a
-//! connected consumer gets it at once or nobody does.
+//! Invariant: a QoS 0 message can only wait in the queue of a session. It is never in flight, because in-flight messages are resent. It
+//! never waits in a shared subscription, which either sends it to a connected consumer at once or drops it.
 
 use alloc::format;
 
@@ -18,10 +18,10 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         require(flight.is_none(), INVARIANT.id, || format!("{slot:?} has {flight:?} in flight"))?;
     }
     for (id, group) in broker.receivers.groups.iter() {
-        let once =
+        let reports_qos0 =
             group.queue().qos0() > 0 || group.returned().any(|delivery| delivery.qos == QoS::AtMostOnce);
-        let counted = group.queue().iter().any(QueueItem::is_qos0);
-        require(!once && !counted, INVARIANT.id, || format!("{id:?} has a message at QoS 0"))?;
+        let holds_qos0 = group.queue().iter().any(QueueItem::is_qos0);
+        require(!reports_qos0 && !holds_qos0, INVARIANT.id, || format!("{id:?} has a message at QoS 0"))?;
     }
     Ok(())
 }

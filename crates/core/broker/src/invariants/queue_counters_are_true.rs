@@ -1,4 +1,4 @@
-//! The counters of a queue agree with its items.
+//! Invariant: each session's counts of queued messages, bytes and QoS 0 messages match the items in its queue.
 
 use alloc::format;
 
@@ -14,11 +14,11 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let queue = session.outbound.queue();
         let bytes: u64 = queue.iter().map(QueueItem::size).sum();
         let items = length(queue.iter().count());
-        let once = length(queue.iter().filter(|item| item.is_qos0()).count());
+        let qos0_items = length(queue.iter().filter(|item| item.is_qos0()).count());
         let counted =
             (queue.len() - queue.on_disk().messages, queue.bytes() - queue.on_disk().bytes, queue.qos0());
-        require((items, bytes, once) == counted, INVARIANT.id, || {
-            format!("{slot:?} counts items, bytes and QoS 0 as {counted:?}, holds {:?}", (items, bytes, once))
+        require((items, bytes, qos0_items) == counted, INVARIANT.id, || {
+            format!("{slot:?} counts items, bytes and QoS 0 as {counted:?}, holds {:?}", (items, bytes, qos0_items))
         })?;
     }
     Ok(())

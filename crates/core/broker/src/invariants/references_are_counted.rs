@@ -1,4 +1,4 @@
-//! The reference count of every stored message is correct, and no message without references is stored.
+//! Invariant: the reference count of every stored message is correct, and no message is stored without a reference.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

@@ -1,4 +1,4 @@
-//! No client with a living session is remembered as ended, and both indexes of ended sessions agree.
+//! Invariant: the table of ended sessions lists no client that has a live session, and the table's two indexes agree.
 
 use alloc::format;
 

@@ -1,4 +1,5 @@
-//! The memory for recognising repetitions is bounded, exists only since its cluster version, and agrees with the held identifiers.
+//! Invariant: the records that a session keeps to detect resent PUBLISH packets are bounded. They exist only if the cluster version
+//! supports them, and they agree with the packet identifiers that await PUBREL.
 
 use alloc::format;
 

@@ -1,4 +1,5 @@
-//! Every replay belongs to a subscription of its session and shows no message that is set from now on; both of its indexes agree.
+//! Invariant: every replay of retained messages belongs to a subscription of its session, and excludes messages that are retained in the
+//! future. The two indexes of a session's replays agree.
 
 use alloc::format;
 

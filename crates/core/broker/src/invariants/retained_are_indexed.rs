@@ -1,4 +1,5 @@
-//! The index of deadlines and the sum of bytes agree with the retained messages; their numbers are unique and below the next one.
+//! Invariant: the expiry index and the byte totals match the retained messages. Each retained message has a unique sequence number, which
+//! is lower than the next number to be allocated.
 
 use alloc::collections::BTreeSet;
 use alloc::format;

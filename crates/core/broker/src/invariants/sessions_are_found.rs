@@ -1,4 +1,4 @@
-//! Every living session is found by its client id, no ended one is, and the sessions with left-over work are indexed.
+//! Invariant: the index by client id contains exactly the live sessions, and the sessions that need background work are indexed.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;

@@ -1,5 +1,5 @@
-//! A group's message either waits in the group or is in flight to one consumer. So at every step of a client's handshake no other client
-//! gets that message ([MQTT-4.8.2-5]).
+//! Invariant: a message of a shared subscription either waits in the group's queue or is in flight to exactly one consumer. So no second
+//! consumer gets the message during the first consumer's handshake ([MQTT-4.8.2-5]).
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -11,11 +11,11 @@ use crate::receivers::queue::QueueItem;
 pub(super) const INVARIANT: Invariant = Invariant { id: "shared-messages-have-one-place", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    let mut places = BTreeMap::new();
+    let mut locations = BTreeMap::new();
     for (id, group) in broker.receivers.groups.iter() {
         let queued = group.queue().iter().filter_map(QueueItem::delivery);
         for delivery in queued.chain(group.returned()) {
-            let other = places.insert((id, delivery.handle), None);
+            let other = locations.insert((id, delivery.handle), None);
             require(other.is_none(), INVARIANT.id, || {
                 format!("{:?} waits twice in {id:?}", delivery.handle)
             })?;
@@ -29,7 +29,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
                 })?;
                 continue;
             };
-            let other = places.insert((from.group, delivery.handle), Some(slot));
+            let other = locations.insert((from.group, delivery.handle), Some(slot));
             require(other.is_none(), INVARIANT.id, || {
                 format!("{:?} of {from:?} is in flight to {slot:?} and at {other:?}", delivery.handle)
             })?;

@@ -1,4 +1,4 @@
-//! The trie contains exactly the filters of all sessions, and knows which are offline.
+//! Invariant: the subscription trie contains exactly the filters of all sessions, and correctly records which sessions are offline.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

@@ -1,4 +1,5 @@
-//! Whatever has a tenant has one that exists. A session is in the tenant that its name says, and its filters stay there.
+//! Invariant: sessions, users, tokens and delayed messages refer only to tenants that exist. A session belongs to the tenant in the prefix
+//! of its stored name, and its filters lie within that tenant's namespace.
 
 use alloc::format;
 
@@ -30,8 +31,8 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         };
         require(named.map(|named| named.id) == tenant, INVARIANT.id, || format!("{name} is in {tenant:?}"))?;
         for (filter, _) in session.filters.iter() {
-            let stays = named.is_none_or(|tenant| tenant.namespace().seen_filter(filter).is_some());
-            require(stays, INVARIANT.id, || format!("{name} has {filter}"))?;
+            let is_in_namespace = named.is_none_or(|tenant| tenant.namespace().seen_filter(filter).is_some());
+            require(is_in_namespace, INVARIANT.id, || format!("{name} has {filter}"))?;
         }
     }
     Ok(())

@@ -1,4 +1,5 @@
-//! The use of each tenant is the sum over what it has. Its indexes are in no digest, so they are compared with those of a restarted node.
+//! Invariant: the usage counters of each tenant equal the usage computed from scratch. The digest does not cover the indexes by tenant, so
+//! they are compared with the indexes that a restarted node would rebuild.
 
 use alloc::format;
 use alloc::string::ToString;
@@ -39,6 +40,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
     require(kept == rebuilt, INVARIANT.id, || format!("kept {kept:?}, rebuilt {rebuilt:?}"))
 }
 
+/// Computes a tenant's usage by scanning the whole state.
 fn sum(broker: &Broker, tenant: &Tenant) -> TenantUse {
     let (Broker { receivers, store, registry, cluster, .. }, id) = (broker, Some(tenant.id));
     let (mut all, mut stored) = (TenantUse::default(), Amount::default());

@@ -1,4 +1,5 @@
-//! The totals are the sums over the sessions, and the usage of each user is the sum over its sessions and retained messages.
+//! Invariant: the cluster-wide counters equal the sums over all sessions. The usage of each user equals the sum over the user's sessions
+//! and retained messages.
 
 use alloc::format;
 

@@ -1,5 +1,5 @@
-//! A will has a due time exactly while its session is detached, not after the session's expiry, and the index of wills agrees. An ended
-//! session has no will.
+//! Invariant: a will has a due time if and only if its session is offline, and that time is no later than the session's expiry. The index
+//! of wills lists exactly these times. An ended session has no will.
 
 use alloc::collections::BTreeSet;
 use alloc::format;

@@ -1,5 +1,5 @@
-//! No connection has more unanswered PUBLISH packets than its window ([MQTT-3.3.4-9]). PUBRELs do not count: no window delays them
-//! ([MQTT-4.9.0-3]).
+//! Invariant: no connection has more unacknowledged PUBLISH packets than its send window allows ([MQTT-3.3.4-9]). PUBREL packets are not
+//! counted, because the window never delays them ([MQTT-4.9.0-3]).
 
 use alloc::format;
 

@@ -1,4 +1,5 @@
-//! No connection that the registry refuses is open, unless left-over work will reach it. The indexes of users follow from the users.
+//! Invariant: a connection whose access is revoked (by a ban or a change to its user) is closed, unless pending background work will close
+//! it. The indexes of the user table match the users.
 
 use alloc::format;
 
@@ -17,9 +18,9 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let Some((connection, why)) = broker.cluster.live(session).zip(broker.withdrawal(slot)) else {
             continue;
         };
-        let is_ahead =
+        let awaits_sweep =
             registry.head.sweep.is_some_and(|sweep| sweep.next <= connection || sweep.again.is_some());
-        require(is_due || is_ahead, id, || {
+        require(is_due || awaits_sweep, id, || {
             format!("{connection:?} of {} is open despite {why:?}", session.client_id)
         })?;
     }
