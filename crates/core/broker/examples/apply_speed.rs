@@ -1,5 +1,5 @@
-//! Measures how many commands one core applies per second, without network and log: QoS 2 messages from one publisher to one subscriber,
-//! four commands each (PUBLISH, PUBREC, PUBREL, PUBCOMP), many in each entry.
+//! Measures how many commands per second the state machine applies, without network or Raft log. One publisher sends QoS 2 messages to one
+//! subscriber. Each message takes four commands (PUBLISH, PUBREC, PUBREL, PUBCOMP), and each entry holds many commands.
 //!
 //! `cargo run --release --example apply_speed [messages] [window] [clients in an ACL]`
 
@@ -81,7 +81,7 @@ impl Driver {
         driver
     }
 
-    /// Applies one entry; its effects stay in `effects`.
+    /// Applies the commands as one log entry, and returns their number. The effects are left in `self.effects`.
     fn entry(&mut self, commands: impl IntoIterator<Item = impl Into<Command>>, numbered: bool) -> u64 {
         self.effects.clear();
         self.index += 1;
@@ -99,7 +99,7 @@ impl Driver {
         count
     }
 
-    /// Loads an ACL with two rules for each client: publisher, subscriber and so many others; none for 0.
+    /// Loads an ACL with two rules each for the publisher, the subscriber and `clients` other clients. With 0, the ACL is empty.
     fn load(&mut self, clients: u64) {
         let others = (0..clients).map(|number| format!("client-{number}"));
         let clients = others
@@ -150,7 +150,7 @@ impl Driver {
         self.entry([ConnectionCommand::Subscribe(subscribe)], true);
     }
 
-    /// Sends a full window of messages from PUBLISH to PUBCOMP, with one acknowledgement in each command.
+    /// Takes `window` messages from PUBLISH to PUBCOMP, with one command for each acknowledgement. Returns the number of commands.
     fn round(&mut self, publisher: Client, subscriber: Client, window: u16) -> u64 {
         let message = self.message.clone();
         let publishes = (1..=window).filter_map(PacketId::new).map(|packet_id| {

@@ -1,11 +1,11 @@
-//! Measures how long a subscription takes to get its retained messages, among a million others.
+//! Measures how long a new subscription takes to get its retained messages, when a million topics have one.
 //!
 //! ```text
 //! cargo run --release --example retained_speed [topics]
 //! ```
 //!
-//! Each line is one SUBSCRIBE at QoS 0 with all entries until its last message. It shows microseconds of `apply` (the median of five runs),
-//! the number of messages, and the longest entry, which is the most that other clients wait.
+//! Each output line covers one SUBSCRIBE at QoS 0, and all log entries up to its last message. It shows the number of messages, the
+//! microseconds spent applying the entries (the median of five runs), and the longest entry, which bounds how long other clients wait.
 
 use std::io::Write;
 use std::time::{Duration, Instant};
@@ -66,7 +66,8 @@ impl Core {
         })));
     }
 
-    /// Subscribes and answers until nothing more comes; returns the duration of all entries, the longest one, and the number of messages.
+    /// Subscribes, and receives all retained messages. Returns the total duration, the duration of the longest entry, and the message
+    /// count.
     fn replay(&mut self, filter: &str) -> (Duration, Duration, usize) {
         let parsed = TopicFilter::try_from(filter).expect("a filter");
         let mut command = Some(ConnectionCommand::Subscribe(Subscribe {
@@ -134,7 +135,7 @@ fn main() -> std::io::Result<()> {
         login: Default::default(),
         grants: Default::default(),
     })));
-    // Sites with a thousand devices of ten values each.
+    // Each site has 1,000 devices, and each device has 10 topics.
     let began = Instant::now();
     for number in 0..topics {
         let (site, device, value) = (number / 10_000, number / 10 % 1_000, number % 10);

@@ -33,7 +33,9 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         fresh.letters.clone_from(&queue.letters);
         fresh.barriers.clone_from(&queue.barriers);
         fresh.former_filters.clone_from(&queue.former_filters);
-        require(fresh == *queue, INVARIANT.id, || format!("the indexes differ from the key queues: {queue:?}"))?;
+        require(fresh == *queue, INVARIANT.id, || {
+            format!("the indexes differ from the key queues: {queue:?}")
+        })?;
         for (worker, id) in queue.unanswered.keys() {
             let is_there =
                 broker.receivers.sessions.get(*worker).is_some_and(|session| session.outbound.has_job(*id));

@@ -17,7 +17,8 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let unfinished = outbound.inflight().len() - outbound.owed().len();
         let replays = outbound.replays();
         let waits = !outbound.owed().is_empty() || !outbound.queue().is_empty() || !replays.is_empty();
-        let next_is_qos0 = outbound.owed().is_empty() && outbound.queue().front().is_some_and(QueueItem::is_qos0);
+        let next_is_qos0 =
+            outbound.owed().is_empty() && outbound.queue().front().is_some_and(QueueItem::is_qos0);
         let next_is_qos0 = next_is_qos0 && !outbound.replay_is_due();
         let can_send = next_is_qos0 || outbound.has_place();
         let awaits_refill = outbound.queue().front().is_none()

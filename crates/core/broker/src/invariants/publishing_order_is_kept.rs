@@ -37,7 +37,8 @@ pub fn check(broker: &Broker, stored_early: &BTreeSet<MessageHandle>) -> Result<
         let mut last: Option<&Delivery> = None;
         for delivery in flights.chain(queued) {
             let handle = delivery.handle;
-            let is_exempt = stored_early.contains(&handle) || delivery.passed_on || delivery.mark != Mark::None;
+            let is_exempt =
+                stored_early.contains(&handle) || delivery.passed_on || delivery.mark != Mark::None;
             let follows = last.is_none_or(|last| {
                 let copy = last.subscription_identifiers != delivery.subscription_identifiers;
                 last.handle < handle || (copy && last.handle == handle)

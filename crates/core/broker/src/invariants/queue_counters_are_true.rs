@@ -18,7 +18,10 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let counted =
             (queue.len() - queue.on_disk().messages, queue.bytes() - queue.on_disk().bytes, queue.qos0());
         require((items, bytes, qos0_items) == counted, INVARIANT.id, || {
-            format!("{slot:?} counts items, bytes and QoS 0 as {counted:?}, holds {:?}", (items, bytes, qos0_items))
+            format!(
+                "{slot:?} counts items, bytes and QoS 0 as {counted:?}, holds {:?}",
+                (items, bytes, qos0_items)
+            )
         })?;
     }
     Ok(())

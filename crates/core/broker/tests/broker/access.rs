@@ -1,4 +1,4 @@
-//! The cost of checking filters against an ACL.
+//! Tests that the work of checking subscription filters against an ACL is bounded.
 
 use quartet_acl::AccessList;
 use quartet_broker::{
@@ -11,8 +11,8 @@ use quartet_packet::{PacketId, QoS, ReasonCode, SubscriptionOptions, TopicFilter
 const NODE: Origin = Origin { node: NodeId(1), boot: Boot(1) };
 const CONNECTION: ConnectionId = ConnectionId { node: NODE.node, boot: NODE.boot, serial: 1 };
 
-/// A SUBSCRIBE has many filters, and two thousand rules must be tried for each. They are checked until the budget of one entry is used up;
-/// the others are granted, since their deliveries are checked anyway.
+/// A SUBSCRIBE has 100 filters, and each must be compared with 2,000 ACL rules. The broker checks filters until the log entry's work budget
+/// is used up. It grants the remaining filters unchecked, which is safe because each delivery is checked too.
 #[test]
 fn expensive_filters_are_bounded() {
     let mut text = String::from("allow everyone receive +/+/a\ndeny everyone receive #\n");
@@ -66,7 +66,7 @@ fn expensive_filters_are_bounded() {
         _ => None,
     });
     let codes = answer.expect("a SUBACK");
-    let judged = codes.iter().take_while(|code| **code == ReasonCode::NotAuthorized).count();
-    assert!((5..50).contains(&judged), "{judged} of 100 were judged");
-    assert!(codes[judged..].iter().all(|code| *code == ReasonCode::Success), "the others are granted");
+    let checked = codes.iter().take_while(|code| **code == ReasonCode::NotAuthorized).count();
+    assert!((5..50).contains(&checked), "{checked} of 100 were checked");
+    assert!(codes[checked..].iter().all(|code| *code == ReasonCode::Success), "the others are granted");
 }

@@ -1,4 +1,5 @@
-//! A frozen copy or the rows of a state are read back as the same state, or refused with an error.
+//! Tests saving and loading the state, both as a snapshot (`freeze` and `thaw`) and as checkpoint rows. Loading must either give the same
+//! state or fail with an error.
 
 use bytes::Bytes;
 use quartet_broker::{
@@ -34,6 +35,7 @@ fn connect(broker: &mut Broker, serial: u64, client: &str) {
     broker.apply(connect, &mut Effects::all());
 }
 
+/// Returns a state with two connected clients, `one` and `two`. Client `one` has a subscription.
 fn state() -> Broker {
     let mut broker = Broker::new(9, Settings::default());
     broker.begin_entry(LogIndex(1), Timestamp(5));
@@ -59,11 +61,11 @@ fn parts() -> BrokerParts {
 }
 
 #[test]
-fn a_frozen_copy_stays_the_same_while_the_state_changes() {
-    fn can_go_elsewhere<T: Send + Sync + 'static>(_: &T) {}
+fn snapshot_is_unaffected_by_later_changes() {
+    fn assert_send_and_sync<T: Send + Sync + 'static>(_: &T) {}
     let mut broker = state();
     let frozen = broker.freeze();
-    can_go_elsewhere(&frozen);
+    assert_send_and_sync(&frozen);
     let before = broker.clone();
     broker.begin_entry(LogIndex(2), Timestamp(6));
     connect(&mut broker, 3, "two");
@@ -74,24 +76,28 @@ fn a_frozen_copy_stays_the_same_while_the_state_changes() {
 }
 
 #[test]
-fn only_changed_rows_are_written() {
+fn checkpoint_writes_only_changed_rows() {
     let mut broker = state();
     let mut rows = Rows::default();
     broker.changes().apply_to(&mut rows);
     let written = |broker: &mut Broker, rows: &mut Rows| -> Vec<String> {
-        let mut said = Vec::new();
+        let mut descriptions = Vec::new();
         broker.changes().drain(|change| {
             match &change {
                 RowChange::Put(Row::Header(_)) => {}
-                RowChange::Put(row) => said.push(format!("{:?}", row.key())),
-                RowChange::Delete(key) => said.push(format!("not {key:?}")),
-                RowChange::DeleteQueued(slot, places) => said.push(format!("{slot:?} not {places:?}")),
-                RowChange::DeleteWaiting(group, places) => said.push(format!("{group:?} not {places:?}")),
+                RowChange::Put(row) => descriptions.push(format!("{:?}", row.key())),
+                RowChange::Delete(key) => descriptions.push(format!("not {key:?}")),
+                RowChange::DeleteQueued(slot, positions) => {
+                    descriptions.push(format!("{slot:?} not {positions:?}"))
+                }
+                RowChange::DeleteWaiting(group, positions) => {
+                    descriptions.push(format!("{group:?} not {positions:?}"))
+                }
             }
             rows.apply(change);
         });
         assert_eq!(rows.thaw().as_ref(), Ok(&*broker));
-        said
+        descriptions
     };
     assert_eq!(written(&mut broker, &mut rows), Vec::<String>::new());
     broker.begin_entry(LogIndex(2), Timestamp(6));
@@ -105,13 +111,13 @@ fn only_changed_rows_are_written() {
     broker.end_entry(&mut Effects::all());
     broker.begin_entry(LogIndex(4), Timestamp(100_000));
     broker.end_entry(&mut Effects::all());
-    let said = written(&mut broker, &mut rows);
-    assert_eq!(said[..3], [0, 1, 2].map(|slot| format!("not Session(SessionSlot({slot}))")));
-    assert_eq!(said.len(), 6, "and three clients whose session is over: {said:?}");
+    let descriptions = written(&mut broker, &mut rows);
+    assert_eq!(descriptions[..3], [0, 1, 2].map(|slot| format!("not Session(SessionSlot({slot}))")));
+    assert_eq!(descriptions.len(), 6, "and three clients whose session is over: {descriptions:?}");
 }
 
 #[test]
-fn a_reused_slot_keeps_nothing_of_its_earlier_session() {
+fn reused_session_slot_inherits_no_rows_of_the_old_session() {
     let mut broker = state();
     let mut rows = Rows::default();
     let next = |broker: &mut Broker, command: ConnectionCommand| {
@@ -181,7 +187,7 @@ fn a_reused_slot_keeps_nothing_of_its_earlier_session() {
     publish(&mut broker, 5);
     broker.changes().apply_to(&mut rows);
     assert_eq!(rows.iter().filter(|row| matches!(row, Row::Queued { .. })).count(), 5);
-    // The slot gets a new session while rows are collected: they stay those of the beginning.
+    // A new session takes the slot during a checkpoint. The checkpoint must still hold the state at its start.
     publish(&mut broker, 2);
     let before = broker.clone();
     let mut changes = broker.begin_changes();
@@ -195,7 +201,7 @@ fn a_reused_slot_keeps_nothing_of_its_earlier_session() {
     broker.changes().apply_to(&mut rows);
     assert_eq!(rows.thaw().as_ref(), Ok(&broker));
     assert_eq!(rows.iter().filter(|row| matches!(row, Row::Queued { .. })).count(), 0);
-    // Without the deletions the new session would have a queue.
+    // If the old session's rows are not deleted, the new session inherits its queue. The digest check must detect that.
     let mut torn = Rows::default();
     before.all_rows().apply_to(&mut torn);
     broker.all_rows().apply_to(&mut torn);
@@ -203,7 +209,7 @@ fn a_reused_slot_keeps_nothing_of_its_earlier_session() {
 }
 
 #[test]
-fn a_changed_copy_is_refused() {
+fn altered_snapshot_fails_the_digest_check() {
     let mut changed = parts();
     changed.sessions[1].next_sequence += 1;
     assert!(matches!(Broker::thaw(changed), Err(Error::Digest { index: LogIndex(1), .. })));
@@ -216,7 +222,7 @@ fn a_changed_copy_is_refused() {
 }
 
 #[test]
-fn invalid_parts_are_refused() {
+fn snapshot_with_duplicate_session_node_or_group_is_rejected() {
     let mut twice = parts();
     twice.sessions[1].slot = SessionSlot(0);
     assert_eq!(Broker::thaw(twice).err(), Some(Error::SessionTwice { slot: SessionSlot(0) }));
@@ -249,7 +255,7 @@ fn invalid_parts_are_refused() {
 }
 
 #[test]
-fn errors_say_what_and_what_to_do() {
+fn load_error_names_the_damage_and_the_remedy() {
     let error = Error::SessionTwice { slot: SessionSlot(4) };
     assert_eq!(
         error.to_string(),

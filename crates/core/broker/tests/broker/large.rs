@@ -1,4 +1,4 @@
-//! Large amounts of left-over work: each entry does a bounded step, and all of it gets done.
+//! Tests large amounts of background work: each log entry does a bounded step, and all the work is eventually done.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +18,8 @@ const WORK: u32 = 64;
 const A: Origin = Origin { node: NodeId(1), boot: Boot(1) };
 const B: Origin = Origin { node: NodeId(2), boot: Boot(1) };
 
-/// Effects of one unit of work: an empty session is detached, or something is released and its route removed.
-const EFFECTS_OF_A_UNIT: usize = 2;
+/// The maximum number of effects of one unit of background work, such as detaching a session, or releasing an item and its route.
+const MAX_EFFECTS_PER_UNIT: usize = 2;
 
 struct Cluster {
     broker: Broker,
@@ -39,6 +39,7 @@ impl Cluster {
         cluster
     }
 
+    /// Applies one log entry and returns its effects. With `None`, the entry only advances time and does background work.
     fn entry(&mut self, command: Option<Command>) -> Effects {
         let mut effects = Effects::all();
         self.index += 1;
@@ -48,15 +49,15 @@ impl Cluster {
         effects
     }
 
-    /// Applies empty entries until no work is left, and checks that none does much. Returns their number.
+    /// Applies empty entries until no background work is left, and checks that each stays within its budget. Returns the number of entries.
     fn settle(&mut self) -> usize {
         let mut entries = 0;
         while self.broker.has_work() {
             let effects = self.entry(None).len();
-            let most = usize::try_from(WORK).expect("small") * EFFECTS_OF_A_UNIT;
-            assert!(effects <= most, "{effects} effects of one entry");
+            let max_effects = usize::try_from(WORK).expect("small") * MAX_EFFECTS_PER_UNIT;
+            assert!(effects <= max_effects, "{effects} effects of one entry");
             entries += 1;
-            assert!(entries < 100_000, "left-over work never ends");
+            assert!(entries < 100_000, "background work never ends");
         }
         invariants::check_all(&self.broker).expect("every invariant");
         entries
@@ -133,7 +134,7 @@ impl Cluster {
 }
 
 #[test]
-fn the_end_of_a_node_with_many_connections() {
+fn connections_of_a_failed_node_are_cleaned_up_in_bounded_steps() {
     let mut cluster = Cluster::new();
     for serial in 1..=2_000 {
         let expiry = if serial % 2 == 0 { 0 } else { 60 };
@@ -161,7 +162,7 @@ fn the_end_of_a_node_with_many_connections() {
 }
 
 #[test]
-fn the_end_of_a_session_that_holds_much() {
+fn large_session_is_deleted_in_bounded_steps() {
     let mut cluster = Cluster::new();
     let (subscriber, _) = cluster.connect(A, 1, "subscriber", 60);
     cluster.subscribe(subscriber, (0..4_000).map(|number| format!("own/{number}")));
@@ -185,7 +186,7 @@ fn the_end_of_a_session_that_holds_much() {
 }
 
 #[test]
-fn a_subscriber_that_is_owed_20_000_messages_drains_in_order() {
+fn reconnected_subscriber_gets_20_000_queued_messages_in_order() {
     let mut cluster = Cluster::new();
     let (first, _) = cluster.connect(A, 1, "subscriber", 600);
     cluster.subscribe(first, ["t".into()].into_iter());
@@ -222,7 +223,7 @@ fn a_subscriber_that_is_owed_20_000_messages_drains_in_order() {
 }
 
 #[test]
-fn a_lowered_limit_of_memory_is_reached_in_steps() {
+fn table_of_ended_sessions_shrinks_to_a_lowered_limit_in_steps() {
     let mut cluster = Cluster::new();
     for serial in 1..=1_000 {
         let ((connection, session), _) = cluster.connect(A, serial, &format!("client {serial}"), 0);
@@ -246,9 +247,13 @@ fn a_lowered_limit_of_memory_is_reached_in_steps() {
     assert_eq!(cluster.broker.statistics().remembered_ends, 10);
 }
 
-/// A fleet of absent clients, to which notices and single messages are sent while some return and some expire. Returns the messages that
-/// each backlog has got, what was refused or dropped, and the most copies of one entry.
-fn notices(work_per_entry: u32, when_queue_full: WhenQueueFull) -> (impl PartialEq + std::fmt::Debug, usize) {
+/// Publishes broadcasts and individual messages to 500 offline clients, while one client reconnects and one session expires.
+///
+/// Returns the outcome (the messages in each on-disk queue, and the delivery counters), and the largest number of effects of one entry.
+fn run_broadcasts(
+    work_per_entry: u32,
+    when_queue_full: WhenQueueFull,
+) -> (impl PartialEq + std::fmt::Debug, usize) {
     let mut cluster = Cluster::new();
     let settings = Settings {
         work_per_entry,
@@ -298,9 +303,9 @@ fn notices(work_per_entry: u32, when_queue_full: WhenQueueFull) -> (impl Partial
 }
 
 #[test]
-fn a_broadcast_in_steps_queues_the_same_as_one_at_once() {
+fn broadcast_queues_the_same_messages_in_one_entry_or_in_many() {
     for rule in [WhenQueueFull::Keep, WhenQueueFull::Drop, WhenQueueFull::DropOldest] {
-        let [(in_steps, short), (at_once, long)] = [1, WORK].map(|work| notices(work, rule));
+        let [(in_steps, short), (at_once, long)] = [1, WORK].map(|work| run_broadcasts(work, rule));
         assert_eq!(in_steps, at_once, "{rule:?}");
         assert!(short < 50 && long >= 500, "{short} and {long} effects of one entry");
     }

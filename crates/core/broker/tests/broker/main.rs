@@ -1,4 +1,4 @@
-//! Tests of the replicated state through its commands. Each module is one subject.
+//! Tests of the replicated state through its commands, with one module for each subject.
 
 mod access;
 mod frozen;

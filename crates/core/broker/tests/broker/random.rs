@@ -1,5 +1,7 @@
-//! Random commands in any order: after every entry all invariants hold, two copies of the state agree, a frozen copy can be loaded again,
-//! and the routes and the message store agree with the state. `PROPTEST_CASES=10000` runs more cases.
+//! Property tests that apply random commands in random order.
+//!
+//! After every entry, all invariants must hold, two replicas of the state must agree, and the routes and the message store must match the
+//! state. Snapshots and checkpoints must load as the same state. Set `PROPTEST_CASES=10000` to run more cases.
 
 mod registry;
 mod steps;
@@ -26,7 +28,7 @@ proptest! {
     }
 
     #[test]
-    fn so_it_does_with_tenants(
+    fn every_invariant_holds_after_every_entry_with_tenants(
         entries in prop::collection::vec(prop::collection::vec(step_with_tenants(), 1..4), 1..120),
         work_per_entry in 0_u32..6,
     ) {

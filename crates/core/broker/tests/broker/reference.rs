@@ -1,13 +1,14 @@
-//! Random histories with all features at once, judged by a reference model.
+//! Model-based tests. A *history* is a random sequence of client and operator actions that mixes all features. Each history runs against
+//! both the real broker and a reference model, which checks what the clients see.
 //!
 //! ```text
 //!   history.rs: clients and an operator ──┬─► subject.rs: the real `Broker`, with a store and a leader's duties ─► what clients see
-//!                                         └─► model.rs, jobs.rs, room.rs: who must get it, who must not, what may be dropped ◄─┘
+//!                                         └─► model.rs, jobs.rs, limits.rs: who must, may or must not get each message ◄───┘
 //! ```
-//! The model is written from the manual, and uses nothing of `quartet_broker`. `history/tenants.rs` plays the histories in a tenant.
+//! The model is written from the manual, and uses nothing of `quartet_broker`. `history/tenants.rs` runs the histories inside a tenant.
 //!
-//! `QUARTET_HISTORIES=1000000` runs so many, from `QUARTET_FIRST_HISTORY` on. `QUARTET_HISTORY=SEED` prints the steps of one. With
-//! `--nocapture` a run prints how many messages have met each pair of features.
+//! `QUARTET_HISTORIES` sets the number of histories, and `QUARTET_FIRST_HISTORY` the first seed. `QUARTET_HISTORY=SEED` runs one history
+//! and prints its steps. With `--nocapture`, a run prints how many messages have exercised each pair of features.
 
 mod commands;
 mod dice;
@@ -15,61 +16,63 @@ mod features;
 mod fleet;
 mod history;
 mod jobs;
+mod limits;
 mod model;
 mod neighbours;
-mod room;
 mod subject;
 
 use features::Pairs;
 use history::History;
 use quartet_broker::Mutants;
 
-/// They take a few seconds.
-const USUAL_HISTORIES: u64 = 1000;
+/// The default number of random histories. Running them takes a few seconds.
+const DEFAULT_HISTORIES: u64 = 1000;
 
-/// Histories of longer runs that have found a fault.
-const RARE: [u64; 4] = [11_101, 17_088, 28_091, 82_613];
+/// Seeds that found a bug in longer runs. Every run includes them.
+const REGRESSION_SEEDS: [u64; 4] = [11_101, 17_088, 28_091, 82_613];
 
-fn number(name: &str) -> Option<u64> {
+fn env_number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().expect("a number"))
 }
 
 #[test]
-fn the_broker_does_what_the_manual_says() {
-    if let Some(seed) = number("QUARTET_HISTORY") {
+fn broker_agrees_with_the_reference_model() {
+    if let Some(seed) = env_number("QUARTET_HISTORY") {
         History::play(seed, Mutants::default(), true).expect("no finding");
         return;
     }
     let mut pairs = Pairs::default();
-    let first = number("QUARTET_FIRST_HISTORY").unwrap_or(0);
-    for seed in RARE.into_iter().chain(first..first + number("QUARTET_HISTORIES").unwrap_or(USUAL_HISTORIES))
+    let first = env_number("QUARTET_FIRST_HISTORY").unwrap_or(0);
+    for seed in REGRESSION_SEEDS
+        .into_iter()
+        .chain(first..first + env_number("QUARTET_HISTORIES").unwrap_or(DEFAULT_HISTORIES))
     {
         match History::play(seed, Mutants::default(), false) {
-            Ok(model) => model.met.values().for_each(|met| pairs.count(*met)),
+            Ok(model) => model.coverage.values().for_each(|coverage| pairs.count(*coverage)),
             Err(finding) => panic!("{finding}\nQUARTET_HISTORY={seed} cargo test --test broker reference::"),
         }
     }
     eprintln!("{pairs}");
-    assert_eq!(pairs.missing(), [], "no message has met both of these features");
+    assert_eq!(pairs.missing(), [], "no message has exercised both of these features");
 }
 
 #[cfg(feature = "mutants")]
 #[test]
-fn each_planted_fault_is_found() {
+fn reference_model_detects_each_planted_bug() {
     use quartet_broker::Mutant;
 
     for (fault, ..) in
         Mutant::ALL.iter().filter(|(.., invariant)| Mutant::OF_REFERENCE_MODEL.contains(invariant))
     {
-        // Random histories seldom fill the budget with messages that no keeping owner holds too.
+        // Eviction bugs need fixed scenarios, because random histories seldom fill the storage budget with messages that can be evicted.
         if let Some((_, lost)) = fleet::LOSSES_OF_SMALL_OWNERS.iter().find(|(of, _)| of == fault) {
             assert!(lost(Mutants::default().with(*fault)) > 0, "{fault:?} is not found");
             continue;
         }
         let play = |seed| Some((seed, History::play(seed, Mutants::default().with(*fault), false).err()?));
-        let (seed, finding) = RARE
+        let (seed, finding) = REGRESSION_SEEDS
             .into_iter()
-            .chain(0..10 * USUAL_HISTORIES)
+            .chain(0..10 * DEFAULT_HISTORIES)
             .find_map(play)
             .unwrap_or_else(|| panic!("{fault:?} is not found"));
         eprintln!("{fault:?}, in history {seed}: {}", finding.split(':').next().unwrap_or_default());

@@ -1,4 +1,4 @@
-//! Users and bans by example. `random.rs` has them in any order, and the simulation under faults.
+//! Example-based tests of users and bans. `random.rs` applies such changes in random order, and the simulation applies them under faults.
 
 use bytes::Bytes;
 use quartet_broker::{
@@ -20,12 +20,12 @@ type Client = (ConnectionId, SessionSlot);
 struct Cluster {
     broker: Broker,
     time: u64,
-    /// The connections that were closed, in order.
+    /// The connections that were closed because their access was revoked, in order.
     closed: Vec<(ConnectionId, Withdrawal)>,
 }
 
 impl Cluster {
-    /// With the user `ann`, whose secret is [`OLD`].
+    /// Creates a cluster with the user `ann`, whose secret is [`OLD`].
     fn new() -> Self {
         let mut cluster = Self::at(NEWEST_CLUSTER_VERSION);
         cluster.edit(secret(SecretEdit::Replace(OLD)));
@@ -70,7 +70,7 @@ impl Cluster {
         })
     }
 
-    /// Returns what stood in its way.
+    /// Applies a registry change. Returns why it was rejected, or `None` if it succeeded.
     fn change(&mut self, change: RegistryChange) -> Option<Unchanged> {
         let request = self.broker.index().0;
         self.entry(self.request(change));
@@ -115,6 +115,7 @@ impl Cluster {
         slot.map(|slot| (connection, slot)).ok_or_else(|| self.closed.pop().expect("a refusal").1)
     }
 
+    /// Publishes a message from the client, and returns whether the broker acknowledged it.
     fn acknowledges(&mut self, (connection, session): Client) -> bool {
         let (packet_id, verdict) = (Some(PacketId::MIN), PublishVerdict::Admit);
         let effects = self.entry(ConnectionCommand::Publish(Publish {
@@ -170,7 +171,7 @@ fn ban(target: BanTarget, until: Option<Timestamp>) -> RegistryChange {
 }
 
 #[test]
-fn the_entry_of_a_withdrawal_closes_and_a_checked_connect_does_not_get_in() {
+fn revocation_closes_the_connection_at_once_and_rejects_a_reconnect() {
     let edit = |edit| RegistryChange::EditUsers(vec![edit]);
     for (change, why) in [
         (disabled(true), Withdrawal::Disabled),
@@ -184,22 +185,22 @@ fn the_entry_of_a_withdrawal_closes_and_a_checked_connect_does_not_get_in() {
     ] {
         let mut cluster = Cluster::new();
         let (phone, other) = (
-            cluster.connect("phone", "ann", Some(&OLD)).expect("it is changed"),
-            cluster.connect("other", "", None).expect("it is changed"),
+            cluster.connect("phone", "ann", Some(&OLD)).expect("a connection"),
+            cluster.connect("other", "", None).expect("a connection"),
         );
         cluster.change(change);
         assert_eq!(cluster.closed, [(phone.0, why)]);
         assert_eq!((cluster.acknowledges(phone), cluster.acknowledges(other)), (false, true));
         assert_eq!(cluster.connect("phone", "ann", Some(&OLD)), Err(why));
-        // A will is a message of its user too.
+        // A revoked client may not publish its will either, unless only its secret has ended.
         assert_eq!(cluster.wills_published(), u64::from(why == Withdrawal::SecretEnded), "{why:?}");
         assert_eq!(cluster.broker.inspect().sessions_of("ann"), (1, 0));
     }
 }
 
-/// As after `quartet user import` of the password file by which it has come in.
+/// A connection has no secret id if it logged in through a password file, and `quartet user import` added its user afterwards.
 #[test]
-fn a_connection_that_names_no_secret_ends_with_any_secret_of_its_user() {
+fn connection_without_secret_id_is_closed_when_its_users_secret_is_revoked() {
     let edit = |edit| RegistryChange::EditUsers(vec![secret(edit)]);
     for (change, why) in [
         (RegistryChange::RemoveUser("ann".into()), Some(Withdrawal::Removed)),
@@ -207,7 +208,7 @@ fn a_connection_that_names_no_secret_ends_with_any_secret_of_its_user() {
         (edit(SecretEdit::Rotate(NEW, None)), None),
     ] {
         let mut cluster = Cluster::at(NEWEST_CLUSTER_VERSION);
-        let phone = cluster.connect("phone", "ann", None).expect("it is changed");
+        let phone = cluster.connect("phone", "ann", None).expect("a connection");
         cluster.edit(secret(SecretEdit::Replace(OLD)));
         cluster.change(change);
         assert_eq!(cluster.closed, Vec::from_iter(why.map(|why| (phone.0, why))));
@@ -215,7 +216,7 @@ fn a_connection_that_names_no_secret_ends_with_any_secret_of_its_user() {
 }
 
 #[test]
-fn a_user_that_is_added_again_does_not_admit_the_secret_of_the_removed_one() {
+fn recreated_user_rejects_the_secret_of_the_removed_user() {
     let mut cluster = Cluster::new();
     cluster.change(RegistryChange::RemoveUser("ann".into()));
     cluster.edit(secret(SecretEdit::Replace(NEW)));
@@ -223,7 +224,7 @@ fn a_user_that_is_added_again_does_not_admit_the_secret_of_the_removed_one() {
 }
 
 #[test]
-fn the_old_secret_and_the_user_end_at_their_times() {
+fn connection_is_closed_when_its_rotated_secret_or_its_user_expires() {
     let mut cluster = Cluster::new();
     for _ in 0..2 {
         cluster.edit(UserEdit {
@@ -232,7 +233,7 @@ fn the_old_secret_and_the_user_end_at_their_times() {
         });
     }
     let [old, new] = [("old", OLD), ("new", NEW)]
-        .map(|(id, secret)| cluster.connect(id, "ann", Some(&secret)).expect("it is changed"));
+        .map(|(id, secret)| cluster.connect(id, "ann", Some(&secret)).expect("a connection"));
     assert_eq!(cluster.broker.next_deadline(), Some(Timestamp(500)));
     cluster.wait_until(499);
     assert_eq!(cluster.closed, []);
@@ -244,12 +245,9 @@ fn the_old_secret_and_the_user_end_at_their_times() {
 }
 
 #[test]
-fn a_ban_ends_at_its_time() {
+fn expired_ban_is_removed_and_admits_the_client() {
     let mut cluster = Cluster::new();
-    cluster.change(ban(
-        BanTarget::Address("192.0.2.0/24".parse().expect("it is changed")),
-        Some(Timestamp(500)),
-    ));
+    cluster.change(ban(BanTarget::Address("192.0.2.0/24".parse().expect("a network")), Some(Timestamp(500))));
     assert_eq!(cluster.connect("phone", "", None), Err(Withdrawal::Banned));
     cluster.time = 500;
     assert!(cluster.connect("phone", "", None).is_ok());
@@ -257,13 +255,12 @@ fn a_ban_ends_at_its_time() {
 }
 
 #[test]
-fn many_connections_are_closed_in_steps_and_none_counts_meanwhile() {
-    for change in [disabled(true), ban(BanTarget::Address("192.0.2.7".parse().expect("it is changed")), None)]
-    {
+fn revoked_connections_are_closed_in_steps_and_cannot_publish_meanwhile() {
+    for change in [disabled(true), ban(BanTarget::Address("192.0.2.7".parse().expect("a network")), None)] {
         let mut cluster = Cluster::new();
         let fleet =
             Vec::from_iter((0..500).map(|number| {
-                cluster.connect(&format!("c{number}"), "ann", Some(&OLD)).expect("it is changed")
+                cluster.connect(&format!("c{number}"), "ann", Some(&OLD)).expect("a connection")
             }));
         cluster.change(change);
         let entry = cluster.broker.index();
@@ -272,8 +269,8 @@ fn many_connections_are_closed_in_steps_and_none_counts_meanwhile() {
         while cluster.broker.has_work() {
             let before = cluster.closed.len();
             cluster.wait_until(0);
-            assert!(cluster.closed.len() - before <= usize::try_from(WORK).expect("it is changed"));
-            invariants::check_all(&cluster.broker).expect("it is changed");
+            assert!(cluster.closed.len() - before <= usize::try_from(WORK).expect("a small number"));
+            invariants::check_all(&cluster.broker).expect("every invariant");
         }
         assert!(cluster.broker.has_closed_up_to(entry));
         assert_eq!((cluster.closed.len(), cluster.wills_published()), (500, 0));
@@ -281,7 +278,7 @@ fn many_connections_are_closed_in_steps_and_none_counts_meanwhile() {
 }
 
 #[test]
-fn a_late_copy_of_a_request_changes_nothing() {
+fn late_duplicate_of_a_registry_request_changes_nothing() {
     let mut cluster = Cluster::new();
     let enable = cluster.request(disabled(false));
     cluster.entry(enable.clone());
@@ -295,7 +292,7 @@ fn a_late_copy_of_a_request_changes_nothing() {
 }
 
 #[test]
-fn a_batch_is_taken_whole_or_not_at_all() {
+fn batch_of_user_edits_is_atomic() {
     let owns = |name| UserEdit { client_ids: Some(vec!["phone".into()]), ..user(name) };
     for (edits, why, edit) in [
         (vec![user("bob"), UserEdit { expects: Expects::Absent, ..user("ann") }], Obstacle::Exists, 1),
@@ -313,7 +310,7 @@ fn a_batch_is_taken_whole_or_not_at_all() {
 }
 
 #[test]
-fn the_audit_trail_keeps_the_newest() {
+fn full_audit_trail_keeps_the_newest_records() {
     let mut cluster = Cluster::new();
     for time in (0..).take(AUDIT_RECORDS + 4) {
         cluster.time = time;
@@ -324,7 +321,7 @@ fn the_audit_trail_keeps_the_newest() {
 }
 
 #[test]
-fn before_its_cluster_version_there_is_no_registry() {
+fn registry_changes_are_ignored_at_an_older_cluster_version() {
     let mut cluster = Cluster::at(3);
     cluster.entry(cluster.request(disabled(true)));
     assert!(cluster.connect("phone", "ann", None).is_ok());
@@ -332,7 +329,7 @@ fn before_its_cluster_version_there_is_no_registry() {
 }
 
 #[test]
-fn a_removed_user_with_another_proof_leaves_no_will() {
+fn will_of_a_removed_user_is_dropped_even_if_it_logged_in_without_a_secret() {
     let mut cluster = Cluster::new();
     cluster.connect("phone", "ann", None).expect("a connection");
     cluster.change(RegistryChange::RemoveUser("ann".into()));
@@ -340,7 +337,7 @@ fn a_removed_user_with_another_proof_leaves_no_will() {
 }
 
 #[test]
-fn a_limited_token_is_judged_again_when_its_change_is_applied() {
+fn token_scope_is_checked_again_when_a_user_change_is_applied() {
     let (mut cluster, refused) = (Cluster::new(), Some(Unchanged { why: Obstacle::OutOfScope, edit: 0 }));
     let by_token = |is_disabled| {
         RegistryChange::EditUsersInScope(

@@ -1,10 +1,10 @@
-//! Golden scripts: the behaviour of the core in terms that a reader of the standard knows.
+//! Runs the golden scripts, which show the broker's behaviour in the terms of the MQTT standard.
 //!
-//! The first line of each file under `scripts/` names the statement that it shows. Commands are above `---`, the output of the core is
-//! below it. [`line`] describes the commands. After each entry every invariant is checked, and a frozen and loaded copy must
-//! be equal.
+//! The first line of each file under `scripts/` names the rule that the file demonstrates. Commands are above `---`, and the expected
+//! output is below it. [`line`] describes the commands. After each log entry, every invariant is checked, and the state must survive saving
+//! and loading unchanged.
 //!
-//! `REWRITE_SCRIPTS=1 cargo test --test broker scripts::` writes the output again; review the difference.
+//! `REWRITE_SCRIPTS=1 cargo test --test broker scripts::` regenerates the expected output. Review the diff afterwards.
 
 mod line;
 mod show;
@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use stage::Stage;
 
 #[test]
-fn every_script_plays_as_written() {
+fn every_golden_script_produces_its_expected_output() {
     let root = Path::new("scripts");
     let rewrite = std::env::var_os("REWRITE_SCRIPTS").is_some();
     let scripts = scripts_under(root);
@@ -37,7 +37,7 @@ fn every_script_plays_as_written() {
     assert!(different.is_empty(), "{}", different.join("\n"));
 }
 
-/// The script with its current output.
+/// Runs a script, and returns its text with the actual output in place of the expected output.
 fn play(path: &Path, written: &str) -> String {
     let mut lines = written.lines();
     let first = lines.next().unwrap_or_default();
@@ -64,8 +64,8 @@ fn play(path: &Path, written: &str) -> String {
             if output.is_empty() {
                 output.push("(nothing)".into());
             }
-            for said in output.drain(..) {
-                played.push_str(&said);
+            for printed in output.drain(..) {
+                played.push_str(&printed);
                 played.push('\n');
             }
             skipping = true;
@@ -74,8 +74,8 @@ fn play(path: &Path, written: &str) -> String {
         played.push_str(line);
         played.push('\n');
         if !line.is_empty() && !line.starts_with('#') {
-            let said = stage.play(line);
-            output.extend(said.unwrap_or_else(|error| panic!("{}: {line}: {error}", path.display())));
+            let printed = stage.play(line);
+            output.extend(printed.unwrap_or_else(|error| panic!("{}: {line}: {error}", path.display())));
         }
     }
     assert!(output.is_empty(), "{}: commands after the last ---", path.display());
@@ -99,7 +99,7 @@ fn scripts_under(root: &Path) -> Vec<PathBuf> {
     scripts
 }
 
-/// The first line that differs, with its neighbours.
+/// Formats the first line that differs, with a few lines of context.
 fn difference(written: &str, played: &str) -> String {
     let (written, played): (Vec<_>, Vec<_>) = (written.lines().collect(), played.lines().collect());
     let same = written.iter().zip(&played).take_while(|(one, other)| one == other);

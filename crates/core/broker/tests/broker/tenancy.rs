@@ -1,21 +1,21 @@
-//! Gives commands the names of a tenant, as its connections and its operator do.
+//! Test helpers for tenants. They add a tenant's prefix to the names in a command, as a node does before it proposes the command.
 
 use std::sync::Arc;
 
 use quartet_broker::*;
 use quartet_packet::{Topic, TopicFilter, Utf8String};
 
-/// Adds a tenant, or changes its quotas.
+/// Builds the change that adds a tenant, or updates its quotas and whether it is disabled.
 pub(crate) fn put_tenant(name: &str, is_disabled: bool, quotas: &[(Quota, u64)]) -> RegistryChange {
     RegistryChange::EditTenants(vec![TenantEdit {
         name: name.into(),
         is_disabled: Some(is_disabled),
-        quotas: quotas.iter().map(|(quota, most)| (*quota, Some(*most))).collect(),
+        quotas: quotas.iter().map(|(quota, max)| (*quota, Some(*max))).collect(),
         ..TenantEdit::default()
     }])
 }
 
-/// The command for a change. The number of its request is the index of the last entry.
+/// Wraps a registry change in a command. The index of the last log entry serves as the request number.
 pub(crate) fn request(broker: &Broker, change: RegistryChange) -> Command {
     let request = broker.index().0;
     ClusterCommand::ChangeRegistry(ChangeRegistry {
@@ -28,7 +28,7 @@ pub(crate) fn request(broker: &Broker, change: RegistryChange) -> Command {
     .into()
 }
 
-/// The command as the state gets it from this tenant. Links stay the operator's, and get the tenant's topics.
+/// Adds the tenant's prefix to the names in a command. Links belong to the operator, so only their topics get the prefix.
 pub(crate) fn translated(mut command: Command, tenant: Option<&Tenant>) -> Command {
     match (&mut command, tenant.map(Names)) {
         (Command::Connection(command), Some(names)) => names.of_connection(command),
@@ -137,7 +137,7 @@ impl Names<'_> {
         *topic = self.0.namespace().stored_topic(topic).expect("a short topic");
     }
 
-    /// A filter without a stored form stays, so the state has to refuse it.
+    /// Adds the tenant's prefix to a filter. A filter that cannot be translated is left unchanged, and the broker must reject it.
     fn filter(&self, filter: &mut TopicFilter) {
         if let Some(stored) = self.0.namespace().stored_filter(filter) {
             *filter = stored;

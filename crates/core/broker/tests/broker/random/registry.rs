@@ -1,4 +1,4 @@
-//! Random changes of the registry.
+//! Generates random changes to the registry: users, bans, sign-outs and annotations.
 
 use std::net::IpAddr;
 
@@ -10,14 +10,15 @@ use quartet_broker::{
     Timestamp, UserEdit,
 };
 
-/// The first is anonymous. The last is a client id too.
+/// The user names. The empty name is the anonymous user, and `c4` is also used as a client id.
 pub(crate) const USERS: [&str; 3] = ["", "other", "c4"];
 
-/// A change whose ends count from the time at which it is made.
+/// A registry change whose expiry times are relative to the time at which it is applied.
 #[derive(Clone, Debug)]
 pub(crate) struct Change(pub(crate) RegistryChange);
 
 impl Change {
+    /// Returns the change with absolute expiry times. `now` is in milliseconds.
     pub(crate) fn at(&self, now: u64) -> RegistryChange {
         let mut change = self.0.clone();
         let later = |end: &mut Option<Timestamp>| end.iter_mut().for_each(|end| end.0 += now);
@@ -38,7 +39,7 @@ impl Change {
     }
 }
 
-/// How a client comes in that has the present secret of its user.
+/// Returns the login of a client that has authenticated with its user's current secret.
 pub(crate) fn login(broker: &Broker, user: &str, node: u64) -> Login {
     let secret = broker.registry().users().get(user).and_then(|user| user.secret.as_ref());
     Login {

@@ -1,10 +1,12 @@
-//! Random steps, with so few names and identifiers that they meet often.
+//! Generates random test steps. They use few names and identifiers, so that steps often affect each other.
 
 use proptest::prelude::*;
 
 use crate::random::registry::{Change, change};
 
-/// One command, without the values that depend on the state.
+/// One test step: usually a command, without the values that depend on the state.
+///
+/// A `peer` field selects one of the recent connections, which may already be closed.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     NodeUp {
@@ -22,19 +24,19 @@ pub(crate) enum Step {
         expiry: u32,
         receive_maximum: u16,
         late: u64,
-        /// 0 is anonymous.
+        /// An index into `USERS`. 0 is the anonymous user.
         user: usize,
-        /// Topic, QoS, delay, expiry.
+        /// The will's topic index, QoS, delay and message expiry (both in seconds).
         will: Option<(usize, u8, u32, Option<u32>)>,
     },
-    /// `whose` selects a recent connection, which may be dead.
+    /// Ends a connection. `will_due` says whether its will is to be published.
     Disconnect {
-        whose: usize,
+        peer: usize,
         expiry: Option<u32>,
         will_due: bool,
     },
     Publish {
-        whose: usize,
+        peer: usize,
         topic: usize,
         qos: u8,
         id: u16,
@@ -43,25 +45,25 @@ pub(crate) enum Step {
         retain: bool,
         empty: bool,
     },
-    /// The next answers of a correct client, at most so many; each may be a refusal.
+    /// Sends up to `limit` of the acknowledgements that a correct client would send next. With `refuse`, they reject the messages.
     Answer {
-        whose: usize,
-        most: usize,
+        peer: usize,
+        limit: usize,
         refuse: bool,
     },
-    /// Any acknowledgement.
+    /// Sends an arbitrary acknowledgement, which need not match any packet.
     Acknowledge {
-        whose: usize,
+        peer: usize,
         kind: u8,
         id: u16,
     },
     Subscribe {
-        whose: usize,
+        peer: usize,
         filters: Vec<(usize, u8, bool, u8)>,
         identifier: u32,
     },
     Unsubscribe {
-        whose: usize,
+        peer: usize,
         filter: usize,
     },
     Wait {
@@ -74,7 +76,7 @@ pub(crate) enum Step {
         in_memory: u32,
         budget: u64,
     },
-    /// The leader proposes the refills that are due, or an earlier one again.
+    /// The leader loads queued messages from disk into memory. With `again`, it resends an earlier `Refill` command instead.
     Refill {
         again: Option<usize>,
     },
@@ -83,14 +85,14 @@ pub(crate) enum Step {
         back: u64,
         digest: u64,
     },
-    /// A node's report; it may be late or from an ended boot.
+    /// A node reports its counters. The report may be outdated, or come from an earlier run of the node.
     Report {
         node: u64,
         boot: u64,
         since: u64,
         number: u64,
     },
-    /// A node's report about its disk.
+    /// A node reports whether it is short of disk space.
     Disk {
         node: u64,
         boot: u64,
@@ -102,34 +104,34 @@ pub(crate) enum Step {
         term: u64,
         interval: u32,
     },
-    /// A new ACL; with `late` it replaces an outdated one.
+    /// Loads a new ACL. With `late`, the command is based on an outdated ACL.
     Load {
         list: usize,
         late: bool,
     },
-    /// An operator ends a session; with `late` as it was before its last CONNECT.
+    /// An operator ends a session. With `late`, the command refers to the session as it was before its last CONNECT.
     EndSession {
         client: usize,
         late: bool,
     },
-    /// An operator removes a retained message; with `late` the one before it.
+    /// An operator removes a retained message. With `late`, the command names an older message, and must remove nothing.
     RemoveRetained {
         topic: usize,
         late: bool,
     },
-    /// An operator changes users, bans or tokens. With few numbers of requests some come twice.
+    /// An operator changes users, bans or tokens. Request numbers come from a small range, so some requests look like duplicates.
     Registry {
         request: u64,
         change: Change,
     },
     Poisoned {
-        whose: usize,
+        peer: usize,
     },
-    /// Replaces one copy by its frozen and loaded one.
+    /// Replaces the second replica with a state loaded from its snapshot.
     Thaw,
-    /// Begins a checkpoint, or collects up to `most` further sessions. A complete one must equal the state at its beginning.
+    /// Starts or continues a checkpoint, and writes up to `limit` sessions. A finished checkpoint must equal the state at its start.
     Rows {
-        most: usize,
+        limit: usize,
     },
 }
 
@@ -140,7 +142,7 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
     let will = prop::option::of((0_usize..4, 0_u8..3, delay, message_expiry.clone()));
     let late = prop_oneof![9 => Just(0_u64), 1 => 1_u64..12];
     let filters = prop::collection::vec((0_usize..10, 0_u8..3, any::<bool>(), 0_u8..3), 1..4);
-    let whose = 0_usize..64;
+    let peer = 0_usize..64;
     let user = prop_oneof![6 => Just(0_usize), 1 => 1_usize..3];
     prop_oneof![
         2 => (1_u64..4, 1_u64..5).prop_map(|(node, boot)| Step::NodeUp { node, boot }),
@@ -151,19 +153,19 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
             .prop_map(|(node, client, clean, expiry, receive_maximum, late, user, will)| Step::Connect {
                 node, client, clean, expiry, receive_maximum, late, user, will,
             }),
-        2 => (whose.clone(), prop::option::of(expiry), any::<bool>())
-            .prop_map(|(whose, expiry, will_due)| Step::Disconnect { whose, expiry, will_due }),
-        10 => (whose.clone(), 0_usize..4, 0_u8..3, 1_u16..4, message_expiry, prop::bool::weighted(0.1), any::<bool>(),
+        2 => (peer.clone(), prop::option::of(expiry), any::<bool>())
+            .prop_map(|(peer, expiry, will_due)| Step::Disconnect { peer, expiry, will_due }),
+        10 => (peer.clone(), 0_usize..4, 0_u8..3, 1_u16..4, message_expiry, prop::bool::weighted(0.1), any::<bool>(),
             prop::bool::weighted(0.2))
-            .prop_map(|(whose, topic, qos, id, expiry, refuse, retain, empty)| Step::Publish {
-                whose, topic, qos, id, expiry, refuse, retain, empty,
+            .prop_map(|(peer, topic, qos, id, expiry, refuse, retain, empty)| Step::Publish {
+                peer, topic, qos, id, expiry, refuse, retain, empty,
             }),
-        10 => (whose.clone(), 1_usize..4, prop::bool::weighted(0.1))
-            .prop_map(|(whose, most, refuse)| Step::Answer { whose, most, refuse }),
-        3 => (whose.clone(), 0_u8..7, 1_u16..8).prop_map(|(whose, kind, id)| Step::Acknowledge { whose, kind, id }),
-        5 => (whose.clone(), filters, 0_u32..3)
-            .prop_map(|(whose, filters, identifier)| Step::Subscribe { whose, filters, identifier }),
-        1 => (whose.clone(), 0_usize..10).prop_map(|(whose, filter)| Step::Unsubscribe { whose, filter }),
+        10 => (peer.clone(), 1_usize..4, prop::bool::weighted(0.1))
+            .prop_map(|(peer, limit, refuse)| Step::Answer { peer, limit, refuse }),
+        3 => (peer.clone(), 0_u8..7, 1_u16..8).prop_map(|(peer, kind, id)| Step::Acknowledge { peer, kind, id }),
+        5 => (peer.clone(), filters, 0_u32..3)
+            .prop_map(|(peer, filters, identifier)| Step::Subscribe { peer, filters, identifier }),
+        1 => (peer.clone(), 0_usize..10).prop_map(|(peer, filter)| Step::Unsubscribe { peer, filter }),
         3 => (0_u64..3_000).prop_map(|milliseconds| Step::Wait { milliseconds }),
         2 => (0_u32..12, 0_u16..4, any::<bool>(), 0_u32..24, 20_u64..200).prop_map(|(queue, inflight, queue_qos0, in_memory, budget)| {
             Step::Configure { queue, inflight, queue_qos0, in_memory, budget }
@@ -177,9 +179,9 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
         1 => (0_usize..5, prop::bool::weighted(0.1)).prop_map(|(list, late)| Step::Load { list, late }),
         1 => (0_usize..4, prop::bool::weighted(0.2)).prop_map(|(client, late)| Step::EndSession { client, late }),
         1 => (0_usize..4, prop::bool::weighted(0.2)).prop_map(|(topic, late)| Step::RemoveRetained { topic, late }),
-        1 => whose.prop_map(|whose| Step::Poisoned { whose }),
+        1 => peer.prop_map(|peer| Step::Poisoned { peer }),
         4 => (0_u64..40, change()).prop_map(|(request, change)| Step::Registry { request, change }),
         1 => Just(Step::Thaw),
-        3 => (0_usize..3).prop_map(|most| Step::Rows { most }),
+        3 => (0_usize..3).prop_map(|limit| Step::Rows { limit }),
     ]
 }

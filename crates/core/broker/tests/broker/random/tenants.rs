@@ -1,4 +1,5 @@
-//! Random changes of tenants. Their names are levels of the topics that clients without a tenant use.
+//! Generates random changes to tenants. The tenants' names are also first levels of the test topics, so their namespaces overlap with the
+//! topics of clients without a tenant.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -13,11 +14,12 @@ use crate::tenancy::put_tenant;
 
 const NAMES: [&str; 2] = ["a", "b"];
 
-/// The tenant of a node's listener, while it exists. The third node has none.
+/// Returns the tenant of the clients that connect to this node. `None` for node 3, or if the tenant does not currently exist.
 pub(crate) fn of_node(broker: &Broker, node: u64) -> Option<Arc<Tenant>> {
     broker.registry().tenants().named(NAMES.get(node as usize - 1)?).cloned()
 }
 
+/// Returns the steps that create both tenants.
 pub(crate) fn first_steps() -> [Step; 2] {
     [0, 1].map(|at| Step::Registry { request: at as u64, change: Change(put_tenant(NAMES[at], false, &[])) })
 }
@@ -25,7 +27,7 @@ pub(crate) fn first_steps() -> [Step; 2] {
 pub(crate) fn step_with_tenants() -> impl Strategy<Value = Step> {
     let id = || (0_u32..4).prop_map(|before| TenantId(NonZeroU32::MIN.saturating_add(before)));
     let quota = (select(&Quota::ALL[..]), 0_u64..4)
-        .prop_map(|(quota, most)| (quota, if quota.is_in_bytes() { 20 * most } else { most }));
+        .prop_map(|(quota, limit)| (quota, if quota.is_in_bytes() { 20 * limit } else { limit }));
     let user = |(name, tenant): (&str, _)| UserEdit {
         name: name.into(),
         tenant: Some(tenant),

@@ -1,4 +1,4 @@
-//! Two copies of the state, and everything that follows their effects.
+//! The harness of the property tests: two replicas of the state, and the message store, routes and clients that their effects update.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -50,30 +50,31 @@ const LISTS: [&str; 5] = [
 ];
 
 pub(crate) struct World {
-    one: Broker,
-    other: Broker,
+    first: Broker,
+    second: Broker,
     index: u64,
     time: u64,
     serial: u64,
-    /// Every connection that got a CONNACK, and its slot.
+    /// Every connection that has received a CONNACK, with its session slot.
     known: Vec<(ConnectionId, SessionSlot)>,
-    /// Packets that each connection has not answered yet, in order.
+    /// The acknowledgements that each connection has yet to send, in order.
     unanswered: BTreeMap<ConnectionId, Vec<Ack>>,
     closed: BTreeSet<ConnectionId>,
     store: BTreeMap<MessageHandle, Topic>,
-    /// The items of all backlogs that there ever were, and all refills.
+    /// Every queue item ever written to disk, by backlog and position.
     spilled: BTreeMap<(BacklogId, u64), Delivery>,
+    /// Every `Refill` command so far, so that a step can resend one.
     refills: Vec<Refill>,
-    /// Principal and client id of each connection.
+    /// The user name and client id of each connection.
     clients: BTreeMap<ConnectionId, (&'static str, &'static str)>,
     tenants: BTreeMap<ConnectionId, Arc<Tenant>>,
-    /// Wills, which are stored before they are published.
-    kept: BTreeSet<MessageHandle>,
+    /// The handles of wills. A will is stored before it is published, so the check of publishing order skips it.
+    wills: BTreeSet<MessageHandle>,
     routes: Routes,
-    /// The stored form of `one`, updated by its changes.
+    /// The checkpoint rows of the first replica, updated incrementally.
     rows: Rows,
     /// The checkpoint in progress, and the state at its beginning.
-    taking: Option<(Changes, Broker)>,
+    checkpoint: Option<(Changes, Broker)>,
 }
 
 impl World {
@@ -103,13 +104,13 @@ impl World {
             queued_in_memory: work_per_entry * 4,
             ..Settings::of_new_clusters()
         };
-        let mut one = Broker::new(42, settings);
+        let mut first = Broker::new(42, settings);
         let newest = Upgrade { cluster_version: NEWEST_CLUSTER_VERSION };
-        one.apply(ClusterCommand::Upgrade(newest), &mut Effects::all());
+        first.apply(ClusterCommand::Upgrade(newest), &mut Effects::all());
         let mut world = Self {
-            other: one.clone(),
-            routes: one.routes(),
-            one,
+            second: first.clone(),
+            routes: first.routes(),
+            first,
             index: 0,
             time: 1_000_000,
             serial: 0,
@@ -121,9 +122,9 @@ impl World {
             refills: Vec::new(),
             clients: BTreeMap::new(),
             tenants: BTreeMap::new(),
-            kept: BTreeSet::new(),
+            wills: BTreeSet::new(),
             rows: Rows::default(),
-            taking: None,
+            checkpoint: None,
         };
         for node in 1..4 {
             let up = Step::NodeUp { node, boot: 1 };
@@ -132,9 +133,9 @@ impl World {
         world
     }
 
-    /// Applies the steps as one entry to both copies, and checks everything.
+    /// Applies the steps to both replicas as one log entry, then checks all invariants.
     pub(crate) fn entry(&mut self, steps: &[Step]) -> Outcome {
-        let before = self.one.clone();
+        let before = self.first.clone();
         self.index += 1;
         for step in steps {
             if let Step::Wait { milliseconds } = step {
@@ -142,56 +143,56 @@ impl World {
             }
         }
         let (index, time) = (LogIndex(self.index), Timestamp(self.time));
-        self.one.begin_entry(index, time);
-        self.other.begin_entry(index, time);
+        self.first.begin_entry(index, time);
+        self.second.begin_entry(index, time);
         for step in steps {
             self.step(step)?;
         }
-        let own = self.own();
-        let (mut effects, mut again) = (Effects::all(), Effects::of(own));
-        self.one.end_entry(&mut effects);
-        self.other.end_entry(&mut again);
-        agree(&effects, &again, own)?;
+        let local = self.local();
+        let (mut effects, mut again) = (Effects::all(), Effects::of(local));
+        self.first.end_entry(&mut effects);
+        self.second.end_entry(&mut again);
+        check_local_effects(&effects, &again, local)?;
         self.perform(&effects)?;
-        self.look(&before)
+        self.check_state(&before)
     }
 
-    /// Waits until all left-over work is done and every session that can expire has expired.
+    /// Finishes any checkpoint, lets short-lived sessions expire, and applies entries until all background work is done.
     pub(crate) fn drain(&mut self) -> Outcome {
         for _ in 0..2 {
-            self.take_rows(usize::MAX)?;
+            self.advance_checkpoint(usize::MAX)?;
         }
         self.time += 10_000;
         for _ in 0..2_000 {
             self.entry(&[Step::Wait { milliseconds: 0 }])?;
-            if !self.one.has_work() {
+            if !self.first.has_work() {
                 return Ok(());
             }
         }
-        prop_assert!(false, "left-over work never ends");
+        prop_assert!(false, "background work never ends");
         Ok(())
     }
 
-    /// The boot for which the other copy collects effects.
-    fn own(&self) -> Option<Origin> {
+    /// The current run of node 2. The second replica acts as that node, and collects packets only for its connections.
+    fn local(&self) -> Option<Origin> {
         let node = NodeId(2);
-        self.one.highest_boot(node).map(|(boot, _)| Origin { node, boot })
+        self.first.highest_boot(node).map(|(boot, _)| Origin { node, boot })
     }
 
     fn step(&mut self, step: &Step) -> Outcome {
         if let Step::Thaw = step {
             return self.thaw();
         }
-        if let Step::Rows { most } = step {
-            return self.take_rows(*most);
+        if let Step::Rows { limit } = step {
+            return self.advance_checkpoint(*limit);
         }
-        if let Step::Poisoned { whose } = step {
-            let connection = self.whose(*whose).map(|(connection, _)| connection);
-            let own = self.own();
-            let (mut effects, mut again) = (Effects::all(), Effects::of(own));
-            self.one.poisoned(connection, &mut effects);
-            self.other.poisoned(connection, &mut again);
-            agree(&effects, &again, own)?;
+        if let Step::Poisoned { peer } = step {
+            let connection = self.pick_peer(*peer).map(|(connection, _)| connection);
+            let local = self.local();
+            let (mut effects, mut again) = (Effects::all(), Effects::of(local));
+            self.first.poisoned(connection, &mut effects);
+            self.second.poisoned(connection, &mut again);
+            check_local_effects(&effects, &again, local)?;
             return self.perform(&effects);
         }
         let Some(command) = self.command(step) else {
@@ -200,17 +201,17 @@ impl World {
         let tenant = command.connection().and_then(|connection| self.tenants.get(&connection));
         let command = translated(command, tenant.map(Arc::as_ref));
         let connects = matches!(command, Command::Connection(ConnectionCommand::Connect(_)));
-        let own = self.own();
-        let (mut effects, mut again) = (Effects::all(), Effects::of(own));
-        self.one.apply(command.clone(), &mut effects);
-        self.other.apply(command, &mut again);
-        agree(&effects, &again, own)?;
+        let local = self.local();
+        let (mut effects, mut again) = (Effects::all(), Effects::of(local));
+        self.first.apply(command.clone(), &mut effects);
+        self.second.apply(command, &mut again);
+        check_local_effects(&effects, &again, local)?;
         if let Step::RemoveRetained { topic, late } = step {
             let topic = Topic::try_from(TOPICS[*topic]).expect("a topic");
-            prop_assert_eq!(self.one.retained(&topic).is_some(), *late, "{}", topic);
+            prop_assert_eq!(self.first.retained(&topic).is_some(), *late, "{}", topic);
         }
         if connects {
-            self.kept.extend(effects.iter().filter_map(|effect| match effect {
+            self.wills.extend(effects.iter().filter_map(|effect| match effect {
                 Effect::Store { handle, .. } => Some(*handle),
                 _ => None,
             }));
@@ -219,33 +220,34 @@ impl World {
     }
 
     fn thaw(&mut self) -> Outcome {
-        let parts = self.other.freeze().parts();
+        let parts = self.second.freeze().parts();
         let thawed = Broker::thaw(parts.clone()).expect("what was frozen");
-        prop_assert_eq!(&thawed, &self.other);
+        prop_assert_eq!(&thawed, &self.second);
         prop_assert_eq!(thawed.freeze().parts(), parts);
-        // States are frozen only between entries: within one, the loaded copy would have its full budget of spare work again. So the copy
-        // is used only where no work was done.
-        if self.one.has_work() {
+        // A real node takes snapshots only between entries. A state loaded in the middle of an entry would get a fresh work budget and
+        // diverge, so the loaded state replaces the replica only if no background work is pending.
+        if self.first.has_work() {
             return Ok(());
         }
-        self.other = thawed;
-        self.other.begin_entry(LogIndex(self.index), Timestamp(self.time));
-        self.one.begin_entry(LogIndex(self.index), Timestamp(self.time));
+        self.second = thawed;
+        self.second.begin_entry(LogIndex(self.index), Timestamp(self.time));
+        self.first.begin_entry(LogIndex(self.index), Timestamp(self.time));
         Ok(())
     }
 
-    fn take_rows(&mut self, most: usize) -> Outcome {
+    /// Starts or continues a checkpoint with up to `limit` sessions, and verifies the checkpoint once it is complete.
+    fn advance_checkpoint(&mut self, limit: usize) -> Outcome {
         let (mut changes, expected) =
-            self.taking.take().unwrap_or_else(|| (self.one.begin_changes(), self.one.clone()));
-        let more = self.one.more_changes(most, &mut changes);
+            self.checkpoint.take().unwrap_or_else(|| (self.first.begin_changes(), self.first.clone()));
+        let more = self.first.more_changes(limit, &mut changes);
         changes.apply_to(&mut self.rows);
         if more {
-            self.taking = Some((changes, expected));
+            self.checkpoint = Some((changes, expected));
             return Ok(());
         }
         let mut thawed = self.rows.thaw().expect("what was written");
         prop_assert_eq!(&thawed, &expected);
-        // No outdated rows are left, and everything that was read counts as written.
+        // The incremental checkpoint must equal a full one, and a freshly loaded state must have no unwritten changes.
         let mut all = Rows::default();
         expected.all_rows().apply_to(&mut all);
         prop_assert_eq!(&self.rows, &all);
@@ -255,10 +257,11 @@ impl World {
         Ok(())
     }
 
-    fn whose(&self, whose: usize) -> Option<(ConnectionId, SessionSlot)> {
+    /// Picks one of the 12 most recent connections. `None` if no client has connected yet.
+    fn pick_peer(&self, peer: usize) -> Option<(ConnectionId, SessionSlot)> {
         let latest = self.known.len().saturating_sub(12);
         let recent = &self.known[latest..];
-        (!recent.is_empty()).then(|| recent[whose % recent.len()])
+        (!recent.is_empty()).then(|| recent[peer % recent.len()])
     }
 
     fn command(&mut self, step: &Step) -> Option<Command> {
@@ -270,11 +273,11 @@ impl World {
                 ClusterCommand::NodeDown(NodeDown { origin: origin(*node, *boot) }).into()
             }
             Step::Connect { node, client, clean, expiry, receive_maximum, late, user, will } => {
-                let (boot, _) = self.one.highest_boot(NodeId(*node))?;
+                let (boot, _) = self.first.highest_boot(NodeId(*node))?;
                 self.serial += 1;
                 let connection = ConnectionId { node: NodeId(*node), boot, serial: self.serial };
                 let user = USERS[*user];
-                self.tenants.extend(tenants::of_node(&self.one, *node).map(|tenant| (connection, tenant)));
+                self.tenants.extend(tenants::of_node(&self.first, *node).map(|tenant| (connection, tenant)));
                 self.clients.insert(connection, (user, CLIENTS[*client]));
                 ConnectionCommand::Connect(Connect {
                     connection,
@@ -291,8 +294,8 @@ impl World {
                     }),
                     address: None,
                     maximum_packet_size: (*receive_maximum == 4).then_some(8),
-                    login: login(&self.one, user, *node),
-                    // Some connections have a token, which allows publishing everywhere and receiving little.
+                    login: login(&self.first, user, *node),
+                    // Some connections have a token that lets them publish to every topic, but receive only one topic.
                     grants: match receive_maximum {
                         2 => quartet_acl::AccessList::granting(["#"], [TOPICS[0]]).expect("a list"),
                         _ => Default::default(),
@@ -300,8 +303,8 @@ impl World {
                 })
                 .into()
             }
-            Step::Disconnect { whose, expiry, will_due } => {
-                let (connection, session) = self.whose(*whose)?;
+            Step::Disconnect { peer, expiry, will_due } => {
+                let (connection, session) = self.pick_peer(*peer)?;
                 let (session_expiry, will_due) = (*expiry, *will_due);
                 ConnectionCommand::Disconnect(Disconnect {
                     connection,
@@ -313,8 +316,8 @@ impl World {
                 })
                 .into()
             }
-            Step::Publish { whose, topic, qos, id, expiry, refuse, retain, empty } => {
-                let (connection, session) = self.whose(*whose)?;
+            Step::Publish { peer, topic, qos, id, expiry, refuse, retain, empty } => {
+                let (connection, session) = self.pick_peer(*peer)?;
                 ConnectionCommand::Publish(Publish {
                     connection,
                     session,
@@ -333,22 +336,22 @@ impl World {
                 })
                 .into()
             }
-            Step::Answer { whose, most, refuse } => {
-                let (connection, session) = self.whose(*whose)?;
+            Step::Answer { peer, limit, refuse } => {
+                let (connection, session) = self.pick_peer(*peer)?;
                 let unanswered = self.unanswered.get_mut(&connection)?;
-                let most = (*most).min(unanswered.len());
-                let mut acks: Vec<Ack> = unanswered.drain(..most).collect();
+                let limit = (*limit).min(unanswered.len());
+                let mut acks: Vec<Ack> = unanswered.drain(..limit).collect();
                 for ack in &mut acks {
                     if *refuse && ack.kind != AckKind::PubComp {
                         ack.reason = ReasonCode::PacketTooLarge;
-                        ack.kind = if most == 1 { ack.kind } else { AckKind::Discard };
+                        ack.kind = if limit == 1 { ack.kind } else { AckKind::Discard };
                     }
                 }
                 ConnectionCommand::Acknowledge(Acknowledge { connection, session, acks, reader_window: None })
                     .into()
             }
-            Step::Acknowledge { whose, kind, id } => {
-                let (connection, session) = self.whose(*whose)?;
+            Step::Acknowledge { peer, kind, id } => {
+                let (connection, session) = self.pick_peer(*peer)?;
                 let kind = match kind {
                     0 => AckKind::PubAck,
                     1 => AckKind::PubRec,
@@ -366,8 +369,8 @@ impl World {
                 })
                 .into()
             }
-            Step::Subscribe { whose, filters, identifier } => {
-                let (connection, session) = self.whose(*whose)?;
+            Step::Subscribe { peer, filters, identifier } => {
+                let (connection, session) = self.pick_peer(*peer)?;
                 let request = |(filter, qos, no_local, handling): &(usize, u8, bool, u8)| {
                     let options = SubscriptionOptions {
                         qos: QoS::from_u8(*qos).expect("0 to 2"),
@@ -386,8 +389,8 @@ impl World {
                 })
                 .into()
             }
-            Step::Unsubscribe { whose, filter } => {
-                let (connection, session) = self.whose(*whose)?;
+            Step::Unsubscribe { peer, filter } => {
+                let (connection, session) = self.pick_peer(*peer)?;
                 let filters = vec![text(FILTERS[*filter])];
                 ConnectionCommand::Unsubscribe(Unsubscribe {
                     connection,
@@ -403,12 +406,13 @@ impl World {
             }
             Step::Refill { again: None } => {
                 let part = |RefillRequest { queue, backlog, from, count }| {
-                    let items =
-                        (from..from + count).map(|place| self.spilled[&(backlog, place)].clone()).collect();
+                    let items = (from..from + count)
+                        .map(|position| self.spilled[&(backlog, position)].clone())
+                        .collect();
                     RefillPart { queue, backlog, from, items }
                 };
                 let refill =
-                    Refill { parts: self.one.disk_reads().refill_requests(None).map(part).collect() };
+                    Refill { parts: self.first.disk_reads().refill_requests(None).map(part).collect() };
                 self.refills.push(refill.clone());
                 ClusterCommand::Refill(refill).into()
             }
@@ -423,7 +427,7 @@ impl World {
                         queued_in_memory: *in_memory,
                         backlog_budget: *budget,
                         maximum_queued_age: if in_memory % 4 == 0 { 1 } else { u32::MAX },
-                        ..self.one.settings().clone()
+                        ..self.first.settings().clone()
                     },
                     NEWEST_CLUSTER_VERSION,
                 ))
@@ -456,19 +460,19 @@ impl World {
             .into(),
             Step::Load { list, late } => ClusterCommand::LoadAccess(LoadAccess {
                 text: LISTS[*list].into(),
-                replaces: if *late { LogIndex(1) } else { self.one.access().loaded_at },
+                replaces: if *late { LogIndex(1) } else { self.first.access().loaded_at },
                 from_file: false,
             })
             .into(),
             Step::EndSession { client, late } => {
-                let seen = self.one.inspect().last_connect(CLIENTS[*client])?;
+                let seen = self.first.inspect().last_connect(CLIENTS[*client])?;
                 let last_connect = LogIndex(seen.0 - u64::from(*late));
                 ClusterCommand::EndSession(EndSession { client_id: text(CLIENTS[*client]), last_connect })
                     .into()
             }
             Step::RemoveRetained { topic, late } => {
                 let topic = Topic::try_from(TOPICS[*topic]).expect("a topic");
-                let number = self.one.retained(&topic)?.number.checked_sub(u64::from(*late))?;
+                let number = self.first.retained(&topic)?.number.checked_sub(u64::from(*late))?;
                 ClusterCommand::RemoveRetained(RemoveRetained { messages: vec![(topic, number)] }).into()
             }
             Step::Registry { request, change } => ClusterCommand::ChangeRegistry(ChangeRegistry {
@@ -483,7 +487,7 @@ impl World {
         })
     }
 
-    /// Performs the effects as a node would, and fails where that is not possible.
+    /// Performs the effects as a node would. Fails on an impossible effect, such as a send to a closed connection.
     fn perform(&mut self, effects: &[Effect]) -> Outcome {
         for effect in effects {
             match effect {
@@ -519,7 +523,7 @@ impl World {
                 }
                 Effect::Route(change) => self.routes.apply(change),
                 Effect::EndedByOperator { client_id, last_connect } => {
-                    let now = self.one.inspect().last_connect(client_id.as_str());
+                    let now = self.first.inspect().last_connect(client_id.as_str());
                     prop_assert!(now.is_none_or(|now| now > *last_connect), "{:?} is still there", client_id);
                 }
                 Effect::DelayedDenied { .. } => {}
@@ -533,6 +537,7 @@ impl World {
         Ok(())
     }
 
+    /// Checks that a client may receive a packet, and records the acknowledgement that the client has to send.
     fn receive(&mut self, to: ConnectionId, packet: &ServerPacket) -> Outcome {
         let unanswered = self.unanswered.entry(to).or_default();
         match packet {
@@ -547,13 +552,13 @@ impl World {
                     .map(|(tenant, topic)| tenant.namespace().seen_topic(topic));
                 prop_assert!(seen != Some(None), "{:?} is outside the tenant of {:?}", topic, to);
                 let topic = seen.as_ref().map_or(topic, Option::as_ref);
-                let access = self.one.access();
+                let access = self.first.access();
                 if let (Some(topic), Some((user, client_id))) = (topic, self.clients.get(&to))
                     && !dup
                     && !access.needs_check(*handle)
                 {
-                    let subject =
-                        Subject::new(user, client_id).in_groups(self.one.registry().users().groups_of(user));
+                    let subject = Subject::new(user, client_id)
+                        .in_groups(self.first.registry().users().groups_of(user));
                     let decision = access.list.decide(subject, Action::Receive, topic);
                     prop_assert!(decision.allowed, "{} was sent to {}, which is denied it", topic, client_id);
                 }
@@ -569,26 +574,39 @@ impl World {
             }
             ServerPacket::PubRel(id, _) => unanswered.push(ack(AckKind::PubComp, *id)),
             ServerPacket::Replaying => unanswered.push(ack(AckKind::Replayed, PacketId::MIN)),
-            _ => {}
+            ServerPacket::PubAck(..)
+            | ServerPacket::PubRec(..)
+            | ServerPacket::SubAck(..)
+            | ServerPacket::FreeId(_)
+            | ServerPacket::PubComp(..)
+            | ServerPacket::UnsubAck(..)
+            | ServerPacket::Routed
+            | ServerPacket::Deferred { .. }
+            | ServerPacket::KeyNote(_)
+            | ServerPacket::SavedPublished(_)
+            | ServerPacket::Linked(_)
+            | ServerPacket::Published(_)
+            | ServerPacket::BatchPublished(..)
+            | ServerPacket::Relayed(_) => {}
         }
         Ok(())
     }
 
-    fn look(&mut self, before: &Broker) -> Outcome {
-        prop_assert_eq!(&self.one, &self.other);
-        prop_assert_eq!(self.one.digest(), self.other.digest());
+    fn check_state(&mut self, before: &Broker) -> Outcome {
+        prop_assert_eq!(&self.first, &self.second);
+        prop_assert_eq!(self.first.digest(), self.second.digest());
         let fails = |violation: invariants::Violation| TestCaseError::fail(violation.to_string());
-        invariants::check_all(&self.one).map_err(fails)?;
-        invariants::publishing_order_is_kept::check(&self.one, &self.kept).map_err(fails)?;
-        invariants::boots_and_cursors_never_go_back::check(before, &self.one).map_err(fails)?;
+        invariants::check_all(&self.first).map_err(fails)?;
+        invariants::publishing_order_is_kept::check(&self.first, &self.wills).map_err(fails)?;
+        invariants::boots_and_cursors_never_go_back::check(before, &self.first).map_err(fails)?;
         let stored = self.store.keys().copied().filter(|handle| !handle.is_in_backlog());
-        prop_assert_eq!(Vec::from_iter(self.one.messages()), Vec::from_iter(stored), "stored messages");
-        let fresh = self.one.routes();
+        prop_assert_eq!(Vec::from_iter(self.first.messages()), Vec::from_iter(stored), "stored messages");
+        let fresh = self.first.routes();
         for topic in TOPICS {
             let topic = Topic::try_from(topic).expect("a topic");
-            prop_assert_eq!(routed(&self.routes, &topic, &self.one), routed(&fresh, &topic, &self.one));
-            // The published copy learns of ended boots and sessions step by step.
-            if !self.one.has_work() {
+            prop_assert_eq!(routed(&self.routes, &topic, &self.first), routed(&fresh, &topic, &self.first));
+            // Routes that are updated from effects lag until background work has cleaned up after stopped nodes and ended sessions.
+            if !self.first.has_work() {
                 let publisher = Some(SessionSlot(0));
                 let followed = self.routes.takes_log(&topic, publisher);
                 prop_assert_eq!(followed, fresh.takes_log(&topic, publisher), "{}", topic);
@@ -598,7 +616,7 @@ impl World {
     }
 }
 
-/// The receivers of a message whose boot is alive, since a published copy learns of an ended boot step by step.
+/// Returns the receivers of a topic. Connections of stopped nodes are left out, because their routes are removed only gradually.
 fn routed(routes: &Routes, topic: &Topic, broker: &Broker) -> Vec<(SessionSlot, MessageCopy, ConnectionId)> {
     let mut found = Vec::new();
     routes.route(topic, Some(SessionSlot(0)), |slot, merged, connection| {
@@ -609,15 +627,15 @@ fn routed(routes: &Routes, topic: &Topic, broker: &Broker) -> Vec<(SessionSlot, 
     found
 }
 
-/// Effects collected for one boot are all effects without those for other connections.
-fn agree(all: &[Effect], asked: &[Effect], own: Option<Origin>) -> Outcome {
-    let is_asked = |effect: &&Effect| match effect {
+/// Checks that the effects collected for the node `local` equal `all`, minus the effects for other nodes' connections.
+fn check_local_effects(all: &[Effect], collected: &[Effect], local: Option<Origin>) -> Outcome {
+    let is_collected = |effect: &&Effect| match effect {
         Effect::Send { to: connection, .. } | Effect::Close { connection, .. } => {
-            own == Some(connection.origin())
+            local == Some(connection.origin())
         }
         _ => true,
     };
-    prop_assert!(all.iter().filter(is_asked).eq(asked), "{own:?} got {asked:?} of {all:?}");
+    prop_assert!(all.iter().filter(is_collected).eq(collected), "{local:?} got {collected:?} of {all:?}");
     Ok(())
 }
 

@@ -1,4 +1,4 @@
-//! The model's values as commands of the log.
+//! Builds the broker's commands from the reference model's values.
 
 use std::net::IpAddr;
 
@@ -10,24 +10,25 @@ use quartet_packet::{
 };
 
 use crate::reference::jobs::{ATTEMPTS, TIMEOUT};
-use crate::reference::model::{Answer, DEAD_LETTERS, LIFE, Model, Note, Sent, TOPICS, Way};
+use crate::reference::model::{Answer, DEAD_LETTERS, MESSAGE_EXPIRY, MessageSpec, Model, Sent, Sub, TOPICS};
 
-/// The length of a payload has the number of its message in the remainder by this.
+/// A payload's length encodes the number of its message: `number = length % NUMBERS`.
 pub(crate) const NUMBERS: usize = 1024;
+/// The base size of a large payload, in bytes. It is a multiple of `NUMBERS`, so the length still encodes the message number.
 pub(crate) const LARGE: usize = 300 * NUMBERS;
 static ZEROS: [u8; LARGE + NUMBERS] = [0; LARGE + NUMBERS];
 
-/// A subscription identifier is a place here, from 1.
-pub(crate) const WAYS: [Way; 9] = [
-    Way::Plain("a"),
-    Way::Plain("b"),
-    Way::Plain("dead"),
-    Way::Shared("a"),
-    Way::Shared("b"),
-    Way::Shared("dead"),
-    Way::Worker("a"),
-    Way::Worker("b"),
-    Way::Reader,
+/// All subscriptions that clients make. The subscription identifier of each is its index plus 1.
+pub(crate) const SUBSCRIPTIONS: [Sub; 9] = [
+    Sub::Plain("a"),
+    Sub::Plain("b"),
+    Sub::Plain("dead"),
+    Sub::Shared("a"),
+    Sub::Shared("b"),
+    Sub::Shared("dead"),
+    Sub::Worker("a"),
+    Sub::Worker("b"),
+    Sub::Reader,
 ];
 
 /// The secret of all users.
@@ -44,58 +45,64 @@ pub(crate) fn filter(text: &str) -> TopicFilter {
     text.try_into().expect("a filter")
 }
 
-/// The client id of a client, and the name of its user.
+/// Returns a client's name, which serves as both its client id and its user name.
 pub(crate) fn name(client: usize) -> &'static str {
     ["ann", "bob", "cy", "di", "$link/out"][client]
 }
 
-pub(crate) fn message(note: Note, prefix: &str) -> Message {
+pub(crate) fn message(spec: MessageSpec, prefix: &str) -> Message {
     Message {
-        topic: format!("{prefix}{}", note.topic).as_str().try_into().expect("a topic"),
-        qos: QoS::from_u8(note.qos).expect("a QoS"),
-        retain: note.retain,
-        message_expiry: note.expires.then_some(LIFE as u32),
-        // An empty payload cannot tell its number.
+        topic: format!("{prefix}{}", spec.topic).as_str().try_into().expect("a topic"),
+        qos: QoS::from_u8(spec.qos).expect("a QoS"),
+        retain: spec.retain,
+        message_expiry: spec.expires.then_some(MESSAGE_EXPIRY as u32),
+        // An empty payload cannot encode the message number in its length, so a user property carries the number.
         properties: PublishProperties::new(
-            (note.size == 0)
-                .then(|| PublishProperty::UserProperty(text("number"), text(&note.number.to_string()))),
+            (spec.size == 0)
+                .then(|| PublishProperty::UserProperty(text("number"), text(&spec.number.to_string()))),
         )
         .expect("properties"),
-        payload: Bytes::from_static(&ZEROS[..note.size]),
+        payload: Bytes::from_static(&ZEROS[..spec.size]),
         published_by: None,
         id: None,
     }
 }
 
-pub(crate) fn publish(peer: Peer, note: Note, prefix: &str) -> Command {
-    publish_as(peer, note, prefix, note.number)
+pub(crate) fn publish(peer: Peer, spec: MessageSpec, prefix: &str) -> Command {
+    publish_as(peer, spec, prefix, spec.number)
 }
 
-/// Each message has its number as its key.
-pub(crate) fn publish_as((connection, session): Peer, note: Note, prefix: &str, packet_id: usize) -> Command {
+/// Builds a PUBLISH with the given packet identifier. The message number is its idempotency key.
+pub(crate) fn publish_as(
+    (connection, session): Peer,
+    spec: MessageSpec,
+    prefix: &str,
+    packet_id: usize,
+) -> Command {
     ConnectionCommand::Publish(Publish {
         connection,
         session,
-        packet_id: PacketId::new(packet_id as u16).filter(|_| note.qos > 0),
-        message: message(note, prefix),
+        packet_id: PacketId::new(packet_id as u16).filter(|_| spec.qos > 0),
+        message: message(spec, prefix),
         verdict: PublishVerdict::Admit,
         dup: false,
-        key: Some(Box::new(text(&note.number.to_string()))),
+        key: Some(Box::new(text(&spec.number.to_string()))),
     })
     .into()
 }
 
-pub(crate) fn relay((connection, session): Peer, note: Note) -> Command {
-    let source = RelaySource::Offset(Partition { topic: text("records"), number: 0 }, note.number as u64);
+/// Builds the command with which a link publishes a record that it has read from Kafka.
+pub(crate) fn relay((connection, session): Peer, spec: MessageSpec) -> Command {
+    let source = RelaySource::Offset(Partition { topic: text("records"), number: 0 }, spec.number as u64);
     ConnectionCommand::Relay(Relay {
         connection,
         session,
-        steps: vec![RelayStep { source, sink: RelaySink::Subscribers, messages: vec![message(note, "")] }],
+        steps: vec![RelayStep { source, sink: RelaySink::Subscribers, messages: vec![message(spec, "")] }],
     })
     .into()
 }
 
-/// A token that allows everything but to receive this topic.
+/// Returns the rights of a token that allows everything except receiving the topic `except`. `None` stands for no token.
 pub(crate) fn grants(except: Option<&str>) -> quartet_acl::AccessList {
     let list = |topic| {
         quartet_acl::AccessList::parse_typed(&format!(
@@ -109,7 +116,8 @@ pub(crate) fn login(client: usize) -> Login {
     Login { tenant: None, address: Some(address(client)), secret: Some(SECRET.id()) }
 }
 
-pub(crate) fn request(requester: ConnectionId, note: Note, user: Option<usize>) -> Command {
+/// Builds a publish request over HTTP, from a user or (with `None`) from the operator. Odd-numbered messages are sent as a batch of one.
+pub(crate) fn request(requester: ConnectionId, spec: MessageSpec, user: Option<usize>) -> Command {
     let by = |user| {
         PublishedBy {
             client_id: text(name(user)),
@@ -122,51 +130,53 @@ pub(crate) fn request(requester: ConnectionId, note: Note, user: Option<usize>) 
     let publish = PublishOnce {
         login: user.map(|user| login(user).into()),
         requester,
-        key: PublishKey((note.number as u128).to_be_bytes()),
+        key: PublishKey((spec.number as u128).to_be_bytes()),
         content: 0,
         valid_until: Timestamp(u64::MAX),
-        message: Message { published_by: user.map(by), ..message(note, "") },
+        message: Message { published_by: user.map(by), ..message(spec, "") },
         scope: KeyScope::Http,
     };
-    match note.number % 2 {
+    match spec.number % 2 {
         0 => ClusterCommand::PublishOnce(publish).into(),
         _ => ClusterCommand::PublishBatch(PublishBatch { round: 0, messages: vec![publish] }).into(),
     }
 }
 
-fn filter_of(way: Way) -> String {
-    match way {
-        Way::Plain(name) => format!("{name}/#"),
-        Way::Shared(name) => format!("$share/{name}/{name}/#"),
-        Way::Worker(name) => format!("$queue/{name}"),
-        Way::Reader => "$stream/s@earliest/#".to_owned(),
+fn filter_of(sub: Sub) -> String {
+    match sub {
+        Sub::Plain(name) => format!("{name}/#"),
+        Sub::Shared(name) => format!("$share/{name}/{name}/#"),
+        Sub::Worker(name) => format!("$queue/{name}"),
+        Sub::Reader => "$stream/s@earliest/#".to_owned(),
     }
 }
 
-pub(crate) fn unsubscribe((connection, session): Peer, way: Way) -> Command {
+pub(crate) fn unsubscribe((connection, session): Peer, sub: Sub) -> Command {
     ConnectionCommand::Unsubscribe(Unsubscribe {
         connection,
         session,
         packet_id: PacketId::MAX,
-        filters: vec![text(&filter_of(way))],
+        filters: vec![text(&filter_of(sub))],
     })
     .into()
 }
 
-pub(crate) fn subscribe((connection, session): Peer, way: Way, qos: QoS) -> Command {
-    let subscription_identifier =
-        (1..).zip(WAYS).find(|(_, other)| *other == way).and_then(|(id, _)| std::num::NonZeroU32::new(id));
+pub(crate) fn subscribe((connection, session): Peer, sub: Sub, qos: QoS) -> Command {
+    let subscription_identifier = (1..)
+        .zip(SUBSCRIPTIONS)
+        .find(|(_, other)| *other == sub)
+        .and_then(|(id, _)| std::num::NonZeroU32::new(id));
     ConnectionCommand::Subscribe(Subscribe {
         connection,
         session,
         packet_id: PacketId::MAX,
         subscription_identifier,
-        filters: vec![FilterRequest::Admit(filter(&filter_of(way)), SubscriptionOptions::new(qos))],
+        filters: vec![FilterRequest::Admit(filter(&filter_of(sub)), SubscriptionOptions::new(qos))],
     })
     .into()
 }
 
-/// A whole handshake at once: the simulation has the steps between.
+/// Builds one command with all of a subscriber's acknowledgements for a message. The simulation tests half-finished handshakes.
 pub(crate) fn answer((connection, session): Peer, sent: Sent, answer: Answer) -> Command {
     let first = if sent.qos == 1 { AckKind::PubAck } else { AckKind::PubRec };
     let (kind, reason) = match answer {
@@ -232,15 +242,15 @@ pub(crate) fn address(client: usize) -> IpAddr {
     [10, 0, 0, client as u8].into()
 }
 
-/// Each client is withdrawn in another way.
-pub(crate) fn withdraw(client: usize, is_withdrawn: bool) -> RegistryChange {
+/// Revokes or restores a client's access. Each client exercises a different mechanism: a disabled user, or one of three kinds of ban.
+pub(crate) fn set_revoked(client: usize, is_revoked: bool) -> RegistryChange {
     let target = match client {
-        0 => return put_user(client, is_withdrawn),
+        0 => return put_user(client, is_revoked),
         1 => BanTarget::User(name(client).into()),
         2 => BanTarget::ClientId(name(client).into()),
         _ => BanTarget::Address(Network::of(address(client), 32).expect("a network")),
     };
-    match is_withdrawn {
+    match is_revoked {
         true => RegistryChange::Ban(Box::new(Ban {
             target,
             reason: "".into(),

@@ -1,7 +1,8 @@
-//! Which features have met in one message.
+//! Measures test coverage: which pairs of features have been exercised by the same message.
 
 use std::fmt;
 
+/// A feature that a message can exercise: how it is published, how it is delivered, or what happens while it waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Feature {
     Publish,
@@ -9,7 +10,7 @@ pub(crate) enum Feature {
     Will,
     Delayed,
     FromLink,
-    /// A publisher that has restarted sends it again, with its key.
+    /// A restarted publisher resends the message with the same idempotency key.
     Repeated,
     Http,
     DeadLetter,
@@ -21,7 +22,7 @@ pub(crate) enum Feature {
     ToLink,
     AclChange,
     Token,
-    Withdrawal,
+    Revocation,
     Limit,
     Budget,
     Expiry,
@@ -38,37 +39,39 @@ use Feature::*;
 
 const ALL: [Feature; 27] = [
     Publish, Qos0, Will, Delayed, FromLink, Repeated, Http, DeadLetter, Live, Retained, Shared, Stream, Job,
-    ToLink, AclChange, Token, Withdrawal, Limit, Budget, Expiry, BadWorker, Mqtt311, SessionEnd, Age,
+    ToLink, AclChange, Token, Revocation, Limit, Budget, Expiry, BadWorker, Mqtt311, SessionEnd, Age,
     PacketSize, Checkpoint, Restore,
 ];
 
-/// A set of features.
+/// The features that one message has exercised, as a bit set.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct Met(u64);
+pub(crate) struct FeatureSet(u64);
 
-impl Met {
+impl FeatureSet {
     pub(crate) fn add(&mut self, feature: Feature) {
         self.0 |= 1 << feature as u8;
     }
 }
 
-/// The number of messages for each pair of features.
+/// For each pair of features, the number of messages that have exercised both.
 #[derive(Default)]
 pub(crate) struct Pairs([[u64; ALL.len()]; ALL.len()]);
 
 impl Pairs {
-    pub(crate) fn count(&mut self, Met(met): Met) {
-        let all = Vec::from_iter((0..ALL.len()).filter(|at| met >> at & 1 == 1));
+    pub(crate) fn count(&mut self, FeatureSet(coverage): FeatureSet) {
+        let all = Vec::from_iter((0..ALL.len()).filter(|at| coverage >> at & 1 == 1));
         all.iter().for_each(|one| all.iter().for_each(|other| self.0[*one][*other] += 1));
     }
 
-    pub(crate) fn unmet(&self) -> Vec<Feature> {
+    /// Returns the features that no message has exercised.
+    pub(crate) fn uncovered(&self) -> Vec<Feature> {
         ALL.into_iter().filter(|one| self.0[*one as usize][*one as usize] == 0).collect()
     }
 
+    /// Returns the pairs of features that no message has exercised together.
     pub(crate) fn missing(&self) -> Vec<(Feature, Feature)> {
         let pairs = ALL.into_iter().flat_map(|one| ALL.map(|other| (one, other)));
-        // The first seven are the ways in.
+        // The features up to `Http` are alternative ways to publish, so pairs among them are not required.
         pairs
             .filter(|(one, other)| {
                 one < other && *other > Http && self.0[*one as usize][*other as usize] == 0

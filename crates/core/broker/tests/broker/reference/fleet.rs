@@ -1,4 +1,7 @@
-//! Many absent devices wait for the same messages. They are judged by the bytes that are really stored, and no node corrects the count.
+//! Tests the storage budget with many offline devices that queue the same messages.
+//!
+//! The tests compare the budget with the bytes that are really stored. No node reports a measurement, so the broker has to rely on its own
+//! estimate.
 
 mod tenants;
 
@@ -6,7 +9,7 @@ use quartet_broker::*;
 use quartet_packet::{QoS, Version};
 
 use crate::reference::commands::{self, filter, text};
-use crate::reference::model::{Note, Timer, Way};
+use crate::reference::model::{MessageSpec, Sub, Timer};
 use crate::reference::subject::{SERIALS, Seen, Subject};
 use crate::tenancy::translated;
 
@@ -45,11 +48,11 @@ impl Fleet {
         ConnectionId { node: ORIGIN.node, boot: ORIGIN.boot, serial: self.subject.broker.index().0 * SERIALS }
     }
 
-    /// Connects the device with this number, and lets it leave with these subscriptions.
+    /// Connects a device, subscribes it to the topics, and disconnects it.
     fn visit(&mut self, device: usize, topics: &[&'static str], qos: QoS) {
         let peer = self.connect(device);
         for topic in topics {
-            self.run(commands::subscribe(peer, Way::Plain(topic), qos));
+            self.run(commands::subscribe(peer, Sub::Plain(topic), qos));
         }
         self.run(ConnectionCommand::Disconnect(Disconnect::lost(peer.0, peer.1)));
     }
@@ -75,6 +78,7 @@ impl Fleet {
         (connection, slot)
     }
 
+    /// Adds `count` offline devices that subscribe to the topics at QoS 1.
     fn add(&mut self, count: usize, topics: &[&'static str]) {
         (self.devices..self.devices + count).for_each(|device| self.visit(device, topics, QoS::AtLeastOnce));
         self.devices += count;
@@ -102,17 +106,18 @@ impl Fleet {
         }));
     }
 
+    /// Publishes a message of `size` bytes. Returns whether it was accepted.
     fn publish(&mut self, topic: &'static str, size: usize) -> bool {
-        let note = Note {
+        let spec = MessageSpec {
             number: self.subject.broker.index().0 as usize,
             topic,
             size,
             qos: 1,
             retain: false,
             expires: false,
-            timer: Timer::USUAL,
+            timer: Timer::DEFAULT,
         };
-        let seen = self.run(commands::request(self.connection(), note, None));
+        let seen = self.run(commands::request(self.connection(), spec, None));
         seen.iter().any(|(_, seen)| matches!(seen, Seen::Accepted(true)))
     }
 
@@ -124,7 +129,7 @@ impl Fleet {
             .expect("a session")
     }
 
-    /// Publishes three budgets. After the first one the store must stay near the budget.
+    /// Publishes three times as many bytes as the storage budget holds. Once the budget is full, the stored bytes must stay close to it.
     #[track_caller]
     fn flood(&mut self, topics: &[&'static str], size: usize) {
         let count = BUDGET as usize / size;
@@ -136,16 +141,16 @@ impl Fleet {
                     (70..=110).contains(&percent),
                     "{percent} % of the budget after {at} messages of {size} bytes"
                 );
-                self.subject.checkpoint().expect("a true state");
+                self.subject.checkpoint().expect("a valid state");
             }
         }
     }
 }
 
 #[test]
-fn shared_messages_fill_the_budget_and_no_more() {
+fn messages_queued_for_many_devices_fill_the_storage_budget_and_no_more() {
     for rule in [WhenQueueFull::DropOldest, WhenQueueFull::Drop] {
-        // With one unit of work for each entry, messages for 128 devices are spread.
+        // In the last case the work budget is so small that queuing one message for all 130 devices takes several log entries.
         for (devices, size, in_memory, work) in
             [(20, 8 << 10, 0, 256), (20, 64 << 10, 65_536, 256), (130, 64 << 10, 16, 1)]
         {
@@ -162,7 +167,7 @@ fn shared_messages_fill_the_budget_and_no_more() {
 }
 
 #[test]
-fn so_they_do_where_subscriptions_overlap_and_a_stream_has_them_too() {
+fn storage_budget_holds_with_overlapping_subscriptions_and_a_stream() {
     for has_stream in [false, true] {
         let mut fleet = Fleet::new(WhenQueueFull::DropOldest, 16, 256);
         if has_stream {
@@ -176,7 +181,7 @@ fn so_they_do_where_subscriptions_overlap_and_a_stream_has_them_too() {
 }
 
 #[test]
-fn nobody_loses_a_message_that_a_keeping_queue_holds_too() {
+fn message_is_not_evicted_while_a_lossless_queue_also_holds_it() {
     for rule in [WhenQueueFull::DropOldest, WhenQueueFull::Drop] {
         let mut fleet = Fleet::new(rule, 0, 256);
         fleet.add(10, &["a"]);
@@ -190,7 +195,7 @@ fn nobody_loses_a_message_that_a_keeping_queue_holds_too() {
 }
 
 #[test]
-fn a_forgotten_fleet_gives_way_to_one_device() {
+fn full_queues_of_offline_devices_are_evicted_for_a_new_device() {
     for rule in [WhenQueueFull::DropOldest, WhenQueueFull::Drop] {
         let mut fleet = Fleet::new(rule, 16, 256);
         fleet.add(20, &["a"]);
@@ -203,14 +208,14 @@ fn a_forgotten_fleet_gives_way_to_one_device() {
 }
 
 #[test]
-fn each_device_of_a_crowd_is_told_what_it_has_missed_at_qos_0() {
+fn missed_qos_0_messages_are_counted_for_each_offline_device() {
     let mut fleet = Fleet::new(WhenQueueFull::Drop, 16, 256);
     for device in 0..100 {
         fleet.visit(device, &["a"], QoS::AtMostOnce);
         fleet.publish("a/1", 1);
         fleet.visit(device / 2, &[], QoS::AtMostOnce);
         if device % 7 == 0 {
-            fleet.subject.checkpoint().expect("a true state");
+            fleet.subject.checkpoint().expect("a valid state");
         }
     }
     for device in 0..100 {
@@ -219,7 +224,7 @@ fn each_device_of_a_crowd_is_told_what_it_has_missed_at_qos_0() {
 }
 
 #[test]
-fn a_queue_that_wants_the_newest_gets_room_beside_one_that_keeps_its_oldest() {
+fn drop_oldest_queue_gets_a_share_of_the_budget_beside_a_drop_newest_queue() {
     let mut fleet = Fleet::new(WhenQueueFull::Drop, 0, 256);
     fleet.add(2, &["a"]);
     fleet.set_rule(1, WhenQueueFull::DropOldest);
@@ -228,20 +233,21 @@ fn a_queue_that_wants_the_newest_gets_room_beside_one_that_keeps_its_oldest() {
     assert!((64..280).contains(&newest), "{newest} of the 512 messages that fit");
 }
 
-/// A member leaves with a whole budget in its window, which goes back to its group. Returns what another device then loses.
+/// A consumer of a shared subscription disconnects with enough in-flight messages to fill the storage budget, and they return to the group.
+/// Returns how many messages another device, with a short queue, then loses.
 fn lost_beside_returned_messages(mutants: Mutants) -> u64 {
     let mut fleet = Fleet::new(WhenQueueFull::Drop, 16, 256);
     fleet.subject.broker.set_mutants(mutants);
     fleet.add(1, &["b"]);
     let member = fleet.connect(1);
-    fleet.run(commands::subscribe(member, Way::Shared("a"), QoS::AtLeastOnce));
+    fleet.run(commands::subscribe(member, Sub::Shared("a"), QoS::AtLeastOnce));
     (0..16).for_each(|_| _ = fleet.publish("a/1", 256 << 10));
     fleet.run(ConnectionCommand::Disconnect(Disconnect::lost(member.0, member.1)));
     (0..10).for_each(|_| _ = fleet.publish("b/1", 64 << 10));
     fleet.device(0).overflowed
 }
 
-/// A device has filled the budget. Returns what a new stream then loses.
+/// One device's queue fills the storage budget, and then a stream starts to grow. Returns how many messages the stream loses.
 fn lost_from_a_smaller_stream(mutants: Mutants) -> u64 {
     let mut fleet = Fleet::new(WhenQueueFull::Drop, 16, 256);
     fleet.subject.broker.set_mutants(mutants);
@@ -252,15 +258,15 @@ fn lost_from_a_smaller_stream(mutants: Mutants) -> u64 {
     fleet.subject.positions().start - 1
 }
 
-type Story = fn(Mutants) -> u64;
+type Scenario = fn(Mutants) -> u64;
 
-/// Each story with the planted fault that makes it lose messages.
-pub(super) const LOSSES_OF_SMALL_OWNERS: [(Mutant, Story); 2] = [
+/// Scenarios in which a small queue or stream must lose nothing, each with the planted bug that makes it lose messages.
+pub(super) const LOSSES_OF_SMALL_OWNERS: [(Mutant, Scenario); 2] = [
     (Mutant::ReturnedUnowned, lost_beside_returned_messages),
     (Mutant::SmallerStreamGivesWay, lost_from_a_smaller_stream),
 ];
 
 #[test]
-fn the_larger_owner_gives_way_whatever_its_kind() {
+fn small_queue_or_stream_loses_nothing_while_a_larger_queue_fills_the_budget() {
     assert_eq!(LOSSES_OF_SMALL_OWNERS.map(|(_, lost)| lost(Mutants::default())), [0, 0]);
 }

@@ -1,4 +1,4 @@
-//! One random history: what clients and an operator do, told to the broker and to the model.
+//! Runs one history: a random sequence of client and operator actions, applied to both the real broker and the reference model.
 
 mod connections;
 mod extras;
@@ -14,11 +14,11 @@ use quartet_packet::{QoS, Version};
 
 use self::extras::Extra;
 use self::tenants::Tenancy;
-use crate::reference::commands::{self, LARGE, Peer, WAYS, name, text};
+use crate::reference::commands::{self, LARGE, Peer, SUBSCRIPTIONS, name, text};
 use crate::reference::dice::Dice;
 use crate::reference::features::Feature;
 use crate::reference::model::{
-    Answer, CLIENTS, Finding, Model, Note, Outcome, RETAINED, RUNNER, Sent, TOPICS, Way, require,
+    Answer, CLIENTS, Finding, MAX_RETAINED, MessageSpec, Model, Outcome, RUNNER, Sent, Sub, TOPICS, require,
 };
 use crate::reference::subject::{SERIALS, Seen, Subject};
 
@@ -29,29 +29,29 @@ pub(crate) struct History {
     model: Model,
     peers: [Peer; CLIENTS + 1],
     origin: Origin,
-    /// The clients whose tokens deny them the jobs of one topic. Only their node knows that.
+    /// For each client, whether its token denies it the jobs on `a/2`. Only the client's node knows this token, not the replicated state.
     has_token: [bool; CLIENTS + 1],
-    /// The answers that nodes give in place of their clients.
+    /// Messages that a node did not forward to its client, each with the answer that the node has yet to send to the broker.
     withheld: VecDeque<(usize, Sent, Answer)>,
-    /// The connections that have written retained messages at QoS 0.
+    /// The connections that have yet to confirm that they wrote a batch of retained messages at QoS 0.
     replaying: Vec<Peer>,
     backup: Option<(Subject, Model, [Peer; CLIENTS + 1], NodeId)>,
-    /// What each client has published, and may send again. Programs keep this and the next through a restore.
-    outboxes: [Vec<(Note, Feature)>; CLIENTS],
-    /// The message that each id has named.
-    named: BTreeMap<u128, (usize, &'static str)>,
-    /// Whether publishers send messages again. Only even seeds do, so the rare odd ones stay the histories that have found a fault.
+    /// The messages that each client has published and may resend. This is client-side memory, so restoring a backup does not reset it.
+    outboxes: [Vec<(MessageSpec, Feature)>; CLIENTS],
+    /// The message number and topic that clients have seen for each message id. Restoring a backup does not reset this either.
+    seen_ids: BTreeMap<u128, (usize, &'static str)>,
+    /// Whether publishers restart and resend messages. True only for even seeds, so that the odd regression seeds keep their steps.
     has_restarts: bool,
-    /// Whether new connections may have tokens that the cluster knows. Every fourth seed has them, until the end.
+    /// Whether new connections may have tokens whose rights are replicated. True for every fourth seed, until the final drain.
     has_grants: bool,
-    /// Whether an operator changes the queue, the stream and the link meanwhile, and clients unsubscribe. Every third seed has that.
+    /// Whether the operator redefines the work queue, the stream and the link, and clients unsubscribe. True for every third seed.
     has_changes: bool,
     extras: Vec<Extra>,
     tenancy: Option<Tenancy>,
-    /// The client whose connection the next command has to close.
+    /// The client whose connection the next command must close, if any.
     closing: Option<usize>,
     random: Dice,
-    notes: usize,
+    last_number: usize,
     is_traced: bool,
 }
 
@@ -60,7 +60,7 @@ impl History {
         let mut broker = Broker::new(seed, Settings::default());
         broker.set_mutants(mutants);
         let origin @ Origin { node, boot } = Origin { node: NodeId(1), boot: Boot(1) };
-        let (model, has_token, withheld, backup, notes) = Default::default();
+        let (model, has_token, withheld, backup, last_number) = Default::default();
         let (subject, peers) =
             (Subject::new(broker), [(ConnectionId { node, boot, serial: 0 }, SessionSlot(0)); CLIENTS + 1]);
         Self {
@@ -73,7 +73,7 @@ impl History {
             backup,
             replaying: Vec::new(),
             outboxes: Default::default(),
-            named: BTreeMap::new(),
+            seen_ids: BTreeMap::new(),
             has_restarts: seed.is_multiple_of(2),
             has_grants: seed.is_multiple_of(4),
             has_changes: seed.is_multiple_of(3),
@@ -81,11 +81,12 @@ impl History {
             tenancy: None,
             closing: None,
             random: Dice(seed),
-            notes,
+            last_number,
             is_traced,
         }
     }
 
+    /// Runs the history for a seed. Returns the final model, or the first rule that the broker violated.
     pub(crate) fn play(seed: u64, mutants: Mutants, is_traced: bool) -> Result<Model, Finding> {
         let mut history = Self::new(seed, mutants, is_traced);
         history.choose_extras(seed);
@@ -99,12 +100,12 @@ impl History {
         for _ in 0..STEPS {
             self.step()?;
             self.extra_step()?;
-            // A leader's reads take their time.
+            // Sometimes postpone the leader's reads from disk, because real reads take time.
             if self.below(4) > 0 {
                 self.settle()?;
             }
         }
-        self.heal()
+        self.drain_all()
     }
 
     fn below(&mut self, end: usize) -> usize {
@@ -124,7 +125,7 @@ impl History {
             work_per_entry: self.pick(&[2, 256]),
             backlog_disk_percent: 100,
             when_link_queue_full: WhenLinkQueueFull::Keep,
-            maximum_user_retained_messages: RETAINED as u32,
+            maximum_user_retained_messages: MAX_RETAINED as u32,
             maximum_user_retained_bytes: self.model.retained_bytes.unwrap_or(usize::MAX) as u64,
             copy_for_each_identifier: true,
             when_publish_denied: WhenPublishDenied::Acknowledge,
@@ -141,8 +142,8 @@ impl History {
         (0..CLIENTS).try_for_each(|client| self.change_registry(commands::put_user(client, false)))?;
         self.change("s/stream", commands::stream(&self.model))?;
         self.change("out", commands::link("{}"))?;
-        self.model.subscribe(RUNNER, Way::Plain("b"));
-        self.model.subscribe(RUNNER, Way::Plain("dead"));
+        self.model.subscribe(RUNNER, Sub::Plain("b"));
+        self.model.subscribe(RUNNER, Sub::Plain("dead"));
         self.add_queue("a")
     }
 
@@ -155,16 +156,17 @@ impl History {
                 self.wait(seconds)
             }
             10..=13 => {
-                let note = self.note();
-                let user = Some(client).filter(|_| is_client && note.number.is_multiple_of(2));
-                self.ask(commands::request(self.connection(client), note, user), |history, is_accepted| {
-                    history.model.offer(note, user, Feature::Http, is_accepted)
-                })
+                let spec = self.random_spec();
+                let user = Some(client).filter(|_| is_client && spec.number.is_multiple_of(2));
+                self.run_with(
+                    commands::request(self.connection(client), spec, user),
+                    |history, is_accepted| history.model.offer(spec, user, Feature::Http, is_accepted),
+                )
             }
             14 => self.change_acl(1),
             15 => self.change_acl(0),
             16 if is_client && self.below(3) == 0 => self.replace_user(client),
-            16 if is_client => self.withdraw(client, !self.model.withdrawn.contains(&client)),
+            16 if is_client => self.set_revoked(client, !self.model.revoked.contains(&client)),
             17 | 18 => self.limit(client),
             19 => self.add_queue("b"),
             20 => {
@@ -178,13 +180,13 @@ impl History {
                 }))
             }
             21 => {
-                self.model.all_meet(Feature::Checkpoint);
+                self.model.cover_all(Feature::Checkpoint);
                 self.subject.checkpoint()
             }
             22 => self.back_up_or_restore(),
             23 => {
                 let action = self.pick(&[JobAction::Retry, JobAction::Purge]);
-                self.take_failed(action)
+                self.resolve_failed(action)
             }
             95 if self.has_changes && client == RUNNER => self.purge_all(),
             96.. if self.has_changes => self.change_definition(),
@@ -197,14 +199,14 @@ impl History {
             }
             24..=28 => self.disconnect(client),
             40 if is_client && self.has_changes => {
-                let way =
-                    self.pick(&[Way::Plain("a"), Way::Plain("dead"), Way::Worker("a"), Way::Worker("b")]);
-                self.model.unsubscribe(client, way);
-                self.run(commands::unsubscribe(self.peers[client], way))
+                let sub =
+                    self.pick(&[Sub::Plain("a"), Sub::Plain("dead"), Sub::Worker("a"), Sub::Worker("b")]);
+                self.model.unsubscribe(client, sub);
+                self.run(commands::unsubscribe(self.peers[client], sub))
             }
             29..=40 if is_client => {
-                let way = self.pick(&WAYS);
-                self.subscribe(client, way)
+                let sub = self.pick(&SUBSCRIPTIONS);
+                self.subscribe(client, sub)
             }
             41..=46 if is_client && self.has_restarts => self.publish_again(client),
             41..=68 => self.publish(client),
@@ -222,8 +224,8 @@ impl History {
         }
     }
 
-    /// All clients return and answer everything. Then no debt may be left.
-    fn heal(&mut self) -> Outcome {
+    /// Reconnects all clients and lets them acknowledge everything. Afterwards, every required delivery must have happened.
+    fn drain_all(&mut self) -> Outcome {
         self.change_acl(0)?;
         self.has_grants = false;
         self.extras.clear();
@@ -233,10 +235,10 @@ impl History {
             {
                 self.disconnect(client)?;
             }
-            self.withdraw(client, false)?;
+            self.set_revoked(client, false)?;
         }
         for _ in 0..STEPS {
-            if self.model.unpaid().is_none() {
+            if self.model.missing_delivery().is_none() {
                 break;
             }
             for client in 0..=CLIENTS {
@@ -250,22 +252,26 @@ impl History {
                 }
             }
             for queue in ["a", "b"] {
-                self.subscribe(0, Way::Worker(queue))?;
+                self.subscribe(0, Sub::Worker(queue))?;
             }
-            self.take_failed(JobAction::Retry)?;
+            self.resolve_failed(JobAction::Retry)?;
             self.wait(2)?;
             self.settle()?;
         }
-        require(self.model.unpaid().is_none(), "an acknowledged message arrives", self.model.unpaid())?;
+        require(
+            self.model.missing_delivery().is_none(),
+            "an acknowledged message arrives",
+            self.model.missing_delivery(),
+        )?;
         self.subject.checkpoint()
     }
 
     fn run(&mut self, command: impl Into<Command>) -> Outcome {
-        self.ask(command.into(), |_, _| Ok(()))
+        self.run_with(command.into(), |_, _| Ok(()))
     }
 
-    /// Applies a command. `judge` learns whether it was accepted, before the model sees what clients get.
-    fn ask(&mut self, command: Command, judge: impl FnOnce(&mut Self, bool) -> Outcome) -> Outcome {
+    /// Applies a command, and checks what the clients receive. Before that check, `on_result` is told whether the command was accepted.
+    fn run_with(&mut self, command: Command, on_result: impl FnOnce(&mut Self, bool) -> Outcome) -> Outcome {
         if self.is_traced {
             eprintln!("{}: {}", self.model.now, format!("{command:?}").replace("\\0", ""));
         }
@@ -277,7 +283,7 @@ impl History {
                 Vec::from_iter(ledger.largest(usize::MAX).into_iter().map(|one| (one.owner, one.bytes)));
             eprintln!("    {} of {} bytes are used: {owners:?}", ledger.usage().used, self.model.budget);
         }
-        judge(self, all.iter().any(|(_, seen)| matches!(seen, Seen::Accepted(true))))?;
+        on_result(self, all.iter().any(|(_, seen)| matches!(seen, Seen::Accepted(true))))?;
         for (client, seen) in all {
             match seen {
                 Seen::Accepted(_) => {}
@@ -285,7 +291,7 @@ impl History {
                 Seen::Replaying => self.replaying.push(self.peers[client]),
                 Seen::Connected(slot) => self.peers[client].1 = slot,
                 Seen::Message(sent, is_withheld) => {
-                    let first = *self.named.entry(sent.message_id).or_insert((sent.number, sent.topic));
+                    let first = *self.seen_ids.entry(sent.message_id).or_insert((sent.number, sent.topic));
                     require(first == (sent.number, sent.topic), "an id names one message", (sent, first))?;
                     self.model.receive(client, sent, is_withheld)?;
                     if is_withheld && sent.qos > 0
@@ -295,7 +301,7 @@ impl History {
                             if sent.qos == 2 && sent.dup { Answer::LeftOut } else { Answer::Withheld };
                         self.withheld.push_back((client, sent, answer));
                     } else if self.model.is_too_large(client, sent) {
-                        self.model.meet(sent.number, Feature::PacketSize);
+                        self.model.cover(sent.number, Feature::PacketSize);
                         self.withheld.push_back((client, sent, Answer::TooLarge));
                     }
                 }
@@ -310,9 +316,9 @@ impl History {
                 }
                 Seen::Closed(reason) => {
                     require(
-                        self.model.withdrawn.contains(&client)
+                        self.model.revoked.contains(&client)
                             || self.model.is_stuck(client, &["a", "b"])
-                            || self.model.repeats_in_vain(client),
+                            || self.model.times_out_repeatedly(client),
                         "a client is closed for a reason",
                         reason,
                     )?;
@@ -334,9 +340,9 @@ impl History {
         self.answer(client, sent, answer)
     }
 
-    /// Does the duties of the leader until there are none.
+    /// Applies the commands that a leader would propose (reads from disk, due messages) until none is left.
     fn settle(&mut self) -> Outcome {
-        while let Some(command) = self.subject.duty() {
+        while let Some(command) = self.subject.next_leader_command() {
             let due = if let ClusterCommand::PublishDue(due) = &command {
                 due.messages
                     .first()
@@ -346,15 +352,15 @@ impl History {
                 None
             };
             let matched = self.subject.matched();
-            self.ask(command.into(), |history, _| match due {
+            self.run_with(command.into(), |history, _| match due {
                 None => Ok(()),
                 Some((Due::Delayed, number)) => history.model.due(number),
                 Some((Due::DeadLetter { .. }, number)) => {
                     let Self { subject, model, .. } = history;
-                    let is_kept = subject.kept().contains(&number);
-                    model.dead(
+                    let is_listed = subject.failed_numbers().contains(&number);
+                    model.give_up_job(
                         number,
-                        is_kept,
+                        is_listed,
                         subject.number_at(model.last_position + 1) == Some(number)
                             || model.stream_lacks_letters && subject.matched() > matched,
                     )
@@ -367,13 +373,16 @@ impl History {
 
     fn answer(&mut self, client: usize, sent: Sent, answer: Answer) -> Outcome {
         self.model.answer(client, sent, answer);
-        self.ask(commands::answer(self.peers[client], sent, answer), |Self { model, subject, .. }, _| {
-            model.follow_taken(&subject.kept());
-            Ok(())
-        })
+        self.run_with(
+            commands::answer(self.peers[client], sent, answer),
+            |Self { model, subject, .. }, _| {
+                model.forget_deleted_jobs(&subject.failed_numbers());
+                Ok(())
+            },
+        )
     }
 
-    /// Time stops at each deadline of a session, as the leader's ticks do.
+    /// Advances time by `seconds`. Like a real leader, it adds a log entry at each session expiry and will deadline on the way.
     fn wait(&mut self, seconds: u64) -> Outcome {
         let end = self.model.now + seconds;
         let mut order = Vec::from_iter(0..CLIENTS);

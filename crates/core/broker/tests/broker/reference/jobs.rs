@@ -1,39 +1,44 @@
-//! The model's work queues, from docs/queues.md. The queue `a` has dead letters, and changing keys that keep the order of a topic.
-//! The queue `b` has neither.
+//! The reference model's work queues, written from docs/queues.md.
+//!
+//! Queue `a` publishes dead letters, and orders its jobs by key. The operator may change how the key is derived, but the jobs of one topic
+//! always stay in order. Queue `b` has neither dead letters nor keys.
 
 use std::collections::BTreeSet;
 
 use crate::reference::features::Feature;
 use crate::reference::model::{
-    Answer, DEAD_LETTERS, Debt, Model, Note, Outcome, Owner, RUNNER, Sent, Way, require,
+    Answer, DEAD_LETTERS, Debt, MessageSpec, Model, Outcome, Owner, RUNNER, Sent, Sub, require,
 };
 
 pub(crate) const ATTEMPTS: u32 = 3;
 
-/// In seconds.
+/// The seconds that a worker has to acknowledge a job.
 pub(crate) const TIMEOUT: u64 = 5;
-const ASKED_AGAIN: u64 = 30;
+/// The maximum seconds until a job is offered again, after an attempt that did not count as a failure.
+const REOFFER_AFTER: u64 = 30;
 
+/// The model's state of one job in a work queue.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Job {
-    /// No more of its attempts have failed.
+    /// An upper bound on the number of failed attempts.
     failures: u32,
-    /// While a worker has it, when its time began to run. Otherwise, when its pause is surely over.
+    /// While a worker has the job: the second at which its timeout started. Otherwise: the second by which its retry pause is surely over.
     clock: u64,
-    /// The workers that may still acknowledge it, with their packet identifiers.
+    /// The workers whose attempts timed out but who may still acknowledge the job, each with its packet identifier.
     late: Vec<(usize, u16)>,
     is_done: bool,
-    /// A node has withheld it, so not every worker may be asked.
+    /// Whether a node has declined to forward the job to a worker. Some workers may then not be offered the job.
     was_withheld: bool,
-    /// No other worker may get it.
+    /// Whether the job must not be sent to another worker, for example because the outcome of a QoS 2 attempt is unknown.
     is_final: bool,
-    pub(crate) is_kept: bool,
-    /// The number of changes of the key before it came.
+    /// Whether the job is in the queue's list of failed jobs.
+    pub(crate) is_listed: bool,
+    /// How often the queue's key definition had changed when the job arrived.
     pub(crate) key: usize,
-    /// An operator has repeated it. It has the key that it came with.
-    is_repeated: bool,
-    /// A receiver has acknowledged its dead letter.
-    pub(crate) is_taken: bool,
+    /// Whether an operator has retried the job after it failed. A retried job keeps its original key.
+    is_retried: bool,
+    /// Whether a subscriber has acknowledged the job's dead letter.
+    pub(crate) is_letter_acked: bool,
 }
 
 impl Job {
@@ -46,46 +51,48 @@ impl Debt {
     fn end_attempt(&mut self, now: u64, has_failed: bool) {
         self.holder = None;
         self.job.failures += u32::from(has_failed);
-        self.job.clock = now + if has_failed { 1 << ATTEMPTS } else { ASKED_AGAIN };
+        self.job.clock = now + if has_failed { 1 << ATTEMPTS } else { REOFFER_AFTER };
     }
 }
 
 impl Sent {
-    fn is_of(&self, queue: &str) -> bool {
-        matches!(self.way, Way::Worker(name) | Way::Shared(name) if name == queue)
+    fn belongs_to(&self, queue: &str) -> bool {
+        matches!(self.sub, Sub::Worker(name) | Sub::Shared(name) if name == queue)
     }
 }
 
 impl Model {
-    /// The earlier jobs with the same key.
-    fn ahead(&self, at: usize) -> impl Iterator<Item = &Debt> {
+    /// Returns the earlier jobs that have the same key as the job `self.debts[at]`.
+    fn earlier_jobs(&self, at: usize) -> impl Iterator<Item = &Debt> {
         let debt = &self.debts[at];
         self.debts[..at].iter().filter(move |other| {
             other.owner == Owner::Queue("a")
-                && other.note.topic == debt.note.topic
-                && !other.job.is_kept
-                && (other.job.key == debt.job.key || !(other.job.is_repeated || debt.job.is_repeated))
+                && other.spec.topic == debt.spec.topic
+                && !other.job.is_listed
+                && (other.job.key == debt.job.key || !(other.job.is_retried || debt.job.is_retried))
         })
     }
 
+    /// Whether a job may have to wait for jobs that arrived before the queue's key definition changed.
     fn may_wait_for_old_keys(&self, at: usize) -> bool {
         let debt = &self.debts[at];
         let mut earlier =
-            self.debts[..at].iter().filter(|other| other.owner == debt.owner && !other.job.is_kept);
+            self.debts[..at].iter().filter(|other| other.owner == debt.owner && !other.job.is_listed);
         debt.owner == Owner::Queue("a")
             && earlier.any(|other| other.job.key != self.key_changes || debt.job.key != self.key_changes)
     }
 
-    /// Whether a worker can have begun a job: it has answered a later one, or this is the next, or another attempt of that.
+    /// Whether the worker may have started a job. That is the case if the worker has answered a later job, or if its next unanswered
+    /// delivery is an attempt of this job.
     fn can_have_begun(&self, client: usize, debt: &Debt) -> bool {
         let session = &self.sessions[client];
         let next = session.inbox.iter().find(|sent| sent.attempt > 0 && sent.id > session.latest_answered);
         next.is_none_or(|next| {
-            next.number == debt.note.number || debt.holder.is_some_and(|(_, id, _)| id < next.id)
+            next.number == debt.spec.number || debt.holder.is_some_and(|(_, id, _)| id < next.id)
         })
     }
 
-    /// The queue of a job that is open at this client.
+    /// Returns the work queue of a job that was sent to the client. `None` if that attempt is no longer open.
     fn open_in(&self, client: usize, sent: &Sent) -> Option<Owner> {
         self.debts
             .iter()
@@ -93,25 +100,26 @@ impl Model {
             .map(|debt| debt.owner)
     }
 
-    fn has_room(&self, client: usize, name: &'static str) -> bool {
-        let (session, own) = (&self.sessions[client], Owner::Queue(name));
-        let counted = session.inbox.iter().filter(|sent| sent.attempt > 0 && sent.is_of(name));
-        let is_in_doubt = !session.lasts
-            && session.inbox.iter().any(|sent| sent.qos == 2 && self.open_in(client, sent) == Some(own));
+    fn has_free_slot(&self, client: usize, name: &'static str) -> bool {
+        let (session, queue) = (&self.sessions[client], Owner::Queue(name));
+        let counted = session.inbox.iter().filter(|sent| sent.attempt > 0 && sent.belongs_to(name));
+        let is_in_doubt = !session.is_persistent
+            && session.inbox.iter().any(|sent| sent.qos == 2 && self.open_in(client, sent) == Some(queue));
         counted.count() < self.queues[name] && session.inbox.len() < session.window && !is_in_doubt
     }
 
+    /// Checks that the job `self.debts[at]` may be sent to this worker, and starts its timeout.
     pub(crate) fn hand_out(&mut self, at: usize, client: usize, sent: Sent) -> Outcome {
         let debt @ Debt { job, owner, .. } = &self.debts[at];
         require(
-            matches!(owner, Owner::Queue(name) if self.has_room(client, name)),
+            matches!(owner, Owner::Queue(name) if self.has_free_slot(client, name)),
             "a worker has a window",
             sent,
         )?;
-        require(!job.is_kept && !job.is_final, "a job in doubt goes to no other worker", debt)?;
+        require(!job.is_listed && !job.is_final, "a job in doubt goes to no other worker", debt)?;
         require(sent.attempt <= ATTEMPTS.min(job.failures + 1), "only a failure costs an attempt", debt)?;
         require(
-            self.ahead(at).all(|other| !other.must && other.holder.is_none()),
+            self.earlier_jobs(at).all(|other| !other.is_required && other.holder.is_none()),
             "the jobs of a key keep their order",
             debt,
         )?;
@@ -119,7 +127,8 @@ impl Model {
         Ok(())
     }
 
-    /// A job's time does not run while its worker answers earlier messages.
+    /// Restarts the timeouts of the jobs sent after the packet `answered`. A job does not time out while its worker answers earlier
+    /// messages.
     pub(crate) fn restart_clocks(&mut self, client: usize, answered: u16) {
         for later in self.sessions[client].inbox.iter().skip_while(|sent| sent.id != answered) {
             self.debts
@@ -129,7 +138,7 @@ impl Model {
         }
     }
 
-    /// `at` is its debt, unless the attempt has timed out.
+    /// Records a worker's answer to a job. `at` is the job's index in `debts`, or `None` if the attempt has timed out.
     pub(crate) fn answer_job(&mut self, at: Option<usize>, client: usize, sent: Sent, answer: Answer) {
         if matches!(answer, Answer::Done | Answer::Refused) {
             let latest = &mut self.sessions[client].latest_answered;
@@ -143,7 +152,7 @@ impl Model {
             debt.job.was_withheld |= is_free;
             debt.job.is_final = answer == Answer::LeftOut
                 || answer == Answer::TooLarge && sent.dup && sent.qos == 2
-                || answer == Answer::Refused && matches!(sent.way, Way::Shared(_));
+                || answer == Answer::Refused && matches!(sent.sub, Sub::Shared(_));
         }
         for job in self.debts.iter_mut().map(|debt| &mut debt.job) {
             job.is_done |= job.late.extract_if(.., |late| *late == (client, sent.id)).count() > 0
@@ -154,8 +163,9 @@ impl Model {
 
     fn fits_another_worker(&self, debt: &Debt) -> bool {
         let Owner::Queue(name) = debt.owner else { return false };
-        let mut workers =
-            self.takers(Way::Worker(name), debt.note).chain(self.takers(Way::Shared(name), debt.note));
+        let mut workers = self
+            .eligible_members(Sub::Worker(name), debt.spec)
+            .chain(self.eligible_members(Sub::Shared(name), debt.spec));
         !debt.job.was_withheld && workers.any(|worker| self.sessions[worker].is_connected)
     }
 
@@ -169,13 +179,13 @@ impl Model {
                 let (has_begun, debt) = (self.can_have_begun(client, debt), &mut self.debts[at]);
                 debt.job.late.push((client, id));
                 debt.end_attempt(self.now, has_begun);
-                self.met.entry(debt.note.number).or_default().add(Feature::BadWorker);
+                self.coverage.entry(debt.spec.number).or_default().add(Feature::BadWorker);
             }
         }
         self.forget_done();
     }
 
-    /// Jobs at QoS 1 leave a worker with its connection, and those at QoS 2 with its session.
+    /// Fails a worker's open attempts at this QoS. QoS 1 attempts fail when the connection ends, and QoS 2 attempts when the session ends.
     pub(crate) fn lose_worker(&mut self, client: usize, qos: u8) {
         for debt in self.debts.iter_mut().filter(|debt| debt.by == Feature::Job) {
             debt.job.late.retain(|late| late.0 != client);
@@ -191,17 +201,18 @@ impl Model {
         self.debts.retain(|debt| !debt.job.is_done || debt.holder.is_some());
     }
 
-    /// The broker ends a job, and lists it as failed or not.
-    pub(crate) fn dead(&mut self, number: usize, is_kept: bool, is_published: bool) -> Outcome {
+    /// Checks that the broker was right to give up on a job, and updates the model. `is_listed` says whether the broker lists the job as
+    /// failed, and `is_published` whether it published a dead letter.
+    pub(crate) fn give_up_job(&mut self, number: usize, is_listed: bool, is_published: bool) -> Outcome {
         let Some(at) =
-            self.debts.iter().position(|debt| debt.by == Feature::Job && debt.note.number == number)
+            self.debts.iter().position(|debt| debt.by == Feature::Job && debt.spec.number == number)
         else {
             return require(false, "a job that is done does not fail", number);
         };
         let debt = self.debts[at].clone();
         let (has_expired, letter) = (
             debt.until <= self.now,
-            Note { topic: DEAD_LETTERS, qos: 2, retain: false, expires: false, ..debt.note },
+            MessageSpec { topic: DEAD_LETTERS, qos: 2, retain: false, expires: false, ..debt.spec },
         );
         require(
             debt.holder.is_none() && (debt.job.is_final || debt.job.failures >= ATTEMPTS || has_expired),
@@ -210,33 +221,34 @@ impl Model {
         )?;
         let is_lasting = |owner| match owner {
             Owner::Stream | Owner::Queue(_) => true,
-            Owner::Session(client) => client != RUNNER && self.sessions[client].lasts,
-            Owner::Group(name) => {
-                self.sessions.iter().any(|member| member.lasts && member.ways.contains(&Way::Shared(name)))
-            }
+            Owner::Session(client) => client != RUNNER && self.sessions[client].is_persistent,
+            Owner::Group(name) => self
+                .sessions
+                .iter()
+                .any(|member| member.is_persistent && member.subs.contains(&Sub::Shared(name))),
             Owner::Timers(_) => false,
         };
         let receivers = self.debts_for(letter);
         let is_safe = is_published && receivers.iter().any(|debt| debt.qos > 0 && is_lasting(debt.owner));
         require(
-            is_kept || is_safe || has_expired,
+            is_listed || is_safe || has_expired,
             "a failed job stays until a receiver keeps its dead letter",
             &debt,
         )?;
         require(
-            !(is_kept && is_published && self.is_streamed(DEAD_LETTERS)),
+            !(is_listed && is_published && self.is_streamed(DEAD_LETTERS)),
             "a job whose dead letter is in a stream does not stay",
             &debt,
         )?;
         if debt.owner == Owner::Queue("a") {
-            let is_full = !self.press(&receivers).is_empty();
+            let is_full = !self.apply_limits(&receivers).is_empty();
             require(is_published || is_full, "only a full receiver refuses a dead letter", &debt)?;
         }
-        if is_kept {
+        if is_listed {
             self.debts[at] = Debt {
-                must: true,
+                is_required: true,
                 until: u64::MAX,
-                job: Job { is_kept, late: debt.job.late, ..Job::with_key(debt.job.key) },
+                job: Job { is_listed, late: debt.job.late, ..Job::with_key(debt.job.key) },
                 ..debt
             };
         } else {
@@ -248,41 +260,44 @@ impl Model {
         Ok(())
     }
 
-    /// Forgets the failed jobs that the broker may have ended for their acknowledged dead letters, and has.
-    pub(crate) fn follow_taken(&mut self, kept: &BTreeSet<usize>) {
-        self.debts.retain(|debt| !debt.job.is_taken || kept.contains(&debt.note.number));
+    /// The broker may delete a failed job once its dead letter is acknowledged. Removes such jobs if they are missing from
+    /// `failed_numbers`, the broker's list.
+    pub(crate) fn forget_deleted_jobs(&mut self, failed_numbers: &BTreeSet<usize>) {
+        self.debts.retain(|debt| !debt.job.is_letter_acked || failed_numbers.contains(&debt.spec.number));
     }
 
-    /// The numbers of the failed jobs, ascending.
-    pub(crate) fn kept(&self) -> BTreeSet<usize> {
-        self.debts.iter().filter(|debt| debt.job.is_kept).map(|debt| debt.note.number).collect()
+    /// Returns the message numbers of the failed jobs.
+    pub(crate) fn failed_numbers(&self) -> BTreeSet<usize> {
+        self.debts.iter().filter(|debt| debt.job.is_listed).map(|debt| debt.spec.number).collect()
     }
 
-    /// An operator repeats a failed job, or deletes it.
-    pub(crate) fn take_failed(&mut self, number: usize, is_repeated: bool) {
-        let taken =
-            Vec::from_iter(self.debts.extract_if(.., |debt| debt.job.is_kept && debt.note.number == number));
+    /// Records that an operator retries a failed job or, if `is_retried` is false, deletes it.
+    pub(crate) fn resolve_failed(&mut self, number: usize, is_retried: bool) {
+        let taken = Vec::from_iter(
+            self.debts.extract_if(.., |debt| debt.job.is_listed && debt.spec.number == number),
+        );
         self.debts.extend(
             taken
                 .into_iter()
-                .filter(|_| is_repeated)
-                .map(|debt| Debt { job: Job { is_repeated: true, ..Job::with_key(debt.job.key) }, ..debt }),
+                .filter(|_| is_retried)
+                .map(|debt| Debt { job: Job { is_retried: true, ..Job::with_key(debt.job.key) }, ..debt }),
         );
     }
 
-    /// An operator ends the pause of the current job of a key, or deletes it. A job at a worker is not touched.
-    pub(crate) fn take_current(&mut self, at: usize, is_repeated: bool) {
+    /// Records that an operator retries a pausing job at once or, if `is_retried` is false, deletes it. A job in flight is not affected.
+    pub(crate) fn resolve_current(&mut self, at: usize, is_retried: bool) {
         match self.debts[at].holder {
             Some(_) => {}
-            None if is_repeated => self.debts[at].job.clock = self.now,
+            None if is_retried => self.debts[at].job.clock = self.now,
             None => drop(self.debts.remove(at)),
         }
     }
 
-    /// The places of the jobs that are surely the current ones of their keys: they have been tried, and have attempts left.
+    /// Returns the indexes in `debts` of the jobs that are surely first in line for their key: they have been tried, and have attempts
+    /// left.
     pub(crate) fn current_jobs(&self) -> Vec<usize> {
         let is_current = |debt: &Debt| {
-            debt.must
+            debt.is_required
                 && debt.until > self.now
                 && !debt.job.is_final
                 && !debt.job.was_withheld
@@ -292,7 +307,7 @@ impl Model {
         (0..self.debts.len()).filter(|at| is_current(&self.debts[*at])).collect()
     }
 
-    /// A shared subscription of this name gives the queue what waits for it, and what its members have in flight.
+    /// Adds a work queue. It takes over the waiting and in-flight messages of the shared subscription with the same name.
     pub(crate) fn add_queue(&mut self, name: &'static str, window: usize) {
         self.queues.insert(name, window);
         for debt in self.debts.iter_mut().filter(|debt| debt.owner == Owner::Group(name)) {
@@ -306,7 +321,7 @@ impl Model {
             self.sessions[client]
                 .inbox
                 .iter_mut()
-                .filter(|sent| sent.way == Way::Shared(name))
+                .filter(|sent| sent.sub == Sub::Shared(name))
                 .for_each(|sent| sent.attempt = 1);
             if !self.sessions[client].is_connected {
                 self.lose_worker(client, 1);
@@ -322,39 +337,39 @@ impl Model {
         let fill = |name: &&str| {
             self.queues
                 .get(name)
-                .is_some_and(|window| timed_out().filter(|sent| sent.is_of(name)).count() >= *window)
+                .is_some_and(|window| timed_out().filter(|sent| sent.belongs_to(name)).count() >= *window)
         };
         timed_out().count() >= session.window || names.iter().any(fill)
     }
 
-    /// Whether a job has timed out twice at a worker that is at another one.
-    pub(crate) fn repeats_in_vain(&self, client: usize) -> bool {
+    /// Whether a job has timed out twice at this worker while the worker is still busy with another job.
+    pub(crate) fn times_out_repeatedly(&self, client: usize) -> bool {
         self.debts.iter().any(|debt| {
             debt.job.late.iter().filter(|late| late.0 == client).count() > 1
                 && !self.can_have_begun(client, debt)
         })
     }
 
-    /// When the broker has done all that it wants to, no job waits beside a worker that could take it.
+    /// Checks that no job waits while a worker could take it. Call this only when the broker has no pending work.
     pub(crate) fn no_job_waits(&self) -> Outcome {
         for name in self.queues.keys().copied() {
             let is_ready = |(at, debt): &(usize, &Debt)| {
                 debt.owner == Owner::Queue(name)
-                    && debt.must
+                    && debt.is_required
                     && debt.holder.is_none()
-                    && !debt.job.is_kept
+                    && !debt.job.is_listed
                     && debt.job.clock <= self.now
-                    && self.ahead(*at).next().is_none()
+                    && self.earlier_jobs(*at).next().is_none()
                     && !self.may_wait_for_old_keys(*at)
             };
             let Some(job) = self.debts.iter().enumerate().find(is_ready) else { continue };
             for (client, session) in self.sessions.iter().enumerate() {
                 if session.is_connected
-                    && [Way::Worker(name), Way::Shared(name)]
+                    && [Sub::Worker(name), Sub::Shared(name)]
                         .iter()
-                        .any(|way| session.ways.contains(way) && self.grants(client, *way))
+                        .any(|sub| session.subs.contains(sub) && self.grants(client, *sub))
                 {
-                    require(!self.has_room(client, name), "a free worker gets a job", (client, job))?;
+                    require(!self.has_free_slot(client, name), "a free worker gets a job", (client, job))?;
                     require(
                         !self.is_stuck(client, &[name]),
                         "a stuck worker is disconnected",

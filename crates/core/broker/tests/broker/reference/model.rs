@@ -1,4 +1,7 @@
-//! The reference broker. It keeps a list of debts: each says that one receiver must, or may, get one message. Nobody may get any other.
+//! The reference model: a simple broker that predicts which deliveries are required and which are allowed.
+//!
+//! The model keeps a list of *debts*. A debt says that one receiver (its *owner*) must, or may, get one message. A delivery without a debt
+//! is a bug, and so is a required debt that is never delivered. All times are in seconds.
 
 mod packet_size;
 mod publishing;
@@ -10,34 +13,37 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) use timers::{Delay, Timer};
 
-use crate::reference::features::{Feature, Met};
+use crate::reference::features::{Feature, FeatureSet};
 use crate::reference::jobs::Job;
 
+/// The description of a rule that the broker has violated.
 pub(crate) type Finding = String;
 pub(crate) type Outcome = Result<(), Finding>;
 
-/// Each client has its own user. The runner of the link counts as one more client.
+/// The number of MQTT clients. Each has its own user.
 pub(crate) const CLIENTS: usize = 4;
+/// The client index of the link's runner (the task that forwards messages to another system), which the model treats as a client.
 pub(crate) const RUNNER: usize = CLIENTS;
 
 pub(crate) const TOPICS: [&str; 5] = ["a/1", "a/2", "b/1", "b/2", "dead/a"];
 pub(crate) const DEAD_LETTERS: &str = TOPICS[4];
 
-/// Seconds until a message expires, if it does.
-pub(crate) const LIFE: u64 = 12;
+/// The Message Expiry Interval of messages that expire, in seconds.
+pub(crate) const MESSAGE_EXPIRY: u64 = 12;
 
-/// Retained messages of one user.
-pub(crate) const RETAINED: usize = 2;
+/// The maximum number of retained messages of one user.
+pub(crate) const MAX_RETAINED: usize = 2;
 
-/// A subscription. The text is the first level of its topics, and also the name of its group or queue.
+/// A subscription. The string is the first level of the topics that it matches, and also the name of its group or work queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Way {
+pub(crate) enum Sub {
     Plain(&'static str),
     Shared(&'static str),
     Worker(&'static str),
     Reader,
 }
 
+/// Where a message waits. `Timers` holds the delayed messages of one user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Owner {
     Session(usize),
@@ -47,47 +53,48 @@ pub(crate) enum Owner {
     Timers(usize),
 }
 
-/// A message. A dead letter has the number of its job.
+/// Describes a test message. `number` identifies the message; a dead letter has the same number as its job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Note {
+pub(crate) struct MessageSpec {
     pub(crate) number: usize,
     pub(crate) topic: &'static str,
     pub(crate) size: usize,
     pub(crate) qos: u8,
     pub(crate) retain: bool,
     pub(crate) expires: bool,
-    /// It counts only if the message is published as a delayed one.
+    /// The delay and its key. Used only if the message is published as a delayed message.
     pub(crate) timer: Timer,
 }
 
+/// An expected delivery: `owner` must, or may, get one message.
 #[derive(Clone, Debug)]
 pub(crate) struct Debt {
     pub(crate) owner: Owner,
-    pub(crate) note: Note,
-    /// How it leaves.
+    pub(crate) spec: MessageSpec,
+    /// How the message will be delivered: live, as a retained message, as a job, and so on.
     pub(crate) by: Feature,
-    /// The QoS of a live copy.
+    /// The QoS at which an ordinary subscriber gets the message.
     pub(crate) qos: u8,
-    /// Otherwise it may have been dropped.
-    pub(crate) must: bool,
-    /// When it expires; for a delayed message, when it is due.
+    /// Whether the delivery is required. If false, the broker may have dropped the message.
+    pub(crate) is_required: bool,
+    /// The second at which the message expires or, for a delayed message, is due.
     pub(crate) until: u64,
     pub(crate) position: u64,
-    /// The client that has it, its packet identifier, and its QoS.
+    /// While the message is in flight: the receiving client, the packet identifier and the QoS.
     pub(crate) holder: Option<(usize, u16, u8)>,
     pub(crate) job: Job,
-    /// It was too large for a member of its group, and may wait in the queue of one of these.
+    /// If the message was too large for one member of a shared subscription: the other members, in one of whose queues it may now wait.
     pub(crate) passed_to: Vec<Owner>,
 }
 
-/// A PUBLISH for a client.
+/// A PUBLISH that the broker has sent to a client.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sent {
     pub(crate) id: u16,
     pub(crate) qos: u8,
     pub(crate) dup: bool,
     pub(crate) retain: bool,
-    pub(crate) way: Way,
+    pub(crate) sub: Sub,
     pub(crate) number: usize,
     pub(crate) topic: &'static str,
     pub(crate) position: u64,
@@ -98,65 +105,68 @@ pub(crate) struct Sent {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Session {
     pub(crate) is_connected: bool,
-    pub(crate) lasts: bool,
-    /// Seconds that it outlasts its connection, unless that is for ever.
+    pub(crate) is_persistent: bool,
+    /// The Session Expiry Interval of a persistent session, in seconds. `None` if the session never expires.
     pub(crate) expiry: Option<u64>,
     pub(crate) will_delay: u64,
-    /// When its last connection ended.
+    /// The second at which the session's last connection ended.
     left_at: u64,
-    /// Its client speaks MQTT 3.1.1.
-    pub(crate) is_old: bool,
-    /// The topic that the token of its connection does not let it receive.
+    /// Whether the client uses MQTT 3.1.1 instead of 5.0.
+    pub(crate) is_v3: bool,
+    /// The topic that the connection's token forbids it to receive. `None` if there is no token.
     pub(crate) not_granted: Option<&'static str>,
     pub(crate) window: usize,
-    pub(crate) ways: BTreeSet<Way>,
-    /// The QoS that it has last asked for with each.
-    pub(crate) qos: BTreeMap<Way, u8>,
+    pub(crate) subs: BTreeSet<Sub>,
+    /// The QoS that the client last requested for each subscription.
+    pub(crate) qos: BTreeMap<Sub, u8>,
     pub(crate) maximum_packet_size: Option<u32>,
-    pub(crate) will: Option<Note>,
-    /// What its connection has not answered, the oldest first.
+    pub(crate) will: Option<MessageSpec>,
+    /// The messages that the current connection has not acknowledged, oldest first.
     pub(crate) inbox: Vec<Sent>,
-    /// As a worker: the highest packet identifier of a job that it has answered.
+    /// The highest packet identifier of a job that the client has answered.
     pub(crate) latest_answered: u16,
-    /// As a reader: its first live position, and the last one that it got.
+    /// The first stream position that was written after the client subscribed to the stream.
     live_from: u64,
+    /// The last stream position that the client has received.
     read: u64,
 }
 
 #[derive(Clone, Default)]
 pub(crate) struct Model {
     pub(crate) now: u64,
-    /// Seconds that the date is ahead of the elapsed time.
+    /// The offset in seconds from `now` (elapsed time) to the Unix time.
     date_ahead: u64,
-    /// Most seconds that a new message waits for an owner.
+    /// The age limit of each queue: the maximum seconds that a new message may wait in it.
     pub(crate) ages: BTreeMap<Owner, u64>,
     pub(crate) sessions: [Session; CLIENTS + 1],
     pub(crate) debts: Vec<Debt>,
     /// The topics that each user may neither publish nor receive.
     pub(crate) denied: BTreeSet<(usize, &'static str)>,
-    pub(crate) withdrawn: BTreeSet<usize>,
-    /// The delayed messages of users that were removed.
+    pub(crate) revoked: BTreeSet<usize>,
+    /// The numbers of the delayed messages whose user was removed. These messages must not be published.
     orphans: BTreeSet<usize>,
-    /// The work queues with their windows.
+    /// The work queues by name, each with the maximum number of open jobs per worker.
     pub(crate) queues: BTreeMap<&'static str, usize>,
-    /// Most messages of an owner, and whether it keeps them.
+    /// For each queue: the maximum number of messages, and whether it rejects publishers when full (true) or drops messages (false).
     pub(crate) limits: BTreeMap<Owner, (usize, bool)>,
-    /// How often the queue `a` has got another key.
+    /// How often the operator has changed the key definition of work queue `a`.
     pub(crate) key_changes: usize,
-    /// Whether an operator has taken the dead letters out of the stream.
+    /// Whether the operator has removed the dead-letter topic from the stream's filters.
     pub(crate) stream_lacks_letters: bool,
     pub(crate) budget: usize,
     pub(crate) is_short_of_disk: bool,
-    /// Most bytes of the retained messages of one user.
+    /// The maximum bytes of one user's retained messages. `None` means no limit.
     pub(crate) retained_bytes: Option<usize>,
     pub(crate) stream_maximum: usize,
     pub(crate) last_position: u64,
-    retained: BTreeMap<&'static str, (Note, u64, Option<usize>)>,
-    /// The messages whose idempotency keys are used up.
+    /// The retained message of each topic, with its expiry time and the user who published it.
+    retained: BTreeMap<&'static str, (MessageSpec, u64, Option<usize>)>,
+    /// The numbers of the accepted messages. A message's number is also its idempotency key.
     pub(crate) used_keys: BTreeSet<usize>,
-    /// The id that each message was first seen with.
+    /// For each message number, the message id of its first delivery.
     ids: BTreeMap<usize, u128>,
-    pub(crate) met: BTreeMap<usize, Met>,
+    /// For each message number, the features that the message has exercised.
+    pub(crate) coverage: BTreeMap<usize, FeatureSet>,
 }
 
 pub(crate) fn require(holds: bool, rule: &str, about: impl std::fmt::Debug) -> Outcome {
@@ -164,13 +174,13 @@ pub(crate) fn require(holds: bool, rule: &str, about: impl std::fmt::Debug) -> O
 }
 
 impl Debt {
-    fn new(owner: Owner, note: Note, by: Feature, until: u64) -> Self {
+    fn new(owner: Owner, spec: MessageSpec, by: Feature, until: u64) -> Self {
         Self {
             owner,
-            note,
-            qos: note.qos,
+            spec,
+            qos: spec.qos,
             by,
-            must: true,
+            is_required: true,
             until,
             position: 0,
             holder: None,
@@ -181,19 +191,21 @@ impl Debt {
 }
 
 impl Model {
-    pub(crate) fn meet(&mut self, number: usize, feature: Feature) {
-        self.met.entry(number).or_default().add(feature);
+    /// Records for the coverage report that a message has exercised a feature.
+    pub(crate) fn cover(&mut self, number: usize, feature: Feature) {
+        self.coverage.entry(number).or_default().add(feature);
     }
 
-    /// Something happens while these messages wait.
-    pub(crate) fn all_meet(&mut self, feature: Feature) {
-        for debt in self.debts.iter().filter(|debt| debt.must) {
-            self.met.entry(debt.note.number).or_default().add(feature);
+    /// Records for the coverage report that every waiting message has exercised a feature.
+    pub(crate) fn cover_all(&mut self, feature: Feature) {
+        for debt in self.debts.iter().filter(|debt| debt.is_required) {
+            self.coverage.entry(debt.spec.number).or_default().add(feature);
         }
     }
 
-    pub(crate) fn excuse(&mut self, which: impl Fn(&Debt) -> bool) {
-        self.debts.iter_mut().filter(|debt| which(debt)).for_each(|debt| debt.must = false);
+    /// Makes the selected deliveries optional: the broker may drop these messages.
+    pub(crate) fn make_optional(&mut self, which: impl Fn(&Debt) -> bool) {
+        self.debts.iter_mut().filter(|debt| which(debt)).for_each(|debt| debt.is_required = false);
     }
 
     pub(crate) fn allows(&self, client: usize, topic: &'static str) -> bool {
@@ -204,104 +216,105 @@ impl Model {
         self.allows(client, topic) && self.sessions[client].not_granted != Some(topic)
     }
 
-    /// Who takes messages in place of others needs all their topics.
-    pub(crate) fn grants(&self, client: usize, way: Way) -> bool {
-        match way {
-            Way::Plain(_) | Way::Reader => true,
-            Way::Worker(name) if !self.queues.contains_key(name) => false,
-            Way::Shared(name) | Way::Worker(name) => {
+    /// Whether the client may use a subscription. A group member or worker needs the right to all of the subscription's topics, because it
+    /// takes messages away from the other members.
+    pub(crate) fn grants(&self, client: usize, sub: Sub) -> bool {
+        match sub {
+            Sub::Plain(_) | Sub::Reader => true,
+            Sub::Worker(name) if !self.queues.contains_key(name) => false,
+            Sub::Shared(name) | Sub::Worker(name) => {
                 TOPICS.iter().all(|topic| !topic.starts_with(name) || self.may_receive(client, topic))
             }
         }
     }
 
-    /// Retained messages and the past of a stream are judged when it is their turn.
-    pub(crate) fn follow_acl(&mut self) {
+    /// Makes pending retained and stream deliveries optional if they are now denied. The broker authorizes them only when their turn comes.
+    pub(crate) fn apply_acl(&mut self) {
         let by_tokens = (0..CLIENTS).filter_map(|client| Some((client, self.sessions[client].not_granted?)));
         for (client, topic) in Vec::from_iter(by_tokens.chain(self.denied.iter().copied())) {
-            self.excuse(|debt| {
-                debt.owner == Owner::Session(client) && debt.note.topic == topic && debt.by != Feature::Live
+            self.make_optional(|debt| {
+                debt.owner == Owner::Session(client) && debt.spec.topic == topic && debt.by != Feature::Live
             });
         }
     }
 
-    pub(crate) fn subscribe(&mut self, client: usize, way: Way) {
+    pub(crate) fn subscribe(&mut self, client: usize, sub: Sub) {
         let (owner, session) = (Owner::Session(client), &mut self.sessions[client]);
-        session.ways.insert(way);
-        if way == Way::Reader {
+        session.subs.insert(sub);
+        if sub == Sub::Reader {
             session.live_from = self.last_position + 1;
             let past = self.debts.iter().filter(|debt| debt.owner == Owner::Stream);
             self.debts.extend(Vec::from_iter(past.map(|debt| Debt {
                 owner,
-                must: debt.until > self.now,
+                is_required: debt.until > self.now,
                 ..debt.clone()
             })));
         }
         let retained = self
             .retained
             .values()
-            .filter(|(note, ..)| matches!(way, Way::Plain(name) if note.topic.starts_with(name)));
+            .filter(|(spec, ..)| matches!(sub, Sub::Plain(name) if spec.topic.starts_with(name)));
         self.debts
-            .extend(retained.map(|(note, until, _)| Debt::new(owner, *note, Feature::Retained, *until)));
-        self.follow_acl();
+            .extend(retained.map(|(spec, until, _)| Debt::new(owner, *spec, Feature::Retained, *until)));
+        self.apply_acl();
     }
 
-    /// What is queued stays, but a replay of retained messages ends.
-    pub(crate) fn unsubscribe(&mut self, client: usize, way: Way) {
-        self.sessions[client].ways.remove(&way);
-        // A group ends with its last member. Only handshakes that have begun go on.
-        if let Way::Shared(name) = way
+    /// Removes a subscription. Queued messages stay, but retained messages that were not yet sent are cancelled.
+    pub(crate) fn unsubscribe(&mut self, client: usize, sub: Sub) {
+        self.sessions[client].subs.remove(&sub);
+        // A shared subscription ends when its last member leaves. Only handshakes that have already begun continue.
+        if let Sub::Shared(name) = sub
             && !self.has_member(name)
         {
-            self.excuse(|debt| debt.owner == Owner::Group(name));
+            self.make_optional(|debt| debt.owner == Owner::Group(name));
             self.debts.retain(|debt| {
                 debt.owner != Owner::Group(name) || debt.holder.is_some() || !debt.passed_to.is_empty()
             });
         }
         self.debts.retain(|debt| {
             (debt.owner, debt.by, debt.holder) != (Owner::Session(client), Feature::Retained, None)
-                || !matches!(way, Way::Plain(name) if debt.note.topic.starts_with(name))
+                || !matches!(sub, Sub::Plain(name) if debt.spec.topic.starts_with(name))
         });
     }
 
     fn has_member(&self, name: &'static str) -> bool {
-        self.sessions.iter().any(|session| session.ways.contains(&Way::Shared(name)))
+        self.sessions.iter().any(|session| session.subs.contains(&Sub::Shared(name)))
     }
 
     pub(crate) fn is_streamed(&self, topic: &str) -> bool {
         topic != "b/2" && !(topic == DEAD_LETTERS && self.stream_lacks_letters)
     }
 
-    /// A client is sent a message, or its node withholds it.
+    /// Checks and records a delivery to a client. `is_withheld` means that the client's node blocked the message as not authorized.
     pub(crate) fn receive(&mut self, client: usize, sent: Sent, is_withheld: bool) -> Outcome {
         require(
             is_withheld != self.may_receive(client, sent.topic),
             "the ACL and the token decide who receives",
             sent,
         )?;
-        // A job that an operator repeats may have a second dead letter.
+        // Dead letters are exempt: a job that an operator retries can produce a second dead letter, with a new id.
         if sent.topic != DEAD_LETTERS {
             let first = *self.ids.entry(sent.number).or_insert(sent.message_id);
             require(first == sent.message_id, "a message keeps its id", sent)?;
         }
-        let (owner, by) = match sent.way {
-            Way::Plain(_) => {
+        let (owner, by) = match sent.sub {
+            Sub::Plain(_) => {
                 (Owner::Session(client), if sent.retain { Feature::Retained } else { Feature::Live })
             }
-            Way::Reader => (Owner::Session(client), Feature::Stream),
-            Way::Shared(name) if sent.attempt == 0 => (Owner::Group(name), Feature::Shared),
-            Way::Shared(name) | Way::Worker(name) => (Owner::Queue(name), Feature::Job),
+            Sub::Reader => (Owner::Session(client), Feature::Stream),
+            Sub::Shared(name) if sent.attempt == 0 => (Owner::Group(name), Feature::Shared),
+            Sub::Shared(name) | Sub::Worker(name) => (Owner::Queue(name), Feature::Job),
         };
-        let is_it = |debt: &Debt| {
-            debt.note.number == sent.number
-                && (debt.owner, debt.by, debt.note.topic, debt.position)
+        let is_match = |debt: &Debt| {
+            debt.spec.number == sent.number
+                && (debt.owner, debt.by, debt.spec.topic, debt.position)
                     == (owner, by, sent.topic, sent.position)
         };
-        // A client that subscribes again is owed a retained message twice.
+        // A client that subscribes again can be owed the same retained message twice. Prefer the debt whose in-flight state matches.
         let holder = Some((client, sent.id, sent.qos));
         let fitting =
-            self.debts.iter().position(|debt| is_it(debt) && debt.holder == holder.filter(|_| sent.dup));
-        let Some(at) = fitting.or_else(|| self.debts.iter().position(is_it)) else {
+            self.debts.iter().position(|debt| is_match(debt) && debt.holder == holder.filter(|_| sent.dup));
+        let Some(at) = fitting.or_else(|| self.debts.iter().position(is_match)) else {
             return require(false, "nobody gets a message that is not owed", sent);
         };
         let debt = &self.debts[at];
@@ -318,7 +331,7 @@ impl Model {
                 (sent, debt),
             )?;
             require(
-                self.grants(client, sent.way) || !debt.passed_to.is_empty(),
+                self.grants(client, sent.sub) || !debt.passed_to.is_empty(),
                 "a member or a worker needs all topics",
                 sent,
             )?;
@@ -332,7 +345,7 @@ impl Model {
                 Feature::Live => require(
                     !self.debts[..at].iter().any(|other| {
                         sent.qos > 0
-                            && other.must
+                            && other.is_required
                             && other.holder.is_none()
                             && (other.owner, other.by) == (owner, by)
                     }),
@@ -348,19 +361,20 @@ impl Model {
             self.debts[at].holder = holder;
             self.sessions[client].inbox.push(sent);
         }
-        if self.sessions[client].is_old {
-            self.meet(sent.number, Feature::Mqtt311);
+        if self.sessions[client].is_v3 {
+            self.cover(sent.number, Feature::Mqtt311);
         }
-        self.meet(sent.number, if client == RUNNER { Feature::ToLink } else { by });
+        self.cover(sent.number, if client == RUNNER { Feature::ToLink } else { by });
         Ok(())
     }
 
-    /// A client, or its node, ends the handshake of a message.
+    /// Records that a client, or its node on its behalf, has finished the handshake of a message.
     pub(crate) fn answer(&mut self, client: usize, sent: Sent, answer: Answer) {
         self.restart_clocks(client, sent.id);
-        for failed in self.debts.iter_mut().filter(|debt| debt.job.is_kept && debt.note.number == sent.number)
+        for failed in
+            self.debts.iter_mut().filter(|debt| debt.job.is_listed && debt.spec.number == sent.number)
         {
-            failed.job.is_taken |= sent.topic == DEAD_LETTERS && answer == Answer::Done;
+            failed.job.is_letter_acked |= sent.topic == DEAD_LETTERS && answer == Answer::Done;
         }
         self.sessions[client].inbox.retain(|other| other.id != sent.id);
         match self.debts.iter().position(|debt| debt.holder == Some((client, sent.id, sent.qos))) {
@@ -374,29 +388,37 @@ impl Model {
             {
                 let debt = &mut self.debts[at];
                 debt.holder = None;
-                debt.must &= debt.passed_to.is_empty();
+                debt.is_required &= debt.passed_to.is_empty();
             }
             Some(at) => drop(self.debts.remove(at)),
             None => {}
         }
     }
 
-    /// A reader is told that the positions before `next` are deleted.
+    /// Records that a stream reader was notified that the positions before `next` are deleted.
     pub(crate) fn missed(&mut self, client: usize, next: u64) -> Outcome {
-        self.excuse(|debt| {
+        self.make_optional(|debt| {
             debt.owner == Owner::Session(client) && debt.by == Feature::Stream && debt.position < next
         });
         self.stream_begins(next)
     }
 
+    /// Checks that the stream was allowed to delete the positions before `first`, and removes them from the model.
     pub(crate) fn stream_begins(&mut self, first: u64) -> Outcome {
         for gone in Vec::from_iter(
             self.debts.extract_if(.., |debt| debt.owner == Owner::Stream && debt.position < first),
         ) {
-            require(!gone.must, "a stream deletes only at its maximum, or as the largest owner", &gone)?;
-            // A reader that asks for the oldest message cannot miss what goes before its first one.
+            require(
+                !gone.is_required,
+                "a stream deletes only at its maximum, or as the largest owner",
+                &gone,
+            )?;
+            // A reader that starts at the earliest position gets no notice about messages that are deleted before its first delivery.
             let sessions = self.sessions.clone();
-            self.excuse(|debt| debt.position == gone.position && matches!(debt.owner, Owner::Session(client) if gone.position < sessions[client].live_from));
+            self.make_optional(|debt| {
+                debt.position == gone.position
+                    && matches!(debt.owner, Owner::Session(client) if gone.position < sessions[client].live_from)
+            });
         }
         Ok(())
     }
@@ -406,29 +428,30 @@ impl Model {
         self.retained.retain(|_, (_, until, _)| *until > self.now);
         for debt in self.debts.iter_mut().filter(|debt| debt.until <= self.now && debt.by != Feature::Delayed)
         {
-            self.met.entry(debt.note.number).or_default().add(Feature::Expiry);
-            // The queue `a` owes a dead letter for it.
-            debt.must &= matches!(debt.owner, Owner::Queue("a") | Owner::Stream);
+            self.coverage.entry(debt.spec.number).or_default().add(Feature::Expiry);
+            // An expired message may be dropped, except that work queue `a` must publish a dead letter for it, and the stream keeps it.
+            debt.is_required &= matches!(debt.owner, Owner::Queue("a") | Owner::Stream);
         }
         self.time_out();
     }
 
-    pub(crate) fn unpaid(&self) -> Option<&Debt> {
-        self.debts.iter().find(|debt| debt.must && debt.owner != Owner::Stream)
+    /// Returns a required delivery that has not happened yet, if there is one.
+    pub(crate) fn missing_delivery(&self) -> Option<&Debt> {
+        self.debts.iter().find(|debt| debt.is_required && debt.owner != Owner::Stream)
     }
 }
 
-/// How a handshake ends.
+/// How the handshake of a delivery ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
     Done,
     Refused,
-    /// A link has filtered it out.
+    /// A link has filtered the message out.
     Filtered,
-    /// It is above the Maximum Packet Size of the client.
+    /// The message exceeds the client's Maximum Packet Size.
     TooLarge,
-    /// Its node did not send it.
+    /// The client's node did not forward the message, because the client is not authorized to receive it.
     Withheld,
-    /// The same at QoS 2, when an earlier connection may have got it.
+    /// Like `Withheld`, but for a resent QoS 2 message, which an earlier connection may have received.
     LeftOut,
 }

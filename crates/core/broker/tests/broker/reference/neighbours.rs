@@ -1,5 +1,7 @@
-//! Other tenants. They do most of what the model's clients do, just before them: with the same client ids, users, topics, names and keys.
-//! But they answer little and have small quotas, and their operator disables them, removes them and adds them again.
+//! Neighbours are other tenants that try to disturb the tenant under test.
+//!
+//! They imitate most of its commands just before these are applied, with the same client ids, users, topics, names and keys. Neighbours
+//! acknowledge few messages and have small quotas. The operator randomly disables, removes and recreates them.
 
 use std::sync::Arc;
 
@@ -11,14 +13,14 @@ use crate::reference::model::{CLIENTS, Finding, Outcome, RUNNER, require};
 use crate::reference::subject::{SERIALS, Seen, Subject};
 use crate::tenancy::{put_tenant, request, translated};
 
-/// One name is the start of `acme`, and the other starts with it.
+/// The names of the other tenants. They share a prefix with `acme`, the tenant under test, to catch wrong prefix comparisons.
 const NAMES: [&str; 2] = ["acm", "acme2"];
 
 pub(crate) struct Neighbours {
     dice: Dice,
     /// The last CONNECT of each of the model's clients.
     connects: [Option<Connect>; CLIENTS],
-    /// The streams and work queues that a new neighbour gets.
+    /// The definitions of the streams and work queues to create in each new neighbour tenant.
     collectors: Vec<ChangeLink>,
     peers: [[Option<Peer>; CLIENTS]; NAMES.len()],
 }
@@ -33,8 +35,8 @@ impl Neighbours {
         }
     }
 
-    /// Imitates a command that the model's tenant is about to give.
-    pub(crate) fn forestall(&mut self, command: &Command, origin: Origin, subject: &mut Subject) -> Outcome {
+    /// Lets the other tenants imitate a command, just before it is applied for the tenant under test.
+    pub(crate) fn act_before(&mut self, command: &Command, origin: Origin, subject: &mut Subject) -> Outcome {
         match command {
             Command::Cluster(ClusterCommand::ChangeLink(
                 link @ ChangeLink { change: LinkChange::Collect(_), .. },
@@ -49,13 +51,14 @@ impl Neighbours {
         }
         for (at, name) in NAMES.into_iter().enumerate() {
             if let Some(tenant) = self.manage(name, subject)?.filter(|_| self.dice.below(4) > 0) {
-                self.imitate(command.clone(), (at, &tenant), origin, subject)?;
+                self.imitate(command.clone(), at, &tenant, origin, subject)?;
             }
         }
         Ok(())
     }
 
-    /// What the operator does to a neighbour. Returns the neighbour, if it existed before.
+    /// Creates a neighbour tenant if it is missing, or occasionally disables, removes or reconfigures it. Returns the tenant as it was
+    /// before, or `None` if it was missing.
     fn manage(&mut self, name: &str, subject: &mut Subject) -> Result<Option<Arc<Tenant>>, Finding> {
         let find = |subject: &Subject| subject.broker.registry().tenants().named(name).cloned();
         let before = find(subject);
@@ -65,14 +68,14 @@ impl Neighbours {
             (Some(tenant), 0) => RegistryChange::RemoveTenant { id: tenant.id, deletes: true },
             (Some(_), 1) => put_tenant(name, true, &[]),
             (None, _) | (_, 2..=9) => {
-                let most = [
+                let maxima = [
                     (Quota::Sessions, CLIENTS + 2),
                     (Quota::Connections, CLIENTS + 2),
                     (Quota::StoredBytes, 12 * LARGE),
                     (Quota::RetainedMessages, 4),
                     (Quota::RetainedBytes, 3 * LARGE),
                 ];
-                put_tenant(name, false, &most.map(|(quota, most)| (quota, 1 + self.dice.below(most) as u64)))
+                put_tenant(name, false, &maxima.map(|(quota, max)| (quota, 1 + self.dice.below(max) as u64)))
             }
             _ => return Ok(before),
         };
@@ -91,7 +94,8 @@ impl Neighbours {
     fn imitate(
         &mut self,
         mut command: Command,
-        neighbour: (usize, &Tenant),
+        at: usize,
+        tenant: &Tenant,
         origin: Origin,
         subject: &mut Subject,
     ) -> Outcome {
@@ -100,8 +104,8 @@ impl Neighbours {
             Command::Cluster(ClusterCommand::PublishBatch(batch)) => &mut batch.messages[..],
             Command::Connection(ConnectionCommand::Connect(connect)) => {
                 let client = (connect.connection.serial % SERIALS) as usize;
-                (self.connects[client], self.peers[neighbour.0][client]) = (Some(connect.clone()), None);
-                return self.peer(client, neighbour, origin, subject).map(drop);
+                (self.connects[client], self.peers[at][client]) = (Some(connect.clone()), None);
+                return self.peer(client, at, tenant, origin, subject).map(drop);
             }
             Command::Connection(
                 ConnectionCommand::Publish(Publish { connection, session, .. })
@@ -111,7 +115,7 @@ impl Neighbours {
                 | ConnectionCommand::Disconnect(Disconnect { connection, session, .. }),
             ) => {
                 let client = (connection.serial % SERIALS) as usize;
-                let Some(peer) = self.peer(client, neighbour, origin, subject)? else { return Ok(()) };
+                let Some(peer) = self.peer(client, at, tenant, origin, subject)? else { return Ok(()) };
                 (*connection, *session) = peer;
                 &mut []
             }
@@ -120,22 +124,23 @@ impl Neighbours {
         for request in requests {
             request.requester = new_connection(origin, subject);
             if request.login.is_none() {
-                // The operator could publish under the name of a removed tenant, and that name would be in use again.
-                if !subject.broker.registry().tenants().stays(neighbour.1.id) {
+                // Skip the operator's message if the tenant is being removed: publishing would put the tenant's name in use again.
+                if !subject.broker.registry().tenants().stays(tenant.id) {
                     return Ok(());
                 }
-                // It has one set of keys for all tenants.
-                request.key.0[0] = 1 + neighbour.0 as u8;
+                // The operator's idempotency keys are shared by all tenants, so each neighbour needs a different key.
+                request.key.0[0] = 1 + at as u8;
             }
         }
-        run(command, Some(neighbour.1), subject).map(drop)
+        run(command, Some(tenant), subject).map(drop)
     }
 
-    /// The connection of a neighbour's client. It tries to connect if it has none.
+    /// Returns the connection of a neighbour tenant's client, and connects it first if necessary. `None` if the client cannot connect.
     fn peer(
         &mut self,
         client: usize,
-        (at, tenant): (usize, &Tenant),
+        at: usize,
+        tenant: &Tenant,
         origin: Origin,
         subject: &mut Subject,
     ) -> Result<Option<Peer>, Finding> {
@@ -156,7 +161,8 @@ fn new_connection(Origin { node, boot }: Origin, subject: &Subject) -> Connectio
     ConnectionId { node, boot, serial: subject.broker.index().0 * SERIALS + RUNNER as u64 + 1 }
 }
 
-/// Applies a command while time stands still. Returns the session, if a client has connected.
+/// Applies a command without advancing time, and checks that the tenant under test sees nothing. Returns the session slot if the command
+/// connected a client.
 fn run(
     command: Command,
     tenant: Option<&Tenant>,

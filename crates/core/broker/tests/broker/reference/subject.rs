@@ -1,4 +1,5 @@
-//! The real broker, with what its node adds: the store, the gate out, checkpoints, and the reads of a leader.
+//! The system under test: the real broker, with stand-ins for what a node adds. These are the message store, the authorization of outgoing
+//! messages, checkpoints, and the leader's reads from disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -6,21 +7,21 @@ use std::sync::Arc;
 use quartet_broker::*;
 use quartet_packet::{ReasonCode, Topic};
 
-use crate::reference::commands::{NUMBERS, WAYS, name};
-use crate::reference::model::{Outcome, RUNNER, Sent, TOPICS, Way, require};
+use crate::reference::commands::{NUMBERS, SUBSCRIPTIONS, name};
+use crate::reference::model::{Outcome, RUNNER, Sent, Sub, TOPICS, require};
 
-/// What a client sees.
+/// An event that a client observes.
 #[derive(Debug)]
 pub(crate) enum Seen {
     Connected(SessionSlot),
-    /// Whether its PUBLISH or SUBSCRIBE has succeeded.
+    /// Whether the client's PUBLISH or SUBSCRIBE has succeeded.
     Accepted(bool),
-    /// A message, and whether its node has withheld it.
+    /// A message, and whether the client's node has blocked it as not authorized.
     Message(Sent, bool),
-    /// A notice of the stream, with the next position.
+    /// A notice that a stream reader has missed deleted messages, with the next available position.
     Missed(Sent, u64),
     Closed(CloseReason),
-    /// Its node has to say when it has written these messages at QoS 0.
+    /// The end of a batch of retained messages at QoS 0. The client's node must confirm when it has written the batch.
     Replaying,
 }
 
@@ -32,11 +33,11 @@ pub(crate) struct Subject {
     rows: Rows,
     /// What the token of each client allows.
     pub(crate) grants: [quartet_acl::AccessList; RUNNER],
-    /// The tenant of the model's clients.
+    /// The tenant of the model's clients. `None` in tests without tenants.
     pub(crate) tenant: Option<Arc<Tenant>>,
 }
 
-/// The serial of a connection has its client in the remainder by this.
+/// A connection's serial number encodes its client: `client = serial % SERIALS`.
 pub(crate) const SERIALS: u64 = 8;
 
 impl Subject {
@@ -51,7 +52,7 @@ impl Subject {
         }
     }
 
-    /// A client id, a topic or a name as the state has it.
+    /// Returns a client id, topic or name as the state stores it: prefixed with the tenant's name, if there is a tenant.
     pub(crate) fn stored(&self, separator: char, seen: &str) -> String {
         self.tenant
             .as_ref()
@@ -70,11 +71,11 @@ impl Subject {
         self.broker.receivers().stream(&self.stored(':', "s"))
     }
 
-    /// Applies a command at this second, and all work that it leaves over. Returns what each client sees.
+    /// Applies a command at the time `second`, and finishes all background work. Returns what each client sees.
     pub(crate) fn apply(&mut self, command: Command, second: u64) -> Vec<(usize, Seen)> {
         let (mut effects, mut command) = (Effects::all(), Some(command));
         for entry in 0.. {
-            assert!(entry < 10_000, "left-over work does not end");
+            assert!(entry < 10_000, "background work does not end");
             self.broker.begin_entry(LogIndex(self.broker.index().0 + 1), Timestamp(second * 1000));
             command.take().into_iter().for_each(|command| self.broker.apply(command, &mut effects));
             self.broker.end_entry(&mut effects);
@@ -92,30 +93,34 @@ impl Subject {
             Effect::Copy { from, to } => drop(self.store.insert(to, Arc::clone(&self.store[&from]))),
             Effect::Release { handle } => drop(self.store.remove(&handle)),
             Effect::Spill { backlog, place, delivery } => {
-                assert!(self.items.insert((backlog, place), delivery).is_none(), "a place is used twice")
+                assert!(self.items.insert((backlog, place), delivery).is_none(), "a position is used twice")
             }
             Effect::Close { connection, reason } => return Some((client(connection), Seen::Closed(reason))),
             Effect::Send { to, packet } => return Some((client(to), self.seen(client(to), &packet)?)),
-            _ => {}
+            Effect::Route(_)
+            | Effect::BootEnded(_)
+            | Effect::EndedByOperator { .. }
+            | Effect::DelayedDenied { .. }
+            | Effect::Undelivered { .. } => {}
         }
         None
     }
 
     fn seen(&self, client: usize, packet: &ServerPacket) -> Option<Seen> {
-        let (handle, id, qos, dup, retain, way, label) = match packet {
+        let (handle, id, qos, dup, retain, sub, label) = match packet {
             ServerPacket::ConnAck { session, .. } => return Some(Seen::Connected(*session)),
-            // A neighbour.
+            // Ignore packets for the clients of other tenants.
             _ if client > RUNNER => return None,
             ServerPacket::PubAck(_, code) | ServerPacket::PubRec(_, code) => {
-                // Before MQTT 5.0 this code only slows the publisher down.
-                let is_old = || {
+                // For an MQTT 3.1.1 client, `QuotaExceeded` means that the message was accepted and the publisher is slowed down.
+                let is_v3 = || {
                     self.broker
                         .inspect()
                         .session(&self.stored('/', name(client)))
                         .is_some_and(|session| !session.version.is_v5())
                 };
                 return Some(Seen::Accepted(
-                    !code.is_error() || *code == ReasonCode::QuotaExceeded && is_old(),
+                    !code.is_error() || *code == ReasonCode::QuotaExceeded && is_v3(),
                 ));
             }
             ServerPacket::Replaying => return Some(Seen::Replaying),
@@ -128,7 +133,7 @@ impl Subject {
             }
             ServerPacket::Relayed(relayed) => return Some(Seen::Accepted(relayed.limit.is_none())),
             ServerPacket::Linked(one) => {
-                (one.handle, Some(one.packet_id), 1, one.dup, false, Way::Plain("b"), Label::None)
+                (one.handle, Some(one.packet_id), 1, one.dup, false, Sub::Plain("b"), Label::None)
             }
             ServerPacket::Publish {
                 handle,
@@ -139,8 +144,17 @@ impl Subject {
                 subscription_identifiers: ids,
                 label,
                 ..
-            } => (*handle, *packet_id, qos.value(), *dup, *retain, WAYS[ids[0] as usize - 1], *label),
-            _ => return None,
+            } => {
+                (*handle, *packet_id, qos.value(), *dup, *retain, SUBSCRIPTIONS[ids[0] as usize - 1], *label)
+            }
+            ServerPacket::PubRel(..)
+            | ServerPacket::FreeId(_)
+            | ServerPacket::PubComp(..)
+            | ServerPacket::UnsubAck(..)
+            | ServerPacket::Routed
+            | ServerPacket::Deferred { .. }
+            | ServerPacket::KeyNote(_)
+            | ServerPacket::SavedPublished(_) => return None,
         };
         let message = &self.store[&handle];
         let (position, attempt) = match label {
@@ -157,7 +171,7 @@ impl Subject {
             qos,
             dup,
             retain,
-            way,
+            sub,
             number: self.number(handle),
             topic,
             position,
@@ -184,13 +198,14 @@ impl Subject {
         ))
     }
 
+    /// Returns the model's number for a stored message.
     pub(crate) fn number(&self, handle: MessageHandle) -> usize {
         let message = &self.store[&handle];
         let named = message.properties.last_user_property("number");
         named.map_or(message.payload.len() % NUMBERS, |number| number.as_str().parse().expect("a number"))
     }
 
-    /// The broker's numbers for the stored copies of a message.
+    /// Returns the handle numbers of all stored copies of the test message `number`.
     pub(crate) fn copies(&self, number: usize) -> Vec<u64> {
         self.store
             .keys()
@@ -199,16 +214,17 @@ impl Subject {
             .collect()
     }
 
-    /// The copies of all messages so far.
+    /// Returns how many message copies the broker has matched to receivers so far.
     pub(crate) fn matched(&self) -> u64 {
         self.broker.counters().accounts.matched
     }
 
+    /// Returns the range of positions that the stream currently holds.
     pub(crate) fn positions(&self) -> std::ops::Range<u64> {
         self.stream().map_or(1..1, MessageStream::positions)
     }
 
-    /// The message at a position of the stream.
+    /// Returns the number of the message at a stream position. `None` if nothing was written there.
     pub(crate) fn number_at(&self, position: u64) -> Option<usize> {
         Some(self.number(self.items.get(&(self.stream()?.items.id, position))?.handle))
     }
@@ -216,14 +232,14 @@ impl Subject {
     fn read(
         &self,
         backlog: BacklogId,
-        places: std::ops::Range<u64>,
+        positions: std::ops::Range<u64>,
     ) -> impl Iterator<Item = (u64, Delivery)> {
         self.items
-            .range((backlog, places.start)..(backlog, places.end))
-            .map(|((_, place), item)| (*place, item.clone()))
+            .range((backlog, positions.start)..(backlog, positions.end))
+            .map(|((_, position), item)| (*position, item.clone()))
     }
 
-    /// What is really stored for queues and streams. Each message counts once in memory, and once on disk.
+    /// Returns the bytes that are really stored for queues and streams. A shared message counts at most once in memory and once on disk.
     pub(crate) fn stored_bytes(&self) -> u64 {
         let (mut backlogs, mut messages) = (Vec::new(), BTreeMap::new());
         let parts = self.broker.freeze().parts();
@@ -236,13 +252,14 @@ impl Subject {
         let runs =
             backlogs.iter().flat_map(|backlog| backlog.runs().iter().map(|run| (backlog.id, run.places())));
         messages.extend(
-            runs.flat_map(|(id, places)| self.read(id, places)).map(|(_, item)| (item.handle, item.size)),
+            runs.flat_map(|(id, positions)| self.read(id, positions))
+                .map(|(_, item)| (item.handle, item.size)),
         );
         let items: u64 = backlogs.iter().map(|backlog| backlog.messages()).sum();
         items * ITEM_BYTES + messages.into_values().map(u64::from).sum::<u64>()
     }
 
-    /// The failed jobs of a queue.
+    /// Returns the failed jobs of a work queue, with their positions.
     pub(crate) fn failed(&self, queue: &str) -> Vec<(u64, Delivery)> {
         let next = |from| {
             self.broker.inspect().listed_jobs(&self.stored(':', queue), JobList::Failed, from, u64::MAX)
@@ -252,8 +269,8 @@ impl Subject {
             .collect()
     }
 
-    /// The numbers of the failed jobs of both queues.
-    pub(crate) fn kept(&self) -> BTreeSet<usize> {
+    /// Returns the message numbers of the failed jobs of both work queues.
+    pub(crate) fn failed_numbers(&self) -> BTreeSet<usize> {
         ["a", "b"]
             .iter()
             .flat_map(|queue| self.failed(queue))
@@ -261,8 +278,8 @@ impl Subject {
             .collect()
     }
 
-    /// The next command that the state needs from its leader.
-    pub(crate) fn duty(&self) -> Option<ClusterCommand> {
+    /// Returns the next command that a leader would propose: a queue refill, stream history or a due message. `None` if nothing is pending.
+    pub(crate) fn next_leader_command(&self) -> Option<ClusterCommand> {
         if let Some(RefillRequest { queue, backlog, from, count }) =
             self.broker.disk_reads().refill_requests(None).next()
         {
@@ -287,7 +304,8 @@ impl Subject {
         }))
     }
 
-    /// Restores the state. The model's clients forget their handshakes with it, so no identifier needs freeing: the simulation tests that.
+    /// Restores the state as if from a backup. The model's clients are rewound too and hold no stale packet identifiers, so the PUBRELs
+    /// that would free those are disabled. The simulation tests these PUBRELs.
     pub(crate) fn restore(&mut self, now: Timestamp, node: NodeId) {
         self.broker.restore(now, [node]);
         let (mut parts, mutants) = (self.broker.freeze().parts(), self.broker.mutants());
@@ -300,7 +318,7 @@ impl Subject {
         self.broker.all_rows().apply_to(&mut self.rows);
     }
 
-    /// Writes the changed rows, and goes on with the state that is read from all rows.
+    /// Checks all invariants, writes an incremental checkpoint, and continues with the state loaded from the checkpoint.
     pub(crate) fn checkpoint(&mut self) -> Outcome {
         invariants::check_all(&self.broker).map_err(|violation| violation.to_string())?;
         self.broker.changes().apply_to(&mut self.rows);

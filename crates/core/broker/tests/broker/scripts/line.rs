@@ -1,52 +1,91 @@
-//! The commands of scripts.
+//! Parses the lines of golden scripts. These are the commands, by example. Options are in brackets.
+//!
+//! # Clients
+//!
+//! A name is a client id, and stands for the client's newest connection. `alice.1` is alice's first connection.
 //!
 //! ```text
 //! alice CONNECT [node=B] [clean] [expiry=60|never] [receive_maximum=2] [read_at=-1] [principal=x] [v3] [maximum_packet_size=20]
 //!               [will=w/alice [will_text=gone] [will_qos=2] [delay=30] [will_expiry=10] [will_retain]]
-//! alice DISCONNECT [expiry=0] [will]           alice LOST                     (a lost socket)
-//! alice PUBLISH t "hi" [qos=2] [id=7] [dup] [retain] [expiry=10] [refuse=0x87] [key=k] [pad=100]  (zero bytes, which are not shown)
-//! alice PUBACK 1 [2 3 …] [reason=0x80]         PUBREC, PUBREL, PUBCOMP, DISCARD, WITHHELD, LEFTOUT likewise: one command
-//! alice SUBSCRIBE a @1, b/# @2 no_local as_published handling=1 [identifier=5] [refuse=0x8F]  (@ or qos=: the level)
-//! alice REPLAYED                               her node has written the last batch of a replay at QoS 0
-//! alice WINDOW 3                               her node has measured that she may have so many QoS 2 handshakes
+//! acme/plc CONNECT tenant=acme                connects in a tenant, given by name or id; names include the tenant's prefix
+//! alice DISCONNECT [expiry=0] [will]
+//! alice LOST                                  the socket closes without a DISCONNECT
+//! alice PUBLISH t "hi" [qos=2] [id=7] [dup] [retain] [expiry=10] [refuse=0x87] [key=k] [pad=100]
+//!                                             `pad` appends zero bytes, which the output omits
+//! alice PUBACK 1 [2 3 …] [reason=0x80]        one command; likewise PUBREC, PUBREL, PUBCOMP, DISCARD, WITHHELD and LEFTOUT
+//! alice SUBSCRIBE a @1, b/# @2 no_local as_published handling=1 [identifier=5] [refuse=0x8F]
+//!                                             `@` sets the QoS of one filter, and `qos=` the QoS of all filters
 //! alice UNSUBSCRIBE a, b/#
-//! NODEUP A 2      NODEDOWN A 2                 wait 5
-//! settings maximum_inflight=2 …                upgrade 2       vote A 7 digest=1      poison alice
-//! report A number=1 [since=1] [packets_received=5 …] [uptime=9] [name=node-a]   node A's counters, for $SYS
-//! acl allow everyone all a/#; deny client bob receive a/b   a new ACL; `acl none`; replaces=3: made from that of entry 3
-//! end alice        an operator ends her session; last_connect=3: the session whose last CONNECT was in entry 3
-//! remove a a/b     an operator removes retained messages; number=0: the first that was ever retained
-//! link db define a/# b [qos=1] [read_at=3]     an operator adds or replaces a link; also pause, resume, remove
-//! db TAKE [node=B] [window=2] [read_at=3]      a runner takes the link, and is the connection `db` from then on
-//! web ONCE t "hi" key=1 [content=2] [retain] [valid_until=0] [http]   a message with an idempotency key; http: from cluster version 6 on
-//! disk A short    disk A room                  node A's report about its disk
-//! room A 1000 [live=30]                        its room for backlogs, and what it has measured of them
-//! stream s a/# [keep=60] [maximum=99]   queue q a/# [key=topic.2] [window=1] [attempts=2] [pause=1] [timeout=5] [dead=x]
-//! history [again]  due [again]  the leader proposes what it finds for the next reader, or the messages that are due; cancel 1
-//! refill [again]  the leader proposes the refills that are due, or the last ones again
-//! limit session bob [messages=2] [bytes=9] [age=5] [keep|drop-oldest|drop-newest] [read_at=3]    also `limit user`
-//! sys [term=1] [leader=A] [interval=10000]     the leader updates $SYS; 0: deletes it
-//! tenant acme [sessions=2 …] [disable]    tenant acme remove [force]    show tenant acme     names are written as they are stored:
-//! acme/plc CONNECT tenant=acme            or tenant=1, by its number
-//! user ann [tenant=acme] [owns=plc] [remove]    ban acme/plc    api-token t tenant=acme
-//! restart         goes on with the state that is read from the rows
-//! lose …command…  the command gets its number, but is lost
-//! resend A        node A sends all its commands beyond its cursor again
-//! replay A        node A sends all commands of its boot again
-//! show alice      her session                  show $share/g/t: the group      show backlog      show $queue/q
-//! trace           also shows what is stored, released and routed
-//! cycle 100 alice t qos=1 bob                  alice publishes and bob answers, so many times, without output
-//! fill 300 alice home/   alice sets so many retained messages at QoS 1, home/0000 and so on, without output
-//! fill 300 alice home/ unkept   the same at QoS 0, not retained
-//! drain bob SUBSCRIBE a/#   bob answers everything at QoS 0 or 1 that follows, until nothing more comes; prints the number of messages
-//! & …             in the same entry as the line above
+//! alice REPLAYED                              alice's node has written the last batch of retained messages at QoS 0
+//! alice WINDOW 3                              alice's node limits her to 3 open QoS 2 handshakes
+//! db TAKE [node=B] [window=2] [read_at=3]     a node starts to run the link `db`, which then acts as a connection
+//! web ONCE t "hi" key=1 [content=2] [retain] [valid_until=0] [http]
+//!                                             publishes with an idempotency key; `http` needs cluster version 6
 //! ```
 //!
-//! A name is a client id and stands for its newest connection; `alice.1` is the first one.
+//! # Operators
+//!
+//! ```text
+//! settings maximum_inflight=2 …
+//! acl allow everyone all a/#; deny client bob receive a/b
+//!                                             loads an ACL; `acl none` clears it; `replaces=3` bases it on the ACL of entry 3
+//! end alice [last_connect=3]                  ends alice's session (only if its last CONNECT was in entry 3)
+//! remove a a/b [number=0]                     removes retained messages (only the first message ever retained)
+//! link db define a/# b [qos=1] [read_at=3]    adds or replaces a link; also `pause`, `resume` and `remove`
+//! stream s a/# [keep=60] [maximum=99]
+//! queue q a/# [key=topic.2] [window=1] [attempts=2] [pause=1] [timeout=5] [dead=x]
+//! cancel 1                                    cancels delayed message 1
+//! limit session bob [messages=2] [bytes=9] [age=5] [keep|drop-oldest|drop-newest] [read_at=3]
+//!                                             sets queue limits; also `limit user`
+//! tenant acme [sessions=2 …] [disable]
+//! tenant acme remove [force]
+//! user ann [tenant=acme] [owns=plc] [remove]
+//! ban acme/plc
+//! api-token t tenant=acme
+//! ```
+//!
+//! # Nodes and the leader
+//!
+//! ```text
+//! NODEUP A 2                                  node A starts its second run; `NODEDOWN A 2` ends that run
+//! wait 5                                      advances time by 5 seconds
+//! upgrade 2                                   raises the cluster version to 2
+//! vote A 7 digest=1                           node A reports its digest of the state at entry 7
+//! report A number=1 [since=1] [packets_received=5 …] [uptime=9] [name=node-a]
+//!                                             node A reports its counters for $SYS
+//! disk A short                                node A is short of disk space; `disk A room` ends the shortage
+//! room A 1000 [live=30]                       node A reports its disk space for queues (and the bytes that they really use)
+//! refill [again]                              the leader loads queued messages from disk; `again` repeats the last such command
+//! history [again]                             the leader loads stream history for the next reader
+//! due [again]                                 the leader publishes the messages that are due
+//! sys [term=1] [leader=A] [interval=10000]    the leader updates $SYS; `interval=0` deletes it
+//! ```
+//!
+//! # Faults
+//!
+//! ```text
+//! restart                                     continues with the state loaded from the checkpoint rows
+//! poison alice                                acts as if a command of alice had made `apply` panic
+//! lose …command…                              the command gets its number, but never reaches the log
+//! resend A                                    node A resends its commands that have not been applied
+//! replay A                                    node A resends all commands of its current run
+//! ```
+//!
+//! # Output and shortcuts
+//!
+//! ```text
+//! show alice                                  prints a session; also `$share/g/t`, `$queue/q`, `backlog` and `tenant acme`
+//! trace                                       from now on, also prints what is stored, released and routed
+//! cycle 100 alice t qos=1 bob                 alice publishes 100 messages and bob acknowledges them, without output
+//! fill 300 alice home/                        alice retains 300 messages at QoS 1, on home/0000 and so on, without output
+//! fill 300 alice home/ unkept                 the same at QoS 0, and not retained
+//! drain bob SUBSCRIBE a/#                     bob acknowledges QoS 0 and 1 messages until no more arrive; prints their number
+//! & …command…                                 runs in the same log entry as the line above
+//! ```
 
 use std::collections::BTreeMap;
 
-/// The words of a line, without its `key=value` options. A quoted text is one word.
+/// A parsed script line, split into words and `key=value` options. A quoted text is one word.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Line {
     pub(crate) words: Vec<String>,

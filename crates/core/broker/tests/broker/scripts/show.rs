@@ -1,4 +1,4 @@
-//! Prints effects and sessions.
+//! Formats effects and sessions as the output of golden scripts.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -9,7 +9,7 @@ use quartet_broker::{
 };
 use quartet_packet::{PublishProperty, ReasonCode};
 
-/// `None` for effects that only a trace shows.
+/// Formats an effect as one line. Returns `None` for storage and routing effects, unless `trace` is set.
 pub(crate) fn effect(
     effect: &Effect,
     name: impl Fn(quartet_broker::ConnectionId) -> String,
@@ -62,16 +62,16 @@ pub(crate) fn effect(
 fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> String {
     match packet {
         ServerPacket::ConnAck { session_present, session_expiry, unreleased, .. } => {
-            let mut said = format!("CONNACK present={}", u8::from(*session_present));
+            let mut output = format!("CONNACK present={}", u8::from(*session_present));
             match *session_expiry {
-                u32::MAX => said.push_str(" expiry=never"),
-                seconds => write!(said, " expiry={seconds}").expect("a string"),
+                u32::MAX => output.push_str(" expiry=never"),
+                seconds => write!(output, " expiry={seconds}").expect("a string"),
             }
             if !unreleased.is_empty() {
                 let ids: Vec<String> = unreleased.iter().map(ToString::to_string).collect();
-                write!(said, " unreleased={}", ids.join(",")).expect("a string");
+                write!(output, " unreleased={}", ids.join(",")).expect("a string");
             }
-            said
+            output
         }
         ServerPacket::Publish {
             size: _,
@@ -85,30 +85,30 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
             label,
         } => {
             let message = store.get(handle).expect("a message is stored before it is sent");
-            let mut said =
+            let mut output =
                 format!("PUBLISH {} {:?} qos={}", message.topic, text(&message.payload), qos.value());
             if let Some(id) = packet_id {
-                write!(said, " id={id}").expect("a string");
+                write!(output, " id={id}").expect("a string");
             }
-            said.push_str(if *dup { " dup" } else { "" });
-            said.push_str(if *retain { " retain" } else { "" });
+            output.push_str(if *dup { " dup" } else { "" });
+            output.push_str(if *retain { " retain" } else { "" });
             if let Some(seconds) = message_expiry {
-                write!(said, " expiry={seconds}").expect("a string");
+                write!(output, " expiry={seconds}").expect("a string");
             }
             if !subscription_identifiers.is_empty() {
-                write!(said, " identifiers={subscription_identifiers:?}").expect("a string");
+                write!(output, " identifiers={subscription_identifiers:?}").expect("a string");
             }
             match label {
                 Label::None => {}
-                Label::Position(position, _) => write!(said, " position={position}").expect("a string"),
-                Label::Attempt(attempt) => write!(said, " attempt={attempt}").expect("a string"),
+                Label::Position(position, _) => write!(output, " position={position}").expect("a string"),
+                Label::Attempt(attempt) => write!(output, " attempt={attempt}").expect("a string"),
             }
             for property in message.properties.iter() {
                 if let PublishProperty::UserProperty(name, value) = property {
-                    write!(said, " {name}={value}").expect("a string");
+                    write!(output, " {name}={value}").expect("a string");
                 }
             }
-            said
+            output
         }
         ServerPacket::PubAck(id, reason) => format!("PUBACK {id}{}", code(*reason)),
         ServerPacket::PubRec(id, reason) => format!("PUBREC {id}{}", code(*reason)),
@@ -148,7 +148,7 @@ fn outgoing(packet: &ServerPacket, store: &BTreeMap<MessageHandle, Message>) -> 
 
 /// The output of `show` for a session.
 pub(crate) fn session(view: &SessionView) -> Vec<String> {
-    let mut said = vec![format!(
+    let mut output = vec![format!(
         "{}: {}, window {}, {} queued ({} bytes), {} overflowed",
         view.client_id,
         if view.connection.is_some() { "attached" } else { "detached" },
@@ -157,11 +157,11 @@ pub(crate) fn session(view: &SessionView) -> Vec<String> {
         view.queued_bytes,
         view.overflowed
     )];
-    said.extend(
+    output.extend(
         view.undelivered.counted().map(|(reason, count)| format!("  has missed {count}: {}", reason.name())),
     );
     for id in &view.unreleased {
-        said.push(format!("  from the client: {id} awaits PUBREL"));
+        output.push(format!("  from the client: {id} awaits PUBREL"));
     }
     for (id, message) in &view.inflight {
         let awaits = match message.step {
@@ -171,28 +171,28 @@ pub(crate) fn session(view: &SessionView) -> Vec<String> {
         };
         let owed = if message.owed { ", owed" } else { "" };
         let resumed = if message.is_resumed { ", resumed" } else { "" };
-        said.push(format!("  to the client: {id} awaits {awaits}{owed}{resumed}"));
+        output.push(format!("  to the client: {id} awaits {awaits}{owed}{resumed}"));
     }
-    said.extend(
+    output.extend(
         (view.resumed_handshakes > 0)
             .then(|| format!("  {} ended on a later connection", view.resumed_handshakes)),
     );
-    said.extend(view.is_stuck.then(|| "  stuck".to_owned()));
+    output.extend(view.is_stuck.then(|| "  stuck".to_owned()));
     if let Some(will) = &view.will {
         let due = match will.due_at {
             Some(at) => format!("due at {} ms", at.0),
             None => "armed".into(),
         };
-        said.push(format!("  will: {} qos={}, {due}", will.message.topic, will.message.qos.value()));
+        output.push(format!("  will: {} qos={}, {due}", will.message.topic, will.message.qos.value()));
     }
     for filter in &view.replays {
-        said.push(format!("  replaying: {filter}"));
+        output.push(format!("  replaying: {filter}"));
     }
     for (filter, subscription) in &view.subscriptions {
-        said.push(format!("  subscribed: {filter} qos={}", subscription.options.qos.value()));
+        output.push(format!("  subscribed: {filter} qos={}", subscription.options.qos.value()));
     }
-    said.extend(view.groups.iter().map(|view| format!("  {}", group(view))));
-    said
+    output.extend(view.groups.iter().map(|view| format!("  {}", group(view))));
+    output
 }
 
 /// The output of `show` for a shared subscription.

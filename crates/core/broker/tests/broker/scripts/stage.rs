@@ -1,4 +1,4 @@
-//! Runs the lines of a script on a core, as three nodes would: numbered, and one entry for each line.
+//! Runs the lines of a golden script on a broker. Commands are numbered as if three nodes proposed them, and each line is one log entry.
 
 mod collectors;
 mod commands;
@@ -16,36 +16,36 @@ use quartet_packet::TopicFilter;
 use crate::scripts::line::{Line, Outcome};
 use crate::scripts::show;
 
-/// The core, and the memory of nodes and clients outside of it.
+/// The broker that a script runs on, and the state that nodes and clients would keep outside of it.
 pub(crate) struct Stage {
     broker: Broker,
     index: u64,
     milliseconds: u64,
     in_entry: bool,
     trace: bool,
-    /// During a `cycle`, when invariants are not checked.
-    cycling: bool,
+    /// Set during the bulk commands `cycle` and `fill`, which skip the invariant checks for speed.
+    skips_checks: bool,
     /// The connections of each client, in order.
     connections: BTreeMap<String, Vec<ConnectionId>>,
     slots: BTreeMap<ConnectionId, SessionSlot>,
     serials: u64,
-    /// The commands that each boot has proposed, in the order of their numbers.
+    /// The commands that each run of a node has proposed, in the order of their numbers.
     proposed: BTreeMap<Origin, Vec<Command>>,
     store: BTreeMap<MessageHandle, Message>,
-    /// Wills, which are stored before they are published.
-    kept: BTreeSet<MessageHandle>,
-    /// The items of all backlogs that there ever were.
+    /// The handles of wills. A will is stored before it is published, so the check of publishing order skips it.
+    wills: BTreeSet<MessageHandle>,
+    /// Every queue item ever written to disk, by backlog and position.
     spilled: BTreeMap<(BacklogId, u64), Delivery>,
-    /// The last commands of a leader.
+    /// The last `refill` command, which a script can repeat with `again`. `history` and `due` serve the same purpose.
     refill: Refill,
     history: Option<History>,
     due: PublishDue,
-    /// The stored form of the state, updated by its changes.
+    /// The checkpoint rows of the state, updated incrementally.
     rows: Rows,
 }
 
 impl Stage {
-    /// Nodes A, B and C have begun their first boots.
+    /// Creates a broker whose nodes A, B and C are up.
     pub(crate) fn new() -> Self {
         let mut stage = Self {
             broker: Broker::new(1, Settings::default()),
@@ -53,13 +53,13 @@ impl Stage {
             milliseconds: 0,
             in_entry: false,
             trace: false,
-            cycling: false,
+            skips_checks: false,
             connections: BTreeMap::new(),
             slots: BTreeMap::new(),
             serials: 0,
             proposed: BTreeMap::new(),
             store: BTreeMap::new(),
-            kept: BTreeSet::new(),
+            wills: BTreeSet::new(),
             spilled: BTreeMap::new(),
             refill: Refill::default(),
             history: None,
@@ -75,36 +75,36 @@ impl Stage {
 
     /// Runs one line and returns its output.
     pub(crate) fn play(&mut self, line: &str) -> Outcome<Vec<String>> {
-        let mut said = Vec::new();
+        let mut output = Vec::new();
         let line = match line.strip_prefix("& ") {
             Some(same) => same,
             None => {
-                said.extend(self.finish());
+                output.extend(self.finish());
                 line
             }
         };
         if let Some(lost) = line.strip_prefix("lose ") {
             let command = self.command(&Line::parse(lost)?)?;
-            let origin = named(&command).ok_or("only a connection's command is numbered")?;
+            let origin = origin_of(&command).ok_or("only a connection's command is numbered")?;
             self.proposed.entry(origin).or_default().push(command);
-            return Ok(said);
+            return Ok(output);
         }
         let line = Line::parse(line)?;
         match line.word(0)? {
             "trace" => self.trace = true,
             "restart" => self.broker = self.rows.thaw().map_err(|error| error.to_string())?,
-            "tenant" | "user" | "ban" | "api-token" => said.extend(self.change_registry(&line)?),
-            "show" if line.word(1)? == "tenant" => said.push(self.show_tenant(line.word(2)?)),
+            "tenant" | "user" | "ban" | "api-token" => output.extend(self.change_registry(&line)?),
+            "show" if line.word(1)? == "tenant" => output.push(self.show_tenant(line.word(2)?)),
             "show" => {
                 self.finish_quietly();
                 let name = line.word(1)?;
                 if name == "backlog" {
                     let all = self.broker.ledger().usage();
-                    said.push(format!(
+                    output.push(format!(
                         "{} on disk, {} bytes used of {:?}",
                         all.messages_on_disk, all.used, all.budget
                     ));
-                    return Ok(said);
+                    return Ok(output);
                 }
                 if let Some(name) = name.strip_prefix("$queue/") {
                     let queue = self.broker.receivers().work_queue(name).ok_or("no such queue")?;
@@ -114,19 +114,19 @@ impl Stage {
                         format!("{name}: {} done, {failed} failed, {in_doubt} in doubt", queue.progress.done);
                     let warnings =
                         self.broker.inspect().work_view(name).into_iter().flat_map(|view| view.warnings);
-                    said.push(counts);
-                    said.extend(warnings.map(|warning| format!("{warning:?}")));
-                    return Ok(said);
+                    output.push(counts);
+                    output.extend(warnings.map(|warning| format!("{warning:?}")));
+                    return Ok(output);
                 }
                 if let Some(filter) = name.starts_with("$share/").then(|| TopicFilter::try_from(name)) {
                     let filter = filter.map_err(|error| error.to_string())?;
                     let group = self.broker.inspect().group(&filter);
-                    said.push(group.map_or(format!("{name}: no members"), |view| show::group(&view)));
-                    return Ok(said);
+                    output.push(group.map_or(format!("{name}: no members"), |view| show::group(&view)));
+                    return Ok(output);
                 }
                 match self.broker.inspect().session(name) {
-                    Some(view) => said.extend(show::session(&view)),
-                    None => said.push(format!("{name}: no session")),
+                    Some(view) => output.extend(show::session(&view)),
+                    None => output.push(format!("{name}: no session")),
                 }
             }
             verb @ ("resend" | "replay") => {
@@ -138,33 +138,33 @@ impl Stage {
                 let all = self.proposed.get(&origin).cloned().unwrap_or_default();
                 for (command, number) in all.into_iter().zip(1..) {
                     if number > cursor {
-                        said.extend(self.numbered(origin, number, command));
-                        said.extend(self.finish());
+                        output.extend(self.numbered(origin, number, command));
+                        output.extend(self.finish());
                     }
                 }
             }
             "cycle" => self.cycle(&line)?,
             "fill" => self.fill(&line)?,
-            "drain" => said.extend(self.drain(line.word(1)?, &line.words[2..].join(" "))?),
+            "drain" => output.extend(self.drain(line.word(1)?, &line.words[2..].join(" "))?),
             "poison" => {
                 let connection = self.connection(line.word(1)?)?;
                 self.begin();
                 let mut effects = Effects::all();
                 self.broker.poisoned(Some(connection), &mut effects);
-                said.extend(self.perform(&effects));
+                output.extend(self.perform(&effects));
             }
             _ => {
                 if line.word(0)? == "wait" {
                     self.milliseconds += line.number(1)? * 1000;
                 }
                 let command = self.command(&line)?;
-                said.extend(self.propose(command));
+                output.extend(self.propose(command));
             }
         }
-        Ok(said)
+        Ok(output)
     }
 
-    /// Ends the current entry, if there is one, and returns the output of left-over work.
+    /// Ends the current log entry, if there is one, and checks the invariants. Returns the output of the entry's background work.
     pub(crate) fn finish(&mut self) -> Vec<String> {
         if !self.in_entry {
             return Vec::new();
@@ -172,11 +172,11 @@ impl Stage {
         self.in_entry = false;
         let mut effects = Effects::all();
         self.broker.end_entry(&mut effects);
-        if self.cycling {
+        if self.skips_checks {
             return self.perform(&effects);
         }
         invariants::check_all(&self.broker)
-            .and_then(|()| invariants::publishing_order_is_kept::check(&self.broker, &self.kept))
+            .and_then(|()| invariants::publishing_order_is_kept::check(&self.broker, &self.wills))
             .unwrap_or_else(|violation| panic!("{violation}"));
         let thawed = Broker::thaw(self.broker.freeze().parts()).expect("what was frozen");
         assert_eq!(thawed, self.broker, "frozen and thawed");
@@ -186,8 +186,8 @@ impl Stage {
     }
 
     fn finish_quietly(&mut self) {
-        let said = self.finish();
-        assert!(said.is_empty(), "left-over work is shown before: {said:?}");
+        let output = self.finish();
+        assert!(output.is_empty(), "background work is shown before: {output:?}");
     }
 
     fn begin(&mut self) {
@@ -200,7 +200,7 @@ impl Stage {
     }
 
     fn propose(&mut self, command: Command) -> Vec<String> {
-        let Some(origin) = named(&command) else {
+        let Some(origin) = origin_of(&command) else {
             self.begin();
             return self.apply(command);
         };
@@ -225,7 +225,7 @@ impl Stage {
         let connects = matches!(command, Command::Connection(ConnectionCommand::Connect(_)));
         self.broker.apply(command, &mut effects);
         if connects {
-            self.kept.extend(effects.iter().filter_map(|effect| match effect {
+            self.wills.extend(effects.iter().filter_map(|effect| match effect {
                 Effect::Store { handle, .. } => Some(*handle),
                 _ => None,
             }));
@@ -234,7 +234,7 @@ impl Stage {
     }
 
     fn perform(&mut self, effects: &[Effect]) -> Vec<String> {
-        let mut said = Vec::new();
+        let mut output = Vec::new();
         for effect in effects {
             if let Effect::Store { handle, message } = effect {
                 self.store.insert(*handle, message.clone());
@@ -248,45 +248,45 @@ impl Stage {
             if let Effect::Send { to, packet: ServerPacket::ConnAck { session, .. } } = effect {
                 self.slots.insert(*to, *session);
             }
-            said.extend(show::effect(effect, |id| self.name(id), &self.store, self.trace));
+            output.extend(show::effect(effect, |id| self.name(id), &self.store, self.trace));
             if let Effect::Release { handle } = effect {
                 self.store.remove(handle);
             }
         }
-        said
+        output
     }
 
-    /// `cycle 100 alice t qos=1 bob`.
+    /// Runs `cycle 100 alice t qos=1 bob`: alice publishes 100 messages to `t`, and bob acknowledges each. Prints nothing.
     fn cycle(&mut self, line: &Line) -> Outcome<()> {
         let (publisher, topic, subscriber) = (line.word(2)?, line.word(3)?, line.word(4)?);
         let qos = line.option("qos")?.unwrap_or(1);
-        self.cycling = true;
+        self.skips_checks = true;
         for _ in 0..line.number(1)? {
             let sent = self.play(&format!("{publisher} PUBLISH {topic} \"\" qos={qos} id=1"))?;
             if qos == 2 {
                 self.play(&format!("{publisher} PUBREL 1"))?;
             }
-            let id = sent.iter().find_map(|said| said.split_once(" id="));
+            let id = sent.iter().find_map(|output| output.split_once(" id="));
             let id = id.ok_or("the subscriber gets nothing")?.1.to_owned();
             let steps: &[&str] = if qos == 2 { &["PUBREC", "PUBCOMP"] } else { &["PUBACK"] };
             for step in steps {
                 self.play(&format!("{subscriber} {step} {id}"))?;
             }
         }
-        self.cycling = false;
+        self.skips_checks = false;
         Ok(())
     }
 
-    /// `drain bob SUBSCRIBE a/# @1`: he answers replays until nothing more comes. Returns only the number of messages.
+    /// Runs `drain bob SUBSCRIBE a/# @1`: bob subscribes, and acknowledges messages until no more arrive. Prints only a summary.
     fn drain(&mut self, subscriber: &str, first: &str) -> Outcome<Vec<String>> {
         let (mut publishes, mut steps) = (0, 0);
-        let mut said = self.play(&format!("{subscriber} {first}"))?;
-        said.extend(self.finish());
+        let mut output = self.play(&format!("{subscriber} {first}"))?;
+        output.extend(self.finish());
         loop {
             let to = format!("{subscriber} ← ");
             let mut ids = Vec::new();
             let mut writing = false;
-            for packet in said.iter().filter_map(|said| said.strip_prefix(&to)) {
+            for packet in output.iter().filter_map(|output| output.strip_prefix(&to)) {
                 writing |= packet == "(replaying)";
                 publishes += usize::from(packet.starts_with("PUBLISH"));
                 ids.extend(
@@ -300,23 +300,23 @@ impl Stage {
                 (true, false) => break,
             };
             steps += 1;
-            said = self.play(&next)?;
-            said.extend(self.finish());
+            output = self.play(&next)?;
+            output.extend(self.finish());
         }
         Ok(vec![format!("{subscriber} got {publishes} messages in {steps} steps")])
     }
 
-    /// `fill 300 alice home/ expiry=5`: sets so many retained messages at QoS 1, each with its own topic, without output; with `unkept` at
-    /// QoS 0 and not retained.
+    /// Runs `fill 300 alice home/ expiry=5`: alice publishes 300 retained messages at QoS 1, each to its own topic. With `unkept`, the
+    /// messages have QoS 0 and are not retained. Prints nothing.
     fn fill(&mut self, line: &Line) -> Outcome<()> {
         let (publisher, prefix) = (line.word(2)?.to_owned(), line.word(3)?.to_owned());
         let expiry = line.text("expiry").map_or(String::new(), |seconds| format!("expiry={seconds}"));
         let how = if line.has("unkept") { "qos=0" } else { "qos=1 retain" };
-        self.cycling = true;
+        self.skips_checks = true;
         for number in 0..line.number(1)? {
             self.play(&format!("{publisher} PUBLISH {prefix}{number:04} \"{number}\" {how} {expiry}"))?;
         }
-        self.cycling = false;
+        self.skips_checks = false;
         Ok(())
     }
 
@@ -331,7 +331,7 @@ impl Stage {
     }
 }
 
-/// The boot in whose stream a command is numbered.
-fn named(command: &Command) -> Option<Origin> {
+/// Returns the run of the node that proposes and numbers a connection's command. `None` for a command without a connection.
+fn origin_of(command: &Command) -> Option<Origin> {
     command.connection().map(|connection| connection.origin())
 }

@@ -1,24 +1,24 @@
-//! At the budget the largest tenant gives way first, however short its queues are.
+//! Tests that a full storage budget evicts from the largest tenant first, however short that tenant's queues are.
 
 use super::*;
 use crate::tenancy::{put_tenant, request};
 
-/// The budget holds 128 such messages.
+/// The size of each message, in bytes. The storage budget holds 128 messages of this size.
 const SIZE: usize = 32 << 10;
 
 impl Fleet {
-    /// What follows happens in this tenant.
+    /// Creates the tenant if necessary, and runs all later commands in it.
     fn enter(&mut self, name: &str) {
         self.run(request(&self.subject.broker, put_tenant(name, false, &[])));
         self.subject.tenant = self.subject.broker.registry().tenants().named(name).cloned();
     }
 
-    /// Returns how many of the messages are accepted.
+    /// Publishes `count` messages, and returns how many were accepted.
     fn publish_many(&mut self, count: usize, topic: &'static str) -> usize {
         (0..count).filter(|_| self.publish(topic, SIZE)).count()
     }
 
-    /// Fills the budget with 25 groups of devices. Each has its own five messages. Returns how many are accepted.
+    /// Fills the storage budget with 25 sets of `sharing` devices, and five messages for each set. Returns how many messages were accepted.
     fn fill_with_short_queues(&mut self, sharing: usize, is_connected: bool) -> usize {
         self.enter("large");
         let mut accepted = 0;
@@ -27,13 +27,13 @@ impl Fleet {
                 Vec::from_iter((self.devices..self.devices + sharing).map(|device| self.connect(device)));
             self.devices += sharing;
             for peer in &peers {
-                self.run(commands::subscribe(*peer, Way::Plain("a"), QoS::AtLeastOnce));
+                self.run(commands::subscribe(*peer, Sub::Plain("a"), QoS::AtLeastOnce));
             }
-            // This one fills their windows.
+            // The first message fills the devices' send windows, so that the next five are queued.
             self.publish("a/1", 1);
             accepted += self.publish_many(5, "a/1");
             for peer in peers {
-                self.run(commands::unsubscribe(peer, Way::Plain("a")));
+                self.run(commands::unsubscribe(peer, Sub::Plain("a")));
                 if !is_connected {
                     self.run(ConnectionCommand::Disconnect(Disconnect::lost(peer.0, peer.1)));
                 }
@@ -42,12 +42,12 @@ impl Fleet {
         accepted
     }
 
-    /// Another tenant gets one queue of 30 messages. Returns how many of them it has.
+    /// Publishes 30 messages to one offline device of the tenant `small`. Returns how many of them are in the device's queue.
     fn add_long_queue(&mut self) -> u64 {
         self.enter("small");
         self.add(1, &["a"]);
         let accepted = self.publish_many(30, "a/1") as u64;
-        self.subject.checkpoint().expect("a true state");
+        self.subject.checkpoint().expect("a valid state");
         assert!(self.subject.stored_bytes() <= BUDGET);
         accepted - self.device(self.devices - 1).overflowed
     }
@@ -61,7 +61,7 @@ fn fleet(rule: WhenQueueFull, queued_in_memory: u32) -> Fleet {
 }
 
 #[test]
-fn many_short_queues_give_way_to_the_long_one_of_a_smaller_tenant() {
+fn short_queues_of_a_large_tenant_are_evicted_before_a_long_queue_of_a_small_tenant() {
     for rule in [WhenQueueFull::DropOldest, WhenQueueFull::Drop] {
         for (sharing, is_connected, in_memory) in
             [(1, false, 0), (3, false, 0), (1, true, 65_536), (3, true, 65_536)]
@@ -78,7 +78,7 @@ fn many_short_queues_give_way_to_the_long_one_of_a_smaller_tenant() {
 }
 
 #[test]
-fn a_tenant_that_keeps_is_refused_and_leaves_room_to_others() {
+fn tenant_with_lossless_queues_is_rejected_before_it_fills_the_storage_budget() {
     let mut fleet = fleet(WhenQueueFull::Keep, 0);
     let accepted = fleet.fill_with_short_queues(1, false);
     assert!((100..125).contains(&accepted), "{accepted}");
@@ -87,9 +87,10 @@ fn a_tenant_that_keeps_is_refused_and_leaves_room_to_others() {
 }
 
 #[test]
-fn a_search_that_fails_in_the_largest_tenant_goes_on_in_the_next() {
+fn eviction_moves_to_the_next_tenant_if_the_largest_can_free_nothing() {
     let mut fleet = fleet(WhenQueueFull::Drop, 0);
-    // One of these devices keeps what all have, so no drop frees anything, and it takes long to find that out.
+    // These 150 devices queue the same messages, and one device never drops any. Evicting from the others frees nothing, but the broker
+    // needs a long search to find that out.
     fleet.enter("pinned");
     fleet.add(150, &["a"]);
     fleet.set_rule(0, WhenQueueFull::Keep);

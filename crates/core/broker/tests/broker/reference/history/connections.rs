@@ -1,9 +1,10 @@
-//! How the clients of a history connect, subscribe and leave.
+//! The random test actions in which clients connect, subscribe and disconnect.
 
 use super::*;
 use crate::reference::model::Session;
 
 impl History {
+    /// Returns a fresh connection id, whose serial number encodes the client.
     pub(super) fn connection(&self, client: usize) -> ConnectionId {
         ConnectionId {
             node: self.origin.node,
@@ -13,25 +14,25 @@ impl History {
     }
 
     pub(super) fn connect(&mut self, client: usize) -> Outcome {
-        if self.model.withdrawn.contains(&client) {
+        if self.model.revoked.contains(&client) {
             return Ok(());
         }
         if client == RUNNER {
             return self.connect_as(client, true, false, None);
         }
-        let will =
-            Some(self.note()).filter(|will| self.below(2) == 0 && self.model.allows(client, will.topic));
-        let (lasts, is_clean) = (self.below(4) > 0, self.below(8) == 0);
+        let will = Some(self.random_spec())
+            .filter(|will| self.below(2) == 0 && self.model.allows(client, will.topic));
+        let (is_persistent, is_clean) = (self.below(4) > 0, self.below(8) == 0);
         self.has_token[client] = self.below(5) == 0;
-        self.connect_as(client, lasts, is_clean, will)
+        self.connect_as(client, is_persistent, is_clean, will)
     }
 
     pub(super) fn connect_as(
         &mut self,
         client: usize,
-        lasts: bool,
+        is_persistent: bool,
         clean_start: bool,
-        will: Option<Note>,
+        will: Option<MessageSpec>,
     ) -> Outcome {
         if self.model.sessions[client].is_connected {
             self.closing = Some(client);
@@ -42,10 +43,10 @@ impl History {
         }
         let (connection, read_at, window) =
             (self.connection(client), self.subject.broker.index(), self.pick(&[1, 3, 20]));
-        self.model.sessions[client].is_old = client != RUNNER && self.below(4) == 0;
+        self.model.sessions[client].is_v3 = client != RUNNER && self.below(4) == 0;
         let session = &mut self.model.sessions[client];
-        (session.is_connected, session.lasts, session.will, session.window, self.peers[client].0) =
-            (true, lasts, will, usize::from(window), connection);
+        (session.is_connected, session.is_persistent, session.will, session.window, self.peers[client].0) =
+            (true, is_persistent, will, usize::from(window), connection);
         if client == RUNNER {
             return self.run(ClusterCommand::TakeLink(TakeLink {
                 name: text("out"),
@@ -58,30 +59,32 @@ impl History {
         (self.model.sessions[client].not_granted, self.subject.grants[client]) =
             (not_granted, commands::grants(not_granted));
         if not_granted.is_some() {
-            self.model.all_meet(Feature::Token);
-            self.model.follow_acl();
+            self.model.cover_all(Feature::Token);
+            self.model.apply_acl();
         }
-        let is_new = !self.model.sessions[client].is_old;
-        let expiry = (is_new && lasts && self.rolls(Extra::Deadlines, 2)).then(|| self.pick(&[2, 7, 20]));
-        let will_delay = if is_new && self.has(Extra::Deadlines) { self.pick(&[0, 1, 4, 10]) } else { 0 };
+        let is_v5_client = !self.model.sessions[client].is_v3;
+        let expiry = (is_v5_client && is_persistent && self.rolls(Extra::Deadlines, 2))
+            .then(|| self.pick(&[2, 7, 20]));
+        let will_delay =
+            if is_v5_client && self.has(Extra::Deadlines) { self.pick(&[0, 1, 4, 10]) } else { 0 };
         (self.model.sessions[client].expiry, self.model.sessions[client].will_delay) = (expiry, will_delay);
         self.model.sessions[client].maximum_packet_size =
-            (is_new && self.rolls(Extra::PacketSize, 3)).then_some(LARGE as u32 / 2);
+            (is_v5_client && self.rolls(Extra::PacketSize, 3)).then_some(LARGE as u32 / 2);
         self.send_connect(client, clean_start)
     }
 
-    /// Tells the broker of the connection that the model has.
+    /// Sends the broker a CONNECT with the parameters of the model's session.
     pub(super) fn send_connect(&mut self, client: usize, clean_start: bool) -> Outcome {
-        let Session { lasts, expiry, will, will_delay, window, maximum_packet_size, .. } =
+        let Session { is_persistent, expiry, will, will_delay, window, maximum_packet_size, .. } =
             self.model.sessions[client];
         self.run(ConnectionCommand::Connect(Connect {
             connection: self.peers[client].0,
             read_at: self.subject.broker.index(),
             client_id: text(name(client)),
             principal: Principal(text(name(client))),
-            version: if self.model.sessions[client].is_old { Version::V3_1_1 } else { Version::V5 },
+            version: if self.model.sessions[client].is_v3 { Version::V3_1_1 } else { Version::V5 },
             clean_start,
-            session_expiry: if lasts { expiry.map_or(u32::MAX, |expiry| expiry as u32) } else { 0 },
+            session_expiry: if is_persistent { expiry.map_or(u32::MAX, |expiry| expiry as u32) } else { 0 },
             receive_maximum: window as u16,
             will: will
                 .map(|will| Will { message: commands::message(will, ""), delay_interval: will_delay as u32 }),
@@ -101,39 +104,40 @@ impl History {
         }))
     }
 
-    pub(super) fn subscribe(&mut self, client: usize, way: Way) -> Outcome {
-        let at_qos0 = matches!(way, Way::Plain(_) | Way::Worker(_)) && self.rolls(Extra::Subscriptions, 3);
+    pub(super) fn subscribe(&mut self, client: usize, sub: Sub) -> Outcome {
+        let at_qos0 = matches!(sub, Sub::Plain(_) | Sub::Worker(_)) && self.rolls(Extra::Subscriptions, 3);
         let qos = if at_qos0 {
             QoS::AtMostOnce
         } else {
             self.pick(&[QoS::AtLeastOnce, QoS::AtLeastOnce, QoS::ExactlyOnce])
         };
         let session = &self.model.sessions[client];
-        // Its node refuses what its token does not grant.
-        let is_refused = session.not_granted.is_some() && !self.model.grants(client, way);
-        if !session.is_connected || session.ways.contains(&way) || is_refused || !self.may_join(client, way) {
+        // A node rejects a subscription that the client's token does not allow, so the broker never sees it.
+        let is_refused = session.not_granted.is_some() && !self.model.grants(client, sub);
+        if !session.is_connected || session.subs.contains(&sub) || is_refused || !self.may_join(client, sub) {
             return Ok(());
         }
-        self.ask(commands::subscribe(self.peers[client], way, qos), |Self { model, .. }, is_granted| {
+        self.run_with(commands::subscribe(self.peers[client], sub, qos), |Self { model, .. }, is_granted| {
             if is_granted {
-                model.sessions[client].qos.insert(way, qos.value());
-                model.subscribe(client, way);
+                model.sessions[client].qos.insert(sub, qos.value());
+                model.subscribe(client, sub);
             }
-            if model.is_short_of_disk || at_qos0 && matches!(way, Way::Worker(_)) {
+            if model.is_short_of_disk || at_qos0 && matches!(sub, Sub::Worker(_)) {
                 return require(
                     !is_granted,
                     "a subscription needs disk, and a worker QoS 1 or 2",
-                    (client, way),
+                    (client, sub),
                 );
             }
-            require(is_granted == model.grants(client, way), "the ACL decides who subscribes", (client, way))
+            require(is_granted == model.grants(client, sub), "the ACL decides who subscribes", (client, sub))
         })
     }
 
-    /// Nobody leaves the group `b`: the manual does not say what a new queue does with the handshakes of former members.
+    /// Unsubscribes a client from a shared subscription. Group `b` is excluded because it may become a work queue, and the manual does not
+    /// say what then happens to the open handshakes of former members.
     pub(super) fn leave_group(&mut self, client: usize) -> Outcome {
-        let way = Way::Shared(self.pick(&["a", "dead"]));
-        self.model.unsubscribe(client, way);
-        self.run(commands::unsubscribe(self.peers[client], way))
+        let sub = Sub::Shared(self.pick(&["a", "dead"]));
+        self.model.unsubscribe(client, sub);
+        self.run(commands::unsubscribe(self.peers[client], sub))
     }
 }

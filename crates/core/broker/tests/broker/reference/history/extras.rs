@@ -1,5 +1,6 @@
-//! The features that only some histories have. Without them a history draws no random number for them, and so stays as it was when it
-//! found a fault.
+//! Optional features ("extras") that only some random histories use.
+//!
+//! A history without extras draws no random numbers for them. So adding an extra does not change the steps of the regression seeds.
 
 use super::*;
 
@@ -15,15 +16,15 @@ pub(super) enum Extra {
     Subscriptions,
     /// Clients have a Maximum Packet Size.
     PacketSize,
-    /// Retained messages are deleted, and have a limit in bytes.
+    /// Retained messages are deleted, and each user has a limit on retained bytes.
     Retained,
-    /// An operator deletes sessions and a queue, and retries or purges current jobs.
+    /// An operator deletes sessions and a work queue, and retries or purges jobs that are between attempts.
     Removals,
-    /// Rights change by the groups of users.
+    /// Rights change by moving users between groups, instead of by loading a new ACL.
     Groups,
-    /// Idempotency keys are used for other payloads.
+    /// Publishers reuse idempotency keys with different payloads.
     Conflicts,
-    /// The node is short of disk at times.
+    /// The node is sometimes short of disk space.
     Shortage,
 }
 
@@ -40,11 +41,11 @@ const ALL: &[Extra] = &[
     Extra::Shortage,
 ];
 
-/// A Unix time.
+/// The cluster's initial date, in seconds since the Unix epoch.
 const FIRST_DATE: u64 = 1_800_000_000;
 
 impl History {
-    /// Two of five seeds have extras. The rare ones are not among them.
+    /// Enables a random set of optional features for two seeds in five. None of the regression seeds gets any.
     pub(super) fn choose_extras(&mut self, seed: u64) {
         if matches!(seed % 5, 0 | 4) {
             self.extras = ALL.iter().copied().filter(|_| self.below(3) > 0).collect();
@@ -55,7 +56,7 @@ impl History {
         self.extras.contains(&extra)
     }
 
-    /// True once in so many times, if the history has this extra.
+    /// Returns true with a probability of 1 in `times` if the feature is enabled, and false otherwise.
     pub(super) fn rolls(&mut self, extra: Extra, times: usize) -> bool {
         self.has(extra) && self.below(times) == 0
     }
@@ -70,7 +71,7 @@ impl History {
         Ok(())
     }
 
-    /// Now and then, takes a step that belongs to an extra.
+    /// Occasionally performs a random action of one of the enabled optional features.
     pub(super) fn extra_step(&mut self) -> Outcome {
         if self.extras.is_empty() {
             return Ok(());
@@ -92,9 +93,9 @@ impl History {
             25 | 26 if self.has(Extra::Retained) => self.delete_retained(),
             27 if self.has(Extra::Removals) => self.delete_session(client),
             28 | 29 if self.has(Extra::Removals) => self.remove_queue(),
-            30..=37 if self.has(Extra::Removals) => self.take_current(),
+            30..=37 if self.has(Extra::Removals) => self.resolve_current(),
             38..=41 if self.has(Extra::Conflicts) && is_connected => self.reuse_key(client),
-            42 if self.has(Extra::Shortage) => self.pass_shortage(),
+            42 if self.has(Extra::Shortage) => self.run_disk_shortage(),
             _ => Ok(()),
         }
     }
@@ -105,15 +106,15 @@ impl History {
             at: Timestamp(self.model.now * 1000),
             date: Timestamp(date * 1000),
         }))?;
-        // A correction takes a millisecond, and the model knows only whole seconds.
+        // Correcting the date takes a millisecond. Wait a full second, because the model counts only whole seconds.
         self.wait(1)
     }
 
-    /// The connected clients go on for some steps while their node is short of disk.
-    fn pass_shortage(&mut self) -> Outcome {
+    /// Runs a few random client actions while the node reports that it is short of disk space.
+    fn run_disk_shortage(&mut self) -> Outcome {
         self.report_disk(true)?;
         for _ in 0..12 {
-            let (client, roll, way) = (self.below(CLIENTS + 1), self.below(12), self.pick(&WAYS));
+            let (client, roll, sub) = (self.below(CLIENTS + 1), self.below(12), self.pick(&SUBSCRIPTIONS));
             let session = &self.model.sessions[client];
             match roll {
                 0 => self.wait(3),
@@ -124,9 +125,9 @@ impl History {
                     .first()
                     .copied()
                     .map_or(Ok(()), |sent| self.answer(client, sent, Answer::Done)),
-                // Before MQTT 5.0 a publisher waits: its node does not read it.
-                _ if session.is_old => Ok(()),
-                4 if client != RUNNER => self.subscribe(client, way),
+                // An MQTT 3.1.1 publisher cannot be rejected. Its node stops reading from it instead, so no command reaches the broker.
+                _ if session.is_v3 => Ok(()),
+                4 if client != RUNNER => self.subscribe(client, sub),
                 5 if client != RUNNER => self.publish_deletion(client),
                 6 if client != RUNNER => self.cancel_timer(client),
                 7 if client != RUNNER => self.publish_again(client),

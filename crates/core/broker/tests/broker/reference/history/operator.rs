@@ -1,11 +1,11 @@
-//! What the operator does in a history.
+//! The random test actions of the operator: changes to queues, limits, users and the ACL, and backups.
 
 use quartet_broker::*;
 
 use super::{Extra, History};
 use crate::reference::commands::{self, name, text};
 use crate::reference::features::Feature;
-use crate::reference::model::{CLIENTS, Outcome, Owner, RUNNER, TOPICS, Way, require};
+use crate::reference::model::{CLIENTS, Outcome, Owner, RUNNER, Sub, TOPICS, require};
 use crate::tenancy;
 
 impl History {
@@ -18,7 +18,8 @@ impl History {
     }
 
     pub(super) fn add_queue(&mut self, queue: &'static str) -> Outcome {
-        // The model does not know whether such a message waits for its group, and so becomes a job.
+        // A message that was too large for one member may be in the group's queue or in another member's. The model cannot tell whether
+        // that message would become a job, so the work queue is not added.
         let is_unsure = self
             .model
             .debts
@@ -48,12 +49,13 @@ impl History {
                 if self.model.sessions[RUNNER].is_connected {
                     self.disconnect(RUNNER)?;
                 }
-                self.change("out", commands::link(&format!(r#"{{"batch":{}}}"#, self.notes)))
+                self.change("out", commands::link(&format!(r#"{{"batch":{}}}"#, self.last_number)))
             }
         }
     }
 
-    /// Jobs at connected workers stay. Those at absent ones would leave half a handshake, which the model lacks.
+    /// Purges a work queue. Jobs in flight to connected workers stay. The purge is skipped if an offline worker has a job, because that
+    /// would leave a half-finished handshake, which the model cannot represent.
     pub(super) fn purge_all(&mut self) -> Outcome {
         let queue = self.pick(&["a", "b"]);
         let mut holders = self
@@ -69,13 +71,18 @@ impl History {
         self.change(&CollectorKind::Queue.link(queue), LinkChange::Jobs(1, JobChange::PurgeAll))
     }
 
-    pub(super) fn take_failed(&mut self, action: JobAction) -> Outcome {
-        let kept = self.subject.kept();
-        require(kept == self.model.kept(), "an operator sees the jobs that have failed", kept)?;
+    /// Retries or purges a random subset of the failed jobs.
+    pub(super) fn resolve_failed(&mut self, action: JobAction) -> Outcome {
+        let failed_numbers = self.subject.failed_numbers();
+        require(
+            failed_numbers == self.model.failed_numbers(),
+            "an operator sees the jobs that have failed",
+            failed_numbers,
+        )?;
         for queue in ["a", "b"] {
             let jobs = Vec::from_iter(self.subject.failed(queue).into_iter().filter(|_| self.below(3) > 0));
             jobs.iter().for_each(|(_, job)| {
-                self.model.take_failed(self.subject.number(job.handle), action == JobAction::Retry)
+                self.model.resolve_failed(self.subject.number(job.handle), action == JobAction::Retry)
             });
             self.change(
                 &CollectorKind::Queue.link(queue),
@@ -88,8 +95,8 @@ impl History {
     pub(super) fn cancel_delayed(&mut self) -> Outcome {
         let topic = self.pick(&TOPICS[..4]);
         let cancelled =
-            self.model.debts.extract_if(.., |debt| debt.by == Feature::Delayed && debt.note.topic == topic);
-        let cancelled = Vec::from_iter(cancelled.map(|debt| debt.note.number));
+            self.model.debts.extract_if(.., |debt| debt.by == Feature::Delayed && debt.spec.topic == topic);
+        let cancelled = Vec::from_iter(cancelled.map(|debt| debt.spec.number));
         let numbers = self
             .subject
             .broker
@@ -107,14 +114,14 @@ impl History {
             self.subject.broker.inspect().last_connect(&self.subject.stored('/', name(client))),
         );
         require(
-            last_connect.is_some() == (session.is_connected || session.lasts),
+            last_connect.is_some() == (session.is_connected || session.is_persistent),
             "an operator sees the sessions that exist",
             client,
         )?;
         let Some(last_connect) = last_connect else { return Ok(()) };
-        self.model.all_meet(Feature::SessionEnd);
+        self.model.cover_all(Feature::SessionEnd);
         self.closing = Some(client).filter(|client| self.model.sessions[*client].is_connected);
-        self.model.sessions[client].lasts = false;
+        self.model.sessions[client].is_persistent = false;
         self.model.disconnect(client, true);
         self.run(ClusterCommand::EndSession(EndSession { client_id: text(name(client)), last_connect }))
     }
@@ -136,38 +143,39 @@ impl History {
         self.run(ClusterCommand::RemoveRetained(RemoveRetained { messages }))
     }
 
-    pub(super) fn take_current(&mut self) -> Outcome {
+    /// Retries or purges a job that has failed at least once and has attempts left.
+    pub(super) fn resolve_current(&mut self) -> Outcome {
         let Some(at) = self.model.current_jobs().pop() else { return Ok(()) };
-        let note = self.model.debts[at].note;
+        let spec = self.model.debts[at].spec;
         let action = self.pick(&[JobAction::Retry, JobAction::Purge]);
-        self.model.take_current(at, action == JobAction::Retry);
-        let change = JobChange::Current(action, self.subject.copies(note.number));
-        self.change(&CollectorKind::Queue.link(&note.topic[..1]), LinkChange::Jobs(1, change))
+        self.model.resolve_current(at, action == JobAction::Retry);
+        let change = JobChange::Current(action, self.subject.copies(spec.number));
+        self.change(&CollectorKind::Queue.link(&spec.topic[..1]), LinkChange::Jobs(1, change))
     }
 
-    /// Its jobs are deleted, and its members share messages as before. The manual says nothing of open jobs or of subscriptions to
-    /// `$queue/b`, so the operator waits until there are none.
+    /// Removes the work queue `b`. Its jobs are deleted, and `$share/b` becomes an ordinary shared subscription again. Does nothing while
+    /// there are open jobs or subscriptions to `$queue/b`, because the manual does not cover these cases.
     pub(super) fn remove_queue(&mut self) -> Outcome {
         let (model, owner) = (&mut self.model, Owner::Queue("b"));
         let is_in_use = model.debts.iter().any(|debt| debt.owner == owner && debt.holder.is_some())
             || model.sessions.iter().any(|session| {
-                session.ways.contains(&Way::Worker("b")) || session.inbox.iter().any(|sent| sent.attempt > 0)
+                session.subs.contains(&Sub::Worker("b")) || session.inbox.iter().any(|sent| sent.attempt > 0)
             });
         if is_in_use || model.queues.remove("b").is_none() {
             return Ok(());
         }
         model.debts.retain(|debt| debt.owner != owner);
-        // Its limits go with it. The manual only says that those of a deleted session stay.
+        // Removing a work queue also removes its limits. The manual promises only that the limits of a deleted session stay.
         model.limits.remove(&owner);
         model.ages.remove(&owner);
         self.change("b/queue", LinkChange::Remove)
     }
 
-    /// Each topic has a group that is denied it. The user joins one of them, or none.
+    /// Moves the client's user into the user group that is denied `topic`. With `None`, the user leaves all groups.
     pub(super) fn change_groups(&mut self, client: usize, topic: Option<&'static str>) -> Outcome {
         self.model.denied.retain(|(other, _)| *other != client);
         self.model.denied.extend(topic.map(|topic| (client, topic)));
-        self.model.follow_acl();
+        self.model.apply_acl();
         self.change_registry(RegistryChange::EditUsers(vec![UserEdit {
             name: name(client).into(),
             groups: Some(topic.into_iter().map(group).collect()),
@@ -175,13 +183,14 @@ impl History {
         }]))
     }
 
+    /// Loads an ACL with one user group for each topic. The group's members are denied that topic.
     pub(super) fn deny_groups(&mut self) -> Outcome {
         self.load_acl(TOPICS.map(|topic| format!("deny group {} all {topic}\n", group(topic))).concat())
     }
 
-    /// Denies each user so many topics.
+    /// Denies each user `topics` randomly chosen topics. 0 allows everything.
     pub(super) fn change_acl(&mut self, topics: usize) -> Outcome {
-        self.model.all_meet(Feature::AclChange);
+        self.model.cover_all(Feature::AclChange);
         if self.has(Extra::Groups) {
             return (0..CLIENTS).try_for_each(|client| {
                 let topic = (topics > 0).then(|| self.pick(&TOPICS));
@@ -190,7 +199,7 @@ impl History {
         }
         self.model.denied =
             (0..CLIENTS * topics).map(|client| (client % CLIENTS, self.pick(&TOPICS))).collect();
-        self.model.follow_acl();
+        self.model.apply_acl();
         let rules = self
             .model
             .denied
@@ -208,24 +217,24 @@ impl History {
         }))
     }
 
-    pub(super) fn withdraw(&mut self, client: usize, is_withdrawn: bool) -> Outcome {
-        if is_withdrawn {
-            self.model.all_meet(Feature::Withdrawal);
-            self.model.withdrawn.insert(client);
+    pub(super) fn set_revoked(&mut self, client: usize, is_revoked: bool) -> Outcome {
+        if is_revoked {
+            self.model.cover_all(Feature::Revocation);
+            self.model.revoked.insert(client);
         } else {
-            self.model.withdrawn.remove(&client);
+            self.model.revoked.remove(&client);
         }
-        self.change_registry(commands::withdraw(client, is_withdrawn))?;
+        self.change_registry(commands::set_revoked(client, is_revoked))?;
         require(
-            !is_withdrawn || !self.model.sessions[client].is_connected,
-            "a withdrawn client is closed",
+            !is_revoked || !self.model.sessions[client].is_connected,
+            "a revoked client is closed",
             client,
         )
     }
 
-    /// A user is removed, and a new one gets its name.
+    /// Removes the client's user, and adds a new user with the same name.
     pub(super) fn replace_user(&mut self, client: usize) -> Outcome {
-        if self.model.withdrawn.contains(&client) {
+        if self.model.revoked.contains(&client) {
             return Ok(());
         }
         if self.has(Extra::Groups) {
@@ -234,7 +243,7 @@ impl History {
         self.model.remove_user(client);
         self.outboxes[client].clear();
         self.change_registry(RegistryChange::RemoveUser(name(client).into()))?;
-        self.model.withdrawn.remove(&client);
+        self.model.revoked.remove(&client);
         self.change_registry(commands::put_user(client, false))
     }
 
@@ -242,8 +251,9 @@ impl History {
         self.run(tenancy::request(&self.subject.broker, change))
     }
 
+    /// Sets random queue limits for the client's session, for its user, or for a work queue.
     pub(super) fn limit(&mut self, client: usize) -> Outcome {
-        let (most, when_full) = (
+        let (max, when_full) = (
             self.pick(&[2, 4, 9]),
             self.pick(&[WhenQueueFull::Keep, WhenQueueFull::Drop, WhenQueueFull::DropOldest]),
         );
@@ -252,21 +262,17 @@ impl History {
                 (Owner::Session(client), RuleHolder::Session(text(name(client))))
             }
             "" => {
-                self.model.limits.insert(Owner::Timers(client), (most, true));
+                self.model.limits.insert(Owner::Timers(client), (max, true));
                 (Owner::Session(client), RuleHolder::User(text(name(client))))
             }
             queue => (Owner::Queue(queue), RuleHolder::Session(text(&format!("$link/{queue}/queue")))),
         };
-        self.model.limits.insert(owner, (most, when_full == WhenQueueFull::Keep));
+        self.model.limits.insert(owner, (max, when_full == WhenQueueFull::Keep));
         let age = self.rolls(Extra::Ages, 2).then(|| self.pick(&[3, 8, 20]));
         self.model.ages.remove(&owner);
         self.model.ages.extend(age.map(|age| (owner, u64::from(age))));
-        let rule = QueueRule {
-            age,
-            messages: Some(most as u64),
-            when_full: Some(when_full),
-            ..QueueRule::default()
-        };
+        let rule =
+            QueueRule { age, messages: Some(max as u64), when_full: Some(when_full), ..QueueRule::default() };
         self.run(ClusterCommand::SetQueueRule(SetQueueRule {
             holder,
             rule,
@@ -274,7 +280,7 @@ impl History {
         }))
     }
 
-    /// A restore takes the model back too: what came after the backup is not owed.
+    /// Takes a backup, or restores the backup if there is one. A restore also rewinds the model, so later messages need not be delivered.
     pub(super) fn back_up_or_restore(&mut self) -> Outcome {
         let Some((subject, model, peers, node)) = self.backup.take() else {
             self.backup = Some((self.subject.clone(), self.model.clone(), self.peers, self.origin.node));
@@ -290,11 +296,11 @@ impl History {
             "no position is used twice",
             lost.last_position,
         )?;
-        self.model.all_meet(Feature::Restore);
+        self.model.cover_all(Feature::Restore);
         let mut connected =
             Vec::from_iter((0..=CLIENTS).filter(|client| self.model.sessions[*client].is_connected));
         connected.sort_by_key(|client| peers[*client].0);
-        // All are away before the first will is published, so nobody gets that at QoS 0.
+        // A restore disconnects all clients before it publishes the first will, so no client receives a will at QoS 0.
         self.model.sessions.iter_mut().for_each(|session| session.is_connected = false);
         connected.into_iter().for_each(|client| self.model.disconnect(client, true));
         self.origin.node.0 += 1;

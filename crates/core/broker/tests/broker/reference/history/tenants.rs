@@ -1,57 +1,58 @@
-//! Within its quota, what a tenant's clients see is the same whatever other tenants do (invariant 37).
+//! Tests tenant isolation: within its quota, a tenant's clients see the same whatever other tenants do (invariant 37).
 //!
-//! Each history is played in a tenant beside [`Neighbours`]. The model judges it as a broker of its own, whose budget is the quota. Every
-//! other history is also played without neighbours, and each client must see the same in both runs: the same answers, and the same
-//! messages in the same order, with their packet identifiers, flags, positions and attempts.
+//! Each random history runs in one tenant, next to other tenants ([`Neighbours`]). The model treats the tenant as a separate broker whose
+//! storage budget is the quota. Half of the histories also run without neighbours. Each client must then see the same in both runs: the
+//! same answers, and the same messages in the same order, with the same packet identifiers, flags, positions and attempts.
 //!
-//! These may differ, so the comparison leaves them out. The model still judges them.
+//! The following may differ between the runs, so the comparison excludes them. The model still checks them.
 //!
-//! - Message ids and session slots. They are opaque.
-//! - Which member of a group or which worker is chosen, and the order of wills that are due at the same time. These follow the slots.
-//! - Which of two queues of about one size gives way at the quota. That follows the slots too.
-//! - When a message is ready, and so the order between two queues of one client. Tenants share the memory for waiting messages, and the
-//!   budget of left-over work.
+//! - Message ids and session slots, which are opaque.
+//! - Which group member or worker is chosen, and the order of wills that are due at the same time. Both depend on the session slots.
+//! - Which of two queues of similar size loses messages at the quota. This also depends on the session slots.
+//! - When a message is ready to send, and therefore the order between two queues of one client. Tenants share the memory for waiting
+//!   messages and the budget for background work.
 
 use super::*;
+use crate::reference::env_number;
 use crate::reference::features::Pairs;
 use crate::reference::neighbours::Neighbours;
-use crate::reference::number;
 use crate::tenancy::{put_tenant, translated};
 
-/// Each costs about twice as much as one without tenants.
-const USUAL_HISTORIES: u64 = 240;
+/// The default number of random histories. A history with tenants takes about twice as long as one without.
+const DEFAULT_HISTORIES: u64 = 240;
 
-/// No history fills so many bytes.
+/// A storage budget, in bytes, that is too large for any test run to fill.
 const AMPLE: usize = 10_000 * LARGE;
 
-/// What a history in a tenant has beyond others.
+/// The additional state of a history that runs inside a tenant.
 #[derive(Default)]
 pub(super) struct Tenancy {
     neighbours: Option<Neighbours>,
-    /// Whether the history leaves the broker no choice.
+    /// Whether the runs with and without other tenants are compared. If so, the history avoids actions with several valid outcomes.
     is_compared: bool,
+    /// Everything that each client has received, as text for the comparison.
     seen: [Vec<String>; CLIENTS + 1],
 }
 
 impl History {
     fn in_tenant(seed: u64, is_compared: bool, neighbours: Option<Neighbours>) -> Result<Self, Finding> {
-        let mut history = Self::new(seed, Mutants::default(), number("QUARTET_HISTORY").is_some());
+        let mut history = Self::new(seed, Mutants::default(), env_number("QUARTET_HISTORY").is_some());
         history.tenancy = Some(Tenancy { neighbours, is_compared, ..Tenancy::default() });
         history.choose_extras(seed);
         history.extras.retain(|extra| !is_compared || *extra != Extra::Deadlines);
         history.take_all_steps().map(|()| history)
     }
 
-    /// The tenant's quotas are just enough for its clients, and the cluster has room for all quotas.
+    /// Creates the tenant under test, if the history has one. Its quotas just fit its clients, and the cluster's budget fits all quotas.
     pub(super) fn enter_tenant(&mut self) -> Outcome {
         let Some(tenancy) = &self.tenancy else { return Ok(()) };
         let mut settings = self.subject.broker.settings().clone();
         if tenancy.is_compared {
             (self.model.budget, settings.work_per_entry) = (AMPLE, 256);
-            // All messages wait in memory, or none.
+            // Queue all messages in memory or all on disk, so that other tenants' use of memory makes no difference.
             settings.queued_in_memory = if settings.queued_in_memory > 16 { u32::MAX } else { 0 };
         }
-        // The neighbours have the same user names, and must not use up these limits.
+        // The other tenants use the same user names. Their clients must not count towards this tenant's per-user limits.
         (settings.maximum_user_sessions, settings.maximum_user_connections) = (1, 1);
         self.run(ClusterCommand::Configure(Configure::new(settings, NEWEST_CLUSTER_VERSION)))?;
         self.run(ClusterCommand::RaiseBudget(RaiseBudget(BudgetBasis {
@@ -64,23 +65,24 @@ impl History {
             (Quota::RetainedMessages, TOPICS.len() - 1),
             (Quota::StoredBytes, self.model.budget),
         ];
-        self.change_registry(put_tenant("acme", false, &quotas.map(|(quota, most)| (quota, most as u64))))?;
+        self.change_registry(put_tenant("acme", false, &quotas.map(|(quota, max)| (quota, max as u64))))?;
         self.subject.tenant = self.subject.broker.registry().tenants().named("acme").cloned();
         require(self.subject.tenant.is_some(), "a tenant is added", ())
     }
 
-    /// In a history that is compared, groups and queues have one member.
-    pub(super) fn may_join(&self, client: usize, way: Way) -> bool {
+    /// Whether the client may subscribe. When two runs are compared, only client 0 may join shared subscriptions and work queues, because
+    /// the choice among several members could differ between the runs.
+    pub(super) fn may_join(&self, client: usize, sub: Sub) -> bool {
         client == 0
-            || matches!(way, Way::Plain(_) | Way::Reader)
+            || matches!(sub, Sub::Plain(_) | Sub::Reader)
             || self.tenancy.as_ref().is_none_or(|tenancy| !tenancy.is_compared)
     }
 
-    /// Applies a command of the history, after the neighbours have had their turn.
+    /// Lets the other tenants (if any) imitate a command, then applies it. Returns what the model's clients see.
     pub(super) fn apply(&mut self, command: Command) -> Result<Vec<(usize, Seen)>, Finding> {
         let Some(tenancy) = &mut self.tenancy else { return Ok(self.subject.apply(command, self.model.now)) };
         if let Some(neighbours) = &mut tenancy.neighbours {
-            neighbours.forestall(&command, self.origin, &mut self.subject)?;
+            neighbours.act_before(&command, self.origin, &mut self.subject)?;
         }
         let mut all = self.subject.apply(translated(command, self.subject.tenant.as_deref()), self.model.now);
         all.retain(|(client, _)| *client <= RUNNER);
@@ -98,7 +100,7 @@ impl History {
 }
 
 fn play(seed: u64) -> Result<History, Finding> {
-    // The remainders by 3, 4 and 5 choose the features.
+    // The seed modulo 3, 4 and 5 selects features. Dividing by 7 makes this choice independent of them.
     let is_compared = (seed / 7).is_multiple_of(2);
     let beside = History::in_tenant(seed, is_compared, Some(Neighbours::new(seed)))?;
     if is_compared {
@@ -114,21 +116,21 @@ fn play(seed: u64) -> Result<History, Finding> {
 }
 
 #[test]
-fn a_tenant_sees_the_same_whatever_other_tenants_do() {
-    if let Some(seed) = number("QUARTET_HISTORY") {
+fn tenant_is_unaffected_by_other_tenants() {
+    if let Some(seed) = env_number("QUARTET_HISTORY") {
         play(seed).expect("no finding");
         return;
     }
     let (mut pairs, mut reached, mut replaced) = (Pairs::default(), [0; 4], 0);
-    let first = number("QUARTET_FIRST_HISTORY").unwrap_or(0);
-    for seed in first..first + number("QUARTET_HISTORIES").unwrap_or(USUAL_HISTORIES) {
+    let first = env_number("QUARTET_FIRST_HISTORY").unwrap_or(0);
+    for seed in first..first + env_number("QUARTET_HISTORIES").unwrap_or(DEFAULT_HISTORIES) {
         let History { model, subject: Subject { broker, .. }, .. } = play(seed).unwrap_or_else(|finding| {
-            panic!("{finding}\nQUARTET_HISTORY={seed} cargo test --test broker a_tenant_sees")
+            panic!("{finding}\nQUARTET_HISTORY={seed} cargo test --test broker tenant_is_unaffected")
         });
-        model.met.values().for_each(|met| pairs.count(*met));
+        model.coverage.values().for_each(|coverage| pairs.count(*coverage));
         reached.iter_mut().zip(broker.counters().reached.of_tenants()).for_each(|(sum, count)| *sum += count);
         replaced += broker.registry().tenants().after("").filter(|tenant| tenant.id.0.get() > 3).count();
     }
-    assert_eq!(pairs.unmet(), [], "no message has met these features");
+    assert_eq!(pairs.uncovered(), [], "no message has exercised these features");
     assert!(!reached.contains(&0) && replaced > 0, "the neighbours are too tame: {reached:?}, {replaced}");
 }

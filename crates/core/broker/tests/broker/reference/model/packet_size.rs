@@ -1,11 +1,11 @@
-//! Messages above a client's Maximum Packet Size, from docs/conformance.md and docs/queues.md.
+//! The reference model's rules for messages that exceed a client's Maximum Packet Size, from docs/conformance.md and docs/queues.md.
 
 use super::*;
 
 impl Session {
-    /// No payload is near the limit, so the rest of the packet does not matter.
-    fn takes(&self, note: Note) -> bool {
-        self.maximum_packet_size.is_none_or(|most| note.size < most as usize)
+    /// Whether a message fits the client's Maximum Packet Size. No test payload is near the limit, so the packet's header is ignored.
+    fn fits(&self, spec: MessageSpec) -> bool {
+        self.maximum_packet_size.is_none_or(|max| spec.size < max as usize)
     }
 }
 
@@ -13,30 +13,31 @@ impl Model {
     /// Whether a message in flight is too large for its client.
     pub(crate) fn is_too_large(&self, client: usize, sent: Sent) -> bool {
         self.debts.iter().any(|debt| {
-            debt.holder == Some((client, sent.id, sent.qos)) && !self.sessions[client].takes(debt.note)
+            debt.holder == Some((client, sent.id, sent.qos)) && !self.sessions[client].fits(debt.spec)
         })
     }
 
-    /// The subscribers that can take a message in place of others.
-    pub(crate) fn takers(&self, way: Way, note: Note) -> impl Iterator<Item = usize> {
+    /// Returns the members of a group or work queue that are authorized, and whose Maximum Packet Size fits the message.
+    pub(crate) fn eligible_members(&self, sub: Sub, spec: MessageSpec) -> impl Iterator<Item = usize> {
         (0..CLIENTS).filter(move |client| {
             let session = &self.sessions[*client];
-            session.ways.contains(&way) && session.takes(note) && self.grants(*client, way)
+            session.subs.contains(&sub) && session.fits(spec) && self.grants(*client, sub)
         })
     }
 
-    /// A message of a group goes to a member that takes it. Without one it is dropped.
+    /// Passes a shared message that was too large for one member on to the others. Drops the message if it fits none of them.
     pub(super) fn pass_on(&mut self, at: usize, sent: Sent) {
-        let takers = Vec::from_iter(self.takers(sent.way, self.debts[at].note).map(Owner::Session));
-        // After a send at QoS 2 no other member may get it ([MQTT-4.8.2-4]).
-        if takers.is_empty() || sent.dup && sent.qos == 2 {
+        let eligible_members =
+            Vec::from_iter(self.eligible_members(sent.sub, self.debts[at].spec).map(Owner::Session));
+        // A QoS 2 message that was already sent once must not go to another member ([MQTT-4.8.2-4]).
+        if eligible_members.is_empty() || sent.dup && sent.qos == 2 {
             self.debts.remove(at);
             return;
         }
         let debt = &mut self.debts[at];
-        // What has waited in the queue of a member is that one's alone.
-        debt.must &= debt.passed_to.is_empty();
-        (debt.holder, debt.passed_to) = (None, takers);
-        self.press(&[]);
+        // A message that was passed on before may belong to one member's own queue by now, so it need not be passed on again.
+        debt.is_required &= debt.passed_to.is_empty();
+        (debt.holder, debt.passed_to) = (None, eligible_members);
+        self.apply_limits(&[]);
     }
 }

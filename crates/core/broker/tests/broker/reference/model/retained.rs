@@ -1,37 +1,39 @@
-//! The model's retained messages, from docs/limits.md.
+//! The reference model's retained messages, written from docs/limits.md.
 
 use super::*;
 
-impl Note {
-    /// It deletes the retained message of its topic, and is delivered like any other ([MQTT-3.3.1-6]).
+impl MessageSpec {
+    /// Whether this message deletes its topic's retained message. It is still delivered like any other message ([MQTT-3.3.1-6]).
     pub(super) fn is_deletion(self) -> bool {
         self.retain && self.size == 0
     }
 }
 
 impl Model {
-    pub(super) fn may_retain(&self, note: Note, user: Option<usize>) -> bool {
-        let others = self.retained.values().filter(|(other, _, by)| *by == user && other.topic != note.topic);
-        let bytes = others.clone().map(|(other, ..)| other.size).sum::<usize>() + note.size;
+    pub(super) fn may_retain(&self, spec: MessageSpec, user: Option<usize>) -> bool {
+        let others = self.retained.values().filter(|(other, _, by)| *by == user && other.topic != spec.topic);
+        let bytes = others.clone().map(|(other, ..)| other.size).sum::<usize>() + spec.size;
         user.is_none()
-            || note.is_deletion()
-            || others.count() < RETAINED && self.retained_bytes.is_none_or(|most| bytes <= most)
+            || spec.is_deletion()
+            || others.count() < MAX_RETAINED && self.retained_bytes.is_none_or(|max| bytes <= max)
     }
 
-    /// The topic loses its old value even if the new one finds no room.
-    pub(super) fn retain(&mut self, note: Note, user: Option<usize>) {
-        let grows = self.retained.get(note.topic).is_none_or(|(old, ..)| old.size < note.size);
-        let has_room = self.may_retain(note, user) && !(grows && self.is_short_of_disk);
-        self.delete_retained(note.topic);
-        if has_room && !note.is_deletion() {
-            self.retained
-                .insert(note.topic, (note, if note.expires { self.now + LIFE } else { u64::MAX }, user));
+    /// Stores a retained message. The topic's old message is deleted even if a limit prevents storing the new one.
+    pub(super) fn retain(&mut self, spec: MessageSpec, user: Option<usize>) {
+        let grows = self.retained.get(spec.topic).is_none_or(|(old, ..)| old.size < spec.size);
+        let is_within_limits = self.may_retain(spec, user) && !(grows && self.is_short_of_disk);
+        self.delete_retained(spec.topic);
+        if is_within_limits && !spec.is_deletion() {
+            self.retained.insert(
+                spec.topic,
+                (spec, if spec.expires { self.now + MESSAGE_EXPIRY } else { u64::MAX }, user),
+            );
         }
     }
 
-    /// Returns whether the topic had a value.
+    /// Deletes a topic's retained message. Returns whether there was one.
     pub(crate) fn delete_retained(&mut self, topic: &str) -> bool {
-        self.excuse(|debt| debt.by == Feature::Retained && debt.note.topic == topic);
+        self.make_optional(|debt| debt.by == Feature::Retained && debt.spec.topic == topic);
         self.retained.remove(topic).is_some()
     }
 }

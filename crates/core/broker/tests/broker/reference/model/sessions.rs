@@ -1,4 +1,4 @@
-//! How the model's connections and sessions end.
+//! The reference model's rules for disconnects, wills and session expiry.
 
 use super::*;
 
@@ -18,8 +18,8 @@ impl Model {
         let session = &mut self.sessions[client];
         (session.is_connected, session.inbox, session.not_granted) = (false, Vec::new(), None);
         session.left_at = self.now;
-        session.will.take_if(|_| !has_will || self.withdrawn.contains(&client));
-        if !session.lasts {
+        session.will.take_if(|_| !has_will || self.revoked.contains(&client));
+        if !session.is_persistent {
             self.end_session(client);
         } else if session.will_delay == 0 {
             self.publish_will(client);
@@ -28,22 +28,22 @@ impl Model {
 
     fn publish_will(&mut self, client: usize) {
         if let Some(will) = self.sessions[client].will.take() {
-            self.publish_unasked(will, client, Feature::Will);
+            self.publish_without_ack(will, client, Feature::Will);
         }
     }
 
-    /// A will does not wait beyond the end of its session ([MQTT-3.1.2-8]).
+    /// Ends a session. A will that is still delayed is published now ([MQTT-3.1.2-8]).
     pub(crate) fn end_session(&mut self, client: usize) {
-        self.sessions[client].ways.clear();
+        self.sessions[client].subs.clear();
         self.publish_will(client);
         self.lose_worker(client, 2);
         self.sessions[client] = Session::default();
         self.debts.retain_mut(|debt| match debt.owner {
             Owner::Group(name) => {
                 let has_member =
-                    self.sessions.iter().any(|session| session.ways.contains(&Way::Shared(name)));
-                debt.must &= has_member && !debt.passed_to.contains(&Owner::Session(client));
-                // At QoS 2 no other member may get it.
+                    self.sessions.iter().any(|session| session.subs.contains(&Sub::Shared(name)));
+                debt.is_required &= has_member && !debt.passed_to.contains(&Owner::Session(client));
+                // A QoS 2 message in flight to this client is dropped, because no other member may get it.
                 !matches!(debt.holder.take_if(|holder| holder.0 == client), Some((.., 2)))
                     && (has_member || debt.holder.is_some() || !debt.passed_to.is_empty())
             }
@@ -56,11 +56,12 @@ impl Model {
         self.sessions.iter().flat_map(|session| [session.ends_at(), session.will_due_at()]).flatten().min()
     }
 
-    /// The manual gives no order for the wills of one second, so the caller does.
+    /// Ends the expired sessions and publishes the due wills. The manual defines no order within one second, so the caller gives the
+    /// `order` of the clients.
     pub(crate) fn pass_deadlines(&mut self, order: &[usize]) {
         for &client in order {
             if self.sessions[client].ends_at().is_some_and(|at| at <= self.now) {
-                self.all_meet(Feature::SessionEnd);
+                self.cover_all(Feature::SessionEnd);
                 self.end_session(client);
             }
         }

@@ -1,4 +1,4 @@
-//! The commands for streams, work queues and delayed messages.
+//! The script commands for streams, work queues and delayed messages.
 
 use quartet_broker::{
     ChangeLink, ClusterCommand, CollectorRules, Command, Delivery, History, JobKey, LinkChange, Mark,
@@ -13,7 +13,7 @@ impl Stage {
     pub(super) fn collect(&self, line: &Line) -> Outcome<Command> {
         let filter = TopicFilter::try_from(line.word(2)?).map_err(|error| error.to_string())?;
         let small =
-            |name, usual| line.option(name).map(|number| number.map_or(usual, |number| number as u32));
+            |name, default| line.option(name).map(|number| number.map_or(default, |number| number as u32));
         let rules = match line.word(0)? {
             "stream" => CollectorRules::Stream(StreamRules {
                 filters: vec![filter],

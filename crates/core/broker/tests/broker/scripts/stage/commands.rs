@@ -1,4 +1,4 @@
-//! Turns a line into the command that a node would propose.
+//! Turns a script line into the command that a node would propose.
 
 use bytes::Bytes;
 use quartet_broker::{
@@ -84,7 +84,8 @@ impl Stage {
 
     fn refill(&mut self, line: &Line) -> Command {
         let part = |RefillRequest { queue, backlog, from, count }| {
-            let items = (from..from + count).map(|place| self.spilled[&(backlog, place)].clone()).collect();
+            let items =
+                (from..from + count).map(|position| self.spilled[&(backlog, position)].clone()).collect();
             RefillPart { queue, backlog, from, items }
         };
         if !line.has("again") {
@@ -139,7 +140,8 @@ impl Stage {
         .into())
     }
 
-    /// `end alice`: her current session; `last_connect=3`: the session whose last CONNECT was in entry 3.
+    /// Parses `end alice`, which ends alice's current session. With `last_connect=3`, it targets the session whose last CONNECT was in
+    /// entry 3.
     fn end_session(&self, line: &Line) -> Outcome<Command> {
         let name = line.word(1)?;
         let seen = line.option("last_connect")?.map(LogIndex);
@@ -147,7 +149,7 @@ impl Stage {
         Ok(ClusterCommand::EndSession(EndSession { client_id: text(name)?, last_connect }).into())
     }
 
-    /// `remove a a/b`: the current messages; `number=0`: the first message that was ever retained.
+    /// Parses `remove a a/b`, which removes these topics' retained messages. With `number=0`, it targets the first message ever retained.
     fn remove_retained(&self, line: &Line) -> Outcome<Command> {
         let seen = line.option("number")?;
         let message = |name: &String| {
@@ -245,7 +247,7 @@ impl Stage {
                     _ => return Err(format!("no packet {verb}")),
                 };
                 let reason = line.option("reason")?.map_or(Ok(ReasonCode::Success), reason)?;
-                // It has no identifier.
+                // REPLAYED has no packet identifier, but an `Ack` needs one.
                 let none = ["1".to_owned()];
                 let ids = if kind == AckKind::Replayed { &none[..] } else { &line.words[2..] };
                 let ids = ids.iter().map(|id| packet_id(number(id)?));
@@ -309,7 +311,8 @@ impl Stage {
         .into())
     }
 
-    /// `then=a,b` makes a batch: the message goes to these topics too, without RETAIN and under the next keys.
+    /// Parses `ONCE`, a publish with an idempotency key. `then=a,b` makes a batch that also sends the message to these topics, without
+    /// RETAIN and with consecutive keys.
     fn publish_once(&mut self, name: &str, line: &Line) -> Outcome<Command> {
         let first = PublishOnce {
             login: None,
@@ -366,7 +369,7 @@ impl Stage {
         .into())
     }
 
-    /// `A`: its newest boot; `A.1`: its first.
+    /// Resolves a node name: `A` is the newest run of node A, and `A.1` is its first run.
     pub(super) fn origin(&self, name: &str) -> Outcome<Origin> {
         let (name, boot) = name.split_once('.').map_or((name, None), |(name, boot)| (name, Some(boot)));
         let node = node(name)?;
@@ -388,7 +391,8 @@ impl Stage {
     }
 }
 
-/// `RELAY TOPIC PAYLOAD to=SINK`, with the source `id=`, `position=` or `offset=`. Without any it asks for the retained messages.
+/// Parses `RELAY TOPIC PAYLOAD to=SINK`, whose source is `id=`, `position=` or `offset=`. Without a source, it requests the retained
+/// messages.
 fn relay_step(line: &Line) -> Outcome<RelayStep> {
     let source = match (line.option("id")?, line.option("position")?, line.option("offset")?) {
         (Some(id), ..) => RelaySource::Message(packet_id(id)?),
@@ -424,7 +428,7 @@ fn message(line: &Line) -> Outcome<Message> {
 }
 
 fn subscribe(connection: ConnectionId, session: SessionSlot, line: &Line) -> Outcome<Command> {
-    // The options of a filter follow it; those of the packet may be anywhere.
+    // A filter's options follow that filter. The `key=value` options apply to the whole packet, and may be anywhere in the line.
     let mut filters = Vec::new();
     let rest = line.words[2..].join(" ");
     let whole = &rest;
@@ -461,7 +465,7 @@ fn subscribe(connection: ConnectionId, session: SessionSlot, line: &Line) -> Out
     .into())
 }
 
-/// `report A number=1 packets_received=5`: in the node's first boot, unless `boot=` is given.
+/// Parses `report A number=1 packets_received=5`. The report comes from the node's first run, unless `boot=` is given.
 fn report(line: &Line) -> Outcome<Command> {
     let word = |key: &str| line.option(key).map(Option::unwrap_or_default);
     let letter = line.word(1)?;
@@ -497,7 +501,7 @@ fn report(line: &Line) -> Outcome<Command> {
     .into())
 }
 
-/// `will=w/alice` and its options.
+/// Parses `will=TOPIC` and the other will options of a CONNECT line. `None` if the line has no will.
 fn will(line: &Line) -> Outcome<Option<Will>> {
     let Some(topic) = line.text("will") else {
         return Ok(None);
@@ -552,7 +556,7 @@ fn small<T: TryFrom<u64>>(number: u64) -> Outcome<T> {
     T::try_from(number).map_err(|_| format!("{number} is too large here"))
 }
 
-/// `token=a/#,b`: the client's token lets it receive these topics, and publish nothing.
+/// Parses `token=a/#,b`: a token that lets the client receive these topics and publish nothing.
 fn grants(line: &Line) -> Outcome<quartet_acl::AccessList> {
     let Some(filters) = line.text("token") else { return Ok(Default::default()) };
     quartet_acl::AccessList::granting([], filters.split(',')).map_err(|problems| problems[0].to_string())

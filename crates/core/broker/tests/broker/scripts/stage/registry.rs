@@ -1,4 +1,4 @@
-//! The commands for tenants, users, bans and tokens.
+//! The script commands for tenants, users, bans and tokens.
 
 use quartet_broker::*;
 
@@ -9,16 +9,16 @@ use crate::tenancy::{put_tenant, request};
 impl Stage {
     pub(super) fn change_registry(&mut self, line: &Line) -> Outcome<Vec<String>> {
         let (name, number) = (line.word(1)?, self.broker.index().0);
-        let mut said = self.propose(request(&self.broker, self.registry_change(name, line)?));
+        let mut output = self.propose(request(&self.broker, self.registry_change(name, line)?));
         if let Err(Unchanged { why, .. }) = self.broker.registry().answer(number).ok_or("no answer")?.outcome
         {
             let used = self.broker.name_use(name).filter(|_| why == Obstacle::InUse && !line.has("remove"));
-            said.push(format!(
+            output.push(format!(
                 "{name}: {why:?}{}",
                 used.map(|used| format!(" by {used:?}")).unwrap_or_default()
             ));
         }
-        Ok(said)
+        Ok(output)
     }
 
     fn registry_change(&self, name: &str, line: &Line) -> Outcome<RegistryChange> {
@@ -28,10 +28,10 @@ impl Stage {
                 RegistryChange::RemoveTenant { id: self.tenant(name)?, deletes: line.has("force") }
             }
             ("tenant", false) => {
-                let quotas = line.options().map(|(key, most)| {
+                let quotas = line.options().map(|(key, max)| {
                     Ok((
                         Quota::ALL.into_iter().find(|quota| quota.name() == key).ok_or("no such quota")?,
-                        number(most)?,
+                        number(max)?,
                     ))
                 });
                 put_tenant(name, line.has("disable"), &quotas.collect::<Outcome<Vec<_>>>()?)
@@ -73,7 +73,7 @@ impl Stage {
         named.or(name.parse().ok().map(TenantId)).ok_or(format!("no tenant {name}"))
     }
 
-    /// The tenant's state, and what it has any of.
+    /// Formats a tenant's state and its non-zero usage counters.
     pub(super) fn show_tenant(&self, name: &str) -> String {
         let Some(tenant) = self.broker.registry().tenants().named(name) else {
             return format!("{name}: no tenant");
@@ -83,8 +83,8 @@ impl Stage {
             .split(['{', ',', '}'])
             .map(str::trim)
             .filter(|one| one.contains(':') && !one.ends_with(": 0"));
-        used.fold(format!("{name}: {}", tenant.state.name()), |said, one| {
-            said + " " + &one.replace(": ", "=")
+        used.fold(format!("{name}: {}", tenant.state.name()), |output, one| {
+            output + " " + &one.replace(": ", "=")
         })
     }
 }

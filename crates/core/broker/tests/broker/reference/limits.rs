@@ -1,0 +1,129 @@
+//! The reference model's queue limits and storage budget, written from docs/backlog.md.
+//!
+//! The model does not know which messages the broker has really dropped, so it counts every message that a queue may still hold. A
+//! *lossless* queue (policy `keep`) rejects publishers when it is full, instead of dropping messages.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::reference::features::Feature;
+use crate::reference::model::{Debt, Model, Owner, RUNNER};
+
+/// An upper bound on the bytes that a queued message needs beyond its payload: topic, properties and queue item.
+const OVERHEAD: usize = 128;
+
+/// Messages are not evicted from a queue that is being read and is smaller than this, in bytes.
+const MIN_EVICTABLE_BYTES: usize = 256 << 10;
+
+/// For each queue, upper bounds on the number of messages and bytes that it currently holds.
+type Sizes = BTreeMap<Owner, (usize, usize)>;
+
+impl Model {
+    /// Returns a queue's maximum number of messages, and whether the queue is lossless.
+    fn rule(&self, owner: Owner) -> (usize, bool) {
+        self.limits.get(&owner).copied().unwrap_or((
+            usize::MAX,
+            matches!(owner, Owner::Queue(_) | Owner::Timers(_) | Owner::Session(RUNNER)),
+        ))
+    }
+
+    fn sizes(&self, new: &[Debt]) -> Sizes {
+        let mut sizes = Sizes::new();
+        for debt in self.debts.iter().chain(new) {
+            for owner in debt.passed_to.iter().chain([&debt.owner]) {
+                let (messages, bytes) = sizes.entry(*owner).or_default();
+                *messages += 1;
+                *bytes += debt.spec.size + OVERHEAD;
+            }
+        }
+        sizes
+    }
+
+    /// For each queue, the bytes of the messages that a lossless queue also holds. Evicting these messages would free nothing.
+    fn pinned_bytes(&self) -> BTreeMap<Owner, usize> {
+        let pinned = BTreeSet::from_iter(
+            self.debts.iter().filter(|debt| self.rule(debt.owner).1).map(|debt| debt.spec.number),
+        );
+        let mut bytes = BTreeMap::new();
+        for debt in self.debts.iter().filter(|debt| pinned.contains(&debt.spec.number)) {
+            *bytes.entry(debt.owner).or_default() += debt.spec.size + OVERHEAD;
+        }
+        bytes
+    }
+
+    fn is_near_budget(&self, sizes: &Sizes) -> bool {
+        sizes.values().map(|(_, bytes)| bytes).sum::<usize>() / 8 * 9 >= self.budget
+    }
+
+    pub(crate) fn may_exceed_budget(&self, new: &[Debt]) -> bool {
+        self.is_near_budget(&self.sizes(new))
+    }
+
+    /// Returns which limit a queue may have exceeded: its own limit or the storage budget. `None` if it is surely within both.
+    fn exceeded_limit(&self, owner: Owner, sizes: &Sizes) -> Option<Feature> {
+        let (messages, owner_bytes) = sizes.get(&owner).copied().unwrap_or_default();
+        // Each subscription may occupy one queue slot while it replays retained messages or stream history.
+        let replays = if let Owner::Session(client) = owner { self.sessions[client].subs.len() } else { 0 };
+        if messages + replays > self.rule(owner).0
+            || owner == Owner::Stream && owner_bytes > self.stream_maximum
+        {
+            return Some(Feature::Limit);
+        }
+        if !self.is_near_budget(sizes) {
+            return None;
+        }
+        // Estimate the bytes that remain after evicting from all clearly larger queues, which go first. Lossless queues lose nothing, and a
+        // work queue always keeps the first job of each key. Messages that a lossless queue also holds may stay too, because dropping them
+        // frees nothing.
+        let pinned = self.pinned_bytes();
+        let remaining = |(other, (_, bytes)): (&Owner, &(usize, usize))| {
+            if self.rule(*other).1 || matches!(other, Owner::Queue(_)) {
+                *bytes
+            } else {
+                (MIN_EVICTABLE_BYTES.max(owner_bytes * 3 / 2) + pinned.get(other).unwrap_or(&0)).min(*bytes)
+            }
+        };
+        let largest = sizes.iter().map(remaining).max().unwrap_or(0);
+        (sizes.iter().map(remaining).sum::<usize>() + largest / 8 > self.budget).then_some(Feature::Budget)
+    }
+
+    pub(crate) fn may_be_full(&self, owner: Owner) -> bool {
+        self.rule(owner).1 && self.exceeded_limit(owner, &self.sizes(&[])).is_some()
+    }
+
+    /// Makes the deliveries optional that the broker may drop to fit the `new` ones. Returns the lossless queues that may be full. If `new`
+    /// is not empty, only its queues are returned.
+    pub(crate) fn apply_limits(&mut self, new: &[Debt]) -> Vec<Owner> {
+        let (sizes, mut full) = (self.sizes(new), Vec::new());
+        for owner in sizes.keys().copied() {
+            let (Some(limit), (_, is_lossless)) = (self.exceeded_limit(owner, &sizes), self.rule(owner))
+            else {
+                continue;
+            };
+            self.make_optional(|debt| debt.passed_to.contains(&owner));
+            full.extend(
+                (is_lossless && (new.is_empty() || new.iter().any(|debt| debt.owner == owner)))
+                    .then_some(owner),
+            );
+            for debt in self.debts.iter_mut().filter(|debt| debt.is_required && debt.owner == owner) {
+                self.coverage.entry(debt.spec.number).or_default().add(limit);
+                // A stream reader's deliveries stay required, because dropped messages are read from the stream again.
+                debt.is_required = is_lossless
+                    || debt.holder.is_some() && debt.by != Feature::Shared
+                    || debt.job.is_listed
+                    || debt.by == Feature::Retained
+                    || debt.by == Feature::Stream && owner != Owner::Stream;
+            }
+        }
+        full
+    }
+
+    /// Whether a full lossless queue must reject the `new` messages. This is certain only for work queues and a user's delayed messages,
+    /// whose limits count every message.
+    pub(crate) fn must_refuse(&self, new: &[Debt]) -> bool {
+        new.iter().filter(|debt| matches!(debt.owner, Owner::Queue(_) | Owner::Timers(_))).any(|new| {
+            let (max, is_lossless) = self.rule(new.owner);
+            is_lossless
+                && self.debts.iter().filter(|debt| debt.is_required && debt.owner == new.owner).count() >= max
+        })
+    }
+}
