@@ -136,3 +136,32 @@ fn bring_up_to_date(message: &mut Message, Broker { cluster, store, .. }: &Broke
     message.message_expiry = message.message_expiry.map(|seconds| seconds.saturating_sub(age));
     message.message_expiry != Some(0) || due >= now
 }
+
+#[cfg(test)]
+mod tests {
+    use alloc::sync::Arc;
+
+    use super::*;
+    use crate::values::cluster_version::NEWEST_CLUSTER_VERSION;
+    use crate::values::message::PublishedBy;
+    use crate::values::settings::Settings;
+
+    #[test]
+    fn saved_message_of_a_client_cannot_forge_a_sparkplug_certificate() {
+        let outcome = |topic: &str| {
+            let mut broker = Broker::new(1, Settings { sparkplug_aware: true, ..Settings::default() });
+            broker.cluster.cluster_version = NEWEST_CLUSTER_VERSION;
+            let by =
+                PublishedBy { client_id: "edge".try_into().expect("a client id"), ..PublishedBy::default() };
+            let message = Message {
+                topic: topic.try_into().expect("a topic"),
+                published_by: Some(Arc::new(by)),
+                ..Message::lost()
+            };
+            SavedMessage { place: PublishKey([1; 16]), key: None, is_judged: true, message }
+                .publish(&mut broker, &mut Effects::all())
+        };
+        assert_eq!(outcome("spBv1.0/plant/NBIRTH/edge"), SavedOutcome::Published);
+        assert_eq!(outcome("$sparkplug/certificates/spBv1.0/plant/NBIRTH/edge"), SavedOutcome::Denied);
+    }
+}

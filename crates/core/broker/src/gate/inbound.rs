@@ -275,6 +275,7 @@ impl Broker {
             | Publisher::Will(_)
             | Publisher::HttpUser(_)
             | Publisher::Delayed { .. }
+            | Publisher::Saved { checks_rights: true, .. }
                 if self.cluster.settings.sparkplug_aware && sparkplug::is_of_broker(topic) =>
             {
                 false
