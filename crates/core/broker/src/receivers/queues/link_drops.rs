@@ -95,11 +95,12 @@ impl Spans {
             _ => spans.push([from, at]),
         }
         if spans.len() > if is_birth { MAX_BIRTH_SPANS } else { MAX_SPANS } {
-            let [first, _] = spans.remove(0);
+            let [first, last] = spans.remove(0);
             // An `Arrivals` interval explains a gap in the data, so forgetting it errs on the safe side. The other kinds mark data as
             // unreliable, so their two oldest intervals are merged instead.
             if note != DropNote::Arrivals {
-                spans[0][0] = first;
+                // The intervals need not ascend: the date can be set back.
+                spans[0] = [first.min(spans[0][0]), last.max(spans[0][1])];
             }
         }
         true
@@ -144,5 +145,19 @@ impl Queues<'_> {
                 self.receivers.notes.set(slot, LinkNote { key, value });
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn merged_interval_covers_both_drops_after_the_date_was_set_back() {
+        let mut spans = Spans::default();
+        for date in [900, 100].into_iter().chain(1000..).take(MAX_BIRTH_SPANS + 1) {
+            spans.add(DropNote::Birth("spBv1.0/plant/NBIRTH/edge"), [date, date]);
+        }
+        assert_eq!(spans.0[0], [100, 900]);
     }
 }
