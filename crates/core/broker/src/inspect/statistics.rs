@@ -109,7 +109,7 @@ impl Broker {
             .oldest()
             .map_or(0, |oldest| self.cluster.time.0.saturating_sub(oldest.0) / 1000)
             .max(1);
-        let seconds = recent.map_or(age.saturating_mul(room / bytes.max(1)), |(_, age)| age / 1000);
+        let seconds = recent.map_or(age.saturating_mul(room) / bytes.max(1), |(_, age)| age / 1000);
         KeyUse {
             keys: keys.table.len() + length(keys.earlier.len()),
             bytes,
