@@ -358,6 +358,7 @@ impl PartialEq for Broker {
     fn eq(&self, other: &Self) -> bool {
         self.cluster == other.cluster
             && self.receivers.ends == other.receivers.ends
+            && self.receivers.broadcasts == other.receivers.broadcasts
             && self.counts.counters == other.counts.counters
             && self.store.messages.next() == other.store.messages.next()
             && self.store.retained == other.store.retained
