@@ -1,7 +1,10 @@
 #!/usr/bin/env bash
 # Format, lints and documents, all without a warning. The quickest checks come first.
+#
+#   --no-documents   leaves out rustdoc
 set -euo pipefail
 cd "$(dirname "$0")/.."
+[[ $* == "" || $* == --no-documents ]] || { echo "usage: scripts/lint.sh [--no-documents]" >&2; exit 2; }
 
 cargo fmt --all --check
 scripts/linters/run.sh
@@ -16,4 +19,4 @@ export RUSTC_WORKSPACE_WRAPPER=$PWD/scripts/rustc-for-lints.sh
 cargo check --locked --all-features --all-targets
 # `--all-targets` leaves out the test programs that `cargo test` leaves out.
 cargo check --locked --all-features --test '*'
-RUSTDOCFLAGS="-D warnings" cargo doc --locked --all-features --no-deps --document-private-items
+[[ $* == --no-documents ]] || RUSTDOCFLAGS="-D warnings" cargo doc --locked --all-features --no-deps --document-private-items

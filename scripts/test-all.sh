@@ -34,8 +34,10 @@ choose_tests() {
   needs "test(links::kafka_source::three_brokers)" "much time, as in \`make test-long\`" test -n "${QUARTET_LONG:-}"
   needs "test(builds::each_build_opens)" "the release build, as in \`make test-long\`" test -n "${QUARTET_BIN:-}"
   needs "test(/^clients::.*_more_libraries/)" "QUARTET_MORE_LIBRARIES=1, and much time" test -n "${QUARTET_MORE_LIBRARIES:-}"
-  needs "test(two_years_in_production) | test(/^load::bench::(nodes_give_back|the_table_of)/) | test(console::many_sessions)" \
-    "minutes, as in \`make test-all\`" is_whole
+  local name
+  while read -r name; do
+    needs "test($name)" "more time, as in \`make test-all\`" is_whole
+  done < <(grep -v '^#' .config/long-tests.txt)
   needs "test(/^upgrade::(users::files_go_on|collectors::they_come_with)/) | test(calls::a_route_is_a_call_too)" \
     "a build of 0.3.0, as in \`make test-all\`" is_whole
   needs "test(/^upgrade::faults_of_0_4::/)" "a build of 0.4.0, as in \`make test-all\`" is_whole
@@ -80,7 +82,12 @@ compute() {
 }
 
 lints() {
-  step "lints and documents" scripts/lint.sh
+  if is_whole; then
+    step "lints and documents" scripts/lint.sh
+  else
+    not_run "rustdoc: \`make lint\` runs it"
+    step lints scripts/lint.sh --no-documents
+  fi
   step "no node has planted bugs" no_node_has_planted_bugs
 }
 
