@@ -60,6 +60,17 @@ fn each_refusal_has_a_line_that_says_who_and_why() -> Result<()> {
         let said = cluster.logs(0, &["usurper"]).await?;
         ensure!(said.contains("message refused") && said.contains("0x90"), "{said}");
 
+        // They stay connected, since their ends would add lines.
+        let mut connected = Vec::new();
+        for (id, qos, topic, cause) in
+            [("timer", 0, "$delayed/10s/a", "without a unit"), ("boss", 1, "$queue/jobs", "only for workers")]
+        {
+            let mut client = Client::connect(address, &Connect::clean(Version::V5, id)).await?;
+            client.send(&frame::publish(Version::V5, topic, "1", qos, (qos > 0).then_some(1), false)).await?;
+            cluster.logs(0, &[id, cause, &format!("topic={topic:?}")]).await?;
+            connected.push(client);
+        }
+
         // A client that vanishes has a line, but no warning.
         Client::connect(address, &Connect::clean(Version::V5, "vanished")).await?.reset()?;
         let said = cluster.logs(0, &["vanished"]).await?;

@@ -32,7 +32,7 @@ fn a_route_is_a_call_too_and_an_older_node_says_that_it_lacks_it() -> Result<()>
 
         let refused = new.ask(PauseLink { name: "none".to_owned() }).await;
         ensure!(matches!(&refused, Err(Error::Absent(why)) if why.contains("no link")), "{refused:?}");
-        ensure!(cluster.log(0)?.contains("pauseLink {\"name\":\"none\"}"), "the change is not logged");
+        ensure!(cluster.log(0)?.contains("request: pause link, name \"none\""), "the change is not logged");
         let older = old.ask(GetTenant { name: "none".to_owned() }).await.map(drop);
         ensure!(older == Err(Error::Older), "{older:?}");
 

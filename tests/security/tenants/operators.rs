@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use quartet_tests::{Connect, LIMIT, Version, Will, story};
+use quartet_tests::{Connect, LIMIT, Version, Will, quartet, story};
 use serde_json::{Value, json};
 
 use super::{Hosting, gets};
@@ -46,9 +46,8 @@ fn a_disabled_tenant_keeps_all_and_a_new_one_inherits_nothing() -> Result<()> {
         hosting.plant.run("tenant disable acme").await?;
         is_thrown_out(client).await?;
         hosting.plant.refuses(&hosting.login(0, "plc"), NOT_AUTHORIZED).await?;
-        ensure!(
-            publish(&hosting.plant, 0, &hosting.basic(0), "1", message.clone()).await?.starts_with("403")
-        );
+        let told = publish(&hosting.plant, 0, &hosting.basic(0), "1", message.clone()).await?;
+        ensure!(told.starts_with("403") && told.contains("the tenant of this user is disabled"), "{told}");
         hosting.shows("why acme/plc", "Its tenant is disabled").await?;
         hosting.plant.ask(0, "POST tenants/acme/enable", Value::Null, 200).await?;
         publish(&hosting.plant, 0, &hosting.basic(0), "1", message.clone()).await?;
@@ -160,5 +159,20 @@ fn a_file_makes_and_prunes_a_tenant_with_all_that_it_has() -> Result<()> {
         hosting.fails(&apply("[tenants.acme]\n", " --prune")?, "it deletes 1 user, 1 stream").await?;
         plant.run(&apply("[tenants.acme]\n", " --prune --force")?).await?;
         hosting.shows("tenant list --json", r#""total":2"#).await
+    })
+}
+
+#[test]
+fn a_topic_without_room_for_the_tenant_is_refused_as_too_long() -> Result<()> {
+    story(LIMIT, async {
+        let hosting = Hosting::start(1).await?;
+        let (address, topic) = (hosting.plant.cluster.address(0), ["a"; 128].join("/"));
+        let (host, port, secret) = (address.ip(), address.port(), &hosting.secrets[0]);
+        let flags = format!("-h {host} -p {port} -u acme -P={secret} -q 1 -t {topic}");
+        let cause = "the topic is too long, or has too many levels";
+        quartet(format!("pub -i writer -m x {flags}").split(' ')).await?.expect_code(1)?.says(&[cause])?;
+        hosting.shows("why acme/writer", cause).await?;
+        quartet(format!("sub -i reader {flags}").split(' ')).await?.expect_code(1)?;
+        hosting.shows("why acme/reader", "too many levels").await
     })
 }

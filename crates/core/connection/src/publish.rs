@@ -15,7 +15,8 @@ use quartet_packet::{
     self as packet, PacketId, PubRec, PublishProperties, QoS, ReasonCode, Topic, Utf8String,
 };
 
-use crate::reserved_topics::{is_bridge_state, is_reserved};
+use crate::refusals::RefusalOf;
+use crate::reserved_topics::{is_bridge_state, is_reserved, why_reserved};
 use crate::{Connection, DropReason, Error, Output};
 
 /// Smaller QoS 0 payloads are copied out of the read buffer before routing. A slice would keep the whole buffer in memory until the slowest
@@ -42,6 +43,17 @@ impl Objection {
             Self::PayloadFormat => ReasonCode::PayloadFormatInvalid,
             Self::NotAuthorized => ReasonCode::NotAuthorized,
             Self::PropertiesTooLarge => ReasonCode::QuotaExceeded,
+        }
+    }
+
+    /// Tells apart the objections that share a code.
+    fn cause(self, topic: &Topic) -> Option<&'static str> {
+        match self {
+            Self::ReservedTopic => why_reserved(topic),
+            Self::TopicTooLong => Some("the topic is too long, or has too many levels"),
+            Self::TopicCharacter => Some("the topic has a control character or non-character"),
+            Self::PropertiesTooLarge => Some("the properties are larger than limits.maximum_properties_size"),
+            Self::PropertyCharacter | Self::PayloadFormat | Self::NotAuthorized => None,
         }
     }
 
@@ -77,6 +89,19 @@ impl Connection {
     ) -> Result<(), Error> {
         let (qos, packet_id, dup) = (publish.qos, publish.packet_id, publish.dup);
         let checked = self.check(publish, outputs)?;
+        // At QoS 0 the node reports only these two objections with their topic. Nobody would take the others out again.
+        if let Some(objection) = checked.objection
+            && (packet_id.is_some()
+                || matches!(objection, Objection::ReservedTopic | Objection::PayloadFormat))
+        {
+            let topic = &checked.message.topic;
+            self.refusals.add(
+                RefusalOf::Message(packet_id),
+                objection.code(),
+                topic.as_str(),
+                objection.cause(topic),
+            );
+        }
         match (qos, packet_id) {
             (QoS::AtMostOnce, _) => self.publish_at_most_once(session, checked, dup, outputs),
             (QoS::AtLeastOnce | QoS::ExactlyOnce, Some(packet_id)) => {

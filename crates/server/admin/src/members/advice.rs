@@ -24,10 +24,15 @@ pub fn advice(members: &[Member], health: &Health) -> Vec<String> {
         }
         Health::NoQuorum { .. } => "only if most disks are lost for good: quartet cluster recover --help",
         Health::NoLeader => "if this lasts, check the network between the nodes with quartet doctor",
+        Health::Forming if members.iter().any(is_loading) => "wait until the nodes have loaded their data",
         Health::Forming => "start every node that cluster.seeds names",
     };
     lines.push(general.to_owned());
     lines
+}
+
+fn is_loading(member: &Member) -> bool {
+    member.status.as_ref().is_ok_and(|node| node.is_loading)
 }
 
 fn remedy(member: &Member, health: &Health) -> Option<String> {
@@ -37,6 +42,7 @@ fn remedy(member: &Member, health: &Health) -> Option<String> {
             format!("stop {name}; if this cluster has replaced its own, run quartet site rejoin there")
         }
         None => format!("start {name} again, or check the network to {}", member.address),
+        Some(_) if is_loading(member) => format!("wait until {name} has loaded its data"),
         Some(Role::Forming) if matches!(health, Health::NoQuorum { .. }) => format!(
             "{name} has an empty disk, and cannot be replaced without a majority: mount its old disk if that exists"
         ),
@@ -66,4 +72,18 @@ fn warnings(members: &[Member]) -> Vec<String> {
         ));
     }
     warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_that_loads_its_data_is_not_taken_for_an_empty_disk() {
+        let mut member = crate::members::tests::member(1, Role::Forming);
+        member.status.as_mut().expect("it answers").is_loading = true;
+        for health in [Health::NoQuorum { missing: 1 }, Health::NoLeader] {
+            assert_eq!(remedy(&member, &health).as_deref(), Some("wait until node-1 has loaded its data"));
+        }
+    }
 }

@@ -181,7 +181,7 @@ impl Service {
             })
             .collect();
         let subject = format!("{}: {}", words::count(names.len() as u64, "user"), names.join(", "));
-        tracing::info!("user remove of {subject}");
+        tracing::info!("an operator removes users: {subject}");
         let change = RegistryChange::RemoveUsers(names);
         self.change_registry("user remove", &subject, change, Reach::Withdraws, |_| {
             refused("the cluster's behaviour is too old for this")

@@ -74,7 +74,7 @@ pub(crate) async fn add(
     };
     let change = ChangeMembers::SetNodes(BTreeMap::from([(node.0, wish.clone())]));
     commit(formed, change, view.base).await?;
-    tracing::info!("{wish} is node {} of this cluster now", node.0);
+    tracing::info!(node_id = node.0, "{wish} is a member of this cluster now");
     complete_changes::format(formed, node, &wish).await.map_err(|why| {
         refused(why, "the node is a learner without a disk: correct that, and add it again")
     })?;
@@ -110,7 +110,7 @@ pub(crate) async fn remove(
         ChangeMembers::RemoveNodes(BTreeSet::from([node]))
     };
     commit(formed, change, view.base).await?;
-    tracing::info!("{name} (node {node}) was removed from this cluster");
+    tracing::info!(node_id = node, "{name} was removed from this cluster");
     Ok(MembershipChange { node: NodeId(node), warnings })
 }
 
@@ -156,7 +156,7 @@ pub(crate) async fn replace(
     };
     let come = ChangeMembers::AddNodes(BTreeMap::from([(node.0, wish.clone())]));
     commit(formed, ChangeMembers::Batch(vec![gone, come]), view.base).await?;
-    tracing::info!("{wish} is node {} of this cluster now, in place of node {old}", node.0);
+    tracing::info!(node_id = node.0, old_node_id = old, "{wish} has replaced the member of that name");
     complete_changes::format(formed, node, &wish).await.map_err(|why| {
         refused(why, "the node is a learner without a disk: correct that, and add it again")
     })?;

@@ -178,8 +178,9 @@ impl Peers {
             let mut said = self.refusal_said.lock();
             if said.is_none_or(|said| now.duration_since(said) >= SAY) {
                 *said = Some(now);
-                let peer = if let PeerRefusal::StaleBoot { node, .. } | PeerRefusal::Outdated { node, .. } =
-                    refusal
+                let peer = if let PeerRefusal::StaleBoot { node, .. }
+                | PeerRefusal::Outdated { node, .. }
+                | PeerRefusal::TooOld { node, .. } = refusal
                 {
                     name(node)
                 } else {

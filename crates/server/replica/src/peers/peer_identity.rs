@@ -101,7 +101,7 @@ impl fmt::Display for PeerRefusal {
             }
             Self::StaleBoot { node, shown, known } => write!(
                 f,
-                "node {} shows boot {} but boot {} is known of it: its disk was restored from an old copy",
+                "node {} counts {} starts, but the cluster has seen {}: its disk was restored from an old copy",
                 node.0, shown.0, known.0
             ),
             Self::Outdated { node, release, needed } => write!(

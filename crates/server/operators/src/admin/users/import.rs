@@ -100,7 +100,7 @@ impl Service {
         });
         let words = format!("{count} users, {} of them new or changed: {}", names.len(), names.join(", "));
         if words.len() > LONGEST_SUBJECT {
-            tracing::info!("user import of {words}");
+            tracing::info!("an operator imports {words}");
         }
         words
     }

@@ -13,7 +13,7 @@ use hyper::http::request::Parts;
 use hyper::{Method, Request, StatusCode};
 use quartet_admin::exchanges::MAXIMUM_BATCH;
 use quartet_authentication::OPERATOR_PREFIX;
-use quartet_broker::{IDEMPOTENCY_KEY, Message, TokenRole};
+use quartet_broker::{IDEMPOTENCY_KEY, Message, TenantState, TokenRole};
 use quartet_clients::http_publishers::{HttpRefusal, HttpSender};
 use quartet_link::message_json::request;
 use quartet_metrics::CountGauge;
@@ -232,11 +232,18 @@ impl Api {
             messages.iter().flatten().map(|(key, message)| (key.as_deref(), message.clone())).collect();
         let (mut results, mut verdicts) =
             (self.admin.publish_all(publisher, valid).await.into_iter(), Vec::new());
+        let is_disabled =
+            publisher.tenancy().is_some_and(|tenancy| tenancy.tenant.state == TenantState::Disabled);
         for read in messages {
             let (verdict, message) = match read {
                 Ok((_, message)) => (results::verdict(results.next().unwrap_or(Ok(None))), Some(message)),
                 Err(why) => (Err(Status::invalid_argument(why).into()), None),
             };
+            let verdict =
+                verdict.map_err(|refused| match is_disabled && refused.why == HttpRefusal::Denied {
+                    true => HttpRefusal::TenantDisabled.into(),
+                    false => refused,
+                });
             message.iter().for_each(|message| sender.has_sent(message, results::is_new(&verdict)));
             if let Err(refused) = &verdict {
                 sender.is_refused(refused.why, message.as_ref().map(|message| message.topic.as_str()));
