@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::ops::Bound::{Included, Unbounded};
 
-use quartet_packet::{TopicFilter, matches};
+use quartet_packet::{TopicFilter, matches, overlap};
 
 use crate::receivers::all::Receivers;
 use crate::receivers::work_queue::WorkQueue;
@@ -85,17 +85,5 @@ impl Receivers {
             reached.extend(unreached.extract_if(.., |to| feeds(from, to)));
         }
         None
-    }
-}
-
-/// Whether some topic matches both filters.
-fn overlap(one: &TopicFilter, other: &TopicFilter) -> bool {
-    let (mut one, mut other) = (one.pattern().split('/'), other.pattern().split('/'));
-    loop {
-        match (one.next(), other.next()) {
-            (Some("#"), _) | (_, Some("#")) | (None, None) => return true,
-            (Some(one), Some(other)) if one == other || one == "+" || other == "+" => {}
-            _ => return false,
-        }
     }
 }
