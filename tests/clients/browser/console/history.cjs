@@ -81,7 +81,7 @@ run({
     await tab.press("Add a work queue");
     await tab.fill({ Name: "jobs", "Topic filter": "jobs/#", Key: "topic.2", "Topic of dead letters": "failed" });
     await tab.confirm("Add");
-    await tab.sees("5, the second after 1 s");
+    await tab.sees("5; the first retry comes after 1 s");
     await device.publishAsync("jobs/a", "a job", { qos: 1 });
     await tab.go("watch", { filter: "$queue/jobs", qos: 1 });
     await tab.press("Watch");

@@ -61,7 +61,7 @@ function describe(queue) {
       Dead: [number(queue.dead), queue.dead_letters && [", published to ", name(queue.dead_letters)]],
       Jobs: link("jobs", { queue: queue.name }, `The current jobs, and ${count(queue.kept ?? 0, "failed job")}`),
       "In doubt": link("jobs", { queue: queue.name, in_doubt: "true" }, count(queue.in_doubt ?? 0, "job")),
-      Attempts: `${queue.attempts ?? "unlimited"}, the second after ${span(queue.pause_seconds * 1000)}`,
+      Attempts: `${queue.attempts ?? "unlimited"}; the first retry comes after ${span(queue.pause_seconds * 1000)}`,
       Timeout: queue.timeout_seconds == null ? "never" : span(queue.timeout_seconds * 1000),
     }),
     table(queue.workers, (/** @type {Worker} */ one) => one.client_id, workers, [
