@@ -104,6 +104,7 @@ pub use inspect::links::LinkView;
 pub use inspect::listing::search::{SessionOrder, SessionQuery, SessionSearch};
 pub use inspect::listing::subscriptions::SubscriptionSummary;
 pub use inspect::listing::{Page, RetainedSummary, SessionSummary};
+pub use inspect::queue::QueuePage;
 pub use inspect::statistics::{KeyUse, Statistics};
 pub use inspect::tenant_usage::TenantUse;
 pub use inspect::users::UserClient;

@@ -30,6 +30,12 @@ impl Broker {
         if !self.receivers.links.is_empty() && self.cluster.has(Capability::Relay) {
             message.published_by = self.receivers.sessions.get(slot).map(|session| session.as_publisher());
         }
+        if message.retain
+            && self.cluster.has(Capability::RetainedOrigin)
+            && let Some(session) = self.receivers.sessions.get(slot)
+        {
+            message.record_publisher(session.as_publisher());
+        }
         let handle = self.store.messages.name();
         let stored = StoredMessage::new(handle, &message);
         self.store.messages.refer(handle, stored.size, 1);

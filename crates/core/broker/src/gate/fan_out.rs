@@ -161,6 +161,12 @@ impl FanOut {
             message.published_by =
                 publisher.and_then(|slot| broker.receivers.sessions.get(slot)).map(Session::as_publisher);
         }
+        if message.retain
+            && broker.cluster.has(Capability::RetainedOrigin)
+            && let Some(session) = publisher.and_then(|slot| broker.receivers.sessions.get(slot))
+        {
+            message.record_publisher(session.as_publisher());
+        }
         let retention =
             Retention::of(broker, message.retain, !message.payload.is_empty(), &message.topic, publisher);
         // A birth message recovered from a lost site gets no certificate: edge nodes publish a new birth when they reach the new site.

@@ -138,6 +138,12 @@ impl Inspector<'_> {
         }
         Page { items, next: Some(retained::position_text(&from)) }
     }
+
+    /// Up to `limit` topics with a retained message, in the same order, from the topic `from` on. It includes those that start with `$`.
+    #[must_use]
+    pub fn retained_topics(self, from: &str, limit: usize) -> Vec<String> {
+        self.store.retained.topics_from(from).take(limit).collect()
+    }
 }
 
 #[cfg(test)]
@@ -163,6 +169,7 @@ mod tests {
                 number: handle,
                 publisher: 0,
                 user: 0,
+                set_at: None,
             };
             broker.store.retained.set(&Topic::try_from(topic).expect("a topic"), retained);
         }

@@ -265,6 +265,7 @@ impl Import {
             number: broker.store.retained.number(),
             publisher: retained::publisher(broker.cluster.seed, &[]),
             user: ANONYMOUS,
+            set_at: None,
         };
         if let Some(replaced) = broker.store.retained.set(&message.topic, retained) {
             broker.store.messages.release(replaced, &mut Effects::all());

@@ -27,6 +27,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::hash::Hasher;
 use core::mem;
+use core::num::NonZeroU64;
 
 use bytes::Bytes;
 use quartet_packet::{QoS, Topic};
@@ -65,16 +66,24 @@ pub struct RetainedMessage {
     pub publisher: u64,
     /// The hash of the publisher's user name, for per-user limits; 0 for an anonymous publisher.
     pub user: u64,
+    /// The date at which the message was set, in milliseconds since 1970. An `Option<Timestamp>` would take twice the memory.
+    pub set_at: Option<NonZeroU64>,
 }
 
 impl RetainedMessage {
+    /// The date at which the message was set. `None` if it was imported, or set before cluster version 6.
+    #[must_use]
+    pub fn date(&self) -> Option<Timestamp> {
+        self.set_at.map(|date| Timestamp(date.get()))
+    }
+
     /// Whether the message has expired, though it may not be removed yet.
     pub(crate) fn expired(&self, now: Timestamp) -> bool {
         self.expires_at.is_some_and(|at| at <= now)
     }
 
     fn element(&self, key: &[u8]) -> u64 {
-        DigestHasher::new(DigestKind::Retained)
+        let hasher = DigestHasher::new(DigestKind::Retained)
             .bytes(key)
             .word(self.handle.0)
             .word(u64::from(self.qos.value()))
@@ -82,8 +91,9 @@ impl RetainedMessage {
             .word(u64::from(self.size))
             .word(self.number)
             .word(self.publisher)
-            .word(self.user)
-            .finish()
+            .word(self.user);
+        // A missing date adds nothing, so that older releases compute the same digest.
+        self.set_at.iter().fold(hasher, |hasher, date| hasher.word(date.get())).finish()
     }
 
     fn amount(&self) -> Amount {
@@ -324,6 +334,11 @@ impl RetainedMessages {
     /// All messages in the order of the map.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (Topic, &RetainedMessage)> {
         self.by_topic.iter().map(|(key, retained)| (topic(key), retained))
+    }
+
+    /// The topics in the order of the map, from the topic `from` on.
+    pub(crate) fn topics_from(&self, from: &str) -> impl Iterator<Item = String> {
+        self.by_topic.range(Key::from(position(from))..).map(|(key, _)| position_text(key))
     }
 
     pub(crate) fn deadlines(&self) -> impl Iterator<Item = (Timestamp, Topic)> {

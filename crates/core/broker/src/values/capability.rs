@@ -164,6 +164,8 @@ capabilities! {
     6 RoleGroups,
     /// Adds tenants, each with a separate namespace and quotas.
     6 Tenants,
+    /// A retained message records its date and its publisher.
+    6 RetainedOrigin,
 }
 
 impl Capability {

@@ -42,7 +42,7 @@ pub struct Message {
     pub properties: PublishProperties,
     /// The payload.
     pub payload: Bytes,
-    /// The publisher's identity. It is stored only where it is needed later, such as for a link, and is never sent to clients.
+    /// The publisher. It is stored only if the message is retained or delayed, or if a link receives it. Clients never see it.
     pub published_by: Option<Arc<PublishedBy>>,
     /// The message's stable id, assigned when the message is first stored. Always `None` before cluster version 6.
     pub id: Option<MessageId>,
@@ -100,6 +100,14 @@ impl Message {
             .as_ref()
             .map_or(0, |by| by.client_id.as_bytes().len() + by.user.as_bytes().len());
         u32::try_from(bytes + names.saturating_sub(UNCHARGED_NAME_BYTES)).unwrap_or(u32::MAX)
+    }
+
+    /// Records the publisher, unless there is one. Names that would add to the [size](Self::size) are left out, because the limits may
+    /// have been checked already.
+    pub(crate) fn record_publisher(&mut self, by: Arc<PublishedBy>) {
+        if by.client_id.as_bytes().len() + by.user.as_bytes().len() <= UNCHARGED_NAME_BYTES {
+            self.published_by.get_or_insert(by);
+        }
     }
 
     /// Returns a deep copy. A plain clone would share the buffer of the log entry, and keep the whole entry in memory.

@@ -1,17 +1,21 @@
 //! The row of a topic's retained message; the topic is its key.
 //!
 //! ```text
-//!   handle qos(1) [expires-at] size number publisher(8) user(8)
+//!   handle qos(1) [expires-at] size number publisher(8) user(8) [set-at]
 //! ```
+//! `set-at` has no flag: a row from before cluster version 6 ends without it.
+
+use core::num::NonZeroU64;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{MessageHandle, RetainedMessage, Timestamp};
 use quartet_packet::QoS;
 
-use crate::{Malformed, Reader, Writer};
+use crate::reader::{Malformed, Reader};
+use crate::writer::Writer;
 
 pub(super) fn put_retained(retained: &RetainedMessage, out: &mut BytesMut) {
-    let RetainedMessage { handle, qos, expires_at, size, number, publisher, user } = retained;
+    let RetainedMessage { handle, qos, expires_at, size, number, publisher, user, set_at } = retained;
     let out = &mut Writer::new(out);
     out.u64(handle.0);
     out.u8(qos.value());
@@ -20,6 +24,9 @@ pub(super) fn put_retained(retained: &RetainedMessage, out: &mut BytesMut) {
     out.u64(*number);
     out.raw(&publisher.to_be_bytes());
     out.raw(&user.to_be_bytes());
+    if let Some(date) = set_at {
+        out.u64(date.get());
+    }
 }
 
 pub(super) fn retained(bytes: Bytes) -> Result<RetainedMessage, Malformed> {
@@ -35,7 +42,25 @@ pub(super) fn retained(bytes: Bytes) -> Result<RetainedMessage, Malformed> {
         number: reader.u64()?,
         publisher: reader.fixed_u64()?,
         user: reader.fixed_u64()?,
+        set_at: reader.trailing(|reader| {
+            NonZeroU64::new(reader.u64()?).ok_or_else(|| reader.malformed("no date is 0"))
+        })?,
     };
     reader.end()?;
     Ok(retained)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_date_is_appended_to_the_row_of_older_releases() {
+        let old = [&[1, 1, 0, 5, 2][..], &[0; 16]].concat();
+        for (row, date) in [([&old[..], &[7]].concat(), Some(Timestamp(7))), (old, None)] {
+            let (read, mut written) = (retained(row.clone().into()).unwrap(), BytesMut::new());
+            put_retained(&read, &mut written);
+            assert_eq!((read.date(), written.to_vec()), (date, row));
+        }
+    }
 }

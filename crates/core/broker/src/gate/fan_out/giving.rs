@@ -1,5 +1,7 @@
 //! Delivers a message to each of its receivers: the copy is sent, queued, or dropped and counted.
 
+use core::num::NonZeroU64;
+
 use quartet_packet::QoS;
 
 use crate::gate::fan_out::{Custody, FanOutRun, Retention};
@@ -332,7 +334,9 @@ impl FanOutRun<'_> {
         self.references += 1;
         let (handle, qos, expires_at, size) = (self.handle, self.qos, self.expires_at, self.size);
         let number = self.broker.store.retained.number();
-        let retained = RetainedMessage { handle, qos, expires_at, size, number, publisher, user };
+        let cluster = &self.broker.cluster;
+        let set_at = NonZeroU64::new(cluster.date().0).filter(|_| cluster.has(Capability::RetainedOrigin));
+        let retained = RetainedMessage { handle, qos, expires_at, size, number, publisher, user, set_at };
         self.broker.store.retained.set(&topic, retained)
     }
 

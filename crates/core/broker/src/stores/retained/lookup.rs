@@ -237,6 +237,7 @@ mod tests {
             number: handle,
             publisher: 0,
             user: 0,
+            set_at: None,
         }
     }
 
