@@ -11,6 +11,7 @@
 
 mod calls;
 pub(crate) mod description;
+mod messages;
 mod page;
 mod plant;
 
@@ -136,6 +137,8 @@ fn steady_json(key: &str, value: &mut Value) {
             let of_restarts =
                 ["resumed_handshakes", "open_resumed_handshakes", "stuck", "qos2_window", "idempotency_keys"];
             fields.retain(|key, _| !of_restarts.contains(&key.as_str()));
+            // 0.5.0 lacks these too. `messages.rs` checks them.
+            fields.retain(|key, _| !["set_at", "set_by"].contains(&key.as_str()));
             if fields.contains_key("definition") {
                 fields.retain(|key, _| {
                     ![

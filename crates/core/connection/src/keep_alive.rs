@@ -5,7 +5,7 @@
 
 use core::time::Duration;
 
-use crate::MonotonicTime;
+use crate::{Connection, MonotonicTime};
 
 /// The time of the last byte, and the longest silence allowed.
 #[derive(Debug)]
@@ -30,5 +30,14 @@ impl KeepAlive {
     /// When the client counts as dead.
     pub(crate) fn deadline(&self) -> Option<MonotonicTime> {
         self.silence.map(|silence| self.last.plus(silence))
+    }
+}
+
+impl Connection {
+    /// The Keep Alive in force; 0 if it is off.
+    #[must_use]
+    pub fn keep_alive_seconds(&self) -> u64 {
+        let interval = self.keep_alive.silence.and_then(|silence| silence.saturating_mul(2).checked_div(3));
+        interval.unwrap_or_default().as_secs()
     }
 }

@@ -16,7 +16,8 @@ pub(super) async fn each<P: Serialize>(
     while let Some(at) = from {
         let page = ask(at).await?;
         let json = json!(page);
-        from = json["next"].as_str().map(str::to_owned);
+        let next = &json["next"];
+        from = next.as_str().map(str::to_owned).or_else(|| next.as_u64().map(|number| number.to_string()));
         take(page, &json)?;
     }
     Ok(())

@@ -1,6 +1,8 @@
 //! `quartet session …`.
 
 mod delete;
+mod handshakes;
+mod queue;
 pub(crate) mod show;
 
 use std::process::ExitCode;
@@ -16,6 +18,8 @@ pub(crate) enum Command {
     #[command(mut_arg("all", |all| all.hide(true)))]
     List(list::Arguments),
     Show(show::Arguments),
+    Queue(queue::Arguments),
+    Handshakes(handshakes::Arguments),
     Delete(delete::Arguments),
 }
 
@@ -23,6 +27,8 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
     match command {
         Command::List(arguments) => list::run(arguments.for_all()).await,
         Command::Show(arguments) => show::run(arguments).await,
+        Command::Queue(arguments) => queue::run(arguments).await,
+        Command::Handshakes(arguments) => handshakes::run(arguments).await,
         Command::Delete(arguments) => delete::run(arguments).await,
     }
 }

@@ -20,6 +20,7 @@ pub mod membership;
 pub mod nodes;
 pub mod resources;
 pub mod retained;
+pub mod session_messages;
 pub mod sessions;
 pub mod settings;
 pub mod sites;
@@ -31,7 +32,7 @@ pub mod users;
 pub mod why;
 pub mod work_queues;
 
-crate::table::subjects!(nodes sessions why traffic retained links streams work_queues delayed backlog access users tenants bans tokens audit settings membership sites resources);
+crate::table::subjects!(nodes sessions session_messages why traffic retained links streams work_queues delayed backlog access users tenants bans tokens audit settings membership sites resources);
 
 /// What the file of a subject needs.
 mod prelude {

@@ -19,6 +19,7 @@ mod downloading;
 mod fetching;
 mod handshake_clock;
 mod log_lines;
+mod open_handshakes;
 pub mod operator;
 mod reading;
 mod remembering;
@@ -34,10 +35,12 @@ mod writing;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use futures::future::BoxFuture;
+use quartet_admin::session_messages::{ConnectionReport, ConnectionTimes};
 use quartet_broker::{ConnectionCommand, ConnectionId, LogIndex, Message, PublishVerdict, SessionSlot};
 use quartet_connection::{Connection, Input, MAX_PIPELINED, Output, Reading, StopReason};
 use quartet_packet::{ReasonCode, Topic};
@@ -57,6 +60,7 @@ use connecting::PendingConnect;
 use downloading::Download;
 use fetching::Fetching;
 use handshake_clock::HandshakeClock;
+use open_handshakes::OpenHandshakes;
 use operator::OperatorLogin;
 use quartet_edge::limits::connects::AddressSlot;
 use quartet_edge::limits::half_open::HalfOpenSocket;
@@ -190,6 +194,7 @@ struct Task {
     /// The topic of its will.
     will_topic: Option<Topic>,
     handshake_clock: HandshakeClock,
+    open_handshakes: OpenHandshakes,
     send_window: SendWindow,
     topic_sampler: TopicSampler,
     open_subscribes: OpenSubscribes,
@@ -268,6 +273,7 @@ impl Task {
             session: None,
             will_topic: None,
             handshake_clock: HandshakeClock::default(),
+            open_handshakes: OpenHandshakes::default(),
             send_window: SendWindow::default(),
             topic_sampler: TopicSampler::default(),
             open_subscribes: OpenSubscribes::default(),
@@ -286,6 +292,11 @@ impl Task {
             self.handle_items(&mut transport);
             self.write(&mut transport);
             self.follow_download();
+            if self.mailbox.wants_report.load(Ordering::Relaxed) {
+                self.context
+                    .mailboxes
+                    .send_reports(self.id.serial, &self.mailbox, || self.connection_report());
+            }
             let backed_up = self.outgoing.is_backed_up();
             self.connection.set_backed_up(backed_up);
             if backed_up || self.fetching.is_some() {
@@ -379,6 +390,19 @@ impl Task {
         Box::pin(self.send_last_bytes(transport)).await;
         self.closed();
         if self.connection.is_over() { None } else { Some(UnansweredConnect { task: self }) }
+    }
+
+    #[cold]
+    fn connection_report(&self) -> ConnectionReport {
+        let age = self.mailbox.client.get().map(|(.., since)| since.elapsed()).unwrap_or_default();
+        let times = ConnectionTimes {
+            age_milliseconds: age.as_millis() as u64,
+            keep_alive_seconds: self.connection.keep_alive_seconds(),
+        };
+        ConnectionReport {
+            times,
+            handshakes: self.open_handshakes.report(self.context.instant(Instant::now())),
+        }
     }
 
     /// Counts and logs the end of the socket, once.
@@ -573,6 +597,7 @@ impl Task {
             }
             (_, permit) => permit,
         };
+        self.open_handshakes.received(&command, self.topic_sampler.time());
         self.handshake_clock.sent(&command, &self.context.metrics.handshakes);
         let permit = permit.unwrap_or(&mut self.end_permit);
         match self.send_window.is_awaited(&command) {

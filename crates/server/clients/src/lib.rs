@@ -31,6 +31,7 @@ mod qos0_backlog;
 mod refusal_events;
 pub(crate) mod reloadable;
 pub mod replica_sink;
+mod reports;
 pub mod revoked;
 mod signal;
 pub mod tenant_rates;

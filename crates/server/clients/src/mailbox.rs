@@ -95,6 +95,8 @@ pub struct Mailbox {
     pub(super) lacks_login: AtomicBool,
     /// For operators: the socket takes no more bytes.
     pub(super) blocked: AtomicBool,
+    /// An operator waits for a report of this connection (`reports.rs`).
+    pub(super) wants_report: AtomicBool,
 }
 
 /// A connection, for operators.
@@ -155,6 +157,7 @@ impl Mailbox {
             client: OnceLock::new(),
             lacks_login: AtomicBool::new(false),
             blocked: AtomicBool::new(false),
+            wants_report: AtomicBool::new(false),
         }
     }
 

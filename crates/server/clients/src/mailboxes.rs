@@ -14,6 +14,7 @@ use tokio::sync::mpsc;
 use crate::finish::FinishHandle;
 use crate::mailbox::{Mailbox, MailboxItem, MessageReservation, PushOutcome};
 use crate::qos0_backlog::{self, Qos0Backlog};
+use crate::reports::ReportRequests;
 use quartet_edge::limits::memory::MemoryMark;
 use quartet_metrics::{MessageDropped, Metrics};
 
@@ -41,6 +42,7 @@ pub struct Mailboxes {
     performed: AtomicU64,
     orphaned: mpsc::Sender<OrphanedSession>,
     metrics: Arc<Metrics>,
+    pub(crate) report_requests: ReportRequests,
 }
 
 impl Mailboxes {
@@ -55,6 +57,7 @@ impl Mailboxes {
                 performed: AtomicU64::new(0),
                 orphaned,
                 metrics,
+                report_requests: ReportRequests::default(),
             },
             receiver,
         )

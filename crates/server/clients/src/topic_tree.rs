@@ -46,6 +46,11 @@ impl TopicSampler {
         self.now = now.0;
     }
 
+    /// The time at which the connection last handled bytes of its client.
+    pub(crate) fn time(&self) -> MonotonicTime {
+        MonotonicTime(self.now)
+    }
+
     /// The time, and the number of messages that the next one stands for.
     pub(crate) fn next(&mut self) -> Option<(MonotonicTime, u32)> {
         if self.in_this_second < EXACT {
@@ -82,6 +87,28 @@ struct TreeBranch {
     traffic: Traffic,
     /// The time, the size and the first bytes.
     last: Option<(u64, usize, Box<[u8]>)>,
+}
+
+impl TreeBranch {
+    fn view(&self, path: &str, now: u64) -> Branch {
+        let (traffic, seconds) = (self.traffic.at(now), period_seconds(now));
+        Branch {
+            path: path.to_owned(),
+            messages_per_second: (traffic.messages / seconds).into(),
+            bytes_per_second: (traffic.bytes / seconds).into(),
+            has_branches: false,
+            last: self.last.as_ref().map(|(at, size, start)| LastValue {
+                milliseconds_ago: now.saturating_sub(*at),
+                payload_bytes: *size as u64,
+                text: text_of(start, *size),
+            }),
+        }
+    }
+}
+
+/// The time that the sums of [`Traffic`] cover. A young tree has not seen a whole period.
+fn period_seconds(now: u64) -> f32 {
+    MEMORY * (1.0 - (-(now.max(1000) as f32) / MEMORY).exp()) / 1000.0
 }
 
 /// The tree of one node. Its clock begins with the node.
@@ -142,23 +169,26 @@ impl TopicTree {
         self.pruned_at = now;
     }
 
+    /// Whether topics may be missing, because the tree is full or has been.
+    fn is_partial(&self) -> bool {
+        self.pruned_at > 0 || self.branches.len() >= MOST_BRANCHES
+    }
+
+    /// The branches of all depths under `prefix`, unsorted and without `has_branches`, and whether topics may be missing.
+    pub fn below(&self, prefix: &str, MonotonicTime(now): MonotonicTime) -> (Vec<Branch>, bool) {
+        let below = self.branches.iter().filter(|(path, _)| path.starts_with(prefix));
+        (below.map(|(path, branch)| branch.view(path, now)).collect(), self.is_partial())
+    }
+
     /// The level under `prefix`, and all branches with a hundredth of the messages.
     pub fn level(&self, prefix: &str, MonotonicTime(now): MonotonicTime) -> Topics {
-        // A young tree has not seen a whole period.
-        let seconds = MEMORY * (1.0 - (-(now.max(1000) as f32) / MEMORY).exp()) / 1000.0;
+        let seconds = period_seconds(now);
         let parents = HashSet::<&str>::from_iter(
             self.branches.keys().filter_map(|path| Some(path.rsplit_once('/')?.0)),
         );
-        let view = |(path, branch, traffic): (&str, &TreeBranch, Traffic)| Branch {
-            path: path.to_owned(),
-            messages_per_second: (traffic.messages / seconds).into(),
-            bytes_per_second: (traffic.bytes / seconds).into(),
+        let view = |(path, branch, _): (&str, &TreeBranch, Traffic)| Branch {
             has_branches: parents.contains(path),
-            last: branch.last.as_ref().map(|(at, size, start)| LastValue {
-                milliseconds_ago: now.saturating_sub(*at),
-                payload_bytes: *size as u64,
-                text: text_of(start, *size),
-            }),
+            ..branch.view(path, now)
         };
         let all = || self.branches.iter().map(|(path, branch)| (&**path, branch, branch.traffic.at(now)));
         let is_in_level = |path: &str| path.strip_prefix(prefix).is_some_and(|level| !level.contains('/'));
@@ -167,7 +197,7 @@ impl TopicTree {
         let total = self.all.at(now).messages;
         Topics {
             messages_per_second: (total / seconds).into(),
-            has_more: level.len() > BRANCHES || self.pruned_at > 0 || self.branches.len() >= MOST_BRANCHES,
+            has_more: level.len() > BRANCHES || self.is_partial(),
             branches: level.into_iter().take(BRANCHES).map(view).collect(),
             busiest: all().filter(|(.., traffic)| traffic.messages * 100.0 > total).map(view).collect(),
             silent_nodes: Vec::new(),

@@ -75,7 +75,7 @@ fn messages(count: u64) -> String {
 async fn count(member: &Member, filter: &str) -> anyhow::Result<u64> {
     let mut found = 0;
     let ask = async |from| {
-        member.ask(ListRetained { filter: filter.to_owned(), from, limit: 0, values: false }).await
+        member.ask(ListRetained { filter: filter.to_owned(), from, ..ListRetained::default() }).await
     };
     pages::each(ask, |page, _| {
         found += u64::try_from(page.messages.len())?;

@@ -32,7 +32,7 @@ pub(crate) struct Arguments {
     #[command(flatten)]
     target: Target,
 
-    /// Print JSON for programs, with QoS and properties
+    /// Print JSON for programs, with QoS, properties, and when and by whom it was set
     #[arg(long)]
     json: bool,
 }

@@ -75,7 +75,7 @@ fn version(level: u32) -> &'static str {
 }
 
 /// The direction in which the message of a handshake goes.
-fn direction(step: Step) -> &'static str {
+pub(super) fn direction(step: Step) -> &'static str {
     match step {
         Step::Unknown => "?",
         Step::AwaitingPubrel => "← client",
@@ -84,7 +84,7 @@ fn direction(step: Step) -> &'static str {
 }
 
 /// The step of a handshake, in words.
-fn step(step: Step) -> &'static str {
+pub(super) fn step(step: Step) -> &'static str {
     match step {
         Step::Unknown => {
             "in a step that this version of quartet does not know; use the version that the nodes run"

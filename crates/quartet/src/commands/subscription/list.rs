@@ -41,8 +41,11 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let member = arguments.target.newest().await?;
-    let ask =
-        async |from| member.ask(ListSubscriptions { topic: arguments.topic.clone(), from, limit: 0 }).await;
+    let ask = async |from| {
+        member
+            .ask(ListSubscriptions { topic: arguments.topic.clone(), from, ..ListSubscriptions::default() })
+            .await
+    };
     pages::print(ask, arguments.json, if arguments.access { access_table } else { table }).await?;
     Ok(ExitCode::SUCCESS)
 }

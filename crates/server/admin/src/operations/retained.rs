@@ -29,6 +29,9 @@ pub struct ListRetained {
     /// Whether to add the start of each payload, for messages of up to 64 KiB
     #[prost(bool, tag = 6)]
     pub values: bool,
+    /// Whether to add `set_by`, for messages of up to 64 KiB. `values` adds it too
+    #[prost(bool, tag = 7)]
+    pub publishers: bool,
 }
 
 /// A page
@@ -62,6 +65,28 @@ pub struct RetainedSummary {
     #[prost(string, tag = 5)]
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub start_base64: String,
+    /// When the message was set (RFC 3339). Left out if that was before behaviour 6, or if the ACL denies the topic to `console:NAME`
+    #[prost(string, optional, tag = 6)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub set_at: Option<String>,
+    /// Who has published the message. Left out if that is not known, or if the ACL denies the topic
+    #[prost(message, optional, tag = 7)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Publisher")]
+    pub set_by: Option<Publisher>,
+}
+
+#[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
+pub struct Publisher {
+    /// Null for an operator's request over HTTP
+    #[prost(string, optional, tag = 1)]
+    pub client_id: Option<String>,
+    /// The user or the operator; null for an anonymous client
+    #[prost(string, optional, tag = 2)]
+    pub user: Option<String>,
+    /// Whether the cluster has made the message from one of this publisher, as a link does
+    #[prost(bool, tag = 3)]
+    pub republished: bool,
 }
 
 /// Remove retained messages, a page at a time: repeat with next as from. Subscribers get no message about it
@@ -110,4 +135,13 @@ pub struct RetainedMessage {
     /// The size of the whole payload
     #[prost(uint64, tag = 3)]
     pub payload_bytes: u64,
+    /// When the message was set (RFC 3339). Left out if that was before behaviour 6, or if the ACL denies the topic to `console:NAME`
+    #[prost(string, optional, tag = 4)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub set_at: Option<String>,
+    /// Who has published the message. Left out if that is not known, or if the ACL denies the topic
+    #[prost(message, optional, tag = 5)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Publisher")]
+    pub set_by: Option<Publisher>,
 }

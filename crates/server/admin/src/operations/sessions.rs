@@ -387,6 +387,9 @@ pub struct ListSubscriptions {
     /// The number of items, 1000 at most. A search that takes over a second returns fewer, or none, with a next page
     #[prost(uint32, tag = 5)]
     pub limit: u32,
+    /// Only subscriptions that read this stream
+    #[prost(string, tag = 6)]
+    pub stream: String,
 }
 
 /// A page

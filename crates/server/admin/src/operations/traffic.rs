@@ -1,12 +1,15 @@
 //! What clients publish: the tree of topics, and the rates of the last hour.
 
 use super::prelude::*;
+use super::retained::RetainedSummary;
 use crate::grammar;
 
 operations! {
     ListTopics => Topics: route(GET, "/topics", Reader).within(ALL_TIMEOUT);
+    ListTopicTree => TopicTree: route(GET, "/topics/tree", Reader).within(ALL_TIMEOUT);
     GetRates => Rates: route(GET, "/rates", Reader).within(ALL_TIMEOUT);
     TopicsHere => Topics: between_nodes("topicsHere");
+    TopicTreeHere => TopicTree: between_nodes("topicTreeHere");
     RatesHere => Rates: between_nodes("ratesHere");
 }
 
@@ -62,6 +65,56 @@ pub struct LastValue {
     pub payload_bytes: u64,
     /// The start of the payload; null if it is not text, or if the ACL denies it to `console:NAME`
     pub text: Option<String>,
+}
+
+/// One level of the topic tree by name, or a search in it, with retained and last published values. Topics that the ACL denies to
+/// `console:NAME` are left out
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct ListTopicTree {
+    /// The levels above, with their last slash, as `plant/hall-2/`. Empty: the first level
+    #[schemars(pattern(grammar::PREFIX))]
+    pub prefix: String,
+    /// A part of a topic in any case, or a filter with wildcards; 256 bytes at most. The answer then has topics of all depths
+    pub search: String,
+    /// `next` of the page before; without it, the first page
+    pub from: String,
+    /// The number of items, 1000 at most. After a second a page ends with fewer, or none. The next page may then repeat its last path
+    pub limit: u32,
+}
+
+/// Like `ListTopicTree`, for the topics that the clients of this node have published to
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TopicTreeHere {
+    pub request: ListTopicTree,
+    pub viewer: Option<ViewerLogin>,
+}
+
+/// An operator of the HTTP API, as the ACL knows it
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ViewerLogin {
+    pub user: String,
+    pub client_id: String,
+}
+
+/// A page
+#[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct TopicTree {
+    pub entries: Vec<TreeEntry>,
+    /// The start of the next page; null on the last page
+    pub next: Option<String>,
+    /// Whether a node has seen more topics than it tracks. Retained topics are never missing
+    pub is_partial: bool,
+    /// Nodes whose published topics are missing: they do not answer, or run 0.5.0
+    pub silent_nodes: Vec<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct TreeEntry {
+    #[serde(flatten)]
+    pub branch: Branch,
+    /// The retained message of this very topic
+    pub retained: Option<RetainedSummary>,
 }
 
 /// The messages of the cluster in the last hour

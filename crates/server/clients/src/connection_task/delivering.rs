@@ -84,6 +84,7 @@ impl Task {
                 };
                 self.count_denied(&packet);
                 self.report_answer(&packet);
+                self.open_handshakes.sent(&packet, message.as_ref().map(Cleared::message), now);
                 self.handshake_clock.answered(&packet, &self.context.metrics.handshakes);
                 self.trace(|| packet_text::of_packet(&packet, message.as_ref().map(Cleared::message)));
                 self.connection.deliver(now, packet, message, &mut self.outputs);

@@ -76,7 +76,12 @@ pub(super) fn published_topic(replica: &Replica, text: &str) -> Result<Topic, St
     Ok(without_key(&topic).filter(|_| replica.uses_keys()).unwrap_or(topic))
 }
 
-fn ask(replica: &Replica, list: &AccessList, request: &TestAccess) -> Result<quartet_acl::Decision, Status> {
+/// What one list says, without the search for the line of its rule.
+pub(super) fn ask(
+    replica: &Replica,
+    list: &AccessList,
+    request: &TestAccess,
+) -> Result<quartet_acl::Decision, Status> {
     let TestAccess { user, action, .. } = request;
     let Some(SeenRequest { tenant, client_id, topic }) =
         &replica.read(|broker| SeenRequest::of(broker, request))

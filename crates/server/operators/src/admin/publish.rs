@@ -175,7 +175,8 @@ impl Service {
         Ok(match publisher {
             HttpPublisher::Operator(name) => {
                 message.published_by = by("", name).filter(|_| {
-                    Capability::Relay.is_in(replica.cluster_version()) && *replica.has_links().borrow()
+                    Capability::Relay.is_in(replica.cluster_version())
+                        && (message.retain || *replica.has_links().borrow())
                 });
                 None
             }

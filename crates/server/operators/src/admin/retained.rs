@@ -3,49 +3,78 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use quartet_admin::Perform;
 use quartet_admin::retained::{
-    GetRetained, ListRetained, RemoveRetained, Removed, Retained, RetainedMessage, RetainedSummary,
+    GetRetained, ListRetained, Publisher, RemoveRetained, Removed, Retained, RetainedMessage, RetainedSummary,
 };
 use quartet_admin::sessions::page_size;
 use quartet_broker::{Broker, Message};
 use quartet_link::message_json::MessageJson;
 use quartet_packet::Topic;
-use quartet_replica::Replica;
 use tonic::Status;
 
+use super::clock::rfc3339;
 use super::scan;
 use super::service::{Service, refused, topic_filter, topic_name};
+use super::viewer::Viewer;
 
 /// Most bytes of a payload in an answer. As JSON they may grow sixfold, and must fit a gRPC message.
 const MAXIMUM_PAYLOAD: usize = 2 << 20;
 
 /// A list shows so many bytes of a payload. It reads no larger message than the second number for that.
-const LISTED_BYTES: usize = 512;
+pub(super) const LISTED_BYTES: usize = 512;
 const LARGEST_LISTED: u32 = 64 << 10;
 
-/// The first bytes of a retained message's payload, in base64. This may read the disk.
-fn start_of(replica: &Replica, topic: &Topic) -> Option<String> {
-    let whole = replica.message(replica.read(|broker| Some(broker.retained(topic)?.handle))?)?;
-    whole.payload.chunks(LISTED_BYTES).next().map(|start| BASE64_STANDARD.encode(start))
+/// How much a summary has. Each includes those before it. All but the first may read the disk.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Detail {
+    State,
+    Publisher,
+    Value,
+}
+
+/// The retained message of a topic, for a list.
+pub(super) fn summary(viewer: &Viewer, topic: &Topic, detail: Detail) -> Option<RetainedSummary> {
+    let (retained, now) =
+        viewer.replica.read(|broker| Some((broker.retained(topic)?.clone(), broker.time())))?;
+    let is_read = detail != Detail::State && retained.size <= LARGEST_LISTED;
+    let message = is_read.then(|| viewer.replica.message(retained.handle)).flatten();
+    let start = message
+        .as_ref()
+        .filter(|_| detail == Detail::Value)
+        .and_then(|message| message.payload.chunks(LISTED_BYTES).next());
+    let is_visible = viewer.may_see(topic.as_str());
+    Some(RetainedSummary {
+        start_base64: BASE64_STANDARD.encode(start.unwrap_or_default()),
+        topic: topic.as_str().to_owned(),
+        qos: retained.qos.value().into(),
+        bytes: retained.size.into(),
+        expires_in_milliseconds: retained.expires_at.map(|at| at.0.saturating_sub(now.0)),
+        set_at: retained.date().filter(|_| is_visible).map(rfc3339),
+        set_by: message.as_deref().filter(|_| is_visible).and_then(publisher),
+    })
+}
+
+fn publisher(message: &Message) -> Option<Publisher> {
+    let by = message.published_by.as_ref()?;
+    let [client_id, user] =
+        [&by.client_id, &by.user].map(|name| (!name.is_empty()).then(|| name.to_string()));
+    Some(Publisher { client_id, user, republished: by.is_republished })
 }
 
 impl Perform<ListRetained> for Service {
     async fn perform(&self, request: ListRetained) -> Result<Retained, Status> {
         let filter = topic_filter(if request.filter.is_empty() { "#" } else { &request.filter })?;
-        let (index, now) = self.replica().read(|broker| (broker.index(), broker.time()));
+        let index = self.replica().read(Broker::index);
         let look =
             move |broker: &Broker, from: &str, most| broker.inspect().retained_page(&filter, from, most);
         let page = scan::fill(self.replica(), request.from, page_size(request.limit), look).await?;
-        let replica = self.replica().clone();
-        let messages = page.items.into_iter().map(move |message| RetainedSummary {
-            start_base64: (request.values && message.size <= LARGEST_LISTED)
-                .then(|| start_of(&replica, &message.topic))
-                .flatten()
-                .unwrap_or_default(),
-            topic: message.topic.as_str().to_owned(),
-            qos: message.qos.value().into(),
-            bytes: message.size.into(),
-            expires_in_milliseconds: message.expires_at.map(|at| at.0.saturating_sub(now.0)),
-        });
+        let viewer = Viewer::of_request(self.replica());
+        let detail = match (request.values, request.publishers) {
+            (true, _) => Detail::Value,
+            (false, true) => Detail::Publisher,
+            (false, false) => Detail::State,
+        };
+        let messages =
+            page.items.into_iter().filter_map(move |message| summary(&viewer, &message.topic, detail));
         Ok(Retained {
             cluster_id: self.cluster_id(),
             applied: index.0,
@@ -58,12 +87,19 @@ impl Perform<ListRetained> for Service {
 impl Perform<GetRetained> for Service {
     async fn perform(&self, GetRetained { topic }: GetRetained) -> Result<RetainedMessage, Status> {
         let (replica, asked) = (self.replica().clone(), topic_name(&topic)?);
+        let is_visible = Viewer::of_request(&replica).may_see(&topic);
         let read = move || {
-            let whole = replica.message(replica.read(|broker| Some(broker.retained(&asked)?.handle))?)?;
+            let retained = replica.read(|broker| broker.retained(&asked).cloned())?;
+            let whole = replica.message(retained.handle)?;
             let payload = whole.payload.slice(..whole.payload.len().min(MAXIMUM_PAYLOAD));
             let message =
                 serde_json::json!(MessageJson::from(&Message { payload, ..(*whole).clone() })).to_string();
-            Some(RetainedMessage { message, payload_bytes: whole.payload.len() as u64 })
+            Some(RetainedMessage {
+                message,
+                payload_bytes: whole.payload.len() as u64,
+                set_at: retained.date().filter(|_| is_visible).map(rfc3339),
+                set_by: publisher(&whole).filter(|_| is_visible),
+            })
         };
         scan::in_turn(read)
             .await?

@@ -8,7 +8,7 @@ use tokio::sync::Semaphore;
 use tonic::Status;
 
 /// After this time the operator gets what was found, and the place to continue from. It is half of what a command waits.
-const LONGEST: Duration = Duration::from_secs(1);
+pub(super) const LONGEST: Duration = Duration::from_secs(1);
 
 /// Long looks take turns, so that together they use at most one core.
 static TURN: Semaphore = Semaphore::const_new(1);

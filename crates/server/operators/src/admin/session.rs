@@ -30,16 +30,7 @@ pub fn session(
         since: view.last_connect.0,
     });
     let inbound = view.unreleased.iter().map(|id| handshake(id.get(), Step::AwaitingPubrel));
-    let outbound = view.inflight.iter().map(|(id, message)| {
-        handshake(
-            id.get(),
-            match message.step {
-                Inflight::AwaitingPubAck(_) => Step::AwaitingPuback,
-                Inflight::AwaitingPubRec(_) => Step::AwaitingPubrec,
-                Inflight::AwaitingPubComp => Step::AwaitingPubcomp,
-            },
-        )
-    });
+    let outbound = view.inflight.iter().map(|(id, message)| handshake(id.get(), step(&message.step)));
     let handshakes = view.unreleased.len() + view.inflight.len();
     let subscriptions = view.subscriptions.iter().map(|(filter, one)| {
         let position = view.readings.iter().find(|(other, _)| other == filter).map(|(_, position)| *position);
@@ -113,6 +104,14 @@ fn by_reason(counts: &UndeliveredCounts) -> BTreeMap<String, u64> {
 /// `None` for an anonymous client.
 pub(super) fn user(principal: &Principal) -> Option<String> {
     Some(principal.0.as_str().to_owned()).filter(|name| !name.is_empty())
+}
+
+pub(super) fn step(inflight: &Inflight) -> Step {
+    match inflight {
+        Inflight::AwaitingPubAck(_) => Step::AwaitingPuback,
+        Inflight::AwaitingPubRec(_) => Step::AwaitingPubrec,
+        Inflight::AwaitingPubComp => Step::AwaitingPubcomp,
+    }
 }
 
 fn handshake(packet_id: u16, step: Step) -> Handshake {

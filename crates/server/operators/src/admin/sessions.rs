@@ -7,7 +7,7 @@ use quartet_admin::sessions::{
     Order, Session, SessionSummary, Sessions, SubscriptionOfClient, Subscriptions, page_size,
 };
 use quartet_broker::{
-    Broker, QueueName, Receiver, ReceiverKind, SessionOrder, SessionQuery, SessionSearch,
+    Broker, QueueName, Receiver, ReceiverKind, SessionOrder, SessionQuery, SessionSearch, StreamRequest,
     SubscriptionSummary, Timestamp,
 };
 use quartet_packet::Topic;
@@ -20,8 +20,15 @@ use super::session::{kind, session, subscription, user};
 use super::status::node_name;
 use super::{decisions, scan};
 
-/// Longest text of a search, in bytes. Its cost is paid for every session.
+/// Longest text of a search, in bytes. Its cost is paid for every session or topic.
 const MAXIMUM_SEARCH: usize = 256;
+
+pub(super) fn check_search(text: &str) -> Result<(), Status> {
+    if text.len() > MAXIMUM_SEARCH {
+        return Err(Status::invalid_argument(format!("a search has at most {MAXIMUM_SEARCH} bytes")));
+    }
+    Ok(())
+}
 
 impl Perform<ListSessions> for Service {
     async fn perform(&self, request: ListSessions) -> Result<Sessions, Status> {
@@ -32,9 +39,7 @@ impl Perform<ListSessions> for Service {
             Order::Dropped => Some(SessionOrder::Dropped),
         };
         let ListSessions { from, limit, connected, search: text, .. } = request;
-        if text.len() > MAXIMUM_SEARCH {
-            return Err(Status::invalid_argument(format!("a search has at most {MAXIMUM_SEARCH} bytes")));
-        }
+        check_search(&text)?;
         let (index, now) = self.replica().read(|broker| (broker.index(), broker.time()));
         let search =
             SessionSearch::new(SessionQuery { text, connected, order, most: page_size(limit) }, from);
@@ -123,12 +128,17 @@ fn removal(Receiver { kind, name }: &Receiver) -> Option<String> {
 
 impl Perform<ListSubscriptions> for Service {
     async fn perform(&self, request: ListSubscriptions) -> Result<Subscriptions, Status> {
-        let ListSubscriptions { topic, from, limit } = request;
+        let ListSubscriptions { topic, from, limit, stream } = request;
         let topic = (!topic.is_empty()).then(|| topic_name(&topic)).transpose()?;
         let index = self.replica().read(|broker| broker.index());
         let asked = topic.clone();
         let look = move |broker: &Broker, from: &str, most| {
-            broker.inspect().subscription_page(asked.as_ref(), from, most)
+            let mut page = broker.inspect().subscription_page(asked.as_ref(), from, most);
+            page.items.retain(|one| {
+                stream.is_empty()
+                    || StreamRequest::parse(one.filter.as_str()).is_some_and(|read| read.name == stream)
+            });
+            page
         };
         let page = scan::fill(self.replica(), from, page_size(limit), look).await?;
         let members = self.replica().status().members;

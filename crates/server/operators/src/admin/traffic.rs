@@ -3,38 +3,35 @@
 use std::collections::BTreeMap;
 
 use quartet_admin::Perform;
-use quartet_admin::access::{Action, TestAccess};
 use quartet_admin::traffic::{
     BRANCHES, Branch, GetRates, ListTopics, RateSample, Rates, RatesHere, Topics, TopicsHere,
 };
 use tonic::Status;
 
 use super::Service;
-use super::actor::Actor;
 use super::scan::in_turn;
 use super::status::milliseconds;
+use super::viewer::Viewer;
 
 /// A busy branch has one of so many messages.
 const BUSY: f64 = 20.0;
 
+pub(super) fn check_prefix(prefix: &str) -> Result<(), Status> {
+    if !prefix.is_empty() && !prefix.ends_with('/') {
+        return Err(Status::invalid_argument("a prefix ends with a slash, as plant/hall-2/"));
+    }
+    Ok(())
+}
+
 impl Perform<ListTopics> for Service {
     async fn perform(&self, ListTopics { prefix }: ListTopics) -> Result<Topics, Status> {
-        if !prefix.is_empty() && !prefix.ends_with('/') {
-            return Err(Status::invalid_argument("a prefix ends with a slash, as plant/hall-2/"));
-        }
+        check_prefix(&prefix)?;
         let answers = self.ask_all(TopicsHere { prefix }).await?.into_iter();
         let mut topics = joined(answers.map(|(name, answer)| answer.ok_or(name)));
-        // The console's Watch has the same user.
-        if let Some(operator) = Actor::now().and_then(|actor| actor.operator) {
-            for Branch { path, last, .. } in topics.branches.iter_mut().chain(&mut topics.busiest) {
-                let (user, topic) = (format!("console:{}", operator.name), path.clone());
-                let client_id = operator.client_id_prefix(self.replica().cluster_version());
-                let request = TestAccess { user, client_id, action: Action::Receive, topic };
-                if let Some(last) = last.as_mut().filter(|_| {
-                    !super::decisions::by_acl(self.replica(), &request).is_ok_and(|decision| decision.allowed)
-                }) {
-                    last.text = None;
-                }
+        let viewer = Viewer::of_request(self.replica());
+        for Branch { path, last, .. } in topics.branches.iter_mut().chain(&mut topics.busiest) {
+            if let Some(last) = last.as_mut().filter(|_| !viewer.may_receive(path)) {
+                last.text = None;
             }
         }
         Ok(topics)
@@ -76,7 +73,7 @@ fn joined(answers: impl Iterator<Item = Result<Topics, String>>) -> Topics {
 }
 
 /// Adds up the branches that have the same path, and sorts the busiest first.
-fn summed(branches: Vec<Branch>) -> Vec<Branch> {
+pub(super) fn summed(branches: Vec<Branch>) -> Vec<Branch> {
     let mut by_path = BTreeMap::<String, Branch>::new();
     for branch in branches {
         let sum = by_path

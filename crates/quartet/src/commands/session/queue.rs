@@ -1,0 +1,103 @@
+//! `quartet session queue`.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use clap::Args;
+use quartet_admin::session_messages::{ListQueued, Omitted, QueuedMessage};
+use quartet_units::words;
+use serde_json::json;
+
+use crate::commands::table::{Align, Cell, Table};
+use crate::commands::target::Target;
+
+/// The characters of a payload in the table.
+const PREVIEW: usize = 60;
+
+/// List the messages in the queue of a session, the next one first
+///
+/// The messages stay in the queue. Those that have been sent are not in it any more; see
+/// `quartet session handshakes`.
+///
+/// Exit codes: 0 listed; 1 there is no such session, or no node answers.
+///
+/// Examples:
+///   quartet session queue alice
+///   quartet session queue alice --limit 1000 --json
+#[derive(Args, Debug)]
+#[command(verbatim_doc_comment)]
+pub(crate) struct Arguments {
+    /// Client id
+    #[arg(value_name = "CLIENT_ID")]
+    client_id: String,
+
+    /// Position at which to start
+    #[arg(long, value_name = "POSITION", default_value_t = 0)]
+    from: u64,
+
+    /// Maximum number of messages to list
+    #[arg(long, value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
+    limit: u32,
+
+    #[command(flatten)]
+    target: Target,
+
+    /// Print JSON for programs, one object for each page, with whole payloads
+    #[arg(long)]
+    json: bool,
+}
+
+pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
+    let Arguments { client_id, from, mut limit, target, json } = arguments;
+    let (member, mut out) = (target.newest().await?, anstream::stdout());
+    let (mut next, mut total) = (Some(from), 0);
+    while let Some(from) = next.filter(|_| limit > 0) {
+        let page = member.ask(ListQueued { client_id: client_id.clone(), from, limit, whole: json }).await?;
+        if json {
+            writeln!(out, "{}", json!(page))?;
+        } else if !page.messages.is_empty() {
+            write!(out, "{}", table(&page.messages))?;
+        }
+        (next, total) = (page.next, page.total);
+        limit = limit.saturating_sub(page.messages.len().try_into()?);
+    }
+    if !json {
+        let more = next.map(|next| format!("; continue with --from {next}")).unwrap_or_default();
+        writeln!(out, "the queue has {}{more}", words::count(total, "message"))?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// A topic, or why there is none.
+pub(super) fn topic_cell(topic: Option<&str>, omitted: Option<Omitted>) -> Cell {
+    Cell::plain(topic.unwrap_or(match omitted {
+        Some(Omitted::Denied) => "(hidden by the ACL)",
+        Some(Omitted::TooLarge) => "(too large to read)",
+        Some(Omitted::Unavailable) | None => "(unknown)",
+    }))
+}
+
+fn table(messages: &[QueuedMessage]) -> Table {
+    let columns = [
+        ("position", Align::Right),
+        ("topic", Align::Left),
+        ("QoS", Align::Right),
+        ("size", Align::Right),
+        ("expires in", Align::Right),
+        ("payload", Align::Left),
+    ];
+    let mut table = Table::new(&columns).dropping(&["expires in", "QoS"]);
+    for queued in messages {
+        let message = queued.message.as_ref();
+        let payload = message.map_or("-", |message| message["payload"].as_str().unwrap_or("(binary)"));
+        table.row(vec![
+            Cell::plain(queued.position),
+            topic_cell(message.and_then(|message| message["topic"].as_str()), queued.omitted),
+            Cell::plain(queued.qos),
+            Cell::plain(words::bytes(queued.bytes.into())),
+            Cell::plain(queued.expires_in_milliseconds.map_or_else(|| "-".to_owned(), words::span)),
+            Cell::plain(words::shortened(payload, PREVIEW)),
+        ]);
+    }
+    table
+}

@@ -1,0 +1,126 @@
+//! The topic and start time of each open handshake of one connection, for operators.
+//!
+//! The replicated state has no times of handshakes, and no topic after PUBREC. Keeping them there would cost every node memory and disk
+//! writes. Here they take no lock and no reading of the clock, and a connection without open handshakes holds one empty pointer.
+
+use quartet_admin::session_messages::{Direction, ReportedHandshake};
+use quartet_broker::{AckKind, ConnectionCommand, Message, PagedMap, ServerPacket};
+use quartet_connection::MonotonicTime;
+use quartet_packet::{PacketId, QoS, Topic};
+
+/// The most handshakes that are recorded in each direction: the default window.
+const MAX_HANDSHAKES: usize = 1024;
+
+/// A longer topic is not recorded, which bounds each direction to about 300 KiB. The ACL could not judge a part of a topic.
+const MAX_TOPIC_BYTES: usize = 256;
+
+#[derive(Debug, Default)]
+pub(super) struct OpenHandshakes(Option<Box<[PagedMap<PacketId, Started>; 2]>>);
+
+#[derive(Debug)]
+struct Started {
+    at: MonotonicTime,
+    /// A copy, since a slice would keep the whole packet in memory.
+    topic: Option<Box<[u8]>>,
+    /// Whether the handshake may have started before `at`.
+    is_repeated: bool,
+}
+
+impl OpenHandshakes {
+    /// Follows a command that was read from the client at `now`.
+    pub(super) fn received(&mut self, command: &ConnectionCommand, now: MonotonicTime) {
+        if let ConnectionCommand::Publish(publish) = command
+            && let Some(id) = publish.packet_id.filter(|_| publish.message.qos == QoS::ExactlyOnce)
+        {
+            self.start(Direction::FromClient, id, Some(&publish.message.topic), publish.dup, now);
+        } else if let ConnectionCommand::Acknowledge(acknowledge) = command {
+            for ack in &acknowledge.acks {
+                match ack.kind {
+                    AckKind::PubRel => self.end(Direction::FromClient, ack.packet_id),
+                    AckKind::PubRec if !ack.reason.is_error() => {}
+                    AckKind::PubRec
+                    | AckKind::PubAck
+                    | AckKind::PubComp
+                    | AckKind::Discard
+                    | AckKind::Withheld => {
+                        self.end(Direction::ToClient, ack.packet_id);
+                    }
+                    AckKind::LeftOut | AckKind::Overdue | AckKind::Replayed => {}
+                }
+            }
+        }
+    }
+
+    /// Follows a packet that is sent to the client at `now`.
+    pub(super) fn sent(&mut self, packet: &ServerPacket, message: Option<&Message>, now: MonotonicTime) {
+        if let ServerPacket::Publish { packet_id: Some(id), qos, dup, .. } = packet {
+            // The state keeps a QoS 1 message until its handshake ends.
+            let topic = message.filter(|_| *qos == QoS::ExactlyOnce).map(|message| &message.topic);
+            self.start(Direction::ToClient, *id, topic, *dup, now);
+        } else if let ServerPacket::PubRec(id, reason) = packet
+            && reason.is_error()
+        {
+            self.end(Direction::FromClient, *id);
+        } else if let ServerPacket::ConnAck { unreleased, .. } = packet {
+            unreleased.iter().for_each(|id| self.start(Direction::FromClient, *id, None, true, now));
+        }
+    }
+
+    fn start(
+        &mut self,
+        direction: Direction,
+        id: PacketId,
+        topic: Option<&Topic>,
+        dup: bool,
+        at: MonotonicTime,
+    ) {
+        let open = &mut self.0.get_or_insert_default()[direction as usize];
+        let was_open = open.contains_key(&id);
+        if was_open || open.len() < MAX_HANDSHAKES {
+            let topic = topic.map(|topic| topic.as_bytes()).filter(|bytes| bytes.len() <= MAX_TOPIC_BYTES);
+            open.insert(id, Started { at, topic: topic.map(Box::from), is_repeated: dup || was_open });
+        }
+    }
+
+    fn end(&mut self, direction: Direction, id: PacketId) {
+        let Some(both) = &mut self.0 else { return };
+        both[direction as usize].remove(&id);
+        if both.iter().all(PagedMap::is_empty) {
+            self.0 = None;
+        }
+    }
+
+    pub(super) fn report(&self, now: MonotonicTime) -> Vec<ReportedHandshake> {
+        let Some(both) = &self.0 else { return Vec::new() };
+        let of_direction = |direction: Direction| {
+            both[direction as usize].iter().map(move |(id, started)| ReportedHandshake {
+                direction,
+                packet_id: id.get(),
+                topic: started.topic.as_deref().map(|topic| String::from_utf8_lossy(topic).into_owned()),
+                age_milliseconds: now.0.saturating_sub(started.at.0),
+                age_is_minimum: started.is_repeated,
+            })
+        };
+        [Direction::FromClient, Direction::ToClient].into_iter().flat_map(of_direction).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_are_bounded_and_freed_with_the_last_handshake() {
+        let mut open = OpenHandshakes::default();
+        let long = Topic::try_from("x".repeat(MAX_TOPIC_BYTES + 1).as_str()).unwrap();
+        let ids = || (1..2000).filter_map(PacketId::new);
+        ids().for_each(|id| open.start(Direction::ToClient, id, Some(&long), false, MonotonicTime(5)));
+        let report = open.report(MonotonicTime(12));
+        assert_eq!(report.len(), MAX_HANDSHAKES);
+        assert!(
+            report.iter().all(|one| one.topic.is_none() && one.age_milliseconds == 7 && !one.age_is_minimum)
+        );
+        ids().for_each(|id| open.end(Direction::ToClient, id));
+        assert!(open.0.is_none());
+    }
+}
