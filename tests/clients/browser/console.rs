@@ -68,3 +68,8 @@ fn topics_explanations_new_links_and_a_node_that_dies() -> Result<()> {
 fn people_sign_in_with_openid_connect() -> Result<()> {
     run("single_sign_on.cjs")
 }
+
+#[test]
+fn queued_messages_handshakes_and_retained_topics_follow_the_acl() -> Result<()> {
+    run("messages.cjs")
+}

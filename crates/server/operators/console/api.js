@@ -7,6 +7,8 @@ const CHANGE_TIMEOUT = 35_000;
 /** Characters of a query that every proxy takes in a URL. An id or topic may have far more. */
 const LONGEST_QUERY = 4000;
 
+const OLDER_NODE = "The node that has answered runs an older release, which cannot show this. Finish the upgrade, or open a newer node.";
+
 /** Who is signed in. */
 export const operator = {
   name: "",
@@ -44,6 +46,8 @@ export async function respond(path, query, options) {
   if (response.status === 401 && operator.name) dispatchEvent(new Event("signed-out"));
   const { error, login_url: loginUrl } = await response.json().catch(() => ({}));
   const about = { status: response.status, loginUrl };
+  // A balancer may pass the requests of this page to a node that lacks the route.
+  if (error?.startsWith("there is no such path")) throw Object.assign(new Error(OLDER_NODE), about, { isOlder: true });
   throw Object.assign(new Error(error ?? `The node answers ${response.status} ${response.statusText}.`), about);
 }
 

@@ -4,27 +4,15 @@ import { change, operator, queryText, read } from "./api.js";
 import { h, nodes, update } from "./dom.js";
 import { button, card, field, form, nodeIsDown, submit } from "./parts.js";
 
-const VIEWS = {
-  overview: "Overview",
-  clients: "Clients",
-  lagging: "Lagging",
-  topics: "Topics",
-  receivers: "Receivers",
-  retained: "Retained",
-  watch: "Watch",
-  streams: "Streams",
-  queues: "Queues",
-  trace: "Trace",
-  tenants: "Tenants",
-  users: "Users",
-  access: "ACL",
-  bans: "Bans",
-  settings: "Settings",
-  links: "Links",
-  members: "Members",
-  tokens: "Tokens",
-  audit: "Audit trail",
+/** The views and their titles by group, the commonest first. */
+const MENU = {
+  Monitor: { overview: "Overview", clients: "Clients", lagging: "Lagging", trace: "Trace" },
+  Messages: { topics: "Topics", watch: "Watch", retained: "Retained", receivers: "Receivers" },
+  Data: { links: "Links", streams: "Streams", queues: "Queues" },
+  Access: { users: "Users", access: "ACL", tenants: "Tenants", bans: "Bans", tokens: "Tokens" },
+  Cluster: { members: "Members", settings: "Settings", audit: "Audit trail" },
 };
+const VIEWS = Object.assign({}, ...Object.values(MENU));
 
 /** The pages of one client, one tenant, one user and one work queue: their titles, and the views that list them. */
 const PAGES = { client: ["Client", "clients"], tenant: ["Tenant", "tenants"], user: ["User", "users"], jobs: ["Jobs", "queues"] };
@@ -34,6 +22,9 @@ const ROLES = { read: " (reads only)", users: " (manages users)" };
 const NO_COOKIE =
   "The token is right, but its cookie does not come back. Allow cookies for this host. " +
   "A proxy must pass the headers Cookie, Origin and Referer, and all nodes behind it need the same tokens.";
+
+const MIXED_FILES =
+  "The files of this view did not load. During an upgrade a balancer may mix those of two releases: open one node directly, or try again.";
 
 const [main, navigation, account] = ["main", "nav", "#account"].map((selector) => document.querySelector(selector));
 let shown;
@@ -53,11 +44,16 @@ async function showView() {
   const listing = Object.hasOwn(PAGES, asked) ? PAGES[asked][1] : asked;
   const [view, current] = Object.hasOwn(views, listing) ? [asked, listing] : Array(2).fill(Object.keys(views)[0]);
   const entry = ([name, title]) => h("a", { href: `#${name}`, "aria-current": name === current && "page" }, title);
-  update(navigation, Object.entries(views).map(entry));
+  const group = ([title, members]) => {
+    const entries = Object.entries(members).filter(([name]) => name in views);
+    return entries.length > 0 && h("div", { role: "group", "aria-label": title }, h("small", title), entries.map(entry));
+  };
+  update(navigation, Object.entries(MENU).map(group));
   const signal = begin(VIEWS[view] ?? PAGES[view][0]);
   const module = await import(`./views/${view}.js`).catch(() => null);
+  const isUp = !module && (await read("sign-in").catch(() => null));
   if (signal.aborted) return;
-  const missing = [h("p", { role: "alert" }, nodeIsDown()), button("Try again", () => location.reload())];
+  const missing = [h("p", { role: "alert" }, isUp ? MIXED_FILES : nodeIsDown()), button("Try again", () => location.reload())];
   main.append(...nodes(module?.default(Object.fromEntries(new URLSearchParams(query.join("?"))), signal) ?? missing));
 }
 
@@ -76,11 +72,8 @@ async function signIn({ token }) {
   const wrong = new Error("This node does not know this token.");
   if (!/^[!-~]+$/.test(token.trim())) throw wrong;
   const ifUnknown = (then) => (error) => (error.status === 401 ? then() : Promise.reject(error));
-  const send = (headers) => change("POST", "sign-in", { headers });
-  // A proxy may use `Authorization` itself. But a node of 0.3.0 behind the same balancer reads nothing else.
-  await send({ "Quartet-Token": token.trim() })
-    .catch(ifUnknown(() => send({ Authorization: `Bearer ${token.trim()}` })))
-    .catch(ifUnknown(() => Promise.reject(wrong)));
+  // A proxy may use `Authorization` itself.
+  await change("POST", "sign-in", { headers: { "Quartet-Token": token.trim() } }).catch(ifUnknown(() => Promise.reject(wrong)));
   await enter(await read("sign-in").catch(ifUnknown(() => Promise.reject(new Error(NO_COOKIE)))));
 }
 

@@ -18,6 +18,13 @@ const hex = (payload) => Array.from(payload, (byte) => byte.toString(16).padStar
 
 export const fromBase64 = (text) => Uint8Array.from(atob(text), (character) => character.charCodeAt(0));
 
+/** A message of the API, with its payload and correlation data as bytes. */
+export function fromJson(message) {
+  const payload = message.payload == null ? fromBase64(message.payload_base64) : new TextEncoder().encode(message.payload);
+  const correlation = message.properties.correlation_data_base64;
+  return { ...message, payload, properties: { ...message.properties, correlation_data: correlation && fromBase64(correlation) } };
+}
+
 /** The text of the first bytes, or `null` if they are not UTF-8. */
 function textOf(payload, most) {
   try {
@@ -57,7 +64,7 @@ function hexLines(payload) {
 export const preview = (payload) => excerpt(textOf(payload, 400) ?? hex(payload.subarray(0, 40)), 100);
 
 /** `payload` is bytes; `size` is larger than it if the node has cut it. */
-export function showMessage({ topic, payload, size, qos, retain, properties, metrics }) {
+export function showMessage({ topic, payload, size, qos, retain, properties, metrics }, moreFacts = {}) {
   const text = textOf(payload, SHOWN);
   const json = indented(text);
   const picture = Object.keys(PICTURES).find((type) => PICTURES[type].test(binary(payload.subarray(0, 12))));
@@ -82,6 +89,7 @@ export function showMessage({ topic, payload, size, qos, retain, properties, met
       QoS: qos,
       Retained: retain ? "yes" : "no",
       Payload: bytes(size),
+      ...moreFacts,
       "Content type": properties.content_type && name(properties.content_type),
       "Response topic": properties.response_topic && name(properties.response_topic),
       "Correlation data": properties.correlation_data && preview(properties.correlation_data),

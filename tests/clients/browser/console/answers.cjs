@@ -4,6 +4,7 @@ const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const fs = require("node:fs");
 const http = require("node:http");
+const net = require("node:net");
 
 const { READER, api, connect, eventually, file, open, origin, printed, quartet, run } = require("./stage.cjs");
 
@@ -21,11 +22,10 @@ run({
     await tab.follow("Topics");
     await tab.row("plant/press-7/state", "<b>2.9");
     await tab.isUsable();
-    await tab.follow("plant/");
-    await tab.follow("press-8/");
+    await tab.press("plant/");
+    await tab.press("press-8/");
     await tab.row("state", "off");
-    await tab.follow("All topics");
-    await tab.follow("(empty)/");
+    await tab.press("(empty)/");
     await tab.row("odd", "1 B");
     const [busy, quiet] = (await topics("prefix=plant/")).branches.map((branch) => branch.messages_per_second);
     assert(busy / quiet > 25 && busy / quiet < 31, `${busy} and ${quiet}`);
@@ -56,10 +56,12 @@ run({
     const values = { Name: "hook", Target: `http://127.0.0.1:${target.address().port}/in`, "Topic filters": "orders/#" };
     await tab.follow("Links");
     await tab.press("Add a link");
-    await tab.fill({ ...values, "Further keys": "{", "Test message: topic": "orders/7", "Test message: payload": "17" });
+    await tab.fill({ ...values, "Test message: topic": "orders/7", "Test message: payload": "17" });
     await tab.press("Test");
-    await tab.sees("no JSON");
-    await tab.fill({ "Further keys": '{"batch": 7}' });
+    await tab.sees("needs a URL such as postgresql://");
+    await tab.choose("Kind", "http");
+    await tab.page.getByText("Delivery").click();
+    await tab.fill({ "Messages in a batch": "7" });
     await tab.press("Test");
     await tab.sees(/The target works.*would become/);
     await tab.isUsable();
@@ -67,6 +69,7 @@ run({
     await tab.confirm("Add");
     await tab.sees("orders/# goes to");
     await tab.press("Add a link");
+    await tab.choose("Kind", "http");
     await tab.fill(values);
     await tab.press("Add");
     await tab.sees("There is a link with this name");
@@ -78,6 +81,48 @@ run({
     await tab.row("node-2", /MiB of .*iB/);
     await tab.isUsable();
     await quartet("link remove hook --force");
+  },
+
+  async "the form has every key, and editing changes only what was edited"() {
+    const { components } = await (await fetch(`${origin(1)}/openapi.json`)).json();
+    const sections = await tab.page.evaluate('import("./views/link_fields.js").then((module) => module.SECTIONS)');
+    const keys = Object.values(sections).flatMap((fields) => fields.map(([key]) => key));
+    assert.deepEqual([...keys, "retired_filters"].sort(), Object.keys(components.schemas.LinkDefinition.properties).sort());
+    const target = net.createServer((socket) => socket.destroy()).listen(0, "127.0.0.1");
+    await once(target, "listening");
+    const [at, filters, password_secret] = [`app@127.0.0.1:${target.address().port}`, ["a/#", "b "], "word"];
+    const put = async (definition) => assert((await api("links/edited", { method: "PUT", body: JSON.stringify(definition) })).ok);
+    const stored = async () => (await (await api("links/edited")).json()).definition;
+    for (const definition of [
+      { to: `postgresql://${at}/db`, filters, password_secret, columns: ["sum=.a +\n.b"] },
+      { to: `kafka://${at}`, filters, password_secret, kafka_tombstones: true, kafka_compression: "lz4" },
+      { to: `http://${at}/in?key=1`, filters, password_secret, header_secrets: ["X-Key=key"], batch: 3 },
+      { to: `mqtt://${at}`, remote_filters: ["c"], password_secret, maximum_qos: 1 },
+      { from: `kafka://${at}`, topic: "in", password_secret },
+      { to: "local://", filters, topic: "out", no_retain: true },
+    ]) {
+      await put(definition);
+      const before = await stored();
+      await tab.go("links");
+      await tab.press("Edit");
+      await tab.page.getByText("Filter and transform").click();
+      await tab.fill({ "Only if": ".hot" });
+      await tab.confirm("Save");
+      assert.deepEqual(await stored(), { ...before, where: ".hot" });
+      if (!definition.no_retain) assert((await api("links/edited?force=true", { method: "DELETE" })).ok);
+    }
+    await tab.go("links");
+    await tab.press("Edit");
+    await tab.fill({ "Only if": "" });
+    await tab.page.getByLabel("Clear the RETAIN flag").uncheck();
+    const seen = await stored();
+    await put({ ...seen, batch: 5 });
+    await tab.press("Save");
+    await tab.sees("Somebody has changed");
+    await put(seen);
+    await tab.confirm("Save");
+    assert.deepEqual(await stored(), { to: "local://", filters, topic: "out" });
+    await quartet("link remove edited --force");
   },
 
   async "the chart has the past when the page opens"() {

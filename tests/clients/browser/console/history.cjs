@@ -29,7 +29,6 @@ run({
 
   async "Watch goes back in time, plots with its peaks, and goes on live"() {
     await tab.follow("Watch its last hour");
-    await tab.press("Watch");
     await tab.sees("3,000 messages");
     await tab.sees("highest: 900");
     assert.equal(await tab.page.locator("svg.chart polyline").count(), 2);
@@ -39,6 +38,12 @@ run({
     await tab.sees("lowest: -2999");
     await device.publishAsync("plant/press-1", '{"motor":{"rpm":5}}');
     await tab.sees("3 messages");
+    const other = await open();
+    await other.follow("Streams");
+    await other.follow("Its readers");
+    await other.row("console-", "$stream/");
+    assert.equal((await other.names()).length, 1);
+    await other.page.close();
     await tab.fill({ Since: "yesterday" });
     await tab.press("Watch");
     await tab.sees("the start is not valid");

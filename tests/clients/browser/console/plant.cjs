@@ -24,7 +24,8 @@ async function plant(interval = 10) {
   for (const number of [1, 2]) await subscriber(`worker-${number}`, number, "$share/workers/plant/#");
 
   // It answers only one PUBLISH, and sends no PUBREL or PUBCOMP: so it has a handshake at each step.
-  const stuck = await subscriber("press-7", 1, "orders/press-7", { username: "line-a" });
+  const properties = { sessionExpiryInterval: 3600, receiveMaximum: 3 };
+  const stuck = await subscriber("press-7", 1, "orders/press-7", { username: "line-a", properties });
   stuck.stream.unpipe();
   const sender = await connect("press-1", 1, { username: "line-a" });
   for (const qos of [2, 2, 1]) await sender.publishAsync("orders/press-7", "make 40", { qos });

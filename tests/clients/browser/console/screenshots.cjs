@@ -4,11 +4,10 @@ const { plant } = require("./plant.cjs");
 const { open, quartet, run } = require("./stage.cjs");
 
 const everyViewIn = process.argv[4];
-const DOCUMENTED = { overview: "light", client: "dark", receivers: "light" };
+const DOCUMENTED = { overview: "light", client: "dark", topics: "light", receivers: "light" };
 const OTHERS = [
   "clients",
   "lagging",
-  "topics",
   "retained",
   "watch",
   "trace",
@@ -29,7 +28,8 @@ const OTHERS = [
 
 run({
   async screenshots() {
-    await plant();
+    const { sender } = await plant();
+    for (const count of [15, 60]) await sender.publishAsync("orders/press-7", `{"make":${count},"part":"hinge"}`, { qos: 2 });
     if (everyViewIn) {
       await quartet(["user", "add", "press-70", "--group", "presses", "--client-id", "press-70", "--note", "Hall 2, by the gate"]);
       await quartet("user passwd press-70 --keep-old 7d");
@@ -41,12 +41,15 @@ run({
     async function take(path, width, colorScheme) {
       await tab.page.setViewportSize({ width, height: everyViewIn ? 800 : 560 });
       await tab.page.emulateMedia({ colorScheme });
-      await tab.page.screenshot({ path, fullPage: !everyViewIn });
+      await tab.page.screenshot({ path, fullPage: true });
     }
     for (const view of [...Object.keys(DOCUMENTED), ...(everyViewIn ? OTHERS : [])]) {
       const name = view === "tenant" ? "acme" : "press-70";
       await tab.go(view, { id: view === "trace" ? "gateway-1" : "press-7", topic: "plant/press-1/recipe", name });
       if (view === "overview") await tab.sees(/[2-5]\d s ago/);
+      if (view === "topics") for (const branch of ["plant/", "press-7/", "state/"]) await tab.press(branch);
+      if (view === "topics") await tab.row("by press-1");
+      if (view === "links") await tab.press("Edit");
       if (view === "watch") await tab.press("Watch");
       if (view === "watch" || view === "trace") await tab.row();
       if (everyViewIn) {

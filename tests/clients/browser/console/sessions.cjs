@@ -1,4 +1,5 @@
 // A node with many sessions: 20,000, or a million with QUARTET_LONG. Times are printed, and do not decide.
+// With a directory as the third argument, it saves a screenshot of each view there.
 
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
@@ -35,6 +36,10 @@ async function timed(path, list = "sessions") {
 }
 
 const report = (what, times) => console.log(`      ${what}: ${Math.round(times.sort((one, other) => one - other)[2])} ms`);
+
+async function screenshot(name) {
+  if (process.argv[4]) await tab.page.screenshot({ path: `${process.argv[4]}/${name}.png` });
+}
 
 const steps = {
   async [`${COUNT} sessions`]() {
@@ -97,6 +102,36 @@ const steps = {
     await eventually(async () => (await tab.names())[0] === at(1));
     await tab.choose("Sort by", "dropped");
     await eventually(async () => String(await tab.names()) === at(120));
+    await tab.follow(at(120));
+    await tab.sees("120 queued messages");
+    await tab.row(at(120), "Show");
+    await screenshot("client");
+    assert.equal((await timed(`sessions/${at(120)}/queue?limit=50`, "messages")).length, 120);
+  },
+
+  async "a topic tree with a retained message for each session"() {
+    await quartet("settings set maximum_retained_messages=2000000");
+    const sender = await connect("retainer");
+    for (let number = 0; number < COUNT; number++)
+      await sender.publishAsync(`meters/${id(number)}/state`, `${number} kWh`, { retain: true, qos: number % 500 === 499 ? 1 : 0 });
+    await tab.go("topics", { prefix: "meters/" });
+    await tab.fill({ "Part of": `/${id(COUNT - 1)}/` });
+    await tab.row(`${COUNT - 1} kWh`, "by retainer");
+    await screenshot("topic-search");
+    assert.equal((await timed(`topics/tree?search=/${id(COUNT - 1)}/`, "entries")).length, 1);
+    await tab.fill({ "Part of": "" });
+    await tab.press("Show more");
+    await tab.press(`${id(1)}/`);
+    await tab.row("state", "1 kWh", "by retainer");
+    await screenshot("topic-tree");
+  },
+
+  async "every view loads without an error"() {
+    for (const view of await tab.page.locator("nav a").evaluateAll((links) => links.map((link) => link.hash.slice(1)))) {
+      await tab.go(view);
+      assert.equal((await tab.page.getByRole("alert").allTextContents()).join(""), "", view);
+      await screenshot(view);
+    }
   },
 };
 

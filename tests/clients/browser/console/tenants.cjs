@@ -88,7 +88,6 @@ run({
     await act("Add a stream", { Name: "acme:orders", "Topic filters": "acme/orders/#" }, "Add");
     await client.publishAsync("orders/1", "ten bolts", { qos: 1 });
     await tab.follow("Watch its last hour");
-    await tab.press("Watch");
     await tab.row("acme/orders/1", "ten bolts");
   },
 

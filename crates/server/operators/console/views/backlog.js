@@ -14,6 +14,8 @@ import { bytes, name, number, span } from "../words.js";
 /** With less time left, in milliseconds, the cluster has a trouble. */
 const SOON = 3_600_000;
 
+const ONLY_STORED = "Short queues of connected clients are left out here. The ranking of sessions in Lagging has them.";
+
 /** @param {Outlook} outlook */
 const growth = ({ bytes_per_second: rate }) => `${rate < 0 ? "−" : ""}${bytes(Math.abs(rate))}/s`;
 
@@ -55,6 +57,6 @@ export default function backlogCard(backlog) {
       Growth: growth(backlog),
       "Full in": timeLeft(backlog),
     }),
-    owners.length > 0 && h("div.pager", table(owners, key, columns, "")),
+    owners.length > 0 && h("div.pager", table(owners, key, columns, ""), h("small", ONLY_STORED)),
   );
 }

@@ -1,29 +1,23 @@
 // One client: where it is, its queue, subscriptions and open handshakes.
 
 import { change, operator, queryText, read } from "../api.js";
-import { h } from "../dom.js";
+import { h, update } from "../dom.js";
 import { PAGE, live } from "../live.js";
 import { ask, button, card, empty, facts, link, table } from "../parts.js";
 import { bytes, count, name, number, queueLimits, span } from "../words.js";
+import { handshakeCard, queueCard } from "./client_messages.js";
 import { whereabouts } from "./clients.js";
 import whyCard from "./why.js";
 
 const VERSIONS = { 3: "3.1", 4: "3.1.1", 5: "5.0" };
 const NEVER = 2 ** 32 - 1;
 
-/** For each step: the QoS, what has happened, and what the client has to send next. */
-const STEPS = {
-  "awaiting-puback": [1, "PUBLISH sent", "PUBACK"],
-  "awaiting-pubrec": [2, "PUBLISH sent", "PUBREC"],
-  "awaiting-pubcomp": [2, "PUBREL sent", "PUBCOMP"],
-  "awaiting-pubrel": [2, "PUBREC sent", "PUBREL"],
-};
-
 export default function client(asked, signal) {
   const { id = "" } = asked;
   // The id is in the query, since browsers remove `.` and `..` from paths.
   const query = { client_id: id };
   let [rows, known] = [PAGE, {}];
+  const subscriptions = h("div");
   const showMore = () => {
     rows *= 5;
     region.refresh();
@@ -35,26 +29,18 @@ export default function client(asked, signal) {
 
   async function render(request) {
     const session = await read("sessions/-", query, request).catch((error) => (error.status === 404 ? null : Promise.reject(error)));
+    update(subscriptions, session && card("Subscriptions", some(session.subscriptions, session.subscriptions_left_out, subscriptionTable)));
     if (!session) return card(name(id), empty("This client has no session. ", link("trace", { id }, "Trace it"), " to see it connect."));
-    const { connection, handshakes, subscriptions } = session;
+    const { connection } = session;
     if (connection && known.since !== connection.since) {
       const found = (await read("connections", query, request)).connections.find(({ node }) => node === connection.node);
       known = found ? { since: connection.since, address: found.address } : {};
     }
-    return [
-      card(name(id, 1000), summary(session, connection && known.address), actions(session, query)),
-      h(
-        "div.beside",
-        card(
-          count(handshakes.length + session.handshakes_left_out, "open handshake"),
-          some(handshakes, session.handshakes_left_out, handshakeTable),
-        ),
-        card("Subscriptions", some(subscriptions, session.subscriptions_left_out, subscriptionTable)),
-      ),
-    ];
+    return card(name(id, 1000), summary(session, connection && known.address), actions(session, query));
   }
   const region = live(signal, render, 1000);
-  return [region, id && whyCard(asked, signal)];
+  // The explanation comes before the lists, which are long just when a client hangs.
+  return [region, id && [whyCard(asked, signal), handshakeCard(id, signal), queueCard(id, signal)], subscriptions];
 }
 
 const byReason = (counts) =>
@@ -91,16 +77,6 @@ function actions({ client_id: id, connection }, query) {
     connection && remove("Close the connection", "clients/-", "The session is kept, and the client may reconnect."),
     remove("End the session", "sessions/-", "Its subscriptions, queued messages and open handshakes are deleted permanently."),
   );
-}
-
-function handshakeTable(handshakes) {
-  const columns = {
-    Message: ({ direction, packet_id }) => `${direction === "to-client" ? "to" : "from"} the client, id ${packet_id}`,
-    QoS: ({ step }) => STEPS[step][0],
-    Step: ({ step }) => STEPS[step][1],
-    "Waits for": ({ step }) => h("b", STEPS[step][2]),
-  };
-  return table(handshakes, ({ direction, packet_id }) => direction + packet_id, columns, "No handshake is open.");
 }
 
 export const shareText = ({ members, messages, undelivered }) =>

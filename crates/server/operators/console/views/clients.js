@@ -13,7 +13,14 @@ export default function clients(query, signal) {
   const none = () => (query.search ? "No id or user has this text." : "No client is here yet. Try: quartet sub -i alice -t 'demo/#'");
   const sessions = paged(
     signal,
-    (page, request) => read(query.connected ? "clients" : "sessions", { ...page, search: query.search }, request),
+    async (page, request) => {
+      const found = await read(query.connected ? "clients" : "sessions", { ...page, search: query.search }, request);
+      // Both lists are sorted by client id, so the same page of connections has every address. The results of a search are scattered.
+      const { connections = [] } = query.search ? {} : await read("connections", page, request);
+      for (const session of found.sessions)
+        session.address = connections.find(({ client_id, node }) => client_id === session.client_id && node === session.node)?.address;
+      return found;
+    },
     // Links, streams and work queues have their own views.
     (page) => sessionTable(page.sessions.filter((session) => query.search || !session.kind), nothingOn(page, none())),
   );
@@ -38,6 +45,7 @@ export function sessionTable(sessions, whenEmpty) {
     Client: (session) => clientLink(session.client_id),
     User: (session) => (session.user ? name(session.user) : "–"),
     Node: (session) => whereabouts(session.node, session.kind),
+    Address: sessions.some(({ address }) => address) && (({ address }) => address && h("code", address)),
     "#Subscriptions": (session) => number(session.subscriptions),
     "#Handshakes": (session) => number(session.inflight + session.unreleased),
     "#Queued": (session) => number(session.queued_messages),

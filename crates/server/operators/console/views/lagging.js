@@ -16,7 +16,9 @@ export default function lagging(query, signal) {
     // A busy node answers for a part of the sessions at a time.
     for (let page = { next: "" }; page.next != null;) {
       page = await read("sessions", { sort, from: page.next, limit: PAGE }, request);
-      sessions = [...sessions, ...page.sessions].sort((one, other) => other[FIELDS[sort]] - one[FIELDS[sort]]).slice(0, PAGE);
+      // The session of a work queue holds only some of its jobs. The next card counts them all.
+      const whole = page.sessions.filter(({ kind }) => sort === "dropped" || kind !== "work queue");
+      sessions = [...sessions, ...whole].sort((one, other) => other[FIELDS[sort]] - one[FIELDS[sort]]).slice(0, PAGE);
     }
     return sessionTable(sessions, sort === "dropped" ? "No full queue has dropped a message." : "No message waits for any session.");
   });

@@ -1,30 +1,80 @@
-// The dialog that tests and adds a link.
+// The dialog that tests, adds and edits a link.
 
-import { change, read } from "../api.js";
-import { h } from "../dom.js";
-import { button, dialog, field, filledIn, form, state, submit, textArea } from "../parts.js";
+import { change, find } from "../api.js";
+import { h, nodes } from "../dom.js";
+import { button, checkbox, choice, dialog, field, form, state, submit, textArea } from "../parts.js";
 import { escaped } from "../words.js";
+import { KINDS, SECTIONS } from "./link_fields.js";
 
-/** @typedef {Record<string, string>} Values */
+/**
+ * @typedef {import("./link_fields.js").Kind} Kind
+ * @typedef {import("./link_fields.js").Field} Field
+ * @typedef {Record<string, string>} Values
+ * @typedef {Record<string, any>} Definition
+ * @typedef {{ name: string, definition: Definition }} Link
+ */
 
-/** @param {Values} values */
-function definition({ to, filters, password_secret, more }) {
-  let others;
-  try {
-    others = JSON.parse(more.trim() || "{}");
-  } catch (error) {
-    throw new Error(`The further keys are no JSON: ${error}`, { cause: error });
+/** @param {Definition} definition */
+const kindOf = ({ to, from }) => /** @type {Kind} */ (from ? "from" : Object.entries(KINDS).find(([, { schemes }]) => schemes.test(to))?.[0]);
+
+/**
+ * @param {Field} described
+ * @param {Kind} kind
+ * @param {any} value
+ */
+function control([key, label, input, , example], kind, value) {
+  if (input === "flag") return checkbox(label, key, value);
+  if (Array.isArray(input)) {
+    const options = ["", ...input, value ?? ""].map((option) => [option, option || "default"]);
+    return choice(label, key, Object.fromEntries(options), value);
   }
-  return { ...filledIn({ to: to.trim(), password_secret }), filters: filters.split("\n").filter(Boolean), ...others };
+  if (input === "text" || input === "number") {
+    const isUrl = key === "to" || key === "from";
+    return field(label, key, { type: input, value, required: isUrl, placeholder: isUrl ? KINDS[kind].example : example });
+  }
+  const area = input === "lines" ? textArea(`${label}, one in each line`, key, 2, value?.join("\n")) : textArea(label, key, 1, value);
+  area.lastChild.placeholder = example ?? "";
+  return area;
 }
 
-/** @param {Values} values */
-const path = (values) => `links/${encodeURIComponent(values.name)}`;
+/** @type {(title: string, isOpen: boolean, controls: unknown[]) => Element} */
+const section = (title, isOpen, controls) => h("details.wide", { open: isOpen }, h("summary", title), h("div.row", controls));
 
-/** @param {Values} values */
-async function test(values) {
-  const message = values.topic ? { topic: values.topic, payload: values.payload } : undefined;
-  const found = await change("POST", `${path(values)}/test`, { body: { definition: definition(values), message } });
+/** @type {(kind: Kind, definition: Definition) => Node[]} */
+const controls = (kind, definition) =>
+  Object.entries(SECTIONS).flatMap(([title, all]) => {
+    const fields = all.filter(([, , , kinds]) => kinds.includes(kind));
+    const shown = fields.map((described) => control(described, kind, definition[described[0]]));
+    return nodes(title && shown.length ? section(title, fields.some(([key]) => key in definition), shown) : shown);
+  });
+
+/**
+ * The definition with the fields that differ from `initial`. All other keys stay exactly as they are, also those that the form lacks.
+ * @param {Definition} stored
+ * @param {Record<string, unknown>} initial
+ * @param {Record<string, unknown>} values
+ */
+function edited(stored, initial, values) {
+  const definition = { ...stored };
+  for (const [key, , input] of Object.values(SECTIONS).flat()) {
+    if (values[key] === initial[key]) continue;
+    const text = String(values[key] ?? "");
+    if (!text) delete definition[key];
+    else if (input === "lines") definition[key] = text.split(/\r?\n/).filter(Boolean);
+    else if (input === "number") definition[key] = Number(text);
+    else definition[key] = input === "flag" || text.trim();
+  }
+  return definition;
+}
+
+/**
+ * @param {string} path
+ * @param {Definition} definition
+ * @param {Values} values
+ */
+async function test(path, definition, { test_topic: topic, test_payload: payload }) {
+  const message = topic ? { topic, payload } : undefined;
+  const found = await change("POST", `${path}/test`, { body: { definition, message } });
   const outputs = found.outputs.map((/** @type {unknown} */ output) => JSON.stringify(output)).join("\n");
   const fate = found.refused ? `would be a dead letter: ${found.refused}` : outputs ? `would become ${outputs}` : "would be filtered out";
   return [
@@ -34,35 +84,55 @@ async function test(values) {
   ];
 }
 
-/** @param {Values} values */
-async function add(values) {
-  // The same request would replace a link.
-  const { links } = await read("links");
-  if (links.some((/** @type {Values} */ link) => link.name === values.name)) throw new Error("There is a link with this name. Take another.");
-  await change("PUT", path(values), { body: definition(values) });
+/**
+ * @param {string} path
+ * @param {Definition} definition
+ * @param {Link} [link]
+ */
+async function save(path, definition, link) {
+  // PUT replaces whatever is there.
+  const current = await find(path);
+  if (current && !link) throw new Error("There is a link with this name. Take another.");
+  if (JSON.stringify(current?.definition) !== JSON.stringify(link?.definition))
+    throw new Error("Somebody has changed or removed this link meanwhile. Cancel, and edit it again.");
+  await change("PUT", path, { body: definition });
   dispatchEvent(new Event("changed"));
 }
 
-export default function addLink() {
-  dialog("Add a link", (/** @type {() => void} */ close) => {
-    let isTest = true;
-    const act = (/** @type {Values} */ values) => (isTest ? test(values) : add(values).then(close));
-    const [testing, adding] = [submit("Test"), submit("Add")];
+/** @param {Link} [link] Without one, a link is added. */
+export function editLink(link) {
+  dialog(link ? `Edit the link ${link.name}` : "Add a link", (/** @type {() => void} */ close) => {
+    let [kind, isTest] = [link ? kindOf(link.definition) : /** @type {Kind} */ ("postgresql"), true];
+    async function act(/** @type {Values} */ values) {
+      const { schemes, example } = KINDS[kind];
+      const definition = edited(link?.definition ?? (kind === "local" ? { to: example } : {}), initial, values);
+      if (!schemes.test(definition.from ?? definition.to)) throw new Error(`This kind of link needs a URL such as ${example}.`);
+      const path = `links/${encodeURIComponent(link?.name ?? values.name)}`;
+      return isTest ? test(path, definition, values) : save(path, definition, link).then(close);
+    }
+    const [testing, saving] = [submit("Test"), submit(link ? "Save" : "Add")];
     testing.addEventListener("click", () => (isTest = true));
-    adding.addEventListener("click", () => (isTest = false));
-    return [
-      h("p", "The target is a URL: postgresql://, kafka://, mqtt://, https:// and others. A test writes nothing there."),
-      form(
-        act,
-        field("Name", "name", { required: true }),
-        field("Target", "to", { required: true, placeholder: "postgresql://app@db/plant" }),
-        field("Name of the secret with its password", "password_secret", {}),
-        textArea("Topic filters, one in each line", "filters", 2, ""),
-        textArea('Further keys as JSON, such as {"table": "readings"}', "more", 2, ""),
-        field("Test message: topic", "topic", {}),
-        field("Test message: payload", "payload", {}),
-        h("div.row.wide", button("Cancel", close, {}), testing, adding),
-      ),
-    ];
+    saving.addEventListener("click", () => (isTest = false));
+    const fields = h("div.row.wide", controls(kind, link?.definition ?? {}));
+    const chooser = choice("Kind", "kind", Object.fromEntries(Object.entries(KINDS).map(([key, { title }]) => [key, title])), kind);
+    chooser.onchange = (/** @type {any} */ event) => {
+      kind = event.target.value;
+      fields.replaceChildren(...controls(kind, edited({}, {}, entered())));
+    };
+    // The result appears below the buttons, which in a long form is out of sight.
+    const showResult = () => void setTimeout(() => element.scrollIntoView({ block: "end" }));
+    const element = form(
+      (/** @type {Values} */ values) => act(values).finally(showResult),
+      !link && [field("Name", "name", { required: true }), chooser],
+      fields,
+      field("Test message: topic", "test_topic", {}),
+      field("Test message: payload", "test_payload", {}),
+      h("div.row.wide", button("Cancel", close, {}), testing, saving),
+    );
+    const entered = () => Object.fromEntries(new FormData(element));
+    const initial = link ? entered() : {};
+    return [h("p", link && "The link keeps its position and its waiting messages. ", "A test writes nothing at the target."), element];
   });
 }
+
+export default () => editLink();

@@ -5,7 +5,7 @@ import { h } from "../dom.js";
 import { live } from "../live.js";
 import { ask, button, card, empty, facts, state } from "../parts.js";
 import { bytes, count, escaped, name, number, queueLimits, span } from "../words.js";
-import addLink from "./link_form.js";
+import addLink, { editLink } from "./link_form.js";
 
 const LEVELS = { running: "good", failing: "bad" };
 const EXAMPLE = "quartet link add readings --filter 'plant/#' --to postgresql://app@db/plant";
@@ -58,6 +58,7 @@ function actions(link) {
   const waiting = count(link.waiting_messages, "waiting message");
   return h(
     "div.row.pager",
+    button("Edit", () => editLink(link)),
     link.state === "paused"
       ? action("Resume", "POST", "/resume", `It continues with ${waiting}.`)
       : action("Pause", "POST", "/pause", "Its messages wait, within the limits of its queue."),

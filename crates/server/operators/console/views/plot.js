@@ -7,6 +7,8 @@ import { name } from "../words.js";
 const LINES = 4;
 /** Points of a line. Beyond them four neighbours become their lowest and their highest, so that no peak is lost. */
 const POINTS = 1024;
+/** A line is broken at a pause of this many usual intervals, if that is also longer than `SHORTEST_GAP` milliseconds. */
+const [GAP_INTERVALS, SHORTEST_GAP] = [10, 10_000];
 /** Larger payloads are not parsed. */
 const LONGEST = 16_384;
 
@@ -65,6 +67,23 @@ function extend(line, point) {
   line.groupSize = Math.max(4, line.groupSize * 2);
 }
 
+/**
+ * The parts of a line between its pauses. Each starts with its first point twice, so that a single point is drawn as a dot.
+ * @param {Point[]} points
+ */
+function segments(points) {
+  const intervals = points.slice(1).map((point, before) => point.at - points[before].at);
+  // Thinning leaves pairs of close points, so the median would be too short.
+  const usual = [...intervals].sort((one, other) => one - other)[Math.floor((intervals.length - 1) * 0.75)];
+  /** @type {Point[][]} */
+  const parts = [];
+  for (const [index, point] of points.entries()) {
+    if (index === 0 || intervals[index - 1] > Math.max(GAP_INTERVALS * usual, SHORTEST_GAP)) parts.push([point]);
+    parts[parts.length - 1].push(point);
+  }
+  return parts;
+}
+
 /** @param {Map<string, Line>} lines */
 function drawn(lines) {
   const shown = [...lines.values()].map(({ points, group }) => [...points, ...extremes(group)]);
@@ -78,7 +97,7 @@ function drawn(lines) {
     h(
       "svg.chart",
       { viewBox: "0 0 100 100", preserveAspectRatio: "none", role: "img", "aria-label": `Values from ${low} to ${high}` },
-      shown.map((points, at) => h(`polyline.line-${at}`, { points: points.map(place).join(" ") })),
+      shown.map((points, at) => segments(points).map((part) => h(`polyline.line-${at}`, { points: part.map(place).join(" ") }))),
     ),
     h("small", `lowest: ${low}`),
     h("small.axis", h("span", MOMENT.format(first)), h("span", MOMENT.format(last))),

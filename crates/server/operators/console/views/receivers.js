@@ -1,9 +1,9 @@
-// Who receives a topic, and which access rule decides.
+// All subscriptions, or who receives a topic and which access rule decides.
 
 import { read } from "../api.js";
 import { h } from "../dom.js";
 import { paged, searchForm } from "../live.js";
-import { card, clientLink, empty, field, link, nothingOn, table } from "../parts.js";
+import { card, clientLink, field, link, nothingOn, table } from "../parts.js";
 import { name } from "../words.js";
 import { decision } from "./access.js";
 import { shareText } from "./client.js";
@@ -19,18 +19,21 @@ const COLUMNS = {
 
 export default function receivers(query, signal) {
   function render(page) {
-    if (!page.subscriptions) return empty("Type a topic without wildcards, such as plant/press-7/state.");
     const nobody = [
       "No subscription matches this topic. ",
       link("watch", { filter: query.topic }, "Watch it"),
       " to see what is published.",
     ];
-    return table(page.subscriptions, ({ client_id, filter }) => JSON.stringify([client_id, filter]), COLUMNS, nothingOn(page, nobody));
+    const none = query.topic ? nobody : query.stream ? "Nobody reads this stream." : "There are no subscriptions.";
+    // A node of 0.5.0 ignores `stream`.
+    const rows = page.subscriptions.filter(({ filter }) => !query.stream || filter.startsWith(`$stream/${query.stream}`));
+    const columns = { ...COLUMNS, Access: rows[0]?.access && COLUMNS.Access };
+    return table(rows, ({ client_id, filter }) => JSON.stringify([client_id, filter]), columns, nothingOn(page, none));
   }
-  const list = paged(
-    signal,
-    async (page, request) => (query.topic ? read("subscriptions", { ...page, topic: query.topic }, request) : {}),
-    render,
-  );
-  return card(null, searchForm(query, list.restart, field("Topic", "topic", { type: "search", value: query.topic })), list);
+  const list = paged(signal, (page, request) => read("subscriptions", { ...page, topic: query.topic, stream: query.stream }, request), render);
+  const fields = [
+    field("Topic", "topic", { type: "search", value: query.topic, placeholder: "all subscriptions" }),
+    field("Only readers of the stream", "stream", { type: "search", value: query.stream }),
+  ];
+  return card(null, searchForm(query, list.restart, fields), list);
 }

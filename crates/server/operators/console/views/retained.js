@@ -3,9 +3,9 @@
 import { change, operator, read } from "../api.js";
 import { h } from "../dom.js";
 import { paged, searchForm } from "../live.js";
-import { fromBase64, preview, showMessage } from "../message.js";
-import { ask, button, card, field, link, nothingOn, table, tell } from "../parts.js";
-import { bytes, count, escapedName, name, span } from "../words.js";
+import { fromBase64, fromJson, preview, showMessage } from "../message.js";
+import { ask, button, card, clientLink, field, link, nothingOn, table, tell } from "../parts.js";
+import { bytes, count, date, escapedName, name, span } from "../words.js";
 
 export default function retained(query, signal) {
   const filter = () => query.filter || "#";
@@ -13,13 +13,14 @@ export default function retained(query, signal) {
   const columns = {
     Topic: ({ topic }) => name(topic),
     Value: ({ start_base64: start }) => (start ? preview(fromBase64(start)) : "–"),
+    Set: ({ set_at, set_by }) => [date(set_at, "–"), set_by && h("small", "by ", publisher(set_by))],
     "#QoS": ({ qos }) => qos,
     "#Size": (message) => bytes(message.bytes),
     "#Expires in": (message) => span(message.expires_in_milliseconds),
     Actions: ({ topic }) =>
       h(
         "div.row",
-        action("Show", topic, () => show(topic)),
+        action("Show", topic, () => showRetained(topic)),
         operator.mayChange && action("Delete", topic, () => remove(topic)),
       ),
   };
@@ -38,17 +39,15 @@ export default function retained(query, signal) {
   return card(null, search, list);
 }
 
-async function show(topic) {
+export function publisher({ client_id, user, republished }) {
+  const who = client_id ? [clientLink(client_id), user && [" (", name(user), ")"]] : user ? ["operator ", name(user)] : "the cluster";
+  return [who, republished && ", republished"];
+}
+
+export async function showRetained(topic) {
   try {
-    const { message, payload_bytes: size } = await read("retained/message", { topic });
-    const payload = message.payload == null ? fromBase64(message.payload_base64) : new TextEncoder().encode(message.payload);
-    const correlation = message.properties.correlation_data_base64;
-    showMessage({
-      ...message,
-      payload,
-      size,
-      properties: { ...message.properties, correlation_data: correlation && fromBase64(correlation) },
-    });
+    const { message, payload_bytes: size, set_at, set_by } = await read("retained/message", { topic });
+    showMessage({ ...fromJson(message), size }, { "Set at": date(set_at), "Set by": set_by && publisher(set_by) });
   } catch (error) {
     tell(name(topic), error.message);
   }

@@ -35,11 +35,12 @@ export default function streams(_, signal) {
 /** @param {Stream} stream */
 function describe(stream) {
   const keeps = stream.keep_seconds == null ? "for ever" : span(stream.keep_seconds * 1000);
+  const lastHour = link("watch", { stream: stream.name, since: "1h", start: true }, "Watch its last hour");
   return h(
     "section",
     { "data-key": stream.name, "aria-label": stream.name },
     h("h2", stream.name),
-    h("p", name(stream.filters.join(", ")), " · ", link("watch", { stream: stream.name, since: "1h" }, "Watch its last hour")),
+    h("p", name(stream.filters.join(", ")), " · ", lastHour, " · ", link("receivers", { stream: stream.name }, "Its readers")),
     facts({
       Messages: `${number(stream.messages)} (${bytes(stream.bytes)})`,
       Positions: stream.messages ? `${number(stream.first_position)} to ${number(stream.next_position - 1)}` : "–",

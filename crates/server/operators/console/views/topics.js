@@ -1,67 +1,143 @@
-// The topics that clients publish to, one level at a time, and the busiest branches of all.
+// The topic tree with its retained and last published values, and its busiest branches.
 
 import { read } from "../api.js";
 import { h } from "../dom.js";
-import { live } from "../live.js";
-import { card, link, table } from "../parts.js";
-import { bytes, excerpt, name, number, span } from "../words.js";
+import { PAGE, live, searchForm } from "../live.js";
+import { fromBase64, preview } from "../message.js";
+import { button, card, field, link, table } from "../parts.js";
+import { bytes, date, escapedName, excerpt, name, number, span } from "../words.js";
+import { publisher, showRetained } from "./retained.js";
 
 /**
  * @typedef {{ milliseconds_ago: number, payload_bytes: number, text: string | null }} LastValue
- * @typedef {{ path: string, messages_per_second: number, bytes_per_second: number, has_branches: boolean, last: LastValue | null }} Branch
+ * @typedef {{ bytes: number, start_base64?: string, set_at?: string, set_by?: any }} Retained
+ * @typedef {{ path: string, messages_per_second: number, bytes_per_second: number, has_branches: boolean, last: LastValue | null,
+ *   retained?: Retained | null }} Branch
+ * @typedef {{ prefix: string, branch?: Branch }} Row A row without a branch offers more of its level.
  */
 
 /** Characters of a value in a row. */
 const SHOWN = 80;
-
-/** @param {string} level */
-const levelName = (level) => (level ? name(level) : "(empty)");
+/** Each open level costs a request in every refresh. Beyond this number, the one that was opened first is closed. */
+const MAX_OPEN = 32;
+/** The most rows of one level. A search finds the others. */
+const MAX_ROWS = 1000;
 
 /** @param {Branch} branch */
 function lastValue({ last }) {
-  if (!last) return "–";
-  return [last.text ? excerpt(last.text, SHOWN) : "", h("small", `${bytes(last.payload_bytes)}, ${span(last.milliseconds_ago)} ago`)];
+  return last && [last.text && excerpt(last.text, SHOWN), h("small", `${bytes(last.payload_bytes)}, ${span(last.milliseconds_ago)} ago`)];
 }
 
+/** @param {Branch} branch */
+function retainedValue({ retained }) {
+  if (!retained) return null;
+  const { start_base64: start, set_at, set_by } = retained;
+  return [start ? preview(fromBase64(start)) : bytes(retained.bytes), h("small", date(set_at, null), set_by && [" by ", publisher(set_by)])];
+}
+
+/** @param {Branch} branch */
+function actions({ path, has_branches: isParent, retained }) {
+  const show = retained && button("Show", () => showRetained(path), { "aria-label": `Show ${escapedName(path.slice(0, 1000))}` });
+  return h("div.row", link("watch", { filter: isParent ? `${path}/#` : path, start: true }, "Watch it"), show);
+}
+
+/** @type {Record<string, (branch: Branch) => unknown>} */
+const RATES = {
+  "#Messages/s": (branch) => branch.messages_per_second > 0 && number(branch.messages_per_second),
+  "#Size/s": (branch) => branch.messages_per_second > 0 && bytes(Math.round(branch.bytes_per_second)),
+};
+
 /**
- * @param {Branch[]} branches
- * @param {string} prefix
- * @param {string} whenEmpty
+ * The first branches of a level or of a search. A busy node returns them a part at a time.
+ * @param {{ prefix: string, search?: string }} query
+ * @param {number} wanted
+ * @param {Set<string>} notes Gets the reasons why topics may be missing.
+ * @param {AbortSignal} request
  */
-function branchTable(branches, prefix, whenEmpty) {
-  /** @type {Record<string, (branch: Branch) => unknown>} */
-  const columns = {
-    Topic: ({ path, has_branches: isParent }) => {
-      const level = levelName(path.slice(prefix.length));
-      return isParent ? link("topics", { prefix: `${path}/` }, level, "/") : level;
-    },
-    "#Messages/s": (branch) => number(branch.messages_per_second),
-    "#Size/s": (branch) => bytes(Math.round(branch.bytes_per_second)),
-    "Last value": lastValue,
-    Live: ({ path, has_branches: isParent }) => link("watch", { filter: isParent ? `${path}/#` : path }, "Watch it"),
-  };
-  return table(branches, (/** @type {Branch} */ branch) => branch.path, columns, whenEmpty);
-}
-
-/** @param {string} prefix */
-function trail(prefix) {
-  const levels = prefix.split("/").slice(0, -1);
-  const above = levels.map((level, depth) => [" / ", link("topics", { prefix: `${levels.slice(0, depth + 1).join("/")}/` }, levelName(level))]);
-  return levels.length ? [link("topics", {}, "All topics"), above] : "All topics";
+async function readLevel(query, wanted, notes, request) {
+  /** @type {Map<string, Branch>} */
+  const found = new Map();
+  let from = "";
+  while (from != null && found.size < wanted) {
+    const page = await read("topics/tree", { ...query, from, limit: wanted - found.size }, request);
+    for (const entry of page.entries) {
+      const earlier = found.get(entry.path);
+      found.set(entry.path, earlier ? { ...earlier, has_branches: true } : entry);
+    }
+    for (const node of page.silent_nodes) notes.add(`${node} does not answer or runs an older release: what is published there is missing.`);
+    if (page.is_partial) notes.add("Quiet topics without a retained message may be missing.");
+    from = page.next;
+  }
+  return { branches: [...found.values()], hasMore: from != null };
 }
 
 /**
- * @param {{ prefix?: string }} query
+ * @param {{ prefix?: string, search?: string }} query
  * @param {AbortSignal} signal
  */
-export default function topics({ prefix = "" }, signal) {
-  return live(signal, async (/** @type {AbortSignal} */ request) => {
-    const level = await read("topics", { prefix }, request);
-    const nothing = "No client has published here since the nodes started. Retained messages have their own view.";
+function tree(query, signal) {
+  /** The number of rows of each open level, by prefix. */
+  const open = new Map([["", PAGE]]);
+  const asked = query.prefix ?? "";
+  for (const { index } of [...asked.matchAll(/\//g)].slice(0, MAX_OPEN)) open.set(asked.slice(0, index + 1), PAGE);
+
+  /** @type {(prefix: string, rows: number) => void} */
+  const resize = (prefix, rows) => {
+    if (rows) open.set(prefix, Math.min(rows, MAX_ROWS));
+    else open.delete(prefix);
+    if (open.size > MAX_OPEN) open.delete([...open.keys()].find((other) => !prefix.startsWith(other)) ?? prefix);
+    region.refresh();
+  };
+
+  /** @type {(prefix: string, notes: Set<string>, request: AbortSignal) => Promise<Row[]>} */
+  const rowsOf = async (prefix, notes, request) => {
+    const { branches, hasMore } = await readLevel({ prefix, search: query.search }, open.get(prefix) ?? PAGE, notes, request);
+    const rows = [];
+    for (const branch of branches) {
+      rows.push({ prefix, branch });
+      if (branch.has_branches && open.has(`${branch.path}/`)) rows.push(...(await rowsOf(`${branch.path}/`, notes, request)));
+    }
+    return hasMore ? [...rows, { prefix }] : rows;
+  };
+
+  /** @param {Row} row */
+  function label({ prefix, branch }) {
+    const rows = open.get(prefix) ?? PAGE;
+    if (!branch) return rows < MAX_ROWS ? button("Show more", () => resize(prefix, 4 * rows), {}) : h("small", "Search to find the others.");
+    const [below, level] = [`${branch.path}/`, branch.path === prefix ? "(empty)" : name(branch.path.slice(prefix.length))];
+    if (!branch.has_branches) return h("span.leaf", level);
+    const onclick = () => resize(below, open.has(below) ? 0 : PAGE);
+    return h("button.branch", { type: "button", "aria-expanded": String(open.has(below)), onclick }, level, "/");
+  }
+
+  const cells = Object.entries({ "Last published": lastValue, Retained: retainedValue, ...RATES, Actions: actions });
+  const columns = {
+    Topic: (/** @type {Row} */ row) => h("div.level", row.prefix.match(/\//g)?.map(() => h("span.indent")), label(row)),
+    ...Object.fromEntries(cells.map(([heading, cell]) => [heading, (/** @type {Row} */ { branch }) => branch && cell(branch)])),
+  };
+  const region = live(signal, async (/** @type {AbortSignal} */ request) => {
+    const notes = new Set();
+    const rows = await rowsOf("", notes, request);
+    const none = query.search ? "No topic that you may see matches." : "No topic that you may see is retained or has been published to.";
     return [
-      level.silent_nodes.length > 0 && h("p.warning", `No answer from ${level.silent_nodes.join(", ")}.`),
-      !prefix && level.busiest.length > 0 && card("Busiest branches", branchTable(level.busiest, "", "")),
-      card(trail(prefix), branchTable(level.branches, prefix, nothing), level.has_more && h("small", "Quieter topics may be missing.")),
+      table(rows, (/** @type {Row} */ row) => row.branch?.path ?? `${row.prefix}#`, columns, none),
+      [...notes].map((note) => h("small.warning", note)),
     ];
   });
+  const search = field("Part of a topic, or a filter", "search", { type: "search", value: query.search, maxlength: 256 });
+  return card(null, searchForm(query, region.refresh, search), region);
+}
+
+/**
+ * @param {{ prefix?: string, search?: string }} query
+ * @param {AbortSignal} signal
+ */
+export default function topics(query, signal) {
+  const path = (/** @type {Branch} */ branch) => branch.path;
+  const columns = { Topic: (/** @type {Branch} */ branch) => name(branch.path), "Last published": lastValue, ...RATES, Actions: actions };
+  const busy = live(signal, async (/** @type {AbortSignal} */ request) => {
+    const { busiest } = await read("topics", {}, request);
+    return busiest.length > 0 && card("Busiest branches", table(busiest, path, columns, ""));
+  });
+  return [tree(query, signal), busy];
 }

@@ -61,9 +61,12 @@ export default function watch(query, signal) {
     field("Since (1h, earliest, last:1)", "since", { value: query.since }),
     field("Field to plot", "plotted", { value: query.plotted, placeholder: "the first number" }),
   ];
+  const watcher = form(start, fields, submit("Watch"), button("Stop", stop));
+  // A form can be submitted only once it is part of the page.
+  if (query.start) queueMicrotask(() => watcher.requestSubmit());
   return [
     operator.mayChange && publisher(signal),
-    card("Messages", form(start, fields, submit("Watch"), button("Stop", stop)), status, numbers, messages),
+    card("Messages", watcher, status, numbers, messages),
   ];
 }
 

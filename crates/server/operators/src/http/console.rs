@@ -21,7 +21,25 @@ const FILES: &[(&str, &str)] = files! {
     "views/streams.js" "views/tokens.js" "views/topics.js" "views/link_form.js" "views/why.js" "views/trace.js"
     "views/tenant.js" "views/tenant_parts.js" "views/tenants.js"
     "views/user.js" "views/user_parts.js" "views/users.js" "views/watch.js" "words.js"
+    "views/client_messages.js" "views/link_fields.js"
 };
+
+/// A file as it is served: without indentation, and without comments that have their own lines. Line numbers stay as they are.
+/// So no string in these files may span lines.
+fn compact(text: &str) -> String {
+    let is_comment =
+        |line: &str| line.starts_with("/**") && line.find("*/").is_none_or(|end| end + 2 == line.len());
+    let (mut served, mut is_in_comment) = (String::new(), false);
+    for line in text.lines().map(str::trim) {
+        if is_in_comment || is_comment(line) {
+            is_in_comment = !line.ends_with("*/");
+        } else if !line.starts_with("//") {
+            served.push_str(line);
+        }
+        served.push('\n');
+    }
+    served
+}
 
 /// The answer, if the request is for the console.
 pub(super) fn answer<B>(request: &Request<B>) -> Option<Answer> {
@@ -41,7 +59,7 @@ pub(super) fn answer<B>(request: &Request<B>) -> Option<Answer> {
         _ => "text/javascript; charset=utf-8",
     };
     Some(if reads(request.method()) {
-        Answer::new(StatusCode::OK, content, (*text).to_owned())
+        Answer::new(StatusCode::OK, content, compact(text))
     } else {
         Answer::only_reads(path)
     })
@@ -50,7 +68,13 @@ pub(super) fn answer<B>(request: &Request<B>) -> Option<Answer> {
 #[cfg(test)]
 mod tests {
     #[test]
+    fn served_files_lose_comments_and_keep_all_code() {
+        let text = "// a\n/**\n * b\n */\n  /** c */\n  /** d */ (e) // f\n* { g }\n";
+        assert_eq!(super::compact(text), "\n\n\n\n\n/** d */ (e) // f\n* { g }\n");
+    }
+
+    #[test]
     fn all_files_together_are_small() {
-        assert!(super::FILES.iter().map(|(_, text)| text.len()).sum::<usize>() < 160_000);
+        assert!(super::FILES.iter().map(|(_, text)| super::compact(text).len()).sum::<usize>() < 160_000);
     }
 }

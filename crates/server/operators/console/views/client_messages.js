@@ -1,0 +1,119 @@
+// The messages of one client: its open handshakes, and its queue.
+
+import { find, read } from "../api.js";
+import { h } from "../dom.js";
+import { paged } from "../live.js";
+import { fromJson, preview, showMessage } from "../message.js";
+import { button, card, facts, nothingOn, table, tell } from "../parts.js";
+import { bytes, count, name, number, span } from "../words.js";
+
+/**
+ * @typedef {keyof typeof OMITTED | null} Omitted
+ * @typedef {{ packet_id: number, direction: string, step: keyof typeof STEPS, topic?: string, omitted?: Omitted, age_milliseconds?: number,
+ *   age_is_minimum?: boolean }} Handshake
+ * @typedef {{ position: number, qos: number, bytes: number, on_disk: boolean, expires_in_milliseconds: number | null,
+ *   message: { topic: string } | null, omitted: Omitted }} Queued
+ */
+
+/** Rows of a page. With more, the handshakes of a hanging client would push its queue far down. */
+const ROWS = 20;
+
+/** For each step: the QoS, what has happened, and what the client has to send next. */
+const STEPS = {
+  "awaiting-puback": [1, "PUBLISH sent", "PUBACK"],
+  "awaiting-pubrec": [2, "PUBLISH sent", "PUBREC"],
+  "awaiting-pubcomp": [2, "PUBREL sent", "PUBCOMP"],
+  "awaiting-pubrel": [2, "PUBREC sent", "PUBREL"],
+};
+
+const OMITTED = { denied: "hidden by the ACL", "too-large": "too large to show", unavailable: "unknown" };
+const WHY_UNKNOWN = "Only the connection that carried a PUBLISH knows its time, and its topic after PUBREC.";
+
+/** @param {Omitted} [why] */
+const omitted = (why) => h("span.faint", OMITTED[why ?? "unavailable"]);
+
+/** @type {Record<string, (handshake: Handshake) => unknown>} */
+const HANDSHAKE_COLUMNS = {
+  Message: ({ direction, packet_id }) => `${direction === "to-client" ? "to" : "from"} the client, id ${packet_id}`,
+  Topic: (handshake) => (handshake.topic ? name(handshake.topic) : omitted(handshake.omitted)),
+  QoS: ({ step }) => STEPS[step][0],
+  Step: ({ step }) => STEPS[step][1],
+  "Waits for": ({ step }) => h("b", STEPS[step][2]),
+  "#Age": ({ age_milliseconds: age, age_is_minimum }) => (age == null ? omitted() : [age_is_minimum && "at least ", span(age)]),
+};
+
+/**
+ * A page of a list of the session. It is empty without a session, and has only `older` from a node that lacks the list.
+ * @param {string} list
+ * @param {object} query
+ * @param {AbortSignal} request
+ */
+const pageOf = (list, query, request) =>
+  read(`sessions/-/${list}`, { ...query, limit: ROWS }, request).catch((error) =>
+    error.status === 404 ? { older: error.isOlder && error.message } : Promise.reject(error),
+  );
+
+/**
+ * @param {string} client_id
+ * @param {AbortSignal} signal
+ */
+export function handshakeCard(client_id, signal) {
+  async function load(/** @type {object} */ place, /** @type {AbortSignal} */ request) {
+    const page = await pageOf("handshakes", { ...place, client_id }, request);
+    const all = page.older && (await find("sessions/-", { client_id }, request))?.handshakes;
+    return all ? { ...page, total: all.length, handshakes: all.slice(0, ROWS) } : page;
+  }
+  /** @param {{ total: number, handshakes?: Handshake[], older?: string, connection?: Record<string, number> }} page */
+  function render(page) {
+    const { handshakes, connection } = page;
+    if (!handshakes) return null;
+    const key = (/** @type {Handshake} */ one) => one.direction + one.packet_id;
+    const hasUnknown = handshakes.some((one) => one.age_milliseconds == null || one.omitted === "unavailable");
+    const keepAlive = connection?.keep_alive_seconds ? `${connection.keep_alive_seconds} s` : "off";
+    return card(
+      count(page.total, "open handshake"),
+      connection && facts({ "Connected for": span(connection.age_milliseconds), "Keep alive": keepAlive }),
+      table(handshakes, key, HANDSHAKE_COLUMNS, nothingOn(page, "No handshake is open.")),
+      hasUnknown && h("small", page.older || WHY_UNKNOWN),
+    );
+  }
+  return paged(signal, load, render);
+}
+
+/**
+ * @param {string} client_id
+ * @param {AbortSignal} signal
+ */
+export function queueCard(client_id, signal) {
+  /** @type {Record<string, (queued: Queued) => unknown>} */
+  const columns = {
+    Topic: (queued) => (queued.message ? name(queued.message.topic) : omitted(queued.omitted)),
+    Payload: ({ message }) => (message ? preview(fromJson(message).payload) : "–"),
+    "#QoS": ({ qos }) => qos,
+    "#Size": (queued) => bytes(queued.bytes),
+    "#Position": ({ position, on_disk }) => [number(position), on_disk && ", on disk"],
+    "#Expires in": (queued) => span(queued.expires_in_milliseconds),
+    Actions: ({ message, position }) =>
+      message && h("div.row", button("Show", () => show(client_id, position), { "aria-label": `Show position ${position}` })),
+  };
+  /** @param {{ total: number, messages?: Queued[], older?: string }} page */
+  function render(page) {
+    if (!page.messages) return page.older && card("Queued messages", h("p.warning", page.older));
+    const key = (/** @type {Queued} */ queued) => queued.position;
+    return card(count(page.total, "queued message"), table(page.messages, key, columns, nothingOn(page, "No message waits.")));
+  }
+  return paged(signal, (/** @type {object} */ place, /** @type {AbortSignal} */ request) => pageOf("queue", { ...place, client_id }, request), render);
+}
+
+/**
+ * @param {string} client_id
+ * @param {number} position
+ */
+function show(client_id, position) {
+  read("sessions/-/queue", { client_id, from: position, limit: 1, whole: true })
+    .then(({ messages: [found] }) => {
+      if (found?.position !== position || !found.message) throw new Error("This message has left the queue.");
+      showMessage({ ...fromJson(found.message), size: found.payload_bytes });
+    })
+    .catch((error) => tell(`Position ${position}`, error.message));
+}

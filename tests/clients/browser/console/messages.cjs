@@ -1,0 +1,111 @@
+// The console shows messages: those of a queue and of handshakes, and the values of the topic tree. The ACL decides who sees which.
+
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+
+const { READER, api, connect, eventually, file, open, quartet, run, signedIn } = require("./stage.cjs");
+
+let tab, guest, sender;
+const asGuest = async (path) => (await api(path, { headers: { Authorization: `Bearer ${READER}` } })).text();
+
+const steps = {
+  async "a queue is paged, and a message is shown whole"() {
+    fs.writeFileSync(file("rules"), "default allow\ndeny user console:guest receive secret/#\n");
+    await quartet("acl load rules");
+    const away = await connect("away");
+    await away.subscribeAsync("+/orders", { qos: 2 });
+    await away.endAsync();
+    await eventually(async () => !(await asGuest("clients")).includes("away"));
+    sender = await connect("<i>sender", 1, { username: "line-a" });
+    await sender.publishAsync("open/orders", `<b>${"ä".repeat(600)} the end`, { qos: 2, retain: true });
+    await sender.publishAsync("secret/orders", "recipe", { qos: 1, retain: true });
+    for (let number = 0; number < 25; number++) await sender.publishAsync("open/orders", `order ${number}`, { qos: 1 });
+    [tab, guest] = [await open(), await signedIn(READER, 1)];
+    await tab.go("client", { id: "away" });
+    await tab.sees("27 queued messages");
+    await tab.row("open/orders", "<b>ää");
+    await tab.row("secret/orders", "recipe");
+    await tab.isUsable();
+    await tab.press("Show position 0");
+    await tab.sees("ä the end");
+    await tab.confirm("Close");
+    await tab.press("Next page");
+    await tab.row("order 24");
+    await guest.go("client", { id: "away" });
+    await guest.row("hidden by the ACL");
+    assert.doesNotMatch(await asGuest("sessions/away/queue?whole=true"), /secret|recipe/);
+  },
+
+  async "handshakes have topics and ages, below the explanation"() {
+    const stuck = await connect("stuck", 1, { keepalive: 601 });
+    await stuck.subscribeAsync("+/jobs", { qos: 2 });
+    stuck.stream.unpipe();
+    for (const qos of [1, 2]) await sender.publishAsync("secret/jobs", "x", { qos });
+    stuck.stream.write(Buffer.from("\x34\x19\0\x14$delayed/99/secret/a\0\x09\0", "latin1"));
+    await tab.go("client", { id: "stuck" });
+    await tab.row("secret/jobs", /PUBACK[\d.]+ m?s/);
+    await tab.row("secret/a", /PUBREL[\d.]+ m?s/);
+    await tab.sees(/Where is my message.*3 open handshakes.*Keep alive601 s/s);
+    assert.deepEqual(
+      JSON.parse(await asGuest("sessions/stuck/handshakes")).handshakes.map(({ topic, omitted }) => [topic, omitted]),
+      Array(3).fill([null, "denied"]),
+    );
+    await tab.go("clients");
+    await tab.row("stuck", `127.0.0.1:${stuck.stream.localPort}`);
+    await tab.go("receivers");
+    await tab.row("stuck", "+/jobs");
+  },
+
+  async "the tree expands, follows new values, collapses and is searched"() {
+    await tab.go("topics");
+    await tab.press("open/");
+    await tab.row("order 24", "<b>ää", "UTC by <i>sender (line-a)");
+    await sender.publishAsync("open/orders", "newer");
+    await tab.row("newer", "<b>ää");
+    await tab.isUsable();
+    await tab.press("Show open/orders");
+    await tab.sees("Set by<i>sender");
+    await tab.confirm("Close");
+    await tab.press("open/");
+    await eventually(async () => !(await tab.names()).includes("orders"));
+    for (const [search, found] of Object.entries({ "T/ORD": "secret/orders", "+/orders": "open/orders,secret/orders" })) {
+      await tab.fill({ "Part of": search });
+      await eventually(async () => String(await tab.names()) === found);
+    }
+    for (const query of ["", "prefix=secret/", "search=e"]) assert.doesNotMatch(await asGuest(`topics/tree?${query}`), /secret|recipe/);
+    assert.match(await asGuest("topics/tree?search=orders"), /newer/);
+  },
+
+  async "the ACL hides who has set a retained message, but not what earlier releases show"() {
+    assert((await api("publish", { method: "POST", body: '{"topic":"by-http","payload":"1","retain":true}' })).ok);
+    await guest.go("retained");
+    await guest.row("by-http", "UTC", "by operator");
+    await guest.row("secret/orders", "recipe");
+    for (const path of ["retained?values=true&filter=", "retained/message?topic="]) {
+      assert.match(await asGuest(`${path}open/orders`), /set_at.*set_by/s);
+      assert.doesNotMatch(await asGuest(`${path}secret/orders`), /set_at|set_by/);
+    }
+  },
+
+  async "a plot has no line across a pause"() {
+    await tab.page.evaluate(`import("./views/plot.js").then(({ plot }) => {
+      const region = document.querySelector("main").appendChild(plot());
+      for (const second of [0, 1, 2, 3, 240, 241]) region.add({ topic: "t", payload: new Uint8Array([49]), at: second * 1000 });
+    })`);
+    await eventually(async () => (await tab.page.locator("polyline").count()) === 2);
+  },
+
+  async "a node without these routes and files is named as the cause"() {
+    const missing = (route) => route.fulfill({ status: 404, json: { error: "there is no such path; see /openapi.json" } });
+    await tab.page.route(/\/-\/(queue|handshakes)|topics\/tree|link_fields/, missing);
+    await tab.go("client", { id: "stuck" });
+    await tab.row("unknown", "PUBACK");
+    await tab.sees(/Queued messages.*older release/);
+    await tab.follow("Topics");
+    await tab.sees(/older release.*Busiest branches/);
+    await tab.follow("Links");
+    await tab.sees("two releases");
+  },
+};
+
+run(steps, { nodes: 1 });
