@@ -41,5 +41,3 @@ mod tenant;
 mod writer;
 
 pub use reader::Malformed;
-use reader::Reader;
-use writer::Writer;

@@ -433,6 +433,7 @@ impl Task {
         self.carry_out(None);
     }
 
+    #[deny(clippy::wildcard_enum_match_arm)]
     fn carry_out(&mut self, mut permit: Option<&mut ProposalPermit>) {
         let mut outputs = std::mem::take(&mut self.outputs);
         if self.context.replica.has_events() {
@@ -481,17 +482,13 @@ impl Task {
     /// Adds to CONNECT and DISCONNECT what only their events need.
     fn add_event_fields(&self, outputs: &mut [Output]) {
         for output in outputs {
-            match output {
-                Output::Propose(ConnectionCommand::Connect(connect)) => {
-                    connect.address = self.peer.address.to_string().try_into().ok().map(Box::new)
-                }
-                Output::Propose(ConnectionCommand::Disconnect(disconnect)) => {
-                    disconnect.reason = self
-                        .connection
-                        .disconnect_reason()
-                        .and_then(|disconnect_reason| disconnect_reason.name().try_into().ok())
-                }
-                _ => {}
+            if let Output::Propose(ConnectionCommand::Connect(connect)) = output {
+                connect.address = self.peer.address.to_string().try_into().ok().map(Box::new)
+            } else if let Output::Propose(ConnectionCommand::Disconnect(disconnect)) = output {
+                disconnect.reason = self
+                    .connection
+                    .disconnect_reason()
+                    .and_then(|disconnect_reason| disconnect_reason.name().try_into().ok())
             }
         }
     }
