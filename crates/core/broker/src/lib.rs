@@ -181,7 +181,7 @@ pub use stores::registry::annotation::{AnnotationKey, AnnotationKind};
 pub use stores::registry::answer::{Answer, Changed, NameUse, Obstacle, Unchanged};
 pub use stores::registry::audit::{AUDIT_RECORDS, AuditRecord, AuditTrail, Deed};
 pub use stores::registry::ban::{Ban, BanTarget, Bans, MAXIMUM_BANS};
-pub use stores::registry::network::Network;
+pub use stores::registry::network::{Network, NetworkError};
 pub use stores::registry::rows::{RegistryKey, RegistryRow};
 pub use stores::registry::tenants::{MAXIMUM_TENANTS, Tenants};
 pub use stores::registry::token::{

@@ -111,7 +111,7 @@ pub(crate) struct Suspects {
 impl Suspects {
     /// A message has failed alone. Returns the verdict if it is at fault.
     pub(crate) fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
-        if self.on_last_try.remove(&position).is_some() || mutant!(self.mutants, BlamedWithoutWitness) {
+        if self.on_last_try.remove(&position).is_some() || mutant!(self.mutants, BlamedAtFirstFailure) {
             return Some(rejection.into_refusal());
         }
         self.waiting.insert(position, rejection);

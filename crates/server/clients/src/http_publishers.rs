@@ -22,7 +22,9 @@ pub const HTTP_PUBLISHER: &str = "$http/";
 /// Why a request or one of its messages is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum HttpRefusal {
-    /// The credentials are missing or wrong, for this reason.
+    /// The request has no credentials.
+    NoLogin,
+    /// The credentials are wrong or cannot be used, for this reason.
     Login(&'static str),
     /// The sender may not publish here at all, for this reason.
     Forbidden(&'static str),
@@ -47,7 +49,7 @@ impl HttpRefusal {
     #[must_use]
     pub fn status(self) -> u16 {
         match self {
-            Self::Login(_) => 401,
+            Self::NoLogin | Self::Login(_) => 401,
             Self::Forbidden(_) | Self::Denied | Self::TenantDisabled => 403,
             Self::Busy(_) | Self::Limit(_) => 429,
             Self::Unavailable(_) => 503,
@@ -60,6 +62,7 @@ impl HttpRefusal {
     #[must_use]
     pub fn text(self) -> String {
         match self {
+            Self::NoLogin => "send a user's password (Basic), or its JWT or a token of quartet token add (Bearer)",
             Self::Login(why) | Self::Forbidden(why) | Self::Busy(why) | Self::Unavailable(why) => why,
             Self::Invalid(_) => "it is not valid; the body of the answer says why",
             Self::Denied => "this user may not publish to this topic, or is disabled; see quartet acl test, and quartet user show",

@@ -116,7 +116,7 @@ impl Drop for InternalConnection {
 }
 
 /// The rules for topic and properties that a connection checks for its client.
-pub(crate) fn check_rules(
+pub fn check_message(
     context: &ClientContext,
     topic: &Topic,
     properties: &PublishProperties,
@@ -133,13 +133,4 @@ pub(crate) fn check_rules(
         return Err(ForbiddenMessage::PropertiesTooLarge { largest });
     }
     Ok(())
-}
-
-/// The same check, with its error as the text for a publisher over HTTP.
-pub fn check_message(
-    context: &ClientContext,
-    topic: &Topic,
-    properties: &PublishProperties,
-) -> Result<(), String> {
-    check_rules(context, topic, properties).map_err(|why| why.to_string())
 }

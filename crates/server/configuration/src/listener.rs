@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 
+use quartet_broker::NetworkError;
 use quartet_broker::{Namespace, TENANT_NAMES};
 use quartet_websocket::Origins;
 
@@ -97,9 +98,11 @@ impl Field for Network {
     const EXPECTED: &'static str = "write an IP network or address, as \"10.0.0.0/8\"";
 
     fn read(value: &Value) -> Result<Self, FieldError> {
-        text(value)?.trim().parse().map_err(|why: String| match why.is_empty() {
-            true => FieldError::WrongKind,
-            false => FieldError::Invalid(why),
+        text(value)?.trim().parse().map_err(|why| match why {
+            NetworkError::Malformed => FieldError::WrongKind,
+            NetworkError::PrefixTooLong(_) | NetworkError::HostBits(..) => {
+                FieldError::Invalid(why.to_string())
+            }
         })
     }
 

@@ -241,7 +241,7 @@ mutants! {
         /// Bug: a link writes records again that its target has already stored.
         19 PositionIgnored,
         /// Bug: a failing message is dead-lettered although no later message has succeeded, so the target itself may be at fault.
-        22 BlamedWithoutWitness,
+        22 BlamedAtFirstFailure,
         /// Bug: the position stored at a link's target moves past a rejected message before its dead letter is committed.
         22 PassedBeforeDeadLetter,
     }

@@ -21,7 +21,7 @@ use quartet_packet::{PacketId, PublishProperties, Topic};
 
 use crate::connection_task::disconnect;
 use crate::context::ClientContext;
-use crate::internal_connection::{InternalConnection, check_rules};
+use crate::internal_connection::{InternalConnection, check_message};
 use crate::loans::LoanKey;
 use crate::mailbox::MailboxItem;
 
@@ -223,7 +223,7 @@ impl LinkSession for TakenLink {
     }
 
     fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), ForbiddenMessage> {
-        check_rules(&self.context, topic, properties)
+        check_message(&self.context, topic, properties)
     }
 
     fn cluster_version(&self) -> u16 {

@@ -81,11 +81,10 @@ fn target(kind: BanKind, value: &str) -> Result<BanTarget, Status> {
         ))),
         BanKind::ClientId => Ok(BanTarget::ClientId(value.into())),
         BanKind::User => Ok(BanTarget::User(value.into())),
-        BanKind::Address => value.parse().map(BanTarget::Address).map_err(|wrong: String| {
-            let wrong =
-                if wrong.is_empty() { "write one as 10.1.2.3, or a range as 10.1.0.0/16" } else { &wrong };
-            Status::invalid_argument(format!("{value:?} is no address: {wrong}"))
-        }),
+        BanKind::Address => value
+            .parse()
+            .map(BanTarget::Address)
+            .map_err(|wrong| Status::invalid_argument(format!("{value:?} is no address: {wrong}"))),
     }
 }
 

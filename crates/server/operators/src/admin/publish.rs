@@ -227,6 +227,7 @@ impl Service {
             return Err(format!("the message has more than {largest} bytes (limits.maximum_packet_size)"));
         }
         check_message(&self.handle.context, &message.topic, &message.properties)
+            .map_err(|why| why.to_string())
     }
 }
 

@@ -1,7 +1,5 @@
 //! IP networks such as `10.0.0.0/8`, for bans and for the trusted proxies of a listener.
 
-use alloc::format;
-use alloc::string::String;
 use core::fmt;
 use core::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use core::str::FromStr;
@@ -50,24 +48,37 @@ fn first(address: IpAddr, prefix: u8) -> Option<IpAddr> {
     })
 }
 
-impl FromStr for Network {
-    /// A hint for the user. It is empty if the text does not look like a network at all.
-    type Err = String;
+/// Why a text is not a [`Network`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NetworkError {
+    /// It is neither an address nor an address with a prefix length.
+    #[error("write one as 10.1.2.3, or a range as 10.1.0.0/16")]
+    Malformed,
+    /// The prefix is longer than the address, which has this many bits.
+    #[error("such an address has {0} bits")]
+    PrefixTooLong(u8),
+    /// Bits are set behind the prefix. This is the network without them.
+    #[error("did you mean {0}/{1}?")]
+    HostBits(IpAddr, u8),
+}
 
-    fn from_str(text: &str) -> Result<Self, String> {
+impl FromStr for Network {
+    type Err = NetworkError;
+
+    fn from_str(text: &str) -> Result<Self, NetworkError> {
         let (address, prefix) = match text.split_once('/') {
             Some((address, prefix)) => (address, Some(prefix)),
             None => (text, None),
         };
-        let address: IpAddr = address.parse().map_err(|_| String::new())?;
+        let address: IpAddr = address.parse().map_err(|_| NetworkError::Malformed)?;
         let longest = if address.is_ipv4() { 32 } else { 128 };
         let prefix = match prefix {
             None => longest,
-            Some(prefix) => prefix.parse().map_err(|_| String::new())?,
+            Some(prefix) => prefix.parse().map_err(|_| NetworkError::Malformed)?,
         };
         match first(address, prefix) {
-            None => Err(format!("such an address has {longest} bits")),
-            Some(first) if first != address => Err(format!("did you mean {first}/{prefix}?")),
+            None => Err(NetworkError::PrefixTooLong(longest)),
+            Some(first) if first != address => Err(NetworkError::HostBits(first, prefix)),
             // Client addresses are converted from IPv4-mapped IPv6 to IPv4 before they are compared, so convert the network too.
             Some(first) if first.to_canonical() != first => {
                 Ok(Self { first: first.to_canonical(), prefix: prefix.saturating_sub(96) })
@@ -105,10 +116,10 @@ mod tests {
             assert_eq!(parsed.to_string().parse(), Ok(parsed));
         }
         let wrong = |text: &str| text.parse::<Network>().expect_err(text);
-        assert_eq!(wrong("10.1.2.3/8"), "did you mean 10.0.0.0/8?");
-        assert_eq!(wrong("10.0.0.0/33"), "such an address has 32 bits");
+        assert_eq!(wrong("10.1.2.3/8").to_string(), "did you mean 10.0.0.0/8?");
+        assert_eq!(wrong("10.0.0.0/33").to_string(), "such an address has 32 bits");
         for text in ["", "/8", "10.0.0/8", "10.0.0.0/", "10.0.0.0/-1", "10.0.0.0/999", "host"] {
-            assert_eq!(wrong(text), "", "{text}");
+            assert_eq!(wrong(text), NetworkError::Malformed, "{text}");
         }
     }
 }

@@ -31,9 +31,6 @@ use results::{Refused, Verdict};
 /// Clients send a password only after this challenge.
 const BASIC: &str = r#"Basic realm="quartet", charset="UTF-8""#;
 
-const NO_LOGIN: HttpRefusal =
-    HttpRefusal::Login("send a user's password (Basic), or its JWT or a token of quartet token add (Bearer)");
-
 /// A browser adds a password that it knows by itself, also for the pages of others.
 const FROM_A_PAGE: HttpRefusal = HttpRefusal::Login(
     "Basic authentication is refused together with an Origin header, against CSRF; leave that header out, or send a JWT or a token (Bearer)",
@@ -124,7 +121,7 @@ impl Api {
             Ok(verdicts) => results::answer(route, verdicts),
             Err(refused) => {
                 // Many clients ask for the challenge before each message.
-                if refused.why != NO_LOGIN {
+                if refused.why != HttpRefusal::NoLogin {
                     sender.is_refused(refused.why, None);
                 }
                 body::discard(body).await;
@@ -180,7 +177,7 @@ impl Api {
             (Ok(None), None) if head.headers.contains_key(AUTHORIZATION) => Err(HttpRefusal::Login(
                 "the header Authorization has no known token, no JWT and no Basic login",
             )),
-            (Ok(None), None) => Err(NO_LOGIN),
+            (Ok(None), None) => Err(HttpRefusal::NoLogin),
             (Err(why), None) => Err(why),
         }
     }
