@@ -9,6 +9,7 @@ use crate::values::backlog::BacklogId;
 use crate::values::capability::Capability;
 use crate::values::delivery::Delivery;
 use crate::values::effect::effects::Effects;
+use crate::values::effect::{Effect, RouteChange};
 use crate::values::faults::FaultKind;
 use crate::values::receiver::{QueueName, ReceiverKind};
 use crate::values::timestamp::Timestamp;
@@ -78,11 +79,19 @@ impl RefillPart {
                 .filter(|job| job.link_time == Timestamp(0))
                 .for_each(|job| job.link_time = run.since);
         }
+        let held_qos0 =
+            matches!(queue, QueueName::Session(slot) if broker.receivers.has_qos0_for_connection(slot));
         broker.receivers.change_queue(queue, |queue| {
             queue.refill(items.into_iter().map(QueueItem::Message), &mut broker.store.samples)
         });
         match queue {
-            QueueName::Session(slot) => broker.pump(slot, effects),
+            QueueName::Session(slot) => {
+                // A backlog knows only that it may hold a QoS 0 message. The refill shows if that message was dropped.
+                if held_qos0 && !broker.receivers.has_qos0_for_connection(slot) {
+                    effects.push(Effect::Route(RouteChange::Drained { session: slot }));
+                }
+                broker.pump(slot, effects);
+            }
             QueueName::Group(id) => drop(broker.receivers.groups.change(id, |group| group.unpumped = true)),
         }
     }

@@ -225,6 +225,13 @@ impl Receivers {
         consumers
             .is_some_and(|consumers| consumers.are_attached(|origin| cluster.proposal_cursors.alive(origin)))
     }
+
+    /// Whether a session is connected and has QoS 0 messages in its queue. New ones must then go through the log too, to keep their order.
+    pub(crate) fn has_qos0_for_connection(&self, slot: SessionSlot) -> bool {
+        self.sessions
+            .get(slot)
+            .is_some_and(|session| session.connection.is_some() && session.outbound.holds_qos0())
+    }
 }
 
 impl Samples {

@@ -57,13 +57,9 @@ impl Queues<'_> {
         if self.receivers.sessions.backlog_has_expired(slot, self.cluster.time) {
             return self.expire_run(QueueName::Session(slot), effects);
         }
-        let holds_qos0 = |queues: &Self| {
-            let session = queues.receivers.sessions.get(slot);
-            session.is_some_and(|session| session.connection.is_some() && session.outbound.holds_qos0())
-        };
-        let held_qos0 = holds_qos0(self);
+        let held_qos0 = self.receivers.has_qos0_for_connection(slot);
         let expired = self.receivers.sessions.expire(slot, self.cluster.time);
-        if held_qos0 && !holds_qos0(self) {
+        if held_qos0 && !self.receivers.has_qos0_for_connection(slot) {
             effects.push(Effect::Route(RouteChange::Drained { session: slot }));
         }
         self.release_expired(QueueName::Session(slot), expired, effects)
