@@ -204,7 +204,7 @@ pub use values::cluster_version::{NEWEST_CLUSTER_VERSION, release_with};
 pub use values::collections::paged_map::{NumberKey, PagedMap};
 pub use values::connection_id::{Boot, CommandNumber, ConnectionId, NodeId, Origin};
 pub use values::delay::Delay;
-pub use values::delivery::{Delivery, LinkDelivery};
+pub use values::delivery::{Delivery, ExtraLifetime, LinkDelivery};
 pub use values::digest::text_digest;
 pub use values::effect::effects::Effects;
 pub use values::effect::{CloseReason, Effect, RouteChange, ServerPacket};

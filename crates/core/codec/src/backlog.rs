@@ -3,7 +3,7 @@
 //! ```text
 //!   key of a piece     96 backlog(8) last-place(8)       so a seek for a place finds the piece that has it
 //!   its value          count item*
-//!   item               flags(1) [qos(1) mark] number size [expiry] [outlives] [time] [count identifier*]
+//!   item               flags(1) [qos(1) mark] number size [expiry] [extra lifetime] [time] [count identifier*]
 //! ```
 //!
 //! Number, expiry and time are differences to the item before, so most items have four bytes. Nodes cut pieces where their checkpoints
@@ -12,7 +12,7 @@
 use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
-use quartet_broker::{BacklogId, Delivery, Mark, MessageHandle, SignatureFilter, Timestamp};
+use quartet_broker::{BacklogId, Delivery, ExtraLifetime, Mark, MessageHandle, SignatureFilter, Timestamp};
 use quartet_packet::QoS;
 
 use crate::mark::{mark, put_mark};
@@ -26,7 +26,7 @@ pub const PIECE: u8 = 96;
 const MARKED: u8 = 3;
 const RETAIN: u8 = 1 << 2;
 const EXPIRY: u8 = 1 << 3;
-const OUTLIVES: u8 = 1 << 4;
+const EXTRA_LIFETIME: u8 = 1 << 4;
 const LINK_TIME: u8 = 1 << 5;
 const IDENTIFIERS: u8 = 1 << 6;
 const PASSED_ON: u8 = 1 << 7;
@@ -154,13 +154,13 @@ fn put_item(out: &mut Writer<'_>, before: &mut Previous, item: &Delivery) {
         subscription_identifiers,
         link_time,
         passed_on,
-        outlives,
+        extra_lifetime,
         mark,
     } = item;
     let flags = [
         (*retain, RETAIN),
         (expires_at.is_some(), EXPIRY),
-        (*outlives > 0, OUTLIVES),
+        (*extra_lifetime != ExtraLifetime::NONE, EXTRA_LIFETIME),
         (link_time.0 > 0, LINK_TIME),
         (!subscription_identifiers.is_empty(), IDENTIFIERS),
         (*passed_on, PASSED_ON),
@@ -177,9 +177,9 @@ fn put_item(out: &mut Writer<'_>, before: &mut Previous, item: &Delivery) {
     put_step(out, &mut before.number, handle.number());
     out.u32(*size);
     expires_at.iter().for_each(|at| put_step(out, &mut before.expiry, at.0));
-    if flags & OUTLIVES != 0 {
+    if flags & EXTRA_LIFETIME != 0 {
         // Most are the highest number, which becomes 0.
-        out.u32(outlives.wrapping_add(1));
+        out.u32(extra_lifetime.0.wrapping_add(1));
     }
     if flags & LINK_TIME != 0 {
         put_step(out, &mut before.time, link_time.0);
@@ -206,7 +206,7 @@ fn item(reader: &mut Reader, before: &mut Previous) -> Result<Delivery, Malforme
         handle: MessageHandle(step(reader, &mut before.number)?).in_backlog(),
         size: reader.u32()?,
         expires_at: has(EXPIRY).then(|| step(reader, &mut before.expiry)).transpose()?.map(Timestamp),
-        outlives: if has(OUTLIVES) { reader.u32()?.wrapping_sub(1) } else { 0 },
+        extra_lifetime: ExtraLifetime(if has(EXTRA_LIFETIME) { reader.u32()?.wrapping_sub(1) } else { 0 }),
         link_time: Timestamp(if has(LINK_TIME) { step(reader, &mut before.time)? } else { 0 }),
         subscription_identifiers: if has(IDENTIFIERS) { reader.list(1, Reader::u32)? } else { Vec::new() },
     })
@@ -235,7 +235,7 @@ mod tests {
             retain: true,
             passed_on: true,
             expires_at: Some(Timestamp(9)),
-            outlives: u32::MAX,
+            extra_lifetime: ExtraLifetime::UNLIMITED,
             link_time: Timestamp(3),
             subscription_identifiers: vec![7],
             ..plain(6)

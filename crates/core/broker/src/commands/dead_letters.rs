@@ -14,7 +14,7 @@ use crate::mutant;
 use crate::receivers::work_queue::key_queue::{KeyQueue, Stage};
 use crate::receivers::work_queue::{KeyQueueName, WorkQueue};
 use crate::values::capability::Capability;
-use crate::values::delivery::Delivery;
+use crate::values::delivery::{Delivery, ExtraLifetime};
 use crate::values::effect::effects::Effects;
 use crate::values::mark::{JobFailure, Mark};
 use crate::values::message::{Message, MessageHandle};
@@ -97,7 +97,7 @@ impl Broker {
         };
         let kept = self.work_queues().keep_failed(
             slot,
-            Delivery { mark, expires_at: None, outlives: 0, ..job },
+            Delivery { mark, expires_at: None, extra_lifetime: ExtraLifetime::NONE, ..job },
             late,
             effects,
         );

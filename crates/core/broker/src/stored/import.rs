@@ -29,7 +29,7 @@ use crate::stores::retained::RetainedMessage;
 use crate::stores::store::Store;
 use crate::stores::user_usage::ANONYMOUS;
 use crate::values::cluster_version::NEWEST_CLUSTER_VERSION;
-use crate::values::delivery::Delivery;
+use crate::values::delivery::{Delivery, ExtraLifetime};
 use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
 use crate::values::faults::FaultKind;
@@ -227,7 +227,7 @@ impl Import {
                     subscription_identifiers: imported.subscription_identifiers,
                     link_time: outbound.link_time(*now),
                     passed_on: false,
-                    outlives: 0,
+                    extra_lifetime: ExtraLifetime::NONE,
                     mark: Mark::None,
                 };
                 references.refer(delivery.handle, delivery.size, 1);

@@ -30,18 +30,29 @@ pub struct Delivery {
     /// Whether the message was passed on because it was too large for another member of a shared subscription. Such a message may be
     /// delivered out of order.
     pub passed_on: bool,
-    /// The seconds by which the Message Expiry Interval extends past `expires_at`, when the queue's age limit has set `expires_at`. It is
-    /// `u32::MAX` if such a message has no expiry interval, and 0 if the age limit did not apply.
-    pub outlives: u32,
+    /// How much longer than `expires_at` the message's own Message Expiry Interval lasts.
+    pub extra_lifetime: ExtraLifetime,
     /// Metadata from a stream or a work queue, such as the position or the attempt number.
     pub mark: Mark,
+}
+
+/// The seconds by which a message's own expiry is later than the age limit of its queue. The subscriber is told the message's own expiry.
+/// It is a number and not an enum, because an enum would make every queue item larger.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct ExtraLifetime(pub u32);
+
+impl ExtraLifetime {
+    /// No age limit has shortened the message's life.
+    pub const NONE: Self = Self(0);
+    /// The message has no Message Expiry Interval, and expires only by the age limit.
+    pub const UNLIMITED: Self = Self(NEVER);
 }
 
 impl Delivery {
     /// Creates a delivery without RETAIN, expiry or subscription identifiers.
     #[must_use]
     pub fn new(handle: MessageHandle, qos: QoS, size: u32) -> Self {
-        let (retain, expires_at, subscription_identifiers, link_time, passed_on, outlives, mark) =
+        let (retain, expires_at, subscription_identifiers, link_time, passed_on, extra_lifetime, mark) =
             Default::default();
         Self {
             handle,
@@ -52,19 +63,19 @@ impl Delivery {
             subscription_identifiers,
             link_time,
             passed_on,
-            outlives,
+            extra_lifetime,
             mark,
         }
     }
 
     /// Applies a queue's age limit: the returned delivery expires at most `seconds` after `now`.
     pub(crate) fn with_age_limit(self, now: Timestamp, seconds: u32) -> Self {
-        let outlives =
+        let extra =
             self.remaining(now).map_or(NEVER, |remaining| remaining.saturating_sub(seconds).min(NEVER - 1));
-        if seconds == NEVER || outlives == 0 {
+        if seconds == NEVER || extra == 0 {
             return self;
         }
-        Self { expires_at: Some(now.plus_seconds(seconds)), outlives, ..self }
+        Self { expires_at: Some(now.plus_seconds(seconds)), extra_lifetime: ExtraLifetime(extra), ..self }
     }
 
     /// Whether the message has expired and must not be sent any more ([MQTT-3.3.2-5]).
@@ -77,8 +88,8 @@ impl Delivery {
     pub(crate) fn remaining(&self, now: Timestamp) -> Option<u32> {
         let milliseconds = self
             .expires_at
-            .filter(|_| self.outlives != NEVER)?
-            .plus_seconds(self.outlives)
+            .filter(|_| self.extra_lifetime != ExtraLifetime::UNLIMITED)?
+            .plus_seconds(self.extra_lifetime.0)
             .0
             .saturating_sub(now.0);
         Some(u32::try_from(milliseconds.div_ceil(1000)).unwrap_or(u32::MAX))
@@ -98,7 +109,11 @@ impl Delivery {
         }
         let mixer = self.mark.mix(mixer);
         let mixer = if self.passed_on { mixer.flag(true) } else { mixer };
-        let mixer = if self.outlives > 0 { mixer.word(self.outlives.into()) } else { mixer };
+        let mixer = if self.extra_lifetime != ExtraLifetime::NONE {
+            mixer.word(self.extra_lifetime.0.into())
+        } else {
+            mixer
+        };
         // An unset `link_time` is not hashed, so that older releases compute the same digest.
         if self.link_time == Timestamp(0) { mixer } else { mixer.word(self.link_time.0) }
     }

@@ -1,6 +1,6 @@
 //! A message on its way to one receiver, in the rows of all kinds of queues.
 
-use quartet_broker::{Delivery, Mark, MessageHandle, Timestamp};
+use quartet_broker::{Delivery, ExtraLifetime, Mark, MessageHandle, Timestamp};
 use quartet_packet::QoS;
 
 use crate::mark::{mark, put_mark};
@@ -12,7 +12,7 @@ const LINK_TIME: u8 = 0x80;
 /// Set there if another member of a group has passed it on.
 const PASSED_ON: u8 = 0x40;
 /// Set there if a limit of age has set its expiry.
-const OUTLIVES: u8 = 0x20;
+const EXTRA_LIFETIME: u8 = 0x20;
 /// Set there if a mark ends it.
 const MARKED: u8 = 0x10;
 
@@ -26,7 +26,7 @@ pub(super) fn put_delivery(out: &mut Writer<'_>, delivery: &Delivery) {
         subscription_identifiers,
         link_time,
         passed_on,
-        outlives,
+        extra_lifetime,
         mark,
     } = delivery;
     let has_time = *link_time != Timestamp(0);
@@ -34,7 +34,7 @@ pub(super) fn put_delivery(out: &mut Writer<'_>, delivery: &Delivery) {
     out.u8(qos.value()
         | if has_time { LINK_TIME } else { 0 }
         | if *passed_on { PASSED_ON } else { 0 }
-        | if *outlives > 0 { OUTLIVES } else { 0 }
+        | if *extra_lifetime != ExtraLifetime::NONE { EXTRA_LIFETIME } else { 0 }
         | if *mark == Mark::None { 0 } else { MARKED });
     out.bool(*retain);
     out.option(*expires_at, |out, at| out.u64(at.0));
@@ -46,8 +46,8 @@ pub(super) fn put_delivery(out: &mut Writer<'_>, delivery: &Delivery) {
     if has_time {
         out.u64(link_time.0);
     }
-    if *outlives > 0 {
-        out.u32(*outlives);
+    if *extra_lifetime != ExtraLifetime::NONE {
+        out.u32(extra_lifetime.0);
     }
     put_mark(out, *mark);
 }
@@ -56,7 +56,7 @@ pub(super) fn delivery(reader: &mut Reader) -> Result<Delivery, Malformed> {
     let (handle, flags) = (MessageHandle(reader.u64()?), reader.u8()?);
     Ok(Delivery {
         handle,
-        qos: QoS::from_u8(flags & !(LINK_TIME | PASSED_ON | OUTLIVES | MARKED))
+        qos: QoS::from_u8(flags & !(LINK_TIME | PASSED_ON | EXTRA_LIFETIME | MARKED))
             .ok_or_else(|| reader.malformed("qos above 2"))?,
         retain: reader.bool()?,
         expires_at: reader.option(|reader| reader.u64().map(Timestamp))?,
@@ -64,7 +64,7 @@ pub(super) fn delivery(reader: &mut Reader) -> Result<Delivery, Malformed> {
         subscription_identifiers: reader.list(1, Reader::u32)?,
         link_time: Timestamp(if flags & LINK_TIME == 0 { 0 } else { reader.u64()? }),
         passed_on: flags & PASSED_ON != 0,
-        outlives: if flags & OUTLIVES == 0 { 0 } else { reader.u32()? },
+        extra_lifetime: ExtraLifetime(if flags & EXTRA_LIFETIME == 0 { 0 } else { reader.u32()? }),
         mark: if flags & MARKED == 0 { Mark::None } else { mark(reader)? },
     })
 }

@@ -16,7 +16,7 @@ use crate::receivers::work_queue::key_queue::{KeyQueue, Stage};
 use crate::receivers::work_queue::{ALL_IDS, KeyQueueName};
 use crate::values::amount::{Amount, ITEM_BYTES};
 use crate::values::backlog::Backlog;
-use crate::values::delivery::Delivery;
+use crate::values::delivery::{Delivery, ExtraLifetime};
 use crate::values::digest::{DigestHasher, DigestKind};
 use crate::values::effect::Effect;
 use crate::values::effect::effects::Effects;
@@ -70,9 +70,10 @@ impl WorkQueues<'_> {
         let now = self.cluster.time;
         let check = self.receivers.sessions.get(worker).map_or(0, |session| short_hash(&session.client_id));
         let (mark, expires_at) = (Mark::InDoubt(key, worker, check), Some(now.plus_seconds(LISTED_SECONDS)));
-        let delivery = self
-            .queues()
-            .move_to_disk(Delivery { mark, expires_at, outlives: 0, link_time: now, ..job }, effects);
+        let delivery = self.queues().move_to_disk(
+            Delivery { mark, expires_at, extra_lifetime: ExtraLifetime::NONE, link_time: now, ..job },
+            effects,
+        );
         self.queues().count_delivered(1);
         let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         queue.progress.done += 1;

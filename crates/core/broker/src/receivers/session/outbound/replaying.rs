@@ -10,7 +10,7 @@ use crate::receivers::session::replays::Replay;
 use crate::stores::retained::RetainedMessage;
 use crate::stores::retained::lookup::LookupStep;
 use crate::values::connection_id::ConnectionId;
-use crate::values::delivery::Delivery;
+use crate::values::delivery::{Delivery, ExtraLifetime};
 use crate::values::faults::FaultKind;
 use crate::values::mark::Mark;
 use crate::values::subscription::Subscription;
@@ -110,7 +110,7 @@ impl Outbound {
             subscription_identifiers: identifiers.collect(),
             link_time: self.link_time(context.now),
             passed_on: false,
-            outlives: 0,
+            extra_lifetime: ExtraLifetime::NONE,
             mark: Mark::None,
         };
         match delivery.qos {
