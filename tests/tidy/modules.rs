@@ -25,6 +25,11 @@ const ORDERS: &[(&str, &str)] = &[
          inspector ledger disk_reads queues sharing jobs",
     ),
     (
+        CODEC,
+        "writer reader subscription grants mark message link node_report queue_name limits collector settings sites \
+         registry tenant backlog command batch rows",
+    ),
+    (
         "crates/server/replica/src/",
         "tick long_work raft_rules error counters dial config sink status state view shutdown disk proposing peers \
          applying formed members maintenance driving start service replica",
@@ -33,8 +38,10 @@ const ORDERS: &[(&str, &str)] = &[
 
 const BROKER: &str = "crates/core/broker/src/";
 
+const CODEC: &str = "crates/core/codec/src/";
+
 /// The crates whose files never import a name through `lib.rs`.
-const WITH_DIRECT_IMPORTS: &[&str] = &[BROKER];
+const WITH_DIRECT_IMPORTS: &[&str] = &[BROKER, CODEC];
 
 /// The expressions that stand for the broker or for one of its parts. Their types have methods in many modules.
 const PARTS_OF_THE_BROKER: [&str; 7] =
@@ -136,6 +143,23 @@ fn a_name_is_imported_from_the_module_that_defines_it() -> Result<()> {
         }
     }
     none(faults)
+}
+
+#[test]
+fn the_broker_exports_only_names_that_others_use() -> Result<()> {
+    let all = sources(".rs")?;
+    let (_, lib) = all.iter().find(|(path, _)| *path == format!("{BROKER}lib.rs")).context("lib.rs")?;
+    let users =
+        all.iter().filter(|(path, text)| !path.starts_with(BROKER) && text.contains("quartet_broker::"));
+    let users = Vec::from_iter(users.map(|(_, text)| without_comments(text)));
+    let used = BTreeSet::from_iter(users.iter().flat_map(|code| words(code)));
+    let exported = exports(lib).filter_map(|export| export.rsplit("::").next()).flat_map(words);
+    none(
+        exported
+            .filter(|name| !used.contains(name))
+            .map(|name| format!("lib.rs exports {name}, which nobody uses"))
+            .collect(),
+    )
 }
 
 fn without_comments(text: &str) -> String {
