@@ -38,7 +38,7 @@ choose_tests() {
   while read -r name; do
     needs "test($name)" "more time, as in \`make test-all\`" is_whole
   done < <(grep -v '^#' .config/long-tests.txt)
-  needs "test(/^upgrade::(users::files_go_on|collectors::they_come_with)/) | test(calls::a_route_is_a_call_too)" \
+  needs "test(/^upgrade::(users::files_go_on|collectors::they_come_with|skipped_release::)/)" \
     "a build of 0.3.0, as in \`make test-all\`" is_whole
   needs "test(/^upgrade::faults_of_0_4::/)" "a build of 0.4.0, as in \`make test-all\`" is_whole
 }
