@@ -509,7 +509,7 @@ impl Task {
         let behind = self.connection.has_left() || self.connection.has_qos0_in_log();
         let logged = match behind || message.retain {
             true => Some(message),
-            false => self.context.qos0.publish(session, (self.id.serial, &self.mailbox), message),
+            false => self.context.qos0.publish(session, self.id.serial, &self.mailbox, message),
         };
         if let Some(message) = logged {
             let command = self.connection.through_log(session, message);

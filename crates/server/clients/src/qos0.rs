@@ -85,7 +85,8 @@ impl Qos0Router {
     pub(crate) fn publish(
         &self,
         session: SessionSlot,
-        (serial, mailbox): (u64, &Mailbox),
+        serial: u64,
+        mailbox: &Mailbox,
         message: Message,
     ) -> Option<Message> {
         // Without a birth of Sparkplug, later data would get the names of an earlier one.

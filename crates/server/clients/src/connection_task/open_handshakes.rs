@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn records_are_bounded_and_freed_with_the_last_handshake() {
         let mut open = OpenHandshakes::default();
-        let long = Topic::try_from("x".repeat(MAX_TOPIC_BYTES + 1).as_str()).unwrap();
+        let long = Topic::try_from("x".repeat(MAX_TOPIC_BYTES + 1).as_str()).expect("a topic");
         let ids = || (1..2000).filter_map(PacketId::new);
         ids().for_each(|id| open.start(Direction::ToClient, id, Some(&long), false, MonotonicTime(5)));
         let report = open.report(MonotonicTime(12));

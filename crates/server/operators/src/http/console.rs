@@ -68,6 +68,15 @@ pub(super) fn answer<B>(request: &Request<B>) -> Option<Answer> {
 #[cfg(test)]
 mod tests {
     #[test]
+    fn no_string_of_a_served_file_spans_lines() {
+        for (name, text) in super::FILES {
+            for line in super::compact(text).lines() {
+                assert!(line.matches('`').count() % 2 == 0 && !line.ends_with('\\'), "{name}: {line}");
+            }
+        }
+    }
+
+    #[test]
     fn served_files_lose_comments_and_keep_all_code() {
         let text = "// a\n/**\n * b\n */\n  /** c */\n  /** d */ (e) // f\n* { g }\n";
         assert_eq!(super::compact(text), "\n\n\n\n\n/** d */ (e) // f\n* { g }\n");
