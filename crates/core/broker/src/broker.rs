@@ -24,7 +24,7 @@ use crate::receivers::sessions::Sessions;
 use crate::receivers::sessions::ended::EndedSessions;
 use crate::receivers::subscriptions::Subscriptions;
 use crate::stores::acl::{AccessState, Acl, FILTER_STEPS};
-use crate::stores::budget::Room;
+use crate::stores::budget::BudgetState;
 use crate::stores::cluster::ClusterState;
 use crate::stores::cluster::command_stream::ProposalCursors;
 use crate::stores::cluster::votes::{DigestVerdict, Votes};
@@ -74,7 +74,7 @@ impl Broker {
             counts: Counts {
                 counters: EventCounters::default(),
                 faults: Faults::default(),
-                spare: settings.work_per_entry,
+                work_left: settings.work_per_entry,
                 filter_steps: FILTER_STEPS,
                 copies: 0,
             },
@@ -109,14 +109,14 @@ impl Broker {
                 messages: Messages::new(MessageHandle(1)),
                 retained: RetainedMessages::default(),
                 delayed: DelayedMessages::default(),
-                room: Room::default(),
+                budget: BudgetState::default(),
                 samples: Samples::default(),
                 publish_keys: PublishKeys::default(),
                 tenant_quotas: BTreeMap::new(),
             },
             acl: Acl {
                 access: AccessState::default(),
-                access_text: text_digest(""),
+                text_hash: text_digest(""),
                 access_changed: false,
                 recheck_from: None,
             },
@@ -262,8 +262,8 @@ impl Broker {
 
     /// An upper bound on the number of receivers of any one message.
     #[must_use]
-    pub fn reach(&self) -> u64 {
-        u64::try_from(self.receivers.subscriptions.reach()).unwrap_or(u64::MAX)
+    pub fn max_receivers(&self) -> u64 {
+        u64::try_from(self.receivers.subscriptions.max_receivers()).unwrap_or(u64::MAX)
     }
 
     /// The number of subscriptions.
@@ -366,7 +366,7 @@ impl PartialEq for Broker {
             && self.acl.access == other.acl.access
             && self.acl.recheck_from == other.acl.recheck_from
             && self.receivers.full_queues == other.receivers.full_queues
-            && self.store.room == other.store.room
+            && self.store.budget == other.store.budget
             && self.receivers.queue_rules == other.receivers.queue_rules
             && self.receivers.notes.all() == other.receivers.notes.all()
             && self.store.publish_keys == other.store.publish_keys

@@ -4,7 +4,7 @@
 //!
 //! ```text
 //!   client, will, delayed, dead letter, link, HTTP ─► Broker::admit_message ─► Permit ─► FanOut::run
-//!   live, retained, shared, replayed, job ─► AccessState::let_out ─► Cleared ─► the client's connection
+//!   live, retained, shared, replayed, job ─► AccessState::authorize_delivery ─► Cleared ─► the client's connection
 //! ```
 //! Only a gate can create a `Permit` or a `Cleared`, and no message is routed or sent without one. Both gates decide by
 //! [`ClientRights`](crate::stores::acl::client_rights::ClientRights), and so do `quartet acl test` and `quartet why`.

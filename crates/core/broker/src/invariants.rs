@@ -22,6 +22,7 @@ mod remembered_ends_are_over;
 mod repetitions_are_bounded;
 mod replays_are_of_subscriptions;
 mod retained_are_indexed;
+mod revoked_are_closed;
 mod sessions_are_found;
 mod shared_messages_have_one_place;
 mod subscriptions_mirror_sessions;
@@ -30,7 +31,6 @@ mod tenants_are_indexed;
 mod totals_are_true;
 mod wills_are_due_in_time;
 mod window_is_kept;
-mod withdrawn_are_closed;
 
 pub mod boots_and_cursors_never_go_back;
 pub mod publishing_order_is_kept;
@@ -87,7 +87,7 @@ pub const ALL: &[Invariant] = &[
     totals_are_true::INVARIANT,
     wills_are_due_in_time::INVARIANT,
     window_is_kept::INVARIANT,
-    withdrawn_are_closed::INVARIANT,
+    revoked_are_closed::INVARIANT,
 ];
 
 /// Checks every invariant in [`ALL`].

@@ -89,7 +89,7 @@ pub use commands::publish_once::{KeyScope, PublishOnce};
 pub use commands::publish_saved::{PublishSaved, SavedMessage};
 pub use commands::refill::{Refill, RefillPart};
 pub use commands::registry::tenants::TenantEdit;
-pub use commands::registry::{ChangeRegistry, MAXIMUM_EDITS, RegistryChange};
+pub use commands::registry::{ChangeRegistry, MAX_EDITS, RegistryChange};
 pub use commands::relay::{Relay, RelaySink, RelaySource, RelayStep};
 pub use commands::set_grants::SetGrants;
 pub use commands::sites::NoteSite;
@@ -97,7 +97,7 @@ pub use commands::subscribe::{FilterRequest, Subscribe};
 pub use commands::unsubscribe::Unsubscribe;
 pub use commands::{ClusterCommand, Command, ConnectionCommand};
 pub use gate::idempotency::IDEMPOTENCY_KEY;
-pub use gate::inbound::COPIES_IN_AN_ENTRY;
+pub use gate::inbound::MAX_COPIES_PER_ENTRY;
 pub use gate::outbound::{Cleared, DeniedBy};
 pub use inspect::links::LinkView;
 pub use inspect::listing::search::{SessionOrder, SessionQuery, SessionSearch};
@@ -119,13 +119,13 @@ pub use receivers::ledger::limits::LEFT_FOR_OTHERS;
 pub use receivers::ledger::listing::{Holding, Owner};
 pub use receivers::link::notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, VERSION_NOTE};
 pub use receivers::link::{
-    LINK_WINDOW_BYTES, Link, LinkMarks, MAXIMUM_LINKS, MAXIMUM_PARTITIONS, Partition, SEARCH_WINDOW,
+    LINK_WINDOW_BYTES, Link, LinkMarks, MAX_LINKS, MAX_PARTITIONS, Partition, SEARCH_WINDOW,
 };
 pub use receivers::queue::QueueItem;
 pub use receivers::queue::full::FullQueue;
-pub use receivers::queue::rules::{MAXIMUM_QUEUE_RULES, QueueLimits, QueueRule, QueueRules};
+pub use receivers::queue::rules::{MAX_QUEUE_RULES, QueueLimits, QueueRule, QueueRules};
 pub use receivers::queues::link_drops::{DropNote, Spans};
-pub use receivers::reading::{Past, Reading, is_notice};
+pub use receivers::reading::{HistoryItem, Reading, is_notice};
 pub use receivers::routes::{MessageCopy, Routes};
 pub use receivers::session::cursors::{Cursor, Loss};
 pub use receivers::session::deduplication::id_count::{IdCount, RecentIds};
@@ -135,7 +135,7 @@ pub use receivers::session::inbound::compat::repetitions::{RememberedMessage, Re
 pub use receivers::session::inbound::outcomes::Outcomes;
 pub use receivers::session::inflight::{Inflight, InflightMessage};
 pub use receivers::session::outbound::freeing::FreeingAnswers;
-pub use receivers::session::outbound::window::{Places, SMALLEST_READER_WINDOW};
+pub use receivers::session::outbound::window::{SMALLEST_READER_WINDOW, WindowLimits};
 pub use receivers::session::replays::Replay;
 pub use receivers::session::will::SessionWill;
 pub use receivers::stream::used_positions::UsedPositions;
@@ -155,9 +155,9 @@ pub use stores::acl::history::{AccessHistory, EarlierAccess};
 pub use stores::acl::stored_rights::{StoredRights, subject_of};
 pub use stores::acl::{AccessState, substitution_in};
 pub use stores::budget::basis::BudgetBasis;
-pub use stores::budget::{BacklogMeasure, NodeRoom, Room, SearchPause};
+pub use stores::budget::{BacklogMeasure, BudgetState, NodeCapacity, SearchPause};
 pub use stores::cluster::command_stream::{Admission, CommandStream};
-pub use stores::cluster::sites::{Resolve, SiteState, StandbyGap, Standing};
+pub use stores::cluster::sites::{ForkDecision, SiteState, StandbyGap, Standing};
 pub use stores::cluster::value_dates::ValueDates;
 pub use stores::cluster::votes::DigestVerdict;
 pub use stores::counts::{Accounts, EventCounters, NewerCounters};
@@ -167,13 +167,13 @@ pub use stores::publish_keys::table::UNKEYED_FOR;
 pub use stores::publish_keys::{KeyCounts, UsedKey};
 pub use stores::registry::admission::Login;
 pub use stores::registry::annotation::{AnnotationKey, AnnotationKind};
-pub use stores::registry::answer::{Answer, Changed, NameUse, Obstacle, Unchanged};
-pub use stores::registry::audit::{AUDIT_RECORDS, AuditRecord, Deed};
-pub use stores::registry::ban::{Ban, BanTarget, MAXIMUM_BANS};
+pub use stores::registry::answer::{Answer, Changed, NameUse, RejectReason, Unchanged};
+pub use stores::registry::audit::{AUDIT_RECORDS, AuditAction, AuditRecord};
+pub use stores::registry::ban::{Ban, BanTarget, MAX_BANS};
 pub use stores::registry::network::{Network, NetworkError};
 pub use stores::registry::rows::{RegistryKey, RegistryRow};
-pub use stores::registry::tenants::MAXIMUM_TENANTS;
-pub use stores::registry::token::{ApiToken, CookieId, MAXIMUM_TOKENS, TokenDigest, TokenRole};
+pub use stores::registry::tenants::MAX_TENANTS;
+pub use stores::registry::token::{ApiToken, CookieId, MAX_TOKENS, TokenDigest, TokenRole};
 pub use stores::registry::used_names::UsedName;
 pub use stores::registry::user::{SecretHash, SecretId, User, UserDetails, UserGroups};
 pub use stores::registry::user_edit::{Expects, SecretEdit, UserEdit};
@@ -202,10 +202,10 @@ pub use values::message::key::PublishKey;
 pub use values::message::stored::StoredMessage;
 pub use values::message::{Message, MessageHandle, PublishedBy};
 pub use values::mutants::{Mutant, Mutants};
-pub use values::principal::{Principal, Withdrawal};
+pub use values::principal::{Principal, Revocation};
 pub use values::publish::{KeyRefusal, Publish, PublishOutcome, PublishVerdict, Relayed, SavedOutcome};
 pub use values::receiver::{
-    GroupId, MAXIMUM_COLLECTORS, QUEUE_PREFIX, QueueName, Receiver, ReceiverKind, RuleHolder, SessionSlot,
+    GroupId, MAX_COLLECTORS, QUEUE_PREFIX, QueueName, Receiver, ReceiverKind, RuleHolder, SessionSlot,
     dead_letter_queue_name, link_client_id, link_name,
 };
 pub use values::settings::table::{Setting, SettingKind};

@@ -16,8 +16,8 @@ use alloc::vec::Vec;
 use core::net::IpAddr;
 
 use quartet_broker::{
-    AnnotationKey, AnnotationKind, ApiToken, Ban, BanTarget, Deed, Expects, Login, Network, SecretHash,
-    SecretId, Timestamp, TokenDigest, TokenRole,
+    AnnotationKey, AnnotationKind, ApiToken, AuditAction, Ban, BanTarget, Expects, Login, Network,
+    SecretHash, SecretId, Timestamp, TokenDigest, TokenRole,
 };
 
 use crate::reader::{Malformed, Reader};
@@ -186,13 +186,20 @@ pub(crate) fn subject(reader: &mut Reader) -> Result<AnnotationKey, Malformed> {
     Ok(AnnotationKey(choice(reader, &AnnotationKind::ALL)?, reader.text()?))
 }
 
-pub(crate) fn put_deed(out: &mut Writer<'_>, deed: &Deed) {
+pub(crate) fn put_deed(out: &mut Writer<'_>, deed: &AuditAction) {
     deed.fields().iter().for_each(|(_, text)| put_text(out, text));
 }
 
-pub(crate) fn deed(reader: &mut Reader) -> Result<Deed, Malformed> {
+pub(crate) fn deed(reader: &mut Reader) -> Result<AuditAction, Malformed> {
     let (who, proof, from) = (reader.text()?, reader.text()?, reader.text()?);
-    Ok(Deed { who, proof, from, node: reader.text()?, action: reader.text()?, subject: reader.text()? })
+    Ok(AuditAction {
+        who,
+        proof,
+        from,
+        node: reader.text()?,
+        action: reader.text()?,
+        subject: reader.text()?,
+    })
 }
 
 /// Values with their expected bytes, for the tests of the command and of the rows.
@@ -217,9 +224,9 @@ pub(crate) mod samples {
     pub(crate) const TENANT: quartet_broker::TenantId =
         quartet_broker::TenantId(core::num::NonZeroU32::new(7).expect("not 0"));
 
-    pub(crate) fn deed() -> Deed {
+    pub(crate) fn deed() -> AuditAction {
         let [who, proof, from, node, action, subject] = ["w", "p", "f", "n", "a", "s"].map(Box::from);
-        Deed { who, proof, from, node, action, subject }
+        AuditAction { who, proof, from, node, action, subject }
     }
 
     pub(crate) fn token() -> Box<ApiToken> {

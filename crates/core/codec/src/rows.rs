@@ -51,9 +51,9 @@ use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    Accounts, Boot, Broadcasts, Calendar, Capability, CommandNumber, CommandStream, EventCounters, GroupId,
-    KeyCounts, LimitCounts, LogIndex, MessageHandle, NewerCounters, NodeId, Origin, PublishKey, RetainedPart,
-    Room, Row, RowKey, SessionSlot, StateHeader, Timestamp,
+    Accounts, Boot, Broadcasts, BudgetState, Calendar, Capability, CommandNumber, CommandStream,
+    EventCounters, GroupId, KeyCounts, LimitCounts, LogIndex, MessageHandle, NewerCounters, NodeId, Origin,
+    PublishKey, RetainedPart, Row, RowKey, SessionSlot, StateHeader, Timestamp,
 };
 use quartet_packet::{Topic, Utf8String};
 
@@ -249,7 +249,7 @@ pub fn decode_row(key: &[u8], value: Bytes) -> Result<Row, Malformed> {
         }
         WAITING => {
             let group = GroupId(number(rest, 0)?);
-            Row::Waiting { group, place: number(rest, 8)?, item: queued(value)? }
+            Row::Waiting { group, position: number(rest, 8)?, item: queued(value)? }
         }
         SESSION => {
             let part = session(value)?;
@@ -258,7 +258,7 @@ pub fn decode_row(key: &[u8], value: Bytes) -> Result<Row, Malformed> {
             }
             Row::Session(part)
         }
-        QUEUED => Row::Queued { session: slot(rest)?, place: number(rest, 4)?, item: queued(value)? },
+        QUEUED => Row::Queued { session: slot(rest)?, position: number(rest, 4)?, item: queued(value)? },
         ENDED => {
             let mut reader = Reader::new("row of an ended client", value);
             let last_connect = LogIndex(reader.u64()?);
@@ -308,7 +308,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         system,
         recheck_from,
         full_queues,
-        room,
+        budget,
         calendar,
         broadcasts,
         era,
@@ -380,7 +380,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
         out.u64(counters.accounts.delivered);
         put_undelivered(out, &counters.accounts.undelivered);
         out.u64(counters.reached.of_budget());
-        backlog::put_room(out, room, *cluster_version);
+        backlog::put_room(out, budget, *cluster_version);
     }
     let has_more = Capability::LastingIds.is_in(*cluster_version);
     if !calendar.0.is_empty() || !broadcasts.0.is_empty() || has_more {
@@ -445,7 +445,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
         system: Box::new(system(&mut reader)?),
         recheck_from: reader.option(|reader| Ok(GroupId(reader.u64()?)))?,
         full_queues: Vec::new(),
-        room: Room::default(),
+        budget: BudgetState::default(),
         calendar: Calendar::default(),
         broadcasts: Broadcasts::default(),
         era: None,
@@ -474,7 +474,7 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
             undelivered: undelivered(&mut reader)?,
         };
         header.counters.reached = LimitCounts::from_values(header.counters.reached.values(), reader.u64()?);
-        header.room = backlog::room(&mut reader, cluster_version)?;
+        header.budget = backlog::room(&mut reader, cluster_version)?;
     }
     if Capability::Calendar.is_in(cluster_version) {
         let correction = |reader: &mut Reader| Ok((Timestamp(reader.u64()?), reader.u64()?.cast_signed()));

@@ -38,12 +38,12 @@ pub(crate) fn numbered(reader: &mut Reader) -> Result<Settings, Malformed> {
 }
 
 pub(crate) fn put_in_a_row(out: &mut Writer<'_>, settings: &Settings) {
-    Setting::in_a_row().for_each(|setting| out.u64((setting.get)(settings)));
+    Setting::in_fixed_layout().for_each(|setting| out.u64((setting.get)(settings)));
 }
 
 pub(crate) fn in_a_row(reader: &mut Reader) -> Result<Settings, Malformed> {
     let mut settings = Settings::default();
-    for setting in Setting::in_a_row() {
+    for setting in Setting::in_fixed_layout() {
         (setting.set)(&mut settings, reader.u64()?).ok_or_else(|| reader.malformed(NO_SUCH_VALUE))?;
     }
     Ok(settings)

@@ -6,7 +6,7 @@
 //! ```
 
 use quartet_broker::{
-    LogIndex, NodeId, NoteSite, Resolve, SiteState, StandbyGap, Standing, Timestamp, ValueDates,
+    ForkDecision, LogIndex, NodeId, NoteSite, SiteState, StandbyGap, Standing, Timestamp, ValueDates,
 };
 
 use crate::reader::{Malformed, Reader};
@@ -34,9 +34,9 @@ pub(crate) fn note(reader: &mut Reader) -> Result<NoteSite, Malformed> {
 pub(crate) fn put_state(out: &mut Writer<'_>, SiteState { standing, values, gaps }: &SiteState) {
     out.u64(standing.rank);
     out.u64(standing.inherited);
-    out.u8(standing.resolve.number());
-    out.option(values.as_ref(), |out, ValueDates { cut, first_retained, first_message, dates }| {
-        [cut.0, *first_retained, *first_message].into_iter().for_each(|number| out.u64(number));
+    out.u8(standing.decision.number());
+    out.option(values.as_ref(), |out, ValueDates { forked_at, first_retained, first_message, dates }| {
+        [forked_at.0, *first_retained, *first_message].into_iter().for_each(|number| out.u64(number));
         out.length(dates.len());
         for (hash, date) in dates {
             out.raw(&hash.to_be_bytes());
@@ -53,7 +53,7 @@ pub(crate) fn put_state(out: &mut Writer<'_>, SiteState { standing, values, gaps
 pub(crate) fn state(reader: &mut Reader) -> Result<SiteState, Malformed> {
     let values = |reader: &mut Reader| {
         Ok(ValueDates {
-            cut: Timestamp(reader.u64()?),
+            forked_at: Timestamp(reader.u64()?),
             first_retained: reader.u64()?,
             first_message: reader.u64()?,
             dates: reader
@@ -63,7 +63,7 @@ pub(crate) fn state(reader: &mut Reader) -> Result<SiteState, Malformed> {
         })
     };
     Ok(SiteState {
-        standing: Standing { rank: reader.u64()?, inherited: reader.u64()?, resolve: resolve(reader)? },
+        standing: Standing { rank: reader.u64()?, inherited: reader.u64()?, decision: resolve(reader)? },
         values: reader.option(values)?,
         gaps: reader.list(3, |reader| Ok((NodeId(reader.u64()?), gap(reader)?)))?.into_iter().collect(),
     })
@@ -78,6 +78,6 @@ fn gap(reader: &mut Reader) -> Result<StandbyGap, Malformed> {
     Ok(StandbyGap { reached: LogIndex(reader.u64()?), since: Timestamp(reader.u64()?) })
 }
 
-fn resolve(reader: &mut Reader) -> Result<Resolve, Malformed> {
-    Resolve::of_number(reader.u8()?).ok_or_else(|| reader.malformed("no such resolve of a cluster"))
+fn resolve(reader: &mut Reader) -> Result<ForkDecision, Malformed> {
+    ForkDecision::of_number(reader.u8()?).ok_or_else(|| reader.malformed("no such resolve of a cluster"))
 }

@@ -13,7 +13,7 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::fmt;
 
-use quartet_broker::{CloseReason, ConnectionCommand, Disconnect, Limit, SessionSlot, Withdrawal};
+use quartet_broker::{CloseReason, ConnectionCommand, Disconnect, Limit, Revocation, SessionSlot};
 use quartet_packet::{ConnAck, Packet, PacketType, ReasonCode, Utf8String};
 
 use crate::phase::Phase;
@@ -50,8 +50,8 @@ impl DisconnectReason {
             Self::Broken(error) => error.reason(),
             // It passes when there is room again.
             Self::Closed(CloseReason::QuotaExceeded(Limit::DiskReserve)) => return None,
-            Self::Closed(CloseReason::Withdrawn(Withdrawal::Banned)) => ReasonCode::Banned,
-            Self::Closed(CloseReason::Withdrawn(Withdrawal::Removed | Withdrawal::SecretEnded)) => {
+            Self::Closed(CloseReason::Revoked(Revocation::Banned)) => ReasonCode::Banned,
+            Self::Closed(CloseReason::Revoked(Revocation::Removed | Revocation::SecretEnded)) => {
                 ReasonCode::BadUserNameOrPassword
             }
             Self::Stopped(StopReason::Revoked) => ReasonCode::NotAuthorized,
@@ -272,7 +272,7 @@ fn code_of_close(reason: CloseReason) -> Option<ReasonCode> {
         CloseReason::Superseded => return None,
         CloseReason::SessionTakenOver => ReasonCode::SessionTakenOver,
         CloseReason::AdministrativeAction => ReasonCode::AdministrativeAction,
-        CloseReason::NotAuthorized | CloseReason::WillNotAuthorized | CloseReason::Withdrawn(_) => {
+        CloseReason::NotAuthorized | CloseReason::WillNotAuthorized | CloseReason::Revoked(_) => {
             ReasonCode::NotAuthorized
         }
         CloseReason::QuotaExceeded(_) => ReasonCode::QuotaExceeded,
@@ -320,15 +320,15 @@ impl fmt::Display for DisconnectReason {
             }
             Self::Closed(CloseReason::NotAuthorized) => "the session belongs to another principal",
             Self::Closed(CloseReason::WillNotAuthorized) => "not authorized to publish the will to its topic",
-            Self::Closed(CloseReason::Withdrawn(why)) => match why {
-                Withdrawal::Banned => "this client is banned",
-                Withdrawal::Disabled => "this user is disabled",
-                Withdrawal::Ended => "the end date of this user has come",
-                Withdrawal::Removed => "this user is removed",
-                Withdrawal::SecretEnded => "this password counts no more",
-                Withdrawal::ClientId => "this user may not use this client id",
-                Withdrawal::WrongTenant => "the tenant does not exist, or is not that of this user",
-                Withdrawal::TenantDisabled => "this tenant is disabled",
+            Self::Closed(CloseReason::Revoked(why)) => match why {
+                Revocation::Banned => "this client is banned",
+                Revocation::Disabled => "this user is disabled",
+                Revocation::Ended => "the end date of this user has come",
+                Revocation::Removed => "this user is removed",
+                Revocation::SecretEnded => "this password counts no more",
+                Revocation::ClientId => "this user may not use this client id",
+                Revocation::WrongTenant => "the tenant does not exist, or is not that of this user",
+                Revocation::TenantDisabled => "this tenant is disabled",
             },
             Self::Stopped(StopReason::Revoked) => {
                 "the certificate is revoked, or the user is gone from the password file"

@@ -121,7 +121,10 @@ impl Input<'_> {
         packet: ServerPacket,
         message: Option<Arc<Message>>,
     ) -> Self {
-        match message.map(|message| access.let_out(&packet, message, grants, || subject)).transpose() {
+        match message
+            .map(|message| access.authorize_delivery(&packet, message, grants, || subject))
+            .transpose()
+        {
             Ok(message) => Self::Delivered { packet, message },
             Err(by) => Self::Withheld(packet, by),
         }

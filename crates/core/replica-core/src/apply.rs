@@ -49,11 +49,11 @@ pub trait Host {
     /// Calls [`Broker::apply`], or [`Broker::end_entry`] if `command` is `None`. Returns false if the call panicked.
     fn run(&mut self, broker: &mut Broker, command: Option<Command>, effects: &mut Effects) -> bool;
 
-    /// Whether the host wants to [`see`](Self::see) the effects on the connections of all nodes.
-    fn sees_all(&self) -> bool;
+    /// Whether the host wants to [`observe`](Self::observe) the effects on the connections of all nodes.
+    fn observes_all(&self) -> bool;
 
     /// Shows the host all effects of the entry, before any is performed.
-    fn see(&mut self, effects: &[Effect], messages: &MessageStore);
+    fn observe(&mut self, effects: &[Effect], messages: &MessageStore);
 }
 
 /// Why an entry was not applied. The state must not be used any more.
@@ -87,7 +87,7 @@ pub fn apply_entry(
     host: &mut impl Host,
 ) -> Result<EntryOutcome, ApplyFailure> {
     // Each entry gets a new buffer, so that the memory for a large entry's effects is freed afterwards.
-    let effects = if host.sees_all() { Effects::all() } else { Effects::of(local) };
+    let effects = if host.observes_all() { Effects::all() } else { Effects::of(local) };
 
     Applying { broker, messages, local, host, effects, outcome: EntryOutcome::default() }.run(index, content)
 }
@@ -121,8 +121,8 @@ impl<H: Host> Applying<'_, H> {
         self.outcome.faults.add(&self.broker.take_faults());
 
         self.outcome.access = (rights(self.broker) != rights_before).then(|| self.broker.access().clone());
-        if self.host.sees_all() {
-            self.host.see(&self.effects, self.messages);
+        if self.host.observes_all() {
+            self.host.observe(&self.effects, self.messages);
         }
         self.collect_effects();
         if let EntryContent::Batch(batch) = content {
@@ -165,7 +165,7 @@ impl<H: Host> Applying<'_, H> {
             match self.broker.admit(segment.origin, number) {
                 Admission::Next => {
                     self.apply_encoded(segment.origin, number, bytes, position)?;
-                    if !self.host.sees_all() {
+                    if !self.host.observes_all() {
                         // Collect at once, while the effects and their messages are in the processor's cache.
                         self.collect_effects();
                     }
@@ -173,7 +173,7 @@ impl<H: Host> Applying<'_, H> {
                 Admission::Repeated => self.outcome.tally.repeated += 1,
                 Admission::Gap => {
                     self.outcome.tally.gaps += 1;
-                    self.outcome.own_gap |= self.local == Some(segment.origin);
+                    self.outcome.has_local_gap |= self.local == Some(segment.origin);
                     break;
                 }
                 Admission::NotAlive => {
@@ -237,7 +237,7 @@ impl<H: Host> Applying<'_, H> {
             match effect {
                 Effect::Send { to, mut packet } if *local == Some(to.origin()) => {
                     broker.calendar().date_message(&mut packet);
-                    outcome.own_qos0 |= matches!(packet, ServerPacket::Routed);
+                    outcome.has_local_qos0 |= matches!(packet, ServerPacket::Routed);
                     let content = content_of(&packet, messages, &mut outcome.tally);
                     outcome.deliveries.push(ConnectionEffect::Send { to: to.serial, packet, content });
                 }
@@ -249,8 +249,8 @@ impl<H: Host> Applying<'_, H> {
                 Effect::Store { handle, message } => messages.store(handle, message),
                 Effect::Release { handle } => messages.release(handle),
                 Effect::Copy { from, to } => messages.copy(from, to),
-                Effect::Spill { backlog, place, delivery } => {
-                    messages.backlog.add_item(backlog, place, &delivery)
+                Effect::Spill { backlog, position, delivery } => {
+                    messages.backlog.add_item(backlog, position, &delivery)
                 }
                 Effect::Route(change) => outcome.routes.push(change),
                 // Copy the client id, because a slice would keep the whole log entry in memory.

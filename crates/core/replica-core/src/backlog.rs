@@ -47,7 +47,7 @@ pub enum BacklogRead {
 
 /// The result of a [`BacklogRead`].
 #[derive(Debug)]
-pub enum BacklogFind {
+pub enum BacklogReadResult {
     /// Items that were read to refill queues.
     Items(Refill),
     /// The state of a stream search, and the messages that its last step found.
@@ -61,18 +61,18 @@ impl BacklogRead {
     ///
     /// # Errors
     /// Returns the source's error if the disk fails or stored data is malformed.
-    pub fn run<S: BacklogSource>(self, source: &mut S) -> Result<BacklogFind, S::Error> {
+    pub fn run<S: BacklogSource>(self, source: &mut S) -> Result<BacklogReadResult, S::Error> {
         Ok(match self {
             Self::Items(requests) => {
                 let parts = requests.into_iter().map(|request| refills::read_part(request, source));
                 let mut parts = parts.collect::<Result<Vec<_>, _>>()?;
                 parts.retain(|part| !part.items.is_empty());
-                BacklogFind::Items(Refill { parts })
+                BacklogReadResult::Items(Refill { parts })
             }
             Self::History(mut search) => {
-                search.run(source).map(|history| BacklogFind::History(search, history))?
+                search.run(source).map(|history| BacklogReadResult::History(search, history))?
             }
-            Self::Due(due) => BacklogFind::Due(due::read_due(due, source)?),
+            Self::Due(due) => BacklogReadResult::Due(due::read_due(due, source)?),
         })
     }
 }
@@ -108,14 +108,14 @@ impl BacklogReads {
     }
 
     /// Records that a disk read has finished. Returns the command that carries its result into the log.
-    pub fn finish_read(&mut self, now: Moment, find: BacklogFind) -> ClusterCommand {
+    pub fn finish_read(&mut self, now: Moment, find: BacklogReadResult) -> ClusterCommand {
         match find {
-            BacklogFind::Items(refill) => ClusterCommand::Refill(refill),
-            BacklogFind::History(search, history) => {
+            BacklogReadResult::Items(refill) => ClusterCommand::Refill(refill),
+            BacklogReadResult::History(search, history) => {
                 self.searches.finish_step(now, search, &history);
                 ClusterCommand::History(history)
             }
-            BacklogFind::Due(command) => {
+            BacklogReadResult::Due(command) => {
                 self.due.finish_read(now, &command);
                 ClusterCommand::PublishDue(command)
             }

@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use quartet_broker::{Boot, Broker, ClusterCommand, ConnectionId, LogIndex, NodeId, Timestamp};
 
-use crate::backlog::BacklogFind;
+use crate::backlog::BacklogReadResult;
 use crate::{Moment, Parcel, PeerAnswer, Proposals, Serving, Sickness, StreamId, Ticket, Vitals, Waiting};
 
 /// An event for [`Member::handle`](crate::Member::handle).
@@ -18,7 +18,7 @@ pub enum Input<'a> {
     /// The deadline from [`due`](crate::Member::due) has passed, or the stream to the leader can accept messages again.
     Turn {
         /// The number of messages that the stream to the leader can accept now.
-        room: usize,
+        free_slots: usize,
     },
     /// The periodic check is due (see [`check_due`](crate::Member::check_due)). Carries the current status of Raft, the disk and the peers.
     Check(&'a Report),
@@ -37,7 +37,7 @@ pub enum Input<'a> {
     StreamBroke,
     /// A peer has opened a proposal stream to this leader. The stream replaces any earlier stream of that peer.
     PeerOpened(StreamId),
-    /// A peer has sent proposals to this leader. Wait for [`has_room`](crate::Member::has_room) before passing on the stream's next
+    /// A peer has sent proposals to this leader. Wait for [`has_capacity`](crate::Member::has_capacity) before passing on the stream's next
     /// message.
     PeerSent(StreamId, Proposals),
     /// An entry requested by [`Append`](crate::Output::Append) has been applied on this node, or has failed.
@@ -52,7 +52,7 @@ pub enum Input<'a> {
     /// A snapshot has replaced the state.
     Installed(&'a Broker),
     /// The result of [`ReadBacklog`](crate::Output::ReadBacklog).
-    BacklogRead(BacklogFind),
+    BacklogRead(BacklogReadResult),
     /// The size of the log before the checkpoint that was loaded at startup, so that this part can be purged too. Each sample is (log
     /// index, bytes from that entry to the checkpoint), newest first.
     EarlierLog(&'a [(u64, u64)]),
@@ -71,7 +71,7 @@ pub enum Input<'a> {
     PeerAnswered(Ticket, PeerAnswer),
     /// A client has reconnected to a peer. The peer asks this node to drain the client's old connection: to read and apply its last
     /// commands.
-    Finish(Ticket, ConnectionId),
+    DrainConnection(Ticket, ConnectionId),
     /// The socket named by [`ReadToEnd`](crate::Output::ReadToEnd) has been read, and all its commands have been passed to the member.
     WasRead(Ticket),
     /// The process is stopping, so the member should declare this node down for good. Pass in all commands from the outbox first.
@@ -91,7 +91,7 @@ pub struct AppliedEntry<'a> {
     /// Whether the entry has a leader's time stamp.
     pub is_stamped: bool,
     /// Whether commands of this node were dropped because an earlier command number is missing.
-    pub has_own_gap: bool,
+    pub has_local_gap: bool,
     /// The number of messages that the next checkpoint deletes from disk.
     pub released_messages: usize,
     /// The bytes of memory that the next checkpoint can free, by writing buffered queue items and long-lived messages.
@@ -104,9 +104,9 @@ pub struct AppliedEntry<'a> {
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     /// The time since this node last heard from a leader or, as the leader, from a majority. `None` if that is unknown.
-    pub led: Option<Duration>,
+    pub since_leader_contact: Option<Duration>,
     /// Whether other nodes report contact with a leader while this node has none.
-    pub are_others_led: bool,
+    pub others_have_leader: bool,
     /// The highest commit index that any leader has reported. This node may not have that entry yet.
     pub committed: LogIndex,
     /// The last entry of this node's log.
@@ -122,7 +122,7 @@ pub struct Report {
     /// The replication progress of the other members, if this node leads. A member may be listed twice: for its log, and for a snapshot.
     pub followers: Vec<FollowerReport>,
     /// Whether this node is a standby: it replicates the log at a backup site, and serves no clients.
-    pub stands_by: bool,
+    pub is_standby: bool,
     /// The standby members, each with its last replicated index. The index is `None` unless this node leads and knows it.
     pub standbys: Vec<(NodeId, Option<LogIndex>)>,
     /// Whether a node of the cluster is short of disk.

@@ -91,7 +91,7 @@ impl Leader {
     ) {
         if Capability::Calendar.is_in(facts.cluster_version) {
             let wall = |node| {
-                if node == config.node || mutant!(config.mutants, OwnClockTrusted) {
+                if node == config.node || mutant!(config.mutants, LocalClockTrusted) {
                     Some(report.wall)
                 } else {
                     peers.wall_of(node, now)

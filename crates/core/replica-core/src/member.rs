@@ -97,7 +97,7 @@ impl Member {
         match input {
             Input::Commands(parcel) => self.add_to_window(now, parcel, outputs),
             Input::Cluster(command) => self.propose(command),
-            Input::Turn { room } => self.turn(now, room, outputs),
+            Input::Turn { free_slots } => self.turn(now, free_slots, outputs),
             Input::Check(report) => self.check(now, report, outputs),
             Input::Leader { term, leader, wall } => self.leader_changed(now, term, leader, wall, outputs),
             Input::Heard(node, vitals) => self.peers.hear(node, vitals, now),
@@ -130,11 +130,11 @@ impl Member {
                 self.takeover_drain.answered(now, ticket, answer, outputs);
                 self.end_waits(outputs);
             }
-            Input::Finish(ticket, connection) if self.boot.live() == Some(connection.origin()) => {
+            Input::DrainConnection(ticket, connection) if self.boot.live() == Some(connection.origin()) => {
                 self.takeover_drain.finish(now, ticket, connection.serial, outputs);
             }
             // The connection belongs to a boot that has ended, so there is nothing left to drain.
-            Input::Finish(ticket, _) => outputs.push(Output::WaitOver { ticket, is_complete: true }),
+            Input::DrainConnection(ticket, _) => outputs.push(Output::WaitOver { ticket, is_complete: true }),
             Input::WasRead(ticket) => {
                 let skips = mutant!(self.config.mutants, LastCommandsNotAwaited);
                 self.takeover_drain
@@ -176,7 +176,7 @@ impl Member {
 
     /// Whether this leader can accept another message from a peer's stream. `None` if the stream was replaced or this node no longer leads.
     #[must_use]
-    pub fn has_room(&self, stream: StreamId) -> Option<bool> {
+    pub fn has_capacity(&self, stream: StreamId) -> Option<bool> {
         self.leader.as_ref()?.queues.has_capacity(stream)
     }
 
@@ -188,7 +188,7 @@ impl Member {
 
     /// The count and the total bytes of this node's commands that are numbered but not yet applied.
     #[must_use]
-    pub fn held(&self) -> (u64, u64) {
+    pub fn window_size(&self) -> (u64, u64) {
         self.window.size()
     }
 
@@ -214,7 +214,7 @@ impl Member {
     #[must_use]
     pub fn vitals_for(&self, node: NodeId) -> Vitals {
         Vitals {
-            is_spared: self.leader.as_ref().and_then(|leader| leader.voters.can_spare(node)),
+            is_dispensable: self.leader.as_ref().and_then(|leader| leader.voters.can_spare(node)),
             declines_lead: self.declines_lead_until.is_some(),
             standby_reached: self.standby.reached,
             ..self.serving.vitals
@@ -432,7 +432,7 @@ impl Member {
     fn applied(&mut self, now: Moment, entry: &AppliedEntry<'_>, outputs: &mut Vec<Output>) {
         let broker = entry.broker;
         self.state_changed(now, broker, outputs);
-        if entry.has_own_gap {
+        if entry.has_local_gap {
             self.end_stream(now, StreamEnd::Gap, outputs);
         }
         if entry.is_stamped && broker.index() > self.config.log_at_start {

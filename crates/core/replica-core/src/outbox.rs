@@ -89,7 +89,7 @@ impl Outbox {
 
     /// Sets the boot whose commands are accepted, or `None` to accept none. Call it for each [`Output::Live`](crate::Output::Live).
     pub fn set_live(&mut self, live: Option<Origin>, now: Moment) {
-        self.end_turns(now);
+        self.flush_delayed(now);
         self.live = live;
     }
 
@@ -130,13 +130,13 @@ impl Outbox {
     }
 
     /// Makes all commands in the fair queue ready to be proposed. Call it before the node's boot ends, so that none is left behind.
-    pub fn end_turns(&mut self, now: Moment) {
+    pub fn flush_delayed(&mut self, now: Moment) {
         self.release(now, |_| true);
     }
 
     /// The bytes of commands that the connection with this serial number has waiting in the fair queue.
     #[must_use]
-    pub fn awaiting_turn(&self, serial: u64) -> usize {
+    pub fn delayed_bytes(&self, serial: u64) -> usize {
         self.turns.bytes_of(serial)
     }
 

@@ -50,7 +50,7 @@ pub enum Output {
     /// Confirm that all members support the next cluster version, activate it, and answer with
     /// [`UpgradeTried`](crate::Input::UpgradeTried).
     Upgrade,
-    /// Ask the node that has this connection to drain it ([`Finish`](crate::Input::Finish)), and answer with
+    /// Ask the node that has this connection to drain it ([`DrainConnection`](crate::Input::DrainConnection)), and answer with
     /// [`PeerAnswered`](crate::Input::PeerAnswered).
     AskPeer(Ticket, ConnectionId),
     /// The peer is still draining the client's old connection. This wait has ended, so start a new one.

@@ -46,7 +46,7 @@ pub enum Serving {
     /// Another cluster has replaced this one, and the node is about to join the other cluster.
     Replaced,
     /// This node has formed a new cluster, whose initial settings are not committed yet.
-    FirstRules,
+    InitialSettings,
     /// The configured ACL is not in force yet.
     AccessList,
     /// The node is healthy, but belongs to a standby site and only replicates the log.
@@ -80,7 +80,7 @@ impl Serving {
             Self::BootNotApplied => "the start of this node is not committed yet",
             Self::AskingMembers => "asking the other members whether this cluster has been replaced",
             Self::Replaced => "its cluster has given way to another, which it joins when it can",
-            Self::FirstRules => "the first settings of this cluster are not committed yet",
+            Self::InitialSettings => "the first settings of this cluster are not committed yet",
             Self::AccessList => "the ACL that the configuration names is not in force yet",
             Self::Standby => "it is a standby: clients belong to the main site",
             Self::Stopping => "stopping",
@@ -164,7 +164,8 @@ impl ServingRule {
         LocalState { applied, is_live, stall, leader }: LocalState,
         outputs: &mut Vec<Output>,
     ) -> Duration {
-        self.led = self.led.max(report.led.and_then(|ago| now.0.checked_sub(ago)).map(Moment));
+        self.led =
+            self.led.max(report.since_leader_contact.and_then(|ago| now.0.checked_sub(ago)).map(Moment));
         let silent = self.led.map_or(Duration::MAX, |led| now - led);
         let position = LogPosition { applied: applied.0, committed: report.committed.0, last: report.last.0 };
         let is_behind = self.apply_lag.is_behind(position, now);
@@ -181,13 +182,13 @@ impl ServingRule {
             .filter(|_| !mutant!(self.mutants, SlowNodeStays));
         let shortage = self
             .shortage
-            .check(now, self.beat, report.shortage, leader.and_then(|leader| leader.is_spared))
+            .check(now, self.beat, report.shortage, leader.and_then(|leader| leader.is_dispensable))
             .filter(|_| !mutant!(self.mutants, ShortNodeStays));
         let is_unreachable =
-            self.others_led.update(report.are_others_led, now) >= Some(self.beat * UNREACHABLE_BEATS);
+            self.others_led.update(report.others_have_leader, now) >= Some(self.beat * UNREACHABLE_BEATS);
         let stands_by = self
             .standby
-            .update(report.stands_by, now)
+            .update(report.is_standby, now)
             .is_some_and(|time| !self.has_clients || time >= self.beat * SWITCH_OVER_BEATS);
         let serving = if report.awaited == Some(Serving::Replaced) {
             Serving::Replaced
@@ -220,7 +221,7 @@ impl ServingRule {
                 .max(self.vitals.lag.saturating_sub((now - core::mem::replace(&mut self.checked, now)) / 2))
                 .min(lag + MAX_LAG_CARRY_OVER),
             stall,
-            is_fit: self.has_clients && report.shortage.is_none(),
+            is_healthy: self.has_clients && report.shortage.is_none(),
             out_for: self.out.update(self.is_sick() && is_live, now).unwrap_or_default(),
             wall: report.wall,
             ..Vitals::default()

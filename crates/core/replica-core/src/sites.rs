@@ -22,4 +22,4 @@ pub mod rejoin;
 
 pub use lineage::Lineage;
 pub use member::{MemberRecord, Members, Placement, Predecessor};
-pub use quartet_broker::{Resolve, Standing};
+pub use quartet_broker::{ForkDecision, Standing};

@@ -31,7 +31,7 @@ impl StateFacts {
         self.deadline =
             if crate::backlog::is_awaited(broker) { Some(self.time) } else { broker.next_deadline() };
         self.may_rest = Capability::QuietLog.is_in(self.cluster_version) && !broker.has_system_subscriber();
-        (self.reach, self.date) = (broker.reach(), broker.date());
+        (self.reach, self.date) = (broker.max_receivers(), broker.date());
         self.boots.clear();
         self.boots.extend(broker.boots());
     }

@@ -45,12 +45,12 @@ pub struct Proposals {
     /// Encoded cluster commands, which belong to no connection and have no sequence number.
     pub cluster: Vec<Bytes>,
     /// The commands of client connections, in runs with consecutive numbers.
-    pub segments: Vec<PricedCommands>,
+    pub segments: Vec<EstimatedCommands>,
 }
 
 /// A run of numbered commands, with an estimate of the work of applying them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PricedCommands {
+pub struct EstimatedCommands {
     /// The encoded commands and their sequence numbers.
     pub numbered: NumberedCommands,
     /// The sending node's estimate of the work, in steps (about one per command and one per receiver).

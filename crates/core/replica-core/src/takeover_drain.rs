@@ -32,7 +32,7 @@ const BUSY_GRACE: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// The result of asking a peer to drain a client's old connection (see [`Finish`](crate::Input::Finish)).
+/// The result of asking a peer to drain a client's old connection (see [`DrainConnection`](crate::Input::DrainConnection)).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PeerAnswer {
     /// All commands of the connection are in the log up to this entry.

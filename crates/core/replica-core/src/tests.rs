@@ -62,7 +62,7 @@ impl Fixture {
     }
 
     fn turn(&mut self) -> Vec<Output> {
-        self.handle(Input::Turn { room: 100 })
+        self.handle(Input::Turn { free_slots: 100 })
     }
 
     fn advance_millis(&mut self, milliseconds: u64) {
@@ -72,7 +72,7 @@ impl Fixture {
     fn entry(&mut self, change: impl FnOnce(&mut Broker)) -> Vec<Output> {
         self.broker.begin_entry(LogIndex(self.broker.index().0 + 1), Timestamp(1));
         change(&mut self.broker);
-        let (bytes, is_stamped, has_own_gap, released_messages, backlog_bytes, grown_backlogs) =
+        let (bytes, is_stamped, has_local_gap, released_messages, backlog_bytes, grown_backlogs) =
             Default::default();
         let (broker, voters) = (&self.broker, &Vec::new);
         let entry = AppliedEntry {
@@ -81,7 +81,7 @@ impl Fixture {
             voters,
             bytes,
             is_stamped,
-            has_own_gap,
+            has_local_gap,
             released_messages,
             backlog_bytes,
             grown_backlogs,
@@ -142,7 +142,7 @@ fn connection(Origin { node, boot }: Origin) -> ConnectionId {
 }
 
 fn led() -> Report {
-    Report { led: Some(Duration::ZERO), ..Report::default() }
+    Report { since_leader_contact: Some(Duration::ZERO), ..Report::default() }
 }
 
 #[test]
@@ -159,7 +159,7 @@ fn unapplied_commands_are_resent_with_their_original_numbers() {
     fixture.advance_millis(20);
     assert_eq!(fixture.sent(), [(519, 509), (1028, 176)]);
     fixture.apply_up_to(1203);
-    assert_eq!(fixture.member.held(), (0, 0));
+    assert_eq!(fixture.member.window_size(), (0, 0));
 }
 
 #[test]
@@ -236,7 +236,7 @@ fn node_closes_its_clients_as_sick_when_only_other_nodes_hear_the_leader() {
     for (milliseconds, expected) in [(2000, vec![]), (3000, closed)] {
         fixture.advance_millis(milliseconds);
         assert_eq!(
-            fixture.handle(Input::Check(&Report { are_others_led: true, ..Report::default() })),
+            fixture.handle(Input::Check(&Report { others_have_leader: true, ..Report::default() })),
             expected
         );
     }

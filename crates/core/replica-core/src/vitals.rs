@@ -17,11 +17,11 @@ pub struct Vitals {
     /// How long the node's proposals have made no progress: none was applied, or the leader did not answer.
     pub stall: Duration,
     /// Whether the node serves clients, and has enough disk and memory.
-    pub is_fit: bool,
+    pub is_healthy: bool,
     /// How long the node has been out of service without having been declared down. Zero while it is healthy.
     pub out_for: Duration,
     /// Set by the leader: whether the healthy voters form a majority without the recipient. `None` while that is unknown.
-    pub is_spared: Option<bool>,
+    pub is_dispensable: Option<bool>,
     /// Whether the node recently gave up the leadership because it was unhealthy, and should not get it back yet.
     pub declines_lead: bool,
     /// Set by the leader: the last log index of the slowest standby. Followers keep the log after this index.

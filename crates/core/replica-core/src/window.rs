@@ -17,7 +17,7 @@ use core::time::Duration;
 use quartet_broker::CommandNumber;
 use quartet_codec::batch::NumberedCommands;
 
-use crate::{Moment, Notice, Output, Parcel, PricedCommands, WindowCost};
+use crate::{EstimatedCommands, Moment, Notice, Output, Parcel, WindowCost};
 
 /// The transfer time allowed per byte before a command counts as stalled, equal to 4 Mbit/s. A large command needs this time to travel to
 /// the leader, and back in its log entry.
@@ -35,14 +35,14 @@ pub(crate) struct Window {
     rewound: Moment,
     /// The number and arrival time of the command whose latency is being sampled. Sampling one at a time keeps the cost constant.
     timed: Option<(u64, Moment)>,
-    segments: VecDeque<(PricedCommands, WindowCost)>,
+    segments: VecDeque<(EstimatedCommands, WindowCost)>,
     bytes: usize,
     /// 1 while the state is still delivering a broadcast over several entries, and otherwise 0. This many receivers are not yet released to
     /// the outbox, which delays the next very large broadcast but no smaller command.
     withheld: u64,
 }
 
-fn last_of(PricedCommands { numbered, .. }: &PricedCommands) -> u64 {
+fn last_of(EstimatedCommands { numbered, .. }: &EstimatedCommands) -> u64 {
     numbered.first.0 + u64::from(numbered.count) - 1
 }
 
@@ -58,7 +58,7 @@ impl Window {
         self.last += u64::from(count);
         self.bytes += commands.len();
         self.segments.push_back((
-            PricedCommands {
+            EstimatedCommands {
                 numbered: NumberedCommands { origin, first, count, commands: commands.freeze() },
                 steps,
             },
@@ -71,11 +71,11 @@ impl Window {
     }
 
     /// Returns the next run of unsent commands, and marks them as sent. `None` if all commands were sent.
-    pub(crate) fn take_unsent(&mut self) -> Option<PricedCommands> {
+    pub(crate) fn take_unsent(&mut self) -> Option<EstimatedCommands> {
         let at = self.segments.partition_point(|(segment, _)| last_of(segment) <= self.sent);
-        let (PricedCommands { numbered, steps }, _) = self.segments.get(at)?;
+        let (EstimatedCommands { numbered, steps }, _) = self.segments.get(at)?;
         let unsent =
-            PricedCommands { numbered: numbered.starting_at(CommandNumber(self.sent + 1)), steps: *steps };
+            EstimatedCommands { numbered: numbered.starting_at(CommandNumber(self.sent + 1)), steps: *steps };
         self.sent = last_of(&unsent);
         Some(unsent)
     }

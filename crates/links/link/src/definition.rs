@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::{DefinitionError, InvalidName};
 
 /// Most bytes of a definition as JSON. It is written with each checkpoint.
-const MAXIMUM_BYTES: usize = 16 << 10;
+const MAX_BYTES: usize = 16 << 10;
 
 /// Most characters of a name. It becomes a part of identifiers at the target.
 const LONGEST_NAME: usize = 48;
@@ -137,8 +137,8 @@ impl LinkDefinition {
     /// # Errors
     /// What is wrong with it.
     pub fn from_json(text: &str) -> Result<Self, DefinitionError> {
-        if text.len() > MAXIMUM_BYTES {
-            return Err(DefinitionError::TooLarge { max: MAXIMUM_BYTES });
+        if text.len() > MAX_BYTES {
+            return Err(DefinitionError::TooLarge { max: MAX_BYTES });
         }
         serde_json::from_str(text).map_err(|error| DefinitionError::Json { error })
     }

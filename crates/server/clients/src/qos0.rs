@@ -100,7 +100,7 @@ impl Qos0Router {
             // A connection that the log has closed may not know it yet. The log fences its message.
             let is_owner =
                 routes.owner(session).is_some_and(|owner| owner.serial == serial && owner.origin() == own);
-            if !is_owner || routes.takes_log(&message.topic, Some(session)) {
+            if !is_owner || routes.needs_log(&message.topic, Some(session)) {
                 return Some(message);
             }
             let mut receivers = receivers(&routes, own, Some(session), &message);

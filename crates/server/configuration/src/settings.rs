@@ -107,9 +107,9 @@ pub(super) fn read_over(reader: &mut ConfigReader, defaults: &Settings) -> Setti
 fn read(key: KeyReader<'_>, setting: &Setting, default: u64) -> u64 {
     let may_be_zero = setting.kind == SettingKind::Count;
     // What new clusters do not limit.
-    let may_be_unlimited = (setting.get)(&Settings::of_new_clusters()) == setting.most;
+    let may_be_unlimited = (setting.get)(&Settings::of_new_clusters()) == setting.max;
     match setting.kind {
-        SettingKind::CountAboveZero if may_be_unlimited && setting.most == u64::from(u32::MAX) => {
+        SettingKind::CountAboveZero if may_be_unlimited && setting.max == u64::from(u32::MAX) => {
             amount(key, default as u32, 0).into()
         }
         SettingKind::CountAboveZero if may_be_unlimited => amount(key, default, 0),
@@ -118,7 +118,7 @@ fn read(key: KeyReader<'_>, setting: &Setting, default: u64) -> u64 {
         }
         SettingKind::Count if setting.key.ends_with("_percent") => key.or(Percent(default)).0,
         SettingKind::Flag => key.or(default != 0).into(),
-        SettingKind::Count | SettingKind::CountAboveZero => match setting.most {
+        SettingKind::Count | SettingKind::CountAboveZero => match setting.max {
             0xffff => count(key, default as u16, may_be_zero),
             0xffff_ffff => count(key, default as u32, may_be_zero),
             _ => count(key, default, may_be_zero),

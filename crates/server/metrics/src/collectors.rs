@@ -46,7 +46,7 @@ impl CollectorReport {
         streams.counter(
             "given_way",
             "Messages that a stream deleted early to stay within the backlog budget",
-            |stream| stream.given_way,
+            |stream| stream.evicted,
         );
         let mut queues = Series { registry, label: "work_queue", all: &self.queues, scope: IN_CLUSTER };
         queues.gauge("waiting_jobs", "Jobs of a work queue that are not finished", |queue| queue.waiting);

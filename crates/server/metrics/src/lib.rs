@@ -259,7 +259,7 @@ impl From<DisconnectReason> for EndReason {
             )) => Self::LoginNotChecked,
             DisconnectReason::Broken(_) => Self::ClientError,
             DisconnectReason::Closed(CloseReason::SessionTakenOver) => Self::TakenOver,
-            DisconnectReason::Closed(CloseReason::AdministrativeAction | CloseReason::Withdrawn(_)) => {
+            DisconnectReason::Closed(CloseReason::AdministrativeAction | CloseReason::Revoked(_)) => {
                 Self::Administrative
             }
             DisconnectReason::Closed(_) => Self::ClosedByState,

@@ -165,7 +165,11 @@ fn state(registry: &mut Registry, status: &Status) {
     one("unreleased_identifiers", "QoS 2 identifiers that clients have not released", state.unreleased);
     one("idempotency_keys", "Idempotency keys that are remembered", state.keys.keys);
     one("idempotency_key_bytes", "Memory that idempotency keys take on each node", state.keys.bytes);
-    one("idempotency_key_room_bytes", "Memory that idempotency keys may take on each node", state.keys.room);
+    one(
+        "idempotency_key_room_bytes",
+        "Memory that idempotency keys may take on each node",
+        state.keys.capacity,
+    );
     one(
         "idempotency_key_lifetime_seconds",
         "How long the idempotency keys of the busiest client last",

@@ -161,7 +161,7 @@ impl Driver {
             Output::Checkpoint => formed.raft.trigger().snapshot().await.map_err(stopped)?,
             Output::HandOver(to, why) => {
                 let why = match why {
-                    HandOverReason::Unreached => {
+                    HandOverReason::Unreachable => {
                         "most nodes cannot call this one; check the firewall and the network"
                     }
                     HandOverReason::Slow => "this node is far slower; check its disk and processor",

@@ -8,7 +8,7 @@ use openraft::Instant as _;
 use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
-use quartet_broker::{BacklogMeasure, Broker, ClusterCommand, NodeId, Resolve, Timestamp};
+use quartet_broker::{BacklogMeasure, Broker, ClusterCommand, ForkDecision, NodeId, Timestamp};
 use quartet_raft_log::{Identity, MemberRecord, RaftLog, TypeConfig};
 use quartet_replica_core::{Input, Moment};
 use tokio::sync::{Notify, watch};
@@ -130,7 +130,7 @@ impl Formed {
     /// Whether this cluster must not serve, even with a leader.
     pub(crate) fn is_replaced(&self) -> bool {
         self.has_met_successor.load(Ordering::Acquire)
-            || self.view.roster.read().standing().resolve == Resolve::Yielded
+            || self.view.roster.read().standing().decision == ForkDecision::Yielded
     }
 
     pub(crate) fn stands_by(&self) -> bool {

@@ -66,7 +66,7 @@ pub use quartet_raft_log::{
 };
 pub use quartet_replica_core::apply::{ConnectionEffect, DeliveryContent};
 pub use quartet_replica_core::sites;
-pub use quartet_replica_core::{CLOCKS_AGREE, CloseAllReason, IDLE_TICK, Serving};
+pub use quartet_replica_core::{CloseAllReason, IDLE_TICK, MAX_CLOCK_SKEW, Serving};
 pub use replica::Replica;
 pub use replica::access::AccessLoad;
 pub use replica::backup::{Backup, BackupChunk};

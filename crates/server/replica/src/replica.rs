@@ -22,7 +22,7 @@ use quartet_broker::{
 };
 use quartet_packet::{Topic, Utf8String};
 use quartet_replica_core::apply::MessageLocation;
-use quartet_replica_core::backlog::{BacklogFind, BacklogRead};
+use quartet_replica_core::backlog::{BacklogRead, BacklogReadResult};
 use quartet_replica_core::{Input, Serving};
 use tokio::sync::watch;
 
@@ -333,8 +333,10 @@ impl Replica {
     ) -> Result<Vec<quartet_broker::Delivery>, Error> {
         let Some(formed) = self.formation.formed() else { return Ok(Vec::new()) };
         Ok(match crate::driving::backlog::read(&formed, BacklogRead::Items(vec![request])).await? {
-            BacklogFind::Items(refill) => refill.parts.into_iter().flat_map(|part| part.items).collect(),
-            BacklogFind::History(..) | BacklogFind::Due(_) => Vec::new(),
+            BacklogReadResult::Items(refill) => {
+                refill.parts.into_iter().flat_map(|part| part.items).collect()
+            }
+            BacklogReadResult::History(..) | BacklogReadResult::Due(_) => Vec::new(),
         })
     }
 

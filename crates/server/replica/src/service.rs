@@ -358,7 +358,8 @@ impl Peer for PeerService {
         let (formed, _) = self.enter(&request)?;
         let proto::FinishRequest { boot, serial } = request.into_inner();
         let connection = ConnectionId { node: formed.node(), boot: Boot(boot), serial };
-        let mut finished = std::pin::pin!(formed.member.wait(|ticket| Input::Finish(ticket, connection)));
+        let mut finished =
+            std::pin::pin!(formed.member.wait(|ticket| Input::DrainConnection(ticket, connection)));
         // The answer has to come long before the peer gives up: a busy node may be late by a second.
         let mut is_busy = false;
         while !is_busy

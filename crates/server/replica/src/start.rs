@@ -276,7 +276,7 @@ fn peers(parts: &Parts, peer_check: PeerCheck) -> Arc<Peers> {
             tokio::time::sleep(FENCE_FIRST).await;
             let serves = view.serving.borrow().is_yes();
             let is_relative = gates.has_met_relative.load(Ordering::Acquire)
-                || view.roster.read().lineage(own).cut_of(theirs).is_some();
+                || view.roster.read().lineage(own).fork_point(theirs).is_some();
             if !serves && !is_relative {
                 shutdown.fail(error);
             }

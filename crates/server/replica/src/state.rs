@@ -161,11 +161,11 @@ impl Host for Process<'_> {
         catch_unwind(AssertUnwindSafe(run)).is_ok()
     }
 
-    fn sees_all(&self) -> bool {
+    fn observes_all(&self) -> bool {
         self.witness.is_some()
     }
 
-    fn see(&mut self, effects: &[Effect], messages: &MessageStore) {
+    fn observe(&mut self, effects: &[Effect], messages: &MessageStore) {
         *self.witness = Some(ConnectionEvent::all_of(effects, messages));
     }
 }

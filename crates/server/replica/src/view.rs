@@ -92,7 +92,7 @@ impl View {
         let (broker, numbers) = (&applier.broker, &self.numbers);
         numbers.cluster_version.store(broker.cluster_version(), Ordering::Relaxed);
         numbers.subscriptions.store(broker.subscription_count(), Ordering::Relaxed);
-        numbers.reach.store(broker.reach(), Ordering::Relaxed);
+        numbers.reach.store(broker.max_receivers(), Ordering::Relaxed);
         numbers.maximum_inflight.store(broker.settings().maximum_inflight, Ordering::Relaxed);
         numbers
             .drops_denied_wills

@@ -61,7 +61,7 @@ impl Cluster {
         let Some(process) = self.nodes[at].running() else { return Ok(()) };
         let room = process.stream.as_ref().map_or(0, |stream| stream.room());
         if process.member.due().is_some_and(|due| due <= now) || room > 0 && process.member.has_unsent() {
-            self.tell(at, Input::Turn { room })?;
+            self.tell(at, Input::Turn { free_slots: room })?;
         }
         Ok(())
     }
@@ -202,7 +202,7 @@ impl Cluster {
             .map(|raft| raft.servers[at].machine())
             .map(|machine| (machine.disk.log.written().purged, machine.disk.log.written().last()));
         Report {
-            led: leader.and_then(silent),
+            since_leader_contact: leader.and_then(silent),
             committed: self.committed(at),
             wall: self.wall_clock(at),
             shortage: self.has(at, Ailment::DiskIsFull).then_some(Sickness::ShortOfDisk),

@@ -54,11 +54,11 @@ impl Host for EntryHost {
         true
     }
 
-    fn sees_all(&self) -> bool {
+    fn observes_all(&self) -> bool {
         self.effects.is_some()
     }
 
-    fn see(&mut self, effects: &[Effect], _: &MessageStore) {
+    fn observe(&mut self, effects: &[Effect], _: &MessageStore) {
         self.effects = Some(effects.to_vec());
     }
 }

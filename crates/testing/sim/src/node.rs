@@ -170,7 +170,7 @@ impl SimulatedNode {
             voters,
             bytes: entry.batch().map_or(0, |batch| batch.len() as u64),
             is_stamped: entry.proposal.is_some(),
-            has_own_gap: outcome.own_gap,
+            has_local_gap: outcome.has_local_gap,
             backlog_bytes: process.messages.backlog.bytes(&process.broker),
             grown_backlogs: process.messages.backlog.grown(),
             released_messages: process.messages.to_delete(),
@@ -214,7 +214,7 @@ impl NodeProcess {
 
     /// The commands that are proposed and not applied here.
     pub(crate) fn unapplied(&self) -> u64 {
-        self.outbox.held().0 + self.member.held().0
+        self.outbox.held().0 + self.member.window_size().0
     }
 
     /// Whether a socket may be read: its commands will find room in the window.

@@ -5,7 +5,7 @@ use quartet_broker::{
     ChangeLink, ClusterCommand, CollectorKind, EndSession, JobAction, JobChange, LinkChange, LoadAccess,
     QueueRule, RemoveRetained, ReportRoom, RuleHolder, SetQueueRule,
 };
-use quartet_replica_core::backlog::{BacklogFind, BacklogRead, BacklogSource};
+use quartet_replica_core::backlog::{BacklogRead, BacklogReadResult, BacklogSource};
 
 use crate::backlog::Source;
 use crate::cluster::Cluster;
@@ -67,7 +67,7 @@ impl Cluster {
         };
         let source = &mut Source(&process.messages, &node.checkpoint);
         let lost = || Finding::new("a failed job is kept", format!("{request:?}"));
-        let Ok(BacklogFind::Items(mut found)) = BacklogRead::Items(vec![request]).run(source) else {
+        let Ok(BacklogReadResult::Items(mut found)) = BacklogRead::Items(vec![request]).run(source) else {
             return Err(lost());
         };
         let jobs = Vec::from_iter((request.from..).zip(found.parts.pop().ok_or_else(lost)?.items));

@@ -110,7 +110,7 @@ impl Cluster {
         if !stream.is_accepted {
             self.tell(leader, Input::PeerOpened(id))?;
         }
-        if self.nodes[leader].running().and_then(|process| process.member.has_room(id)).is_none() {
+        if self.nodes[leader].running().and_then(|process| process.member.has_capacity(id)).is_none() {
             self.stream_fails(at, true);
             return Ok(());
         }

@@ -95,7 +95,7 @@ impl Cluster {
         }
         Ok(self.nodes[at].running().is_none_or(|process| {
             (process.has_room() || !process.connections.contains_key(&serial))
-                && process.outbox.awaiting_turn(serial) == 0
+                && process.outbox.delayed_bytes(serial) == 0
         }))
     }
 
@@ -118,7 +118,7 @@ impl Cluster {
         let there = Ticket(self.next_number());
         if let Some(peer) = &mut self.nodes[index_of(connection.node)].process {
             peer.callers.insert(there, (at, ticket));
-            peer.inbox.push(Input::Finish(there, connection));
+            peer.inbox.push(Input::DrainConnection(there, connection));
         } else if let Some(process) = &mut self.nodes[at].process {
             process.inbox.push(Input::PeerAnswered(ticket, PeerAnswer::Failed));
         }

@@ -11,7 +11,7 @@ mod status;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use quartet_broker::{Message, Mutant, Mutants, Resolve};
+use quartet_broker::{ForkDecision, Message, Mutant, Mutants};
 use quartet_replica_core::sites::Placement;
 
 use crate::seed::Random;
@@ -80,7 +80,7 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Result<SitesTally, String> {
     let yields = world
         .clusters
         .iter()
-        .filter(|cluster| cluster.last().broker.sites().standing.resolve == Resolve::Yielded)
+        .filter(|cluster| cluster.last().broker.sites().standing.decision == ForkDecision::Yielded)
         .count();
     Ok(SitesTally { forks: world.clusters.len() - 1, yields, saved: world.saved.len() })
 }
@@ -206,7 +206,7 @@ impl World {
     fn strongest(&self) -> usize {
         let standings = self.clusters.iter().map(|cluster| cluster.last().lineage.standing).enumerate();
         standings
-            .filter(|(_, one)| one.resolve != Resolve::Yielded)
+            .filter(|(_, one)| one.decision != ForkDecision::Yielded)
             .max_by_key(|(_, one)| (one.claim(), one.rank))
             .map_or(0, |(id, _)| id)
     }

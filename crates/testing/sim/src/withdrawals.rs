@@ -146,7 +146,7 @@ impl Withdrawals {
             request: self.requests.len() as u64,
             valid_until: Timestamp(now.0 + VALID),
             asked_at: now,
-            deed: Some(Box::default()),
+            action: Some(Box::default()),
             change: target.change(withdraws),
         });
     }

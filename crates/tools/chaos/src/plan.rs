@@ -8,7 +8,7 @@ use quartet_packet::{QoS, Version};
 
 use crate::cluster::SiteLayout;
 use crate::run_state::Load;
-use crate::tenants::MAXIMUM_TENANTS;
+use crate::tenants::MAX_TENANTS;
 use crate::{Error, Passage, Tenants};
 
 /// The faults of a run. In every scenario clients hop between nodes and cut their connections, unless the plan has no `hop`.
@@ -132,8 +132,8 @@ impl Plan {
     /// A number is out of its range.
     pub fn check(&self) -> Result<(), Error> {
         let wrong = |text: String| Err(Error::Usage(text));
-        if self.tenants.0 > MAXIMUM_TENANTS {
-            return wrong(format!("--tenants {}: at most {MAXIMUM_TENANTS}", self.tenants.0));
+        if self.tenants.0 > MAX_TENANTS {
+            return wrong(format!("--tenants {}: at most {MAX_TENANTS}", self.tenants.0));
         }
         let most = MAXIMUM_CLIENTS / self.tenants.sets();
         for (name, clients) in [("--publishers", self.publishers), ("--subscribers", self.subscribers)] {

@@ -4,7 +4,7 @@
 //! tenant, so they are equal in all tenants. Payloads have the number of the history, so the judge knows whose a message is.
 
 /// Most tenants of a run. Each has a listener on every node.
-pub(crate) const MAXIMUM_TENANTS: u16 = 16;
+pub(crate) const MAX_TENANTS: u16 = 16;
 
 /// The number of tenants. With none, all clients count as those of tenant 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

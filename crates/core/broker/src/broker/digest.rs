@@ -8,8 +8,7 @@ impl Broker {
     /// A 64-bit digest of the state, compared between nodes after the same entry.
     #[must_use]
     pub fn digest(&self) -> u64 {
-        let (groups, access) =
-            (self.receivers.groups.digest(), self.acl.access.element(self.acl.access_text));
+        let (groups, access) = (self.receivers.groups.digest(), self.acl.access.element(self.acl.text_hash));
         self.combine_digests(
             self.receivers.sessions.digest(),
             self.receivers.ends.digest(),
@@ -88,7 +87,7 @@ impl Broker {
         }
         // Each of these digests is 0 while its feature is unused, so that older releases get the same digest.
         digest ^= self.receivers.full_queues.digest()
-            ^ self.store.room.digest()
+            ^ self.store.budget.digest()
             ^ self.receivers.subscriptions.crowds.digest()
             ^ self.receivers.queue_rules.digest()
             ^ self.receivers.collectors.used_positions.digest()

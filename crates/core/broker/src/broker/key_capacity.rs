@@ -13,9 +13,11 @@ const MAX_CAPACITY: u64 = 128 << 30;
 
 impl Broker {
     /// The memory that idempotency keys may use, in bytes.
-    pub(crate) fn key_room(&self) -> u64 {
+    pub(crate) fn key_table_capacity(&self) -> u64 {
         match self.cluster.settings.idempotency_key_memory {
-            0 => (self.store.room.smallest_memory().unwrap_or(0) / MEMORY_DIVISOR).max(MIN_DEFAULT_CAPACITY),
+            0 => {
+                (self.store.budget.smallest_memory().unwrap_or(0) / MEMORY_DIVISOR).max(MIN_DEFAULT_CAPACITY)
+            }
             set => set,
         }
         .min(MAX_CAPACITY)

@@ -68,7 +68,8 @@ impl Acknowledge {
                     Step::Answer(packet) => effects.push(send(to, packet)),
                     Step::Received(packet, handle) => {
                         // The send windows of links and tenants are also limited in bytes, so PUBREC already frees a part of them.
-                        freed |= session.link.is_some() || session.outbound.places.byte_units.is_some();
+                        freed |=
+                            session.link.is_some() || session.outbound.window_limits.byte_units.is_some();
                         effects.push(send(to, packet));
                         let waits_again = match returning {
                             Some((group, delivery)) => groups.give_back(group, delivery, messages, effects),

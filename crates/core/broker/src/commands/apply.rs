@@ -4,7 +4,7 @@ use crate::broker::Broker;
 use crate::commands::{ClusterCommand, Command, ConnectionCommand};
 use crate::stores::acl::FILTER_STEPS;
 use crate::stores::cluster::command_stream::Admission;
-use crate::stores::cluster::sites::Resolve;
+use crate::stores::cluster::sites::ForkDecision;
 use crate::values::connection_id::{CommandNumber, ConnectionId, Origin};
 use crate::values::effect::CloseReason;
 use crate::values::effect::effects::Effects;
@@ -15,7 +15,7 @@ impl Broker {
     pub fn begin_entry(&mut self, index: LogIndex, time: Timestamp) {
         self.cluster.index = self.cluster.index.max(index);
         self.cluster.time = self.cluster.time.max(time);
-        self.counts.spare = self.cluster.settings.work_per_entry;
+        self.counts.work_left = self.cluster.settings.work_per_entry;
         self.counts.filter_steps = FILTER_STEPS;
         self.counts.copies = 0;
     }
@@ -30,7 +30,7 @@ impl Broker {
     /// Applies one command and appends its effects, in order.
     pub fn apply(&mut self, command: impl Into<Command>, effects: &mut Effects) {
         let command = command.into();
-        if self.cluster.sites.standing.resolve != Resolve::Stays
+        if self.cluster.sites.standing.decision != ForkDecision::Stays
             && !self.admit_after_promotion(&command, effects)
         {
             return;

@@ -23,7 +23,7 @@ impl Broker {
     pub fn end_entry(&mut self, effects: &mut Effects) {
         // At least one, so that a setting of 0 does not stop the work for ever.
         let mut budget = self.cluster.settings.work_per_entry.max(1);
-        self.counts.spare = 0;
+        self.counts.work_left = 0;
         // Three kinds of work have a separate budget each, so that none starves the others: ending sessions and publishing wills, filling
         // send windows, and all the rest.
         let separate_budget = self.cluster.has(Capability::Turns).then_some(budget);

@@ -1,9 +1,9 @@
 //! The commands that change the disk budget (the disk space that all queued messages may use) and the limits of single queues.
 
 use crate::broker::Broker;
-use crate::receivers::queue::rules::{MAXIMUM_QUEUE_RULES, QueueRule};
+use crate::receivers::queue::rules::{MAX_QUEUE_RULES, QueueRule};
 use crate::stores::budget::basis::BudgetBasis;
-use crate::stores::budget::{BacklogMeasure, NodeRoom};
+use crate::stores::budget::{BacklogMeasure, NodeCapacity};
 use crate::values::capability::Capability;
 use crate::values::connection_id::Origin;
 use crate::values::receiver::RuleHolder;
@@ -14,11 +14,11 @@ use crate::values::timestamp::LogIndex;
 pub struct ReportRoom {
     /// The reporting node and its current boot (the run of its process).
     pub origin: Origin,
-    /// See [`NodeRoom::disk`].
+    /// See [`NodeCapacity::disk`].
     pub disk: u64,
-    /// See [`NodeRoom::short_of_memory`].
+    /// See [`NodeCapacity::short_of_memory`].
     pub short_of_memory: bool,
-    /// See [`NodeRoom::memory`].
+    /// See [`NodeCapacity::memory`].
     pub memory: u64,
     /// The node's latest measurement of the disk space that queues use. It is ignored unless it is newer than the one in the state.
     pub measured: Option<BacklogMeasure>,
@@ -30,9 +30,9 @@ impl ReportRoom {
         if !broker.cluster.has(Capability::Backlogs) || !broker.cluster.proposal_cursors.alive(origin) {
             return;
         }
-        broker.store.room.nodes.insert(origin.node, NodeRoom { disk, short_of_memory, memory });
-        if let Some(measure) = measured.filter(|measure| measure.index > broker.store.room.measure.index) {
-            broker.store.room.measure = measure;
+        broker.store.budget.nodes.insert(origin.node, NodeCapacity { disk, short_of_memory, memory });
+        if let Some(measure) = measured.filter(|measure| measure.index > broker.store.budget.measure.index) {
+            broker.store.budget.measure = measure;
         }
     }
 }
@@ -48,8 +48,8 @@ impl RaiseBudget {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let Self(BudgetBasis { disk, node }) = self;
         if broker.ledger().is_raised_by(disk) {
-            broker.store.room.basis =
-                Some(BudgetBasis { disk: disk.max(broker.ledger().least_basis()), node });
+            broker.store.budget.basis =
+                Some(BudgetBasis { disk: disk.max(broker.ledger().min_basis()), node });
         }
     }
 }
@@ -68,7 +68,7 @@ pub struct SetQueueRule {
 impl SetQueueRule {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let rules = &broker.receivers.queue_rules;
-        let has_capacity = rules.iter().len() < MAXIMUM_QUEUE_RULES || rules.get(&self.holder).is_some();
+        let has_capacity = rules.iter().len() < MAX_QUEUE_RULES || rules.get(&self.holder).is_some();
         if broker.cluster.has(Capability::Backlogs) && rules.changed_at <= self.read_at && has_capacity {
             if self.rule == QueueRule::default() {
                 broker.registry.delete_annotation((&self.holder).into());

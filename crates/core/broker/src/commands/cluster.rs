@@ -134,7 +134,7 @@ impl Upgrade {
         }
         if !broker.cluster.has(Capability::BudgetBasis) && Capability::BudgetBasis.is_in(self.cluster_version)
         {
-            broker.store.room.keep_basis();
+            broker.store.budget.keep_basis();
         }
         broker.cluster.cluster_version = broker.cluster.cluster_version.max(self.cluster_version);
         if broker.cluster.era.is_none() {
@@ -312,10 +312,9 @@ impl EndSession {
     pub(crate) fn apply(self, broker: &mut Broker, effects: &mut Effects) {
         let Self { client_id, last_connect } = self;
         let Some(slot) = broker.receivers.sessions.find(client_id.as_bytes()) else { return };
-        let seen =
-            broker.receivers.sessions.get(slot).is_some_and(|session| {
-                session.last_connect == last_connect && session.kind().is_of_clients()
-            });
+        let seen = broker.receivers.sessions.get(slot).is_some_and(|session| {
+            session.last_connect == last_connect && session.kind().belongs_to_clients()
+        });
         if !seen || !broker.cluster.has(Capability::Removals) {
             return;
         }
@@ -345,7 +344,7 @@ impl RemoveRetained {
         }
         for (topic, number) in self.messages {
             if let Some(handle) = broker.store.retained.remove_numbered(&topic, number) {
-                broker.cluster.end_value(ValueName::Retained(&topic));
+                broker.cluster.record_value_removal(ValueName::Retained(&topic));
                 broker.store.messages.release(handle, effects);
             }
         }

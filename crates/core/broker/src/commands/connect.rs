@@ -174,8 +174,8 @@ impl Connect {
             self.login,
             broker.cluster.date(),
         );
-        if let Some(why) = revocation.filter(|_| !mutant!(broker.cluster.mutants, ConnectNotJudged)) {
-            return Some(CloseReason::Withdrawn(why));
+        if let Some(why) = revocation.filter(|_| !mutant!(broker.cluster.mutants, ConnectNotRechecked)) {
+            return Some(CloseReason::Revoked(why));
         }
         let own = session.filter(|session| session.admits(&self.principal));
         let replaces = session.is_some_and(|session| own.is_none() && self.replaces_foreign(broker, session));
@@ -192,7 +192,7 @@ impl Connect {
         };
         let will_to_check =
             self.will.as_ref().filter(|_| broker.cluster.settings.when_will_denied == WhenWillDenied::Refuse);
-        if will_to_check.is_some_and(|will| !broker.rights().publishes(client, &will.message.topic)) {
+        if will_to_check.is_some_and(|will| !broker.rights().may_publish(client, &will.message.topic)) {
             return Some(CloseReason::WillNotAuthorized);
         }
         // Ended sessions use memory until background work releases them, so `maximum_sessions` limits them too, separately. A session can
@@ -313,7 +313,7 @@ impl Connect {
                 deduplication.connect(skips_silent);
             }
             let unreleased = session.inbound.iter().collect();
-            let releases = session.outbound.releases();
+            let releases = session.outbound.pending_pubrels();
             let packet = ServerPacket::ConnAck {
                 session: slot,
                 session_present,
@@ -332,7 +332,7 @@ impl Connect {
                 }
             }
         });
-        broker.queues().follow_presence(slot, effects);
+        broker.queues().update_presence(slot, effects);
         broker.system.clients_maximum =
             broker.system.clients_maximum.max(length(broker.receivers.sessions.indexes().attached()));
         broker.work_queues().worker_resumed(slot);

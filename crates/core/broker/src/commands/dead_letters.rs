@@ -113,7 +113,7 @@ impl Broker {
     /// often if the job came straight from a dead-letter topic.
     fn is_looping(&self, queue: &WorkQueue, job: &Message) -> bool {
         let rounds = job.properties.iter().filter(|property| {
-            matches!(property, PublishProperty::UserProperty(name, value) if name.as_str() == QUEUE_PROPERTY && value.as_str() == queue.seen_name())
+            matches!(property, PublishProperty::UserProperty(name, value) if name.as_str() == QUEUE_PROPERTY && value.as_str() == queue.name_in_tenant())
         });
         let is_letter = self
             .receivers
@@ -136,7 +136,7 @@ fn dead_letter(
     let (topic, attempts) = (queue.rules.dead_letters.clone()?, attempts.to_string());
     let seen = Namespace::split_name(&queue.name).and_then(|(namespace, _)| namespace.seen_topic(&job.topic));
     let details = [
-        (QUEUE_PROPERTY, queue.seen_name()),
+        (QUEUE_PROPERTY, queue.name_in_tenant()),
         ("dead-topic", seen.as_ref().unwrap_or(&job.topic).as_str()),
         ("dead-reason", failure.name()),
         ("dead-attempts", &attempts),

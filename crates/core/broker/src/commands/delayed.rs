@@ -16,7 +16,7 @@ impl CancelDelayed {
     pub(crate) fn apply(self, broker: &mut Broker) {
         for number in self.numbers {
             if let Some(key) = broker.store.delayed.get(number).and_then(|delayed| delayed.key) {
-                broker.cluster.end_value(ValueName::Timer(key));
+                broker.cluster.record_value_removal(ValueName::Timer(key));
             }
             broker.forget_delayed(number);
         }

@@ -9,7 +9,7 @@ use core::ops::Range;
 use crate::broker::Broker;
 use crate::mutant;
 use crate::receivers::disk_reads::history::HistoryRequest;
-use crate::receivers::reading::Past;
+use crate::receivers::reading::HistoryItem;
 use crate::values::delivery::Delivery;
 use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
@@ -46,7 +46,7 @@ impl History {
         let stream = broker.receivers.collectors.stream_with(found.backlog);
         if stream
             .zip(broker.receivers.sessions.get(found.session))
-            .is_some_and(|(stream, session)| !broker.rights().reads(session.client(), &stream.name))
+            .is_some_and(|(stream, session)| !broker.rights().may_read_stream(session.client(), &stream.name))
         {
             let denied = length(items.drain(..).filter(is_new).count());
             broker.queues().count_matched(denied);
@@ -57,7 +57,7 @@ impl History {
                 effects,
             );
         }
-        let reports_missed = !mutant!(broker.cluster.mutants, MissedUntold);
+        let reports_missed = !mutant!(broker.cluster.mutants, MissedUnreported);
         let stream = broker.receivers.collectors.stream_with(found.backlog);
         let count = |positions: Range<u64>| {
             stream.map_or(positions.end - positions.start, |stream| stream.count(positions))
@@ -69,10 +69,10 @@ impl History {
                 } else {
                     count(reading.unread.start..wanted.unread.start)
                 };
-                reading
-                    .ahead
-                    .extend((missed > 0 && reports_missed).then_some(Past::Missed(wanted.unread.start)));
-                reading.ahead.extend(items.into_iter().filter(is_new).map(Past::Message));
+                reading.ahead.extend(
+                    (missed > 0 && reports_missed).then_some(HistoryItem::Missed(wanted.unread.start)),
+                );
+                reading.ahead.extend(items.into_iter().filter(is_new).map(HistoryItem::Message));
                 reading.unread.start = found.unread.end.clamp(wanted.unread.start, until);
                 reading.notify_at_end();
                 missed

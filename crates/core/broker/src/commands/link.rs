@@ -21,7 +21,7 @@ use crate::gate::events::SessionEnd;
 use crate::receivers::collectors::{CollectorRules, OPTIONS};
 use crate::receivers::jobs::operator::JobChange;
 use crate::receivers::link::notes::{ADDED_NOTE, DEFINED_NOTE, LinkNote, VERSION_NOTE};
-use crate::receivers::link::{Link, MAXIMUM_LINKS};
+use crate::receivers::link::{Link, MAX_LINKS};
 use crate::receivers::queue::rules::QueueRule;
 use crate::receivers::session::Session;
 use crate::receivers::session::outbound::window::WindowTerms;
@@ -32,7 +32,7 @@ use crate::values::effect::effects::Effects;
 use crate::values::effect::{CloseReason, Effect, RouteChange, ServerPacket, send};
 use crate::values::principal::Principal;
 use crate::values::receiver::{
-    MAXIMUM_COLLECTORS, RuleHolder, SessionSlot, dead_letter_queue_name, link_client_id,
+    MAX_COLLECTORS, RuleHolder, SessionSlot, dead_letter_queue_name, link_client_id,
 };
 use crate::values::stream_request::StreamRequest;
 use crate::values::subscription::Subscription;
@@ -156,12 +156,12 @@ impl ChangeLink {
     fn add(&self, broker: &mut Broker, effects: &mut Effects) -> Option<SessionSlot> {
         let (definition, has_capacity) = match &self.change {
             LinkChange::Define { definition, .. } => {
-                (Arc::clone(definition), broker.receivers.link_count() < MAXIMUM_LINKS)
+                (Arc::clone(definition), broker.receivers.link_count() < MAX_LINKS)
             }
             LinkChange::Collect(_) => (
                 "{}".into(),
                 broker.cluster.has(Capability::Collectors)
-                    && broker.receivers.collectors.len() < MAXIMUM_COLLECTORS,
+                    && broker.receivers.collectors.len() < MAX_COLLECTORS,
             ),
             LinkChange::Pause
             | LinkChange::Resume
@@ -280,7 +280,7 @@ fn set_filters(
     let of_stream = |filter: &TopicFilter| {
         StreamRequest::parse(filter.as_str())
             .filter(|_| broker.cluster.has(Capability::Collectors))?
-            .in_session()
+            .stored_filter()
     };
     let wanted =
         Vec::from_iter(filters.iter().map(|filter| of_stream(filter).unwrap_or_else(|| filter.detach())));
@@ -291,7 +291,7 @@ fn set_filters(
     }
     let subscription = Subscription { options, identifier: None };
     for (filter, in_session) in filters.iter().zip(wanted).filter(|(filter, _)| !filter.is_shared()) {
-        match broker.receivers.collecting(&broker.cluster, filter, options.qos) {
+        match broker.receivers.resolve_collector_filter(&broker.cluster, filter, options.qos) {
             Some(Ok(collecting)) => broker.add_collecting(slot, collecting, subscription, effects),
             Some(Err(_)) | None => broker.add_subscription(slot, in_session, subscription, effects),
         }
@@ -350,7 +350,7 @@ impl TakeLink {
                 session_present: true,
                 session_expiry: NEVER,
                 unreleased: session.inbound.iter().collect(),
-                releases: session.outbound.releases(),
+                releases: session.outbound.pending_pubrels(),
                 follows_reader: false,
                 era: None,
             };

@@ -18,7 +18,7 @@ impl Broker {
         }
         self.system.nodes.remove(&node);
         self.cluster.sites.gaps.remove(&node);
-        self.store.room.nodes.remove(&node);
+        self.store.budget.nodes.remove(&node);
     }
 
     /// Whether the node was a member and has been removed.

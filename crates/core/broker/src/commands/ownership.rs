@@ -102,7 +102,7 @@ impl Broker {
             return 0;
         };
         effects.push(Effect::Route(RouteChange::Detached { session: slot }));
-        self.queues().follow_presence(slot, effects);
+        self.queues().update_presence(slot, effects);
         let work = self.work_queues().worker_lost(slot, false, effects)
             + self.session_event("disconnected", slot, effects, |json| json.text("reason", reason));
         if expiry > 0 {
@@ -135,7 +135,7 @@ impl Broker {
             session.unpumped = false;
             (session.client_id.clone(), session.last_connect, waiting - session.waiting())
         });
-        self.queues().follow_presence(slot, effects);
+        self.queues().update_presence(slot, effects);
         self.queues().drop_from_backlog(QueueName::Session(slot), Queue::drop_backlog);
         if let Some((client_id, last_connect, dropped)) = ended {
             self.queues().count_undelivered(QueueName::Session(slot), end.undelivered(), dropped, effects);
@@ -150,7 +150,7 @@ impl Broker {
     /// Sends queued messages to a connected session, including those of its shared subscriptions, until its send window is full. The cost
     /// is taken from this log entry's remaining work budget.
     pub(crate) fn pump(&mut self, slot: SessionSlot, effects: &mut Effects) {
-        self.counts.spare = self.fill(slot, self.counts.spare, effects);
+        self.counts.work_left = self.fill(slot, self.counts.work_left, effects);
     }
 
     /// Fills the send window of a session if it is connected, and returns the unused part of `budget`. If the budget runs out first, the
@@ -194,7 +194,7 @@ impl Broker {
             effects.push(Effect::Route(RouteChange::Drained { session: slot }));
         }
         self.queues().count_matched(work.replayed);
-        self.queues().count_delivered(work.sent_once);
+        self.queues().count_delivered(work.sent_at_qos0);
         self.queues().count_undelivered(
             QueueName::Session(slot),
             Undelivered::QueueFull,

@@ -186,7 +186,7 @@ impl Publish {
     fn arrive(&self, keyed: Option<Keyed>, broker: &mut Broker) -> Arrival {
         match self.packet_id {
             Some(packet_id) if self.message.qos != QoS::ExactlyOnce => {
-                broker.receivers.pass_identifier(self.session, packet_id, self.dup)
+                broker.receivers.record_other_packet(self.session, packet_id, self.dup)
             }
             Some(packet_id) if broker.cluster.has(Capability::Deduplication) => {
                 return self.recognise(packet_id, keyed, broker);

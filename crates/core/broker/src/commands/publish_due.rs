@@ -6,7 +6,7 @@
 use alloc::vec::Vec;
 
 use crate::broker::Broker;
-use crate::gate::inbound::COPIES_IN_AN_ENTRY;
+use crate::gate::inbound::MAX_COPIES_PER_ENTRY;
 use crate::receivers::disk_reads::due::Due;
 use crate::values::capability::Capability;
 use crate::values::effect::effects::Effects;
@@ -24,7 +24,7 @@ impl PublishDue {
         let before = broker.counts.counters.accounts.matched;
         for (due, handle, message) in self.messages {
             if broker.cluster.has(Capability::Turns)
-                && broker.counts.counters.accounts.matched - before >= COPIES_IN_AN_ENTRY
+                && broker.counts.counters.accounts.matched - before >= MAX_COPIES_PER_ENTRY
             {
                 return;
             }

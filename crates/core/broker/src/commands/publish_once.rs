@@ -149,7 +149,9 @@ impl PublishOnce {
 
     fn publish_by_earlier_rules(self, broker: &mut Broker, effects: &mut Effects) -> PublishOutcome {
         let user = self.user().and_then(|name| NonZeroU64::new(user(broker.cluster.seed, name.as_bytes())));
-        if user.is_some_and(|user| !broker.store.publish_keys.earlier.make_room(user, broker.cluster.time)) {
+        if user
+            .is_some_and(|user| !broker.store.publish_keys.earlier.ensure_capacity(user, broker.cluster.time))
+        {
             return PublishOutcome::TooManyKeys;
         }
         let (key, used) = (self.key, UsedKey { content: self.content, at: broker.cluster.time, user });

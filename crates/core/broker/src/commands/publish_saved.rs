@@ -34,11 +34,11 @@ pub struct PublishSaved {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SavedMessage {
     /// The hash of the message's position in the lost site's log. It serves as the idempotency key if the publisher gave none.
-    pub place: PublishKey,
+    pub position_hash: PublishKey,
     /// The publisher's idempotency key, if any. It shows whether the publisher has already resent the message to this cluster.
     pub key: Option<(PublishKey, KeyScope)>,
     /// Whether the publisher's user is known. If so, its rights are checked again, because the old log does not record the ACL's decision.
-    pub is_judged: bool,
+    pub has_known_user: bool,
     /// The message, with its original date in [`PublishedBy::saved_at`](crate::values::message::PublishedBy::saved_at).
     pub message: Message,
 }
@@ -69,7 +69,7 @@ impl SavedMessage {
             Err(KeyRefusal::NoRoom) => return SavedOutcome::Waits(None),
             Err(KeyRefusal::Repeated | KeyRefusal::OtherContent) => None,
         };
-        let Self { mut message, is_judged, .. } = self;
+        let Self { mut message, has_known_user, .. } = self;
         let is_current = bring_up_to_date(&mut message, broker);
         let (outcome, is_delivered) = match keyed {
             None => (SavedOutcome::Repeated, false),
@@ -84,7 +84,7 @@ impl SavedMessage {
         if !is_current {
             message.payload.clear();
         }
-        let publisher = Publisher::Saved { checks_rights: is_judged, is_delivered };
+        let publisher = Publisher::Saved { checks_rights: has_known_user, is_delivered };
         match broker.publish(publisher, Content::New(message), effects) {
             Ok(_) => {
                 keyed.into_iter().for_each(|keyed| broker.use_key(keyed));
@@ -99,10 +99,11 @@ impl SavedMessage {
     /// Chooses the idempotency key, and checks that it is unused. It is the publisher's own key, unless that is missing or was since used
     /// for different content. Then the message's position in the old log is the key.
     fn new_key(&self, broker: &mut Broker) -> Result<Keyed, KeyRefusal> {
-        if broker.store.publish_keys.earlier.get(self.place).is_some() {
+        if broker.store.publish_keys.earlier.get(self.position_hash).is_some() {
             return Err(KeyRefusal::Repeated);
         }
-        let user = self.message.published_by.as_ref().filter(|_| self.is_judged).map(|by| by.user.as_str());
+        let user =
+            self.message.published_by.as_ref().filter(|_| self.has_known_user).map(|by| by.user.as_str());
         if let Some(own) =
             self.key.as_ref().and_then(|(key, scope)| scope.keyed(*key, user, &self.message, broker))
         {
@@ -111,8 +112,8 @@ impl SavedMessage {
                 tried => return tried.map(|()| own),
             }
         }
-        let place = broker.keyed_over_http(None, self.place, &self.message);
-        broker.try_key(place).map(|()| place)
+        let by_position = broker.keyed_over_http(None, self.position_hash, &self.message);
+        broker.try_key(by_position).map(|()| by_position)
     }
 }
 
@@ -158,7 +159,7 @@ mod tests {
                 published_by: Some(Arc::new(by)),
                 ..Message::lost()
             };
-            SavedMessage { place: PublishKey([1; 16]), key: None, is_judged: true, message }
+            SavedMessage { position_hash: PublishKey([1; 16]), key: None, has_known_user: true, message }
                 .publish(&mut broker, &mut Effects::all())
         };
         assert_eq!(outcome("spBv1.0/plant/NBIRTH/edge"), SavedOutcome::Published);

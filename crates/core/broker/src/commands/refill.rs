@@ -62,7 +62,7 @@ impl RefillPart {
         if !items.iter().all(|item| item.handle.is_in_backlog() && item.handle < next) {
             return broker.counts.faults.count(FaultKind::Queue);
         }
-        items.iter().for_each(|item| broker.store.messages.refer(item.handle, item.size, 1));
+        items.iter().for_each(|item| broker.store.messages.add_references(item.handle, item.size, 1));
         if let QueueName::Session(slot) = queue
             && broker.disk_reads().key_queue_refill(slot, backlog).is_some()
         {

@@ -18,22 +18,22 @@ use crate::commands::registry::tenants::TenantEdit;
 use crate::mutant;
 use crate::stores::registry::RegistryHead;
 use crate::stores::registry::annotation::{AnnotationKey, AnnotationKind};
-use crate::stores::registry::answer::{Answer, Changed, Obstacle, Unchanged};
-use crate::stores::registry::audit::Deed;
-use crate::stores::registry::ban::{Ban, BanTarget, MAXIMUM_BANS};
+use crate::stores::registry::answer::{Answer, Changed, RejectReason, Unchanged};
+use crate::stores::registry::audit::AuditAction;
+use crate::stores::registry::ban::{Ban, BanTarget, MAX_BANS};
 use crate::stores::registry::rows::{RegistryKey, RegistryRow};
-use crate::stores::registry::token::{ApiToken, CookieId, MAXIMUM_SIGN_OUTS, MAXIMUM_TOKENS};
+use crate::stores::registry::token::{ApiToken, CookieId, MAX_SIGN_OUTS, MAX_TOKENS};
 use crate::stores::registry::user::User;
 use crate::stores::registry::user_edit::{Expects, UserEdit};
 use crate::values::capability::Capability;
 use crate::values::digest::length;
 use crate::values::effect::effects::Effects;
-use crate::values::principal::Withdrawal;
+use crate::values::principal::Revocation;
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::Timestamp;
 
 /// The maximum number of users, tenants or annotations in one change. Applying that many takes a few milliseconds.
-pub const MAXIMUM_EDITS: usize = 2000;
+pub const MAX_EDITS: usize = 2000;
 
 /// An operator changes users, bans, tokens or tenants, or adds to the audit trail.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -46,7 +46,7 @@ pub struct ChangeRegistry {
     /// downtime.
     pub asked_at: Timestamp,
     /// The action to record in the audit trail if the change succeeds.
-    pub deed: Option<Box<Deed>>,
+    pub action: Option<Box<AuditAction>>,
     /// The change to make.
     pub change: RegistryChange,
 }
@@ -54,11 +54,11 @@ pub struct ChangeRegistry {
 /// A change to the registry. It is applied completely or not at all.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RegistryChange {
-    /// Adds or changes at most [`MAXIMUM_EDITS`] users, in order. A new user must appear only once in the list.
+    /// Adds or changes at most [`MAX_EDITS`] users, in order. A new user must appear only once in the list.
     EditUsers(Vec<UserEdit>),
     /// Removes a user. Its sessions stay.
     RemoveUser(Box<str>),
-    /// Removes at most [`MAXIMUM_EDITS`] users. Unknown names are ignored.
+    /// Removes at most [`MAX_EDITS`] users. Unknown names are ignored.
     RemoveUsers(Vec<Box<str>>),
     /// Edits users on behalf of an API token that is limited to this tenant, or to some groups. Such a token cannot change another tenant's
     /// user, or enable a user that an operator has disabled.
@@ -79,9 +79,9 @@ pub enum RegistryChange {
     Record,
     /// Marks the audit record with this number as failed.
     Failed(u64),
-    /// Sets at most [`MAXIMUM_EDITS`] annotations to this text. `None` deletes them.
+    /// Sets at most [`MAX_EDITS`] annotations to this text. `None` deletes them.
     Annotate(Vec<AnnotationKey>, Option<Box<str>>),
-    /// Adds or changes at most [`MAXIMUM_EDITS`] tenants. A new tenant must appear only once in the list.
+    /// Adds or changes at most [`MAX_EDITS`] tenants. A new tenant must appear only once in the list.
     EditTenants(Vec<TenantEdit>),
     /// Begins to remove a tenant. Background work completes the removal.
     RemoveTenant {
@@ -103,7 +103,7 @@ impl ChangeRegistry {
         }
         let outcome = broker.change_registry(self.change, self.asked_at, effects).map(|added| Changed {
             added,
-            record: self.deed.map_or(0, |deed| broker.record(*deed, self.asked_at, effects)),
+            record: self.action.map_or(0, |action| broker.record(*action, self.asked_at, effects)),
         });
         let answer = Answer { index: broker.cluster.index, outcome };
         broker.registry.put(RegistryRow::Answer(self.request, self.valid_until, answer));
@@ -121,36 +121,38 @@ impl Broker {
         let registry = &mut self.registry;
         match change {
             RegistryChange::EditUsers(edits) => return self.edit_users(edits, asked_at, effects),
-            RegistryChange::RemoveUser(name) => Obstacle::Missing.unless(self.remove_user(&name, effects))?,
+            RegistryChange::RemoveUser(name) => {
+                RejectReason::Missing.unless(self.remove_user(&name, effects))?
+            }
             RegistryChange::RemoveUsers(names) => {
-                Obstacle::Missing.unless(self.cluster.has(Capability::Annotations))?;
+                RejectReason::Missing.unless(self.cluster.has(Capability::Annotations))?;
                 names.iter().for_each(|name| _ = self.remove_user(name, effects));
             }
             RegistryChange::EditUsersInScope(tenant, edits) => {
                 return self.edit_users_in_scope(tenant, edits, asked_at, effects);
             }
             RegistryChange::RemoveUserInScope(tenant, name) => {
-                Obstacle::OutOfScope.unless(registry.is_in_scope(tenant, &name, true))?;
-                Obstacle::Missing.unless(self.remove_user(&name, effects))?;
+                RejectReason::OutOfScope.unless(registry.is_in_scope(tenant, &name, true))?;
+                RejectReason::Missing.unless(self.remove_user(&name, effects))?;
             }
             RegistryChange::Ban(ban) => return self.ban(*ban, effects),
             RegistryChange::Unban(target) => {
-                Obstacle::Missing.unless(registry.delete(RegistryKey::Ban(target)))?
+                RejectReason::Missing.unless(registry.delete(RegistryKey::Ban(target)))?
             }
             RegistryChange::AddToken(token) => {
-                Obstacle::Exists.unless(!registry.tokens.contains_key(&token.name))?;
-                Obstacle::Full.unless(registry.tokens.len() < MAXIMUM_TOKENS)?;
-                Obstacle::NoTenant.unless(token.tenant.is_none_or(|id| registry.tenants.stays(id)))?;
+                RejectReason::Exists.unless(!registry.tokens.contains_key(&token.name))?;
+                RejectReason::Full.unless(registry.tokens.len() < MAX_TOKENS)?;
+                RejectReason::NoTenant.unless(token.tenant.is_none_or(|id| registry.tenants.is_live(id)))?;
                 registry.put(RegistryRow::Token(token));
             }
             RegistryChange::RemoveToken(name) => {
-                Obstacle::Missing.unless(registry.delete(RegistryKey::Token(name)))?
+                RejectReason::Missing.unless(registry.delete(RegistryKey::Token(name)))?
             }
             RegistryChange::SignOut(cookie, until) => {
-                Obstacle::Full.unless(registry.sign_outs.len() < MAXIMUM_SIGN_OUTS)?;
+                RejectReason::Full.unless(registry.sign_outs.len() < MAX_SIGN_OUTS)?;
                 registry.put(RegistryRow::SignOut(cookie, until));
             }
-            RegistryChange::Annotate(keys, text) => Obstacle::Full.unless(
+            RegistryChange::Annotate(keys, text) => RejectReason::Full.unless(
                 self.cluster.has(Capability::Annotations) && registry.annotate(keys, text.as_deref()),
             )?,
             RegistryChange::EditTenants(edits) => return self.edit_tenants(edits, asked_at),
@@ -175,14 +177,14 @@ impl Broker {
         self.registry.delete_annotation(AnnotationKind::MadeUser.of(name));
         self.registry.delete_annotation(AnnotationKind::DisabledInScope.of(name));
         self.recheck_if_regrouped(name, had_groups);
-        self.recheck_user(name, Some(Withdrawal::Removed), effects);
+        self.recheck_user(name, Some(Revocation::Removed), effects);
         true
     }
 
     fn ban(&mut self, ban: Ban, effects: &mut Effects) -> Result<u32, Unchanged> {
         let (target, bans) = (ban.target.clone(), &self.registry.bans);
         let is_new = bans.get(&target).is_none();
-        Obstacle::Full.unless(!is_new || bans.len() < MAXIMUM_BANS)?;
+        RejectReason::Full.unless(!is_new || bans.len() < MAX_BANS)?;
         self.registry.put(RegistryRow::Ban(Box::new(ban)));
         match target {
             BanTarget::ClientId(client_id) => self.recheck_client(&client_id, effects),
@@ -199,11 +201,11 @@ impl Broker {
         asked_at: Timestamp,
         effects: &mut Effects,
     ) -> Result<u32, Unchanged> {
-        Obstacle::OutOfScope.unless(self.cluster.has(Capability::Annotations))?;
+        RejectReason::OutOfScope.unless(self.cluster.has(Capability::Annotations))?;
         let mut disabled = Vec::new();
         for (edit, UserEdit { name, is_disabled, .. }) in (0..).zip(&edits) {
             if !self.registry.is_in_scope(tenant, name, *is_disabled == Some(false)) {
-                return Err(Unchanged { why: Obstacle::OutOfScope, edit });
+                return Err(Unchanged { why: RejectReason::OutOfScope, edit });
             }
             if *is_disabled == Some(true) && !self.registry.is_disabled_by_operator(name) {
                 disabled.push(AnnotationKind::DisabledInScope.of(name));
@@ -226,7 +228,8 @@ impl Broker {
                 self.registry.delete_annotation(AnnotationKind::DisabledInScope.of(&edit.name));
             }
             let before = self.registry.users.get(&edit.name).cloned();
-            let mut user = edit.applied_to(before.as_deref(), asked_at).at(self.cluster.date());
+            let mut user =
+                edit.applied_to(before.as_deref(), asked_at).with_expiry_applied(self.cluster.date());
             if before.is_none() && self.cluster.has(Capability::KeyTable) {
                 user.added_milliseconds = u16::try_from(asked_at.0 % 1000).unwrap_or(0);
             }
@@ -253,19 +256,19 @@ impl Broker {
             let moved_ids = before.filter(|user| user.tenant != tenant).map(|user| user.client_ids());
             let mut client_ids = edit.client_ids.as_deref().or(moved_ids).into_iter().flatten();
             let why = match (edit.expects, is_new) {
-                (Expects::Absent, false) => Obstacle::Exists,
-                (Expects::Present, true) => Obstacle::Missing,
-                (_, true) if edit.name.is_empty() => Obstacle::Missing,
-                (_, true) if self.cluster.proposal_cursors.short_of_disk() => Obstacle::ShortOfDisk,
+                (Expects::Absent, false) => RejectReason::Exists,
+                (Expects::Present, true) => RejectReason::Missing,
+                (_, true) if edit.name.is_empty() => RejectReason::Missing,
+                (_, true) if self.cluster.proposal_cursors.short_of_disk() => RejectReason::ShortOfDisk,
                 (_, true)
                     if length(users.len()) + u64::from(added)
                         > self.cluster.settings.maximum_users.into() =>
                 {
-                    Obstacle::Full
+                    RejectReason::Full
                 }
-                _ if tenant.is_some_and(|id| !self.registry.tenants.stays(id)) => Obstacle::NoTenant,
+                _ if tenant.is_some_and(|id| !self.registry.tenants.is_live(id)) => RejectReason::NoTenant,
                 _ if client_ids.any(|id| is_taken(id) || !claimed.insert((tenant, id))) => {
-                    Obstacle::ClientIdTaken
+                    RejectReason::ClientIdTaken
                 }
                 _ => continue,
             };
@@ -287,7 +290,7 @@ impl Broker {
         self.registry.put(RegistryRow::User(Arc::new(user)));
         self.registry.set_head(RegistryHead { has_had_users: true, ..self.registry.head });
         self.recheck_if_regrouped(&name, is_regrouped);
-        self.recheck_user(&name, has_lost_a_secret.then_some(Withdrawal::SecretEnded), effects);
+        self.recheck_user(&name, has_lost_a_secret.then_some(Revocation::SecretEnded), effects);
         client_ids.iter().for_each(|client_id| self.recheck_client(client_id, effects));
     }
 

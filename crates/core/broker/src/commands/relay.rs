@@ -19,7 +19,7 @@ use crate::commands::acknowledge::Acknowledge;
 use crate::gate::inbound::{Publisher, Refusal};
 use crate::mutant;
 use crate::receivers::link::notes::LinkNote;
-use crate::receivers::link::{LinkMarks, MAXIMUM_PARTITIONS, Partition};
+use crate::receivers::link::{LinkMarks, MAX_PARTITIONS, Partition};
 use crate::values::ack::{Ack, AckKind};
 use crate::values::capability::Capability;
 use crate::values::connection_id::ConnectionId;
@@ -175,7 +175,7 @@ impl RelaySource {
                 *offset = next
             }
             // Only a safeguard: the task that runs the link already rejects more partitions than this.
-            Self::Offset(..) if marks.offsets.len() >= MAXIMUM_PARTITIONS => {}
+            Self::Offset(..) if marks.offsets.len() >= MAX_PARTITIONS => {}
             Self::Offset(Partition { topic, number }, next) => {
                 marks.offsets.extend([(Partition { topic: topic.detach(), number }, next)])
             }

@@ -7,7 +7,7 @@ use crate::broker::Broker;
 use crate::commands::registry::RegistryChange;
 use crate::commands::{ClusterCommand, Command, ConnectionCommand};
 use crate::mutant;
-use crate::stores::cluster::sites::{Resolve, SiteState, StandbyGap};
+use crate::stores::cluster::sites::{ForkDecision, SiteState, StandbyGap};
 use crate::values::capability::Capability;
 use crate::values::connection_id::NodeId;
 use crate::values::effect::effects::Effects;
@@ -20,7 +20,7 @@ const MEMBER_CHANGES: [&str; 4] = ["cluster add", "cluster remove", "cluster rep
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum NoteSite {
     /// Decides whether a promoted cluster keeps serving or yields to another. Only the first decision applies.
-    Decide(Resolve),
+    Decide(ForkDecision),
     /// A standby node lags behind by this gap, or has caught up (`None`). If the command is late, the leader corrects it with another.
     Gap(NodeId, Option<StandbyGap>),
 }
@@ -29,8 +29,8 @@ impl NoteSite {
     pub(crate) fn apply(self, broker: &mut Broker) {
         let may_lag = |node| broker.cluster.has(Capability::RankedForks) && !broker.was_removed(node);
         match self {
-            Self::Decide(resolve) if broker.cluster.sites.standing.resolve == Resolve::Undecided => {
-                broker.cluster.sites.standing.resolve = resolve
+            Self::Decide(decision) if broker.cluster.sites.standing.decision == ForkDecision::Undecided => {
+                broker.cluster.sites.standing.decision = decision
             }
             Self::Decide(_) => {}
             Self::Gap(node, Some(gap)) if may_lag(node) => _ = broker.cluster.sites.gaps.insert(node, gap),
@@ -53,8 +53,8 @@ impl Broker {
         if !is_use(command) {
             return true;
         }
-        NoteSite::Decide(Resolve::Stays).apply(self);
-        let stays = self.cluster.sites.standing.resolve == Resolve::Stays
+        NoteSite::Decide(ForkDecision::Stays).apply(self);
+        let stays = self.cluster.sites.standing.decision == ForkDecision::Stays
             || mutant!(self.cluster.mutants, UsedAfterYielding);
         if let Some(connection) = command.connection().filter(|_| !stays) {
             effects.push(Effect::Close { connection, reason: CloseReason::Superseded });
@@ -72,7 +72,7 @@ fn is_use(command: &Command) -> bool {
         Command::Cluster(C::LoadAccess(load)) => !load.from_file,
         Command::Cluster(C::ChangeRegistry(command)) => match &command.change {
             RegistryChange::Record => {
-                command.deed.as_ref().is_some_and(|deed| MEMBER_CHANGES.contains(&&*deed.action))
+                command.action.as_ref().is_some_and(|action| MEMBER_CHANGES.contains(&&*action.action))
             }
             RegistryChange::Failed(_) | RegistryChange::SignOut(..) | RegistryChange::Annotate(..) => false,
             RegistryChange::EditUsers(_)

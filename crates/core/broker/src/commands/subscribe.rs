@@ -12,7 +12,7 @@ use quartet_packet::{PacketId, QoS, ReasonCode, RetainHandling, SubscriptionOpti
 
 use crate::broker::Broker;
 use crate::mutant;
-use crate::receivers::all::collector_filters::is_collecting;
+use crate::receivers::all::collector_filters::is_collector_filter;
 use crate::receivers::session::Session;
 use crate::receivers::session::filters::cost;
 use crate::values::capability::Capability;
@@ -53,7 +53,7 @@ impl Subscribe {
         if !broker.check_owner(self.connection, self.session) {
             return;
         }
-        broker.receivers.pass_identifier(self.session, self.packet_id, false);
+        broker.receivers.record_other_packet(self.session, self.packet_id, false);
         let mut codes = Vec::with_capacity(self.filters.len());
         // A session that joins a shared subscription may take messages that are already queued there.
         let mut pulls = false;
@@ -116,11 +116,14 @@ fn subscribe(
     {
         return ReasonCode::NotAuthorized;
     }
-    let mut collecting =
-        match broker.receivers.collecting(&broker.cluster, filter, subscription.options.qos).transpose() {
-            Ok(collecting) => collecting,
-            Err(refusal) => return refusal,
-        };
+    let mut collecting = match broker
+        .receivers
+        .resolve_collector_filter(&broker.cluster, filter, subscription.options.qos)
+        .transpose()
+    {
+        Ok(collecting) => collecting,
+        Err(refusal) => return refusal,
+    };
 
     if let Some(refusal) = broker.subscription_refusal(slot, filter) {
         return refusal;
@@ -173,7 +176,7 @@ impl Broker {
             RetainHandling::DoNotSend => false,
         };
         let has_retained =
-            !(filter.is_shared() || self.cluster.has(Capability::Collectors) && is_collecting(&filter));
+            !(filter.is_shared() || self.cluster.has(Capability::Collectors) && is_collector_filter(&filter));
         if replays && has_retained && self.store.retained.len() > 0 {
             let below = self.store.retained.next_number();
             self.receivers.sessions.change(slot, |session| session.outbound.replay(filter.clone(), below));

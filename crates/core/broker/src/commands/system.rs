@@ -49,7 +49,7 @@ impl Broker {
         let counts = tree::load_counts(self);
         self.system.loads.advance(now, counts);
         let tree = tree::tree(self);
-        self.system.owe(tree);
+        self.system.schedule_changes(tree);
     }
 
     /// Counts a fault if a `$SYS` value that is the difference of two totals would be negative.
@@ -66,7 +66,7 @@ impl Broker {
     /// Schedules the deletion of all `$SYS` topics.
     pub(crate) fn clear_system(&mut self) {
         self.system.loads = LoadAverages::default();
-        self.system.owe(BTreeMap::new());
+        self.system.schedule_changes(BTreeMap::new());
     }
 
     /// Background work: publishes the scheduled `$SYS` values, within the budget.

@@ -30,7 +30,7 @@ impl Unsubscribe {
         if !broker.check_owner(self.connection, self.session) {
             return;
         }
-        broker.receivers.pass_identifier(self.session, self.packet_id, false);
+        broker.receivers.record_other_packet(self.session, self.packet_id, false);
         let mut codes = Vec::with_capacity(self.filters.len());
         let mut ended = false;
         let mut removed = Vec::new();
@@ -39,7 +39,7 @@ impl Unsubscribe {
                 broker.remove_subscription(self.session, filter.as_bytes(), effects).or_else(|| {
                     let meant = broker
                         .receivers
-                        .collecting_filters(&broker.cluster, self.session, filter.as_str())
+                        .collector_filters_for(&broker.cluster, self.session, filter.as_str())
                         .into_iter();
                     meant
                         .filter_map(|filter| {

@@ -36,9 +36,9 @@ impl Broker {
         {
             message.record_publisher(session.as_publisher());
         }
-        let handle = self.store.messages.name();
+        let handle = self.store.messages.allocate_handle();
         let stored = StoredMessage::new(handle, &message);
-        self.store.messages.refer(handle, stored.size, 1);
+        self.store.messages.add_references(handle, stored.size, 1);
         message.id = self.cluster.message_id(handle);
         effects.push(Effect::Store { handle, message });
         self.receivers.sessions.change(slot, |session| {

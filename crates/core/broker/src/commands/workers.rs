@@ -17,7 +17,7 @@ const JOBS_PER_UNIT: u32 = 16;
 impl Broker {
     /// Background work: handles the timeouts, retries and expiry of jobs, and sends jobs to workers that have free capacity.
     pub(crate) fn dispatch_jobs(&mut self, effects: &mut Effects) {
-        self.work_queues().outdate_rosters();
+        self.work_queues().invalidate_rosters();
         // Each queue has its own work budget, so that a busy queue starves neither other queues nor other background work.
         let share = self.cluster.settings.work_per_entry.max(1).saturating_mul(JOBS_PER_UNIT);
         let mut queues = Vec::from_iter(
@@ -26,7 +26,7 @@ impl Broker {
         queues.sort_unstable();
         // Handle the timeouts of all queues first, because a timeout in one queue changes its worker's capacity for the others.
         for (_, slot, steps) in &mut queues {
-            for stuck in self.work_queues().follow_job_deadlines(*slot, steps, effects) {
+            for stuck in self.work_queues().handle_job_deadlines(*slot, steps, effects) {
                 self.close(stuck, CloseReason::JobsUnanswered, effects);
                 *steps = 0;
             }
@@ -68,7 +68,7 @@ impl Broker {
                 .receivers
                 .sessions
                 .get(slot)
-                .filter(|session| !session.ending && session.kind().is_of_clients());
+                .filter(|session| !session.ending && session.kind().belongs_to_clients());
             if let Some(subscription) = session.and_then(|session| session.filters.get(&old)).copied() {
                 self.remove_subscription(slot, old.as_bytes(), effects);
                 self.add_subscription(slot, share.clone(), subscription, effects);

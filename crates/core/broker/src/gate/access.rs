@@ -29,7 +29,7 @@ impl Broker {
         if let Some(list) = access.list.with(substitution_in(self.cluster.cluster_version)) {
             access.list = list;
         }
-        self.acl.access_text = text_digest(access.list.text());
+        self.acl.text_hash = text_digest(access.list.text());
         self.acl.access = access;
     }
 
@@ -82,7 +82,7 @@ impl Broker {
     ) -> Option<ReasonCode> {
         let session = self.receivers.sessions.get(slot).filter(|_| !self.acl_filters_messages_only())?;
         let rights = self.acl.rights(&self.registry, &self.cluster);
-        if !rights.limits(session.client()) {
+        if !rights.restricts(session.client()) {
             return None;
         }
         let jobs = self.job_topics(filter);
@@ -122,7 +122,7 @@ impl Broker {
     /// If `filter` subscribes to a work queue, returns the topic filter by which that queue collects its jobs.
     #[must_use]
     pub fn job_topics(&self, filter: &TopicFilter) -> Option<TopicFilter> {
-        let found = self.receivers.collecting(&self.cluster, filter, QoS::AtLeastOnce)?.ok()?;
+        let found = self.receivers.resolve_collector_filter(&self.cluster, filter, QoS::AtLeastOnce)?.ok()?;
         found.filter.as_str().starts_with(QUEUE_PREFIX).then_some(found.topics)
     }
 }

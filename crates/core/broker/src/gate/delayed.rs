@@ -15,10 +15,10 @@ use crate::broker::Broker;
 use crate::gate::fan_out::FanOut;
 use crate::gate::inbound::{Content, Publisher};
 use crate::mutant;
-use crate::receivers::queues::capacity::GIVING_WAY;
+use crate::receivers::queues::capacity::MAX_EVICTIONS;
 use crate::stores::cluster::ClusterState;
 use crate::stores::cluster::value_dates::ValueName;
-use crate::stores::delayed::{DelayedBy, DelayedMessage, DelayedMessages, MAXIMUM_DELAYED};
+use crate::stores::delayed::{DelayedBy, DelayedMessage, DelayedMessages, MAX_DELAYED};
 use crate::values::amount::ITEM_BYTES;
 use crate::values::capability::Capability;
 use crate::values::delay::Delay;
@@ -57,8 +57,8 @@ impl Broker {
             .key_hash(self.cluster.seed)
             .and_then(|key| self.store.delayed.get(self.store.delayed.with_key(key)?));
         if !self.cluster.has(Capability::DelayedCharged) || mutant!(self.cluster.mutants, DelayedUnowned) {
-            let has_row = replaced.is_some() || self.store.delayed.len() < MAXIMUM_DELAYED;
-            return (has_row && self.queues().make_room(u64::from(size) + ITEM_BYTES))
+            let has_row = replaced.is_some() || self.store.delayed.len() < MAX_DELAYED;
+            return (has_row && self.queues().trim_streams_to_fit(u64::from(size) + ITEM_BYTES))
                 .then_some(())
                 .ok_or(Limit::BacklogBudget);
         }
@@ -73,13 +73,13 @@ impl Broker {
         }
         let owner_weight = self.store.delayed.of_user(&owner.user).weight();
         let mut limit = Limit::BacklogBudget;
-        for _ in 0..GIVING_WAY {
+        for _ in 0..MAX_EVICTIONS {
             let Some(excess) = self.ledger().delayed_excess(user, &owner, size, replaced) else {
                 return Ok(());
             };
             limit = excess.limit;
-            if !limit.is_shared_room()
-                || !self.queues().larger_gives_way(owner.tenant, owner_weight, excess, effects)
+            if !limit.is_shared_budget()
+                || !self.queues().evict_from_larger(owner.tenant, owner_weight, excess, effects)
             {
                 break;
             }
@@ -112,8 +112,10 @@ impl Broker {
             .for_each(|number| _ = self.forget_delayed(number));
         let saved_at = message.saved_at();
         if let Some(key) = key {
-            self.cluster
-                .date_value(ValueName::Timer(key), saved_at.or(delay.cancels().then(|| self.cluster.date())));
+            self.cluster.record_value_date(
+                ValueName::Timer(key),
+                saved_at.or(delay.cancels().then(|| self.cluster.date())),
+            );
         }
         let since = saved_at.map_or(self.cluster.time, |date| self.cluster.calendar.due_time(date));
         let Some(due) = delay.due(since) else { return Ok(()) };
@@ -122,8 +124,8 @@ impl Broker {
             Arc::make_mut(by).saved_at =
                 delay.due(sent).max(saved_at).filter(|due| *due < self.cluster.date());
         }
-        let handle = self.store.messages.name().in_backlog();
-        self.store.room.add(u64::from(size) + ITEM_BYTES);
+        let handle = self.store.messages.allocate_handle().in_backlog();
+        self.store.budget.add(u64::from(size) + ITEM_BYTES);
         self.store.delayed.put(DelayedMessage {
             number: handle.number(),
             due,
@@ -162,7 +164,11 @@ impl Broker {
 
     /// Removes a delayed message and frees its disk space. Returns whether the message existed.
     pub(crate) fn forget_delayed(&mut self, number: u64) -> bool {
-        self.store.delayed.delete(number).inspect(|delayed| self.store.room.free(delayed.amount())).is_some()
+        self.store
+            .delayed
+            .delete(number)
+            .inspect(|delayed| self.store.budget.free(delayed.amount()))
+            .is_some()
     }
 }
 

@@ -69,7 +69,7 @@ impl CloseReason {
             Self::SessionTakenOver | Self::Superseded => "taken-over",
             Self::AdministrativeAction => "operator",
             Self::NotAuthorized | Self::WillNotAuthorized => "not-authorized",
-            Self::Withdrawn(why) => why.name(),
+            Self::Revoked(why) => why.name(),
             Self::QuotaExceeded(_) => "limit",
             Self::JobsUnanswered => "jobs-unanswered",
             Self::Poisoned => "server-error",
@@ -98,7 +98,7 @@ impl Broker {
             .receivers
             .sessions
             .get(slot)
-            .filter(|session| self.cluster.has_events() && session.kind().is_of_clients());
+            .filter(|session| self.cluster.has_events() && session.kind().belongs_to_clients());
         let message =
             session.and_then(|session| self.event(kind, &session.client_id, &session.principal.0, fields));
         self.publish_event(message, effects)

@@ -10,12 +10,12 @@
 //! sends or queues the copies. A queued copy is either in memory or in the *backlog*, the on-disk part of the receiver's queue.
 
 mod collecting;
+mod delivering;
 mod filtered_share;
-mod giving;
 mod matching;
-mod passed_over;
 pub(crate) mod refusal;
 mod sharing;
+mod skipped;
 mod spreading;
 
 use alloc::boxed::Box;
@@ -117,7 +117,7 @@ impl Retention {
             Self::Deleted(topic) => (topic, Some(cluster.date())),
             Self::Set { topic, .. } => (topic, None),
         };
-        cluster.date_value(ValueName::Retained(topic), message.and_then(Message::saved_at).or(ended));
+        cluster.record_value_date(ValueName::Retained(topic), message.and_then(Message::saved_at).or(ended));
     }
 
     fn of(

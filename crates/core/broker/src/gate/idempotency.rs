@@ -110,11 +110,11 @@ impl Broker {
 
     /// Checks that the key is new and fits in the table, evicting old keys if necessary. It neither stores the key nor counts a rejection.
     pub(crate) fn try_key(&mut self, keyed: Keyed) -> Result<(), KeyRefusal> {
-        let (capacity, table) = (self.key_room(), &mut self.store.publish_keys.table);
+        let (capacity, table) = (self.key_table_capacity(), &mut self.store.publish_keys.table);
         match table.content(keyed.key) {
             Some(content) if content == keyed.content => Err(KeyRefusal::Repeated),
             Some(_) => Err(KeyRefusal::OtherContent),
-            None if table.make_room(keyed.user, keyed.holder, capacity, self.cluster.time) => Ok(()),
+            None if table.ensure_capacity(keyed.user, keyed.holder, capacity, self.cluster.time) => Ok(()),
             None => Err(KeyRefusal::NoRoom),
         }
     }
@@ -137,7 +137,8 @@ impl Broker {
     /// Removes expired keys. `budget` applies only to keys from before cluster version 6. The key table has its own work budget, so that
     /// expiry keeps up under any load.
     pub(crate) fn expire_keys(&mut self, budget: &mut u32) {
-        let (capacity, now, keys) = (self.key_room(), self.cluster.time, &mut self.store.publish_keys);
+        let (capacity, now, keys) =
+            (self.key_table_capacity(), self.cluster.time, &mut self.store.publish_keys);
         keys.earlier.expire(now, budget);
         keys.table.expire(capacity, now, &mut self.cluster.settings.work_per_entry.max(1));
     }

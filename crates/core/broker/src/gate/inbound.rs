@@ -19,14 +19,14 @@ use crate::values::effect::effects::Effects;
 use crate::values::limit::Limit;
 use crate::values::message::stored::StoredMessage;
 use crate::values::message::{Message, PublishedBy};
-use crate::values::principal::{Principal, Withdrawal};
+use crate::values::principal::{Principal, Revocation};
 use crate::values::receiver::{ReceiverKind, SessionSlot};
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::Timestamp;
 
 /// A command with several messages stops once its log entry has delivered this many copies, which bounds the entry's work (invariant 12).
 /// The proposer sends the remaining messages again.
-pub const COPIES_IN_AN_ENTRY: u64 = 16_384;
+pub const MAX_COPIES_PER_ENTRY: u64 = 16_384;
 
 /// Proof that a message has passed the inbound gate. Only this module can create one.
 pub(crate) struct Permit(());
@@ -224,7 +224,7 @@ impl Broker {
     /// Whether this log entry has delivered so many copies that a command must leave its remaining messages to a later entry. Commands
     /// check this after each message, so their first message is always handled.
     pub(crate) fn is_entry_full(&self) -> bool {
-        self.counts.copies >= COPIES_IN_AN_ENTRY && self.cluster.has(Capability::ChargedCopies)
+        self.counts.copies >= MAX_COPIES_PER_ENTRY && self.cluster.has(Capability::ChargedCopies)
     }
 
     /// Checks a message and delivers it to its receivers. Returns the cost in work units.
@@ -268,7 +268,7 @@ impl Broker {
             self.receivers
                 .sessions
                 .get(slot)
-                .is_some_and(|session| self.rights().publishes(session.client(), topic))
+                .is_some_and(|session| self.rights().may_publish(session.client(), topic))
         };
         match publisher {
             Publisher::Client(_)
@@ -285,7 +285,7 @@ impl Broker {
             // A will is still published if only the device's secret has ended: its user is still valid, and subscribers want to know that
             // the device is gone.
             Publisher::Will(slot) => {
-                self.withdrawal(slot).is_none_or(|why| why == Withdrawal::SecretEnded) && by_acl(slot)
+                self.revocation(slot).is_none_or(|why| why == Revocation::SecretEnded) && by_acl(slot)
             }
             Publisher::HttpUser(login) => by.is_some_and(|PublishedBy { client_id, user, .. }| {
                 let client = ClientIdentity {
@@ -296,7 +296,7 @@ impl Broker {
                     tenant: login.tenant,
                 };
                 self.registry.refusal(client_id.as_str(), user.as_str(), login, self.cluster.date()).is_none()
-                    && self.rights().publishes(client, topic)
+                    && self.rights().may_publish(client, topic)
             }),
             Publisher::Saved { checks_rights, .. } => {
                 by.filter(|_| checks_rights).is_none_or(|by| self.may_still_publish(by, None, None, topic))
@@ -320,7 +320,7 @@ impl Broker {
         by.filter(|by| {
             !by.client_id.is_empty()
                 && self.cluster.has(Capability::DelayedRechecked)
-                && !mutant!(self.cluster.mutants, DelayedUnjudged)
+                && !mutant!(self.cluster.mutants, DelayedNotRechecked)
         })
     }
 
@@ -368,8 +368,8 @@ impl Broker {
         // Two kinds of revocation do not apply: a user keeps its delayed messages when its client id is assigned to another user, and a
         // disabled tenant keeps all its data.
         !is_removed
-            && refusal.is_none_or(|why| matches!(why, Withdrawal::ClientId | Withdrawal::TenantDisabled))
-            && self.rights().publishes(client, topic)
+            && refusal.is_none_or(|why| matches!(why, Revocation::ClientId | Revocation::TenantDisabled))
+            && self.rights().may_publish(client, topic)
     }
 
     /// The user hash to pass to [`message_limit`](Self::message_limit). `None` if the publisher is exempt from that check.

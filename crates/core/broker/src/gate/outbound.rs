@@ -19,7 +19,7 @@ use crate::values::mark::Label;
 use crate::values::message::Message;
 use crate::values::tenant::namespace::Namespace;
 
-/// A message that has passed [`AccessState::let_out`]. Connections send only this type, so none can skip the check.
+/// A message that has passed [`AccessState::authorize_delivery`]. Connections send only this type, so none can skip the check.
 #[derive(Clone, Debug)]
 pub struct Cleared(Arc<Message>);
 
@@ -64,7 +64,7 @@ impl AccessState {
     ///
     /// # Errors
     /// The first list that denies the message.
-    pub fn let_out<'a>(
+    pub fn authorize_delivery<'a>(
         &self,
         packet: &ServerPacket,
         message: Arc<Message>,

@@ -56,7 +56,7 @@ impl Inspector<'_> {
             });
             from = first + count;
         }
-        let end = queue.backlog().map_or(queue.places().end, |backlog| {
+        let end = queue.backlog().map_or(queue.positions().end, |backlog| {
             backlog.runs().last().map_or(0, |run| run.first + run.count)
         });
         DeadLetterPage { next: (!queue.is_empty() && from < end).then_some(from), ..page }

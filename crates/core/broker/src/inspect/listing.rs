@@ -132,8 +132,8 @@ impl Inspector<'_> {
                     }
                     from = next;
                 }
-                LookupStep::Leap(to) => from = to,
-                LookupStep::Over => return Page { items, next: None },
+                LookupStep::SkipTo(to) => from = to,
+                LookupStep::Done => return Page { items, next: None },
             }
         }
         Page { items, next: Some(retained::position_text(&from)) }

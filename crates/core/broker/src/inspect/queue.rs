@@ -35,15 +35,15 @@ impl Inspector<'_> {
         let mut items =
             queue.items_at(from).filter_map(|(index, item)| Some((index, item.delivery()?.clone())));
         let in_memory = Vec::from_iter(items.by_ref().take(limit));
-        let (room, next) = (length(limit - in_memory.len()), items.next().map(|(index, _)| index));
+        let (free_slots, next) = (length(limit - in_memory.len()), items.next().map(|(index, _)| index));
         let mut page = QueuePage { kind: session.kind(), total: queue.len(), in_memory, on_disk: None, next };
         let Some(backlog) = queue.backlog().filter(|_| next.is_none()) else { return Some(page) };
-        let runs = || backlog.runs().iter().map(BacklogRun::places);
+        let runs = || backlog.runs().iter().map(BacklogRun::positions);
         let first_from = |index: u64| runs().find(|run| run.end > index).map(|run| run.start.max(index));
         if let Some(from) = first_from(from) {
             // One read covers consecutive indexes, so the page ends at the first gap.
             let gap = runs().fold(from, |end, run| if run.contains(&end) { run.end } else { end });
-            let (queue, count) = (QueueName::Session(slot), room.min(gap - from));
+            let (queue, count) = (QueueName::Session(slot), free_slots.min(gap - from));
             page.on_disk = (count > 0).then_some(RefillRequest { queue, backlog: backlog.id, from, count });
             page.next = first_from(from + count);
         }

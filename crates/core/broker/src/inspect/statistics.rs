@@ -2,7 +2,7 @@
 
 use crate::broker::Broker;
 use crate::stores::counts::EventCounters;
-use crate::stores::publish_keys::{KeyCounts, PROMISED, REMEMBERED};
+use crate::stores::publish_keys::{KeyCounts, MAX_KEY_LIFETIME, MIN_KEY_LIFETIME};
 use crate::values::digest::length;
 
 /// Cluster-wide gauges and counters.
@@ -61,7 +61,7 @@ pub struct KeyUse {
     /// The memory that the keys take, in bytes.
     pub bytes: u64,
     /// The maximum memory for keys, in bytes.
-    pub room: u64,
+    pub capacity: u64,
     /// An estimate of how long the busiest client's keys are kept, in seconds.
     pub lifetime: u32,
     /// The numbers of duplicates, conflicts and rejected keys.
@@ -101,20 +101,23 @@ impl Broker {
 
     pub(crate) fn key_use(&self) -> KeyUse {
         let keys = &self.store.publish_keys;
-        let recent = keys.table.last_eviction.filter(|(at, _)| self.cluster.time < at.plus_seconds(PROMISED));
-        let (bytes, room) = (keys.table.bytes(), self.key_room());
+        let recent =
+            keys.table.last_eviction.filter(|(at, _)| self.cluster.time < at.plus_seconds(MIN_KEY_LIFETIME));
+        let (bytes, capacity) = (keys.table.bytes(), self.key_table_capacity());
         // Without a recent eviction, estimate a key's lifetime as the time that the table takes to fill at the rate so far.
         let age = keys
             .table
             .oldest()
             .map_or(0, |oldest| self.cluster.time.0.saturating_sub(oldest.0) / 1000)
             .max(1);
-        let seconds = recent.map_or(age.saturating_mul(room) / bytes.max(1), |(_, age)| age / 1000);
+        let seconds = recent.map_or(age.saturating_mul(capacity) / bytes.max(1), |(_, age)| age / 1000);
         KeyUse {
             keys: keys.table.len() + length(keys.earlier.len()),
             bytes,
-            room,
-            lifetime: u32::try_from(seconds).unwrap_or(REMEMBERED).clamp(PROMISED, REMEMBERED),
+            capacity,
+            lifetime: u32::try_from(seconds)
+                .unwrap_or(MAX_KEY_LIFETIME)
+                .clamp(MIN_KEY_LIFETIME, MAX_KEY_LIFETIME),
             counts: keys.counts,
         }
     }

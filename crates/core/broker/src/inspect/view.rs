@@ -122,7 +122,7 @@ impl<'a> Inspector<'a> {
             session_expiry: session.session_expiry,
             expires_at: session.expires_at,
             window: outbound.window(),
-            reader_window: outbound.places.at_qos2.map(core::num::NonZeroU16::get),
+            reader_window: outbound.window_limits.at_qos2.map(core::num::NonZeroU16::get),
             has_guessed_ids: outbound.freeing_answers.is_guessed,
             resumed_handshakes: session.outbound.resumed_handshakes,
             is_stuck: self.cluster.live(session).is_some() && outbound.is_stuck(),

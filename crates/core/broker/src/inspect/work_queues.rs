@@ -83,7 +83,7 @@ pub struct JobView {
     /// connected.
     pub holder: Option<(Utf8String, bool)>,
     /// The number of later jobs with the same key that wait for this job.
-    pub behind: u64,
+    pub later_jobs: u64,
 }
 
 /// Why a work queue makes no progress.
@@ -194,7 +194,7 @@ impl Inspector<'_> {
             stage: key_queue.stage,
             attempts: key_queue.attempts,
             holder: holder.map(|session| (session.client_id.clone(), self.cluster.live(session).is_some())),
-            behind: key_queue.in_memory().plus(key_queue.on_disk()).messages - 1,
+            later_jobs: key_queue.in_memory().plus(key_queue.on_disk()).messages - 1,
         })
     }
 
@@ -216,7 +216,7 @@ impl Inspector<'_> {
         let slot = self.receivers.collector_slot(CollectorKind::Queue, name)?;
         let listed = self.receivers.collectors.queue(slot)?.list(list)?;
         let positions =
-            listed.runs().iter().map(|run| run.places()).find(|positions| positions.end > from)?;
+            listed.runs().iter().map(|run| run.positions()).find(|positions| positions.end > from)?;
         let from = from.max(positions.start);
         Some(RefillRequest {
             queue: QueueName::Session(slot),

@@ -33,12 +33,12 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         else {
             continue;
         };
-        let mut end = queue.places().end;
+        let mut end = queue.positions().end;
         let ascend = backlog
             .runs()
             .iter()
-            .all(|run| run.count > 0 && core::mem::replace(&mut end, run.places().end) <= run.first);
-        let has_unique_id = ids.insert(backlog.id) && backlog.id.0 <= broker.store.room.backlogs;
+            .all(|run| run.count > 0 && core::mem::replace(&mut end, run.positions().end) <= run.first);
+        let has_unique_id = ids.insert(backlog.id) && backlog.id.0 <= broker.store.budget.backlogs;
         let is_indexed = needs_refill
             == broker
                 .disk_reads()
@@ -48,7 +48,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         require(
             backlog.messages() > 0 && ascend && end <= backlog.end && has_unique_id && is_indexed,
             INVARIANT.id,
-            || format!("{name:?} has {:?} in memory, and {backlog:?}", queue.places()),
+            || format!("{name:?} has {:?} in memory, and {backlog:?}", queue.positions()),
         )?;
     }
     require(broker.store.samples == Samples::of(&broker.receivers), INVARIANT.id, || {

@@ -7,8 +7,8 @@ use crate::invariants::{Invariant, Violation, require};
 pub(super) const INVARIANT: Invariant = Invariant { id: "expiries-are-indexed", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    let sessions = broker.receivers.sessions.has_true_expiries();
+    let sessions = broker.receivers.sessions.is_expiry_index_consistent();
     require(sessions, INVARIANT.id, || "the index of the sessions differs from their queues".into())?;
-    let groups = broker.receivers.groups.has_true_expiries();
+    let groups = broker.receivers.groups.is_expiry_index_consistent();
     require(groups, INVARIANT.id, || "the index of the groups differs from their queues".into())
 }

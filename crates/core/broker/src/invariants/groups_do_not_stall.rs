@@ -12,7 +12,9 @@ use crate::receivers::groups::consumers::ConsumerChoice;
 pub(super) const INVARIANT: Invariant = Invariant { id: "groups-do-not-stall", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    for (id, group) in broker.receivers.groups.iter().filter(|(_, group)| !group.abandoned && group.waits()) {
+    for (id, group) in
+        broker.receivers.groups.iter().filter(|(_, group)| !group.abandoned && group.has_messages())
+    {
         if let Some((ConsumerChoice::Begin(slot), _)) =
             broker.receivers.find_consumer(&broker.cluster, broker.rights(), id, QoS::AtLeastOnce)
         {

@@ -14,7 +14,7 @@ use crate::receivers::work_queue::key_queue::Stage;
 pub(super) const INVARIANT: Invariant = Invariant { id: "jobs-are-where-they-seem", check };
 
 fn check(broker: &Broker) -> Result<(), Violation> {
-    require(broker.inspect().has_true_rosters(), INVARIANT.id, || {
+    require(broker.inspect().are_rosters_consistent(), INVARIANT.id, || {
         "a roster of workers is out of date".into()
     })?;
     for (slot, _) in broker.receivers.collectors.iter() {

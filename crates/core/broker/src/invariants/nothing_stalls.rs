@@ -20,7 +20,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
         let next_is_qos0 =
             outbound.owed().is_empty() && outbound.queue().front().is_some_and(QueueItem::is_qos0);
         let next_is_qos0 = next_is_qos0 && !outbound.replay_is_due();
-        let can_send = next_is_qos0 || outbound.has_place();
+        let can_send = next_is_qos0 || outbound.has_free_slot();
         let awaits_refill = outbound.queue().front().is_none()
             && broker.receivers.sessions.indexes().needing_refill().contains(&slot);
         let awaits_history = session.reading_to_refill().is_some_and(|(_, reading)| reading.ahead.is_empty());

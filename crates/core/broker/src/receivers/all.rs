@@ -153,11 +153,12 @@ impl Receivers {
     }
 
     /// Records, for QoS 2 duplicate detection, that the client has used `packet_id` in a packet other than a QoS 2 PUBLISH.
-    pub(crate) fn pass_identifier(&mut self, slot: SessionSlot, packet_id: PacketId, dup: bool) {
+    pub(crate) fn record_other_packet(&mut self, slot: SessionSlot, packet_id: PacketId, dup: bool) {
         let Some(session) = self.sessions.get(slot) else { return };
         if session.inbound.repetitions.is_some() || session.inbound.deduplication.is_some() {
             let connected = session.last_connect;
-            self.sessions.change_inbound(slot, |inbound| inbound.pass(packet_id, dup, connected));
+            self.sessions
+                .change_inbound(slot, |inbound| inbound.record_other_packet(packet_id, dup, connected));
         }
     }
 

@@ -10,7 +10,7 @@ use crate::values::receiver::SessionSlot;
 
 /// The maximum number of pending broadcasts, each of which takes one bit per session. Few are needed: a node proposes one such message at a
 /// time, and the message needs one broadcast for each distinct `Delivery`.
-const MAXIMUM_BROADCASTS: usize = 32;
+const MAX_BROADCASTS: usize = 32;
 
 /// A message that still has to be queued for many offline sessions, which all get the same copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,14 +41,14 @@ impl Broadcast {
 }
 
 impl Broadcasts {
-    /// Records that a session still needs a copy of the newest message. Returns false if that would exceed `MAXIMUM_BROADCASTS`.
+    /// Records that a session still needs a copy of the newest message. Returns false if that would exceed `MAX_BROADCASTS`.
     pub(crate) fn add(&mut self, slot: SessionSlot, delivery: Delivery, is_admitted: bool) -> bool {
         let at = self
             .0
             .iter()
             .rposition(|other| other.delivery == delivery && !other.is_pending_for(slot))
             .unwrap_or(self.0.len());
-        if at == self.0.len() && at < MAXIMUM_BROADCASTS {
+        if at == self.0.len() && at < MAX_BROADCASTS {
             self.0.push(Broadcast { delivery, is_admitted, sample: None, slots: Vec::new() });
         }
         let Some(Broadcast { slots, .. }) = self.0.get_mut(at) else { return false };
@@ -59,7 +59,7 @@ impl Broadcasts {
     }
 
     /// The number of copies that still have to be queued for a session.
-    pub(crate) fn owed(&self, slot: SessionSlot) -> usize {
+    pub(crate) fn pending_for(&self, slot: SessionSlot) -> usize {
         self.0.iter().filter(|broadcast| broadcast.is_pending_for(slot)).count()
     }
 

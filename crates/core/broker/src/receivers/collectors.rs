@@ -181,7 +181,7 @@ impl CollectorRules {
         !name.contains(':')
             || tenants
                 .of_name(name)
-                .is_some_and(|tenant| tenants.stays(tenant.id) && self.stay_in(tenant.namespace()))
+                .is_some_and(|tenant| tenants.is_live(tenant.id) && self.stay_in(tenant.namespace()))
     }
 
     /// Whether these rules are for a stream or for a work queue.
@@ -324,7 +324,8 @@ impl Session {
                 .any(|(_, replay)| replay.reading.as_ref().is_some_and(|reading| reading.backlog == stream))
         };
         let is_passed = |cursor: &mut Cursor| {
-            outbound.reached() >= cursor.queue_end && !(cursor.loss.is_some() && still_reads(cursor.stream))
+            outbound.front_position() >= cursor.queue_end
+                && !(cursor.loss.is_some() && still_reads(cursor.stream))
         };
         let with_loss =
             Vec::from_iter(cursors.extract_if(.., is_passed).filter(|cursor| cursor.loss.is_some()));

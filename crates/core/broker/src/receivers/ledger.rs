@@ -140,9 +140,9 @@ impl<'a> Ledger<'a> {
     #[must_use]
     pub fn budget_basis(&self) -> Option<BudgetBasis> {
         if self.cluster.has(Capability::BudgetBasis) && !mutant!(self.cluster.mutants, DiskLowersBudget) {
-            self.store.room.basis
+            self.store.budget.basis
         } else {
-            self.store.room.smallest_report()
+            self.store.budget.smallest_report()
         }
     }
 
@@ -154,7 +154,7 @@ impl<'a> Ledger<'a> {
         // Each term is the lower of two overestimates. A sum over queues counts a shared message several times, and the store's totals lag
         // behind removals.
         let used = in_memory.bytes.saturating_sub(self.ended_bytes()).min(self.store.messages.bytes())
-            + self.in_backlogs().weight().min(self.store.room.estimate());
+            + self.in_backlogs().weight().min(self.store.budget.estimate());
         let (configured, percent) =
             (self.settings.backlog_budget, u64::from(self.settings.backlog_disk_percent).min(100));
         let share = |basis: BudgetBasis| basis.disk / 100 * percent;

@@ -21,10 +21,10 @@ use crate::values::digest::{DigestHasher, DigestKind, length};
 use crate::values::timestamp::LogIndex;
 
 /// The maximum number of links in a cluster. Each link costs a connection to its target, metrics, and a window of messages in memory.
-pub const MAXIMUM_LINKS: usize = 128;
+pub const MAX_LINKS: usize = 128;
 
 /// The maximum number of Kafka partitions that one link reads, because each checkpoint writes all their offsets.
-pub const MAXIMUM_PARTITIONS: usize = 4096;
+pub const MAX_PARTITIONS: usize = 4096;
 
 /// The task that runs a link gets no more messages while this many bytes are unacknowledged, because it holds them in memory.
 pub const LINK_WINDOW_BYTES: u64 = 16 << 20;

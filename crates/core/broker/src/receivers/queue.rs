@@ -89,7 +89,7 @@ type PositionedItem = (u64, QueueItem);
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
     /// The position of the first item in memory, or of the next item if there is none.
-    passed: u64,
+    head_position: u64,
     content: LazyBox<QueueContent>,
 }
 
@@ -128,9 +128,13 @@ pub(crate) struct ExpiryChange<P> {
 }
 
 impl Queue {
-    pub(crate) fn restored(passed: u64, items: Vec<PositionedItem>, backlog: Option<Box<Backlog>>) -> Self {
+    pub(crate) fn restored(
+        head_position: u64,
+        items: Vec<PositionedItem>,
+        backlog: Option<Box<Backlog>>,
+    ) -> Self {
         let mut queue =
-            Self { passed, content: QueueContent { backlog, ..QueueContent::EMPTY.clone() }.into() };
+            Self { head_position, content: QueueContent { backlog, ..QueueContent::EMPTY.clone() }.into() };
         for (position, item) in items {
             queue.restore(position, item);
         }
@@ -143,7 +147,7 @@ impl Queue {
 
     /// Appends an item. Its position is `from`, or the end of the queue if that is higher.
     pub(crate) fn push(&mut self, from: u64, item: QueueItem) {
-        let position = from.max(self.places().end);
+        let position = from.max(self.positions().end);
         self.record_expiry_change(position, &item, true);
         self.restore(position, item);
     }
@@ -151,7 +155,7 @@ impl Queue {
     /// Appends an item at the given position, without recording an update for the expiry index.
     pub(crate) fn restore(&mut self, position: u64, item: QueueItem) {
         if self.content.len == 0 {
-            self.passed = position;
+            self.head_position = position;
         }
         self.content.digest ^= element(position, &item);
         self.content.bytes += item.size();
@@ -212,7 +216,7 @@ impl Queue {
         self.content.qos0 -= u64::from(item.is_qos0());
         self.content.len -= 1;
         let first = self.content.chunks.front().and_then(|chunk| chunk.front());
-        self.passed = first.map_or(position + 1, |(position, _)| *position);
+        self.head_position = first.map_or(position + 1, |(position, _)| *position);
         self.record_expiry_change(position, item, false);
     }
 
@@ -255,12 +259,12 @@ impl Queue {
     }
 
     /// The position of the first item in memory, or of the next item if there is none.
-    pub(crate) fn passed(&self) -> u64 {
-        self.passed
+    pub(crate) fn head_position(&self) -> u64 {
+        self.head_position
     }
 
     /// The items in memory, with their positions.
-    pub(crate) fn placed(&self) -> impl DoubleEndedIterator<Item = &PositionedItem> {
+    pub(crate) fn positioned_items(&self) -> impl DoubleEndedIterator<Item = &PositionedItem> {
         self.content.chunks.iter().flat_map(|chunk| chunk.iter())
     }
 
@@ -269,9 +273,9 @@ impl Queue {
     }
 
     /// The range of positions that the items in memory span.
-    pub(crate) fn places(&self) -> Range<u64> {
+    pub(crate) fn positions(&self) -> Range<u64> {
         let last = self.content.chunks.back().and_then(|chunk| chunk.back());
-        self.passed..last.map_or(self.passed, |(position, _)| position + 1)
+        self.head_position..last.map_or(self.head_position, |(position, _)| position + 1)
     }
 
     /// The in-memory items at position `from` and later, with their positions. Earlier chunks are skipped as a whole.
@@ -300,7 +304,7 @@ impl Queue {
 /// Queues with the same items are equal, however the items are divided into chunks.
 impl PartialEq for Queue {
     fn eq(&self, other: &Self) -> bool {
-        self.passed == other.passed
+        self.head_position == other.head_position
             && self.content.len == other.content.len
             && self.content.backlog == other.content.backlog
             && self.items_at(0).eq(other.items_at(0))
@@ -324,7 +328,7 @@ pub(crate) fn size_class(queue: &Queue, is_read: bool) -> u32 {
 
 /// Applies changes to the expiry index of one queue. Returns false if an added item was already there, or a removed item was missing.
 #[must_use]
-pub(crate) fn follow_expiries<P: Ord>(
+pub(crate) fn apply_expiry_changes<P: Ord>(
     index: &mut BTreeSet<(Timestamp, P)>,
     changes: Vec<ExpiryChange<P>>,
 ) -> bool {
@@ -361,7 +365,7 @@ mod tests {
 
     fn restored(queue: &Queue) -> Queue {
         Queue::restored(
-            queue.passed(),
+            queue.head_position(),
             queue.items_at(0).map(|(position, item)| (position, item.clone())).collect(),
             None,
         )
@@ -386,10 +390,10 @@ mod tests {
             (5, 15, 1),
             "small chunks are joined"
         );
-        assert_eq!(queue.places(), 0..4_001, "the next place follows from what is there");
+        assert_eq!(queue.positions(), 0..4_001, "the next place follows from what is there");
         assert_eq!((queue.digest(), &queue), (queue.recompute_digest(), &restored(&queue)));
-        assert_eq!((queue.pop(), queue.passed()), (Some(item(0)), 1_000));
-        assert_eq!((queue.remove(1_000), queue.passed()), (Some(item(1_000)), 2_000));
+        assert_eq!((queue.pop(), queue.head_position()), (Some(item(0)), 1_000));
+        assert_eq!((queue.remove(1_000), queue.head_position()), (Some(item(1_000)), 2_000));
         queue.push(7_000, item(1));
         queue.push(0, item(2));
         assert_eq!(
@@ -397,7 +401,7 @@ mod tests {
             [4_000, 7_000, 7_001]
         );
         while queue.pop().is_some() {}
-        assert_eq!((queue.places(), queue.content.chunks.len()), (7_002..7_002, 0));
+        assert_eq!((queue.positions(), queue.content.chunks.len()), (7_002..7_002, 0));
         assert_eq!(
             (frozen.len(), frozen.digest()),
             (5_000, frozen.recompute_digest()),
@@ -423,9 +427,12 @@ mod tests {
             assert_eq!(frozen.len(), queue.len() + length(popped), "a copy stays as it was");
             assert_eq!(queue.digest(), queue.recompute_digest());
             assert_eq!(queue.bytes(), queue.len() * 3);
-            let middle = queue.passed() + queue.len() / 2;
-            let (places, later): (Vec<u64>, Vec<&QueueItem>) = queue.items_at(middle).unzip();
-            assert!(places.iter().copied().eq(middle..queue.places().end), "round {round}: {places:?}");
+            let middle = queue.head_position() + queue.len() / 2;
+            let (positions, later): (Vec<u64>, Vec<&QueueItem>) = queue.items_at(middle).unzip();
+            assert!(
+                positions.iter().copied().eq(middle..queue.positions().end),
+                "round {round}: {positions:?}"
+            );
             assert!(
                 later.into_iter().eq(queue.iter().skip(usize::try_from(queue.len() / 2).expect("small")))
             );

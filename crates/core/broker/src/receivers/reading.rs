@@ -38,10 +38,10 @@ pub struct Reading {
     pub last: u32,
     /// The reader asked to start at the oldest stored message, so messages that are deleted before it starts are not reported as missed.
     pub takes_oldest: bool,
-    /// Whether the reader gets a [`Past::CaughtUp`] notice after the last stored message.
+    /// Whether the reader gets a [`HistoryItem::CaughtUp`] notice after the last stored message.
     pub notifies: bool,
     /// The read-ahead buffer: messages and notices that have not been sent yet. These messages are not reference-counted.
-    pub ahead: VecDeque<Past>,
+    pub ahead: VecDeque<HistoryItem>,
 }
 
 impl Reading {
@@ -78,7 +78,11 @@ impl Reading {
             takes_oldest: matches!(start, Start::Earliest | Start::Last(_)),
             notifies: request.notifies,
             ahead: has_missed
-                .then_some(Past::Missed(if let Start::Position(_) = start { from } else { kept.start }))
+                .then_some(HistoryItem::Missed(if let Start::Position(_) = start {
+                    from
+                } else {
+                    kept.start
+                }))
                 .into_iter()
                 .collect(),
         };
@@ -87,16 +91,16 @@ impl Reading {
     }
 
     /// The messages that have been read from disk but not sent yet.
-    pub fn found(&self) -> impl Iterator<Item = &Delivery> {
+    pub fn buffered(&self) -> impl Iterator<Item = &Delivery> {
         self.ahead
             .iter()
-            .filter_map(|past| if let Past::Message(delivery) = past { Some(delivery) } else { None })
+            .filter_map(|past| if let HistoryItem::Message(delivery) = past { Some(delivery) } else { None })
     }
 
     /// The first stream position that has been neither sent to the reader nor skipped.
     pub(crate) fn position(&self) -> u64 {
         let first = self
-            .found()
+            .buffered()
             .next()
             .and_then(|first| if let Mark::Position(position) = first.mark { Some(position) } else { None });
         first.unwrap_or(self.unread.start)
@@ -115,8 +119,9 @@ impl Reading {
 
     /// Appends the `CaughtUp` notice if the reader asked for it and all positions have been read.
     pub(crate) fn notify_at_end(&mut self) {
-        self.ahead
-            .extend((self.notifies && self.unread.is_empty()).then_some(Past::CaughtUp(self.unread.end)));
+        self.ahead.extend(
+            (self.notifies && self.unread.is_empty()).then_some(HistoryItem::CaughtUp(self.unread.end)),
+        );
     }
 
     /// Adds the reading to a hash. Only the first and last item of `ahead` are hashed, so that the cost does not depend on its length.
@@ -132,16 +137,16 @@ impl Reading {
         let mixer =
             words.into_iter().fold(mixer.flag(self.takes_oldest).flag(self.notifies), DigestHasher::word);
         self.ahead.front().into_iter().chain(self.ahead.back()).fold(mixer, |mixer, past| match past {
-            Past::Message(delivery) => delivery.mix(mixer),
-            Past::Missed(position) => mixer.word(1).word(*position),
-            Past::CaughtUp(position) => mixer.word(2).word(*position),
+            HistoryItem::Message(delivery) => delivery.mix(mixer),
+            HistoryItem::Missed(position) => mixer.word(1).word(*position),
+            HistoryItem::CaughtUp(position) => mixer.word(2).word(*position),
         })
     }
 }
 
 /// An item that a reader gets while it catches up with a stream: a stored message or a notice.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Past {
+pub enum HistoryItem {
     /// A stored message. Its [`Mark::Position`] holds its position in the stream.
     Message(Delivery),
     /// Messages before this position were deleted before they were read.
@@ -150,7 +155,7 @@ pub enum Past {
     CaughtUp(u64),
 }
 
-impl Past {
+impl HistoryItem {
     /// Builds the JSON message that reports `Missed` or `CaughtUp` to the reader of `filter`. `None` for an ordinary message.
     pub(crate) fn notice(&self, filter: &TopicFilter, reader: Option<Namespace<'_>>) -> Option<Message> {
         let (event, next) = match self {

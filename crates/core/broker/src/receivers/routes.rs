@@ -22,7 +22,7 @@ use crate::values::subscription::Subscription;
 
 /// The maximum number of copies of one message for one session. The last copy carries the identifiers of all further matching
 /// subscriptions. This bounds how far a client can multiply a PUBLISH with overlapping filters.
-pub(crate) const MAXIMUM_COPIES: usize = 64;
+pub(crate) const MAX_COPIES: usize = 64;
 
 /// The subscriptions that match one message. Up to four are stored without an allocation.
 pub(crate) type MatchedSubscriptions = smallvec::SmallVec<[(SessionSlot, Subscription); 4]>;
@@ -160,7 +160,7 @@ impl Routes {
     /// - a matching session already has QoS 0 messages in its queue, or belongs to a link;
     /// - the cluster is Sparkplug Aware, and may have to copy or reject the message.
     #[must_use]
-    pub fn takes_log(&self, topic: &Topic, publisher: Option<SessionSlot>) -> bool {
+    pub fn needs_log(&self, topic: &Topic, publisher: Option<SessionSlot>) -> bool {
         if self.sparkplug_aware && (sparkplug::may_be_birth(topic) || sparkplug::is_of_broker(topic)) {
             return true;
         }
@@ -189,8 +189,9 @@ impl Routes {
     #[must_use]
     pub fn receivers(&self, topic: &Topic, qos: Option<QoS>) -> u64 {
         let (all, levels) = (&self.subscriptions, || topic.as_bytes().split(|byte| *byte == b'/'));
-        let readers =
-            all.read_streams().map(|name| all.count([b"$stream", name].into_iter().chain(levels()), None));
+        let readers = all
+            .streams_with_readers()
+            .map(|name| all.count([b"$stream", name].into_iter().chain(levels()), None));
         let of_certificate = if self.sparkplug_aware && sparkplug::may_be_birth(topic) {
             all.count(sparkplug::certificate_of(topic.as_str()).split('/').map(str::as_bytes), None)
         } else {
@@ -282,7 +283,7 @@ pub(crate) fn merge(
     found.retain(|(session, subscription)| !(subscription.options.no_local && Some(*session) == publisher));
     found.sort_by_key(|(session, subscription)| (*session, subscription.identifier));
     for mut rest in found.chunk_by(|(one, _), (other, _)| one == other) {
-        let max = if copies { MAXIMUM_COPIES } else { 1 };
+        let max = if copies { MAX_COPIES } else { 1 };
         for copy in 1..=max {
             let Some((session, first)) = rest.first() else {
                 break;
@@ -350,8 +351,8 @@ mod tests {
     fn last_copy_carries_all_identifiers_beyond_the_copy_limit() {
         let found: Vec<_> = (1..=5000).map(|id| subscription(id, QoS::AtLeastOnce)).collect();
         let copies = copies(found, true);
-        assert_eq!(copies.len(), MAXIMUM_COPIES);
-        assert!(copies.iter().take(MAXIMUM_COPIES - 1).all(|(_, identifiers)| identifiers.len() == 1));
+        assert_eq!(copies.len(), MAX_COPIES);
+        assert!(copies.iter().take(MAX_COPIES - 1).all(|(_, identifiers)| identifiers.len() == 1));
         let all: Vec<u32> = copies.into_iter().flat_map(|(_, identifiers)| identifiers).collect();
         assert_eq!(all, (1..=5000).collect::<Vec<_>>());
     }

@@ -208,7 +208,7 @@ impl Session {
     /// Whether a client of this user may connect to the session. Any user may claim an imported session whose user is unknown.
     pub(crate) fn admits(&self, principal: &Principal) -> bool {
         let is_unclaimed = self.last_connect == UNCLAIMED && self.user == ANONYMOUS;
-        self.kind().is_of_clients() && (self.principal == *principal || is_unclaimed)
+        self.kind().belongs_to_clients() && (self.principal == *principal || is_unclaimed)
     }
 
     /// Makes this user the session's user. The caller must have checked [`admits`](Self::admits).
@@ -266,7 +266,7 @@ impl Session {
     /// Whether the session's queue should be refilled from disk, because its items in memory will soon run out.
     pub(crate) fn needs_refill(&self) -> bool {
         let queue = self.outbound.queue();
-        queue.needs_refill(2 * u64::from(self.reader_window())) || queue.is_pulled_dry()
+        queue.needs_refill(2 * u64::from(self.reader_window())) || queue.consumers_need_refill()
     }
 
     /// The stream subscription that needs more stored messages from disk, as its filter and its progress.

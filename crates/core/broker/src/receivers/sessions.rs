@@ -24,7 +24,7 @@ use alloc::vec::Vec;
 use quartet_packet::{QoS, TopicFilter, Utf8String};
 
 use crate::receivers::groups::consumers::{ConsumerState, Consumers, RANKED_FILTERS};
-use crate::receivers::queue::follow_expiries;
+use crate::receivers::queue::apply_expiry_changes;
 use crate::receivers::queue::on_disk::IN_BACKLOG;
 use crate::receivers::session::Session;
 use crate::receivers::session::inbound::Inbound;
@@ -196,7 +196,7 @@ impl Sessions {
         let expiries = session.outbound.take_expiries();
         if !expiries.is_empty() {
             let before = first(&entry.expiries);
-            let is_applied = follow_expiries(&mut entry.expiries, expiries);
+            let is_applied = apply_expiry_changes(&mut entry.expiries, expiries);
             entry.expiries.shrink();
             let moved = reschedule(&mut self.expiries, slot, before, first(&entry.expiries));
             self.faults.require(is_applied && moved, FaultKind::Index);
@@ -220,7 +220,7 @@ impl Sessions {
                     }
                 }
             }
-            self.indexes.follow(slot, before, after, &mut self.faults);
+            self.indexes.update(slot, before, after, &mut self.faults);
             if let Some(client_id) = ended {
                 self.faults.expect(self.by_client.remove(&client_id), FaultKind::Index);
             }
@@ -308,7 +308,8 @@ impl Sessions {
     /// Removes a message of a session's queue that is in memory.
     pub(crate) fn remove_queued(&mut self, slot: SessionSlot, position: u64) -> Option<MessageHandle> {
         let expired = self.change(slot, |session| {
-            session.unpumped |= session.connection.is_some() && session.outbound.queue().passed() == position;
+            session.unpumped |=
+                session.connection.is_some() && session.outbound.queue().head_position() == position;
             session.outbound.expire(position)
         });
         if let Some(Some(entry)) = self.slots.get_mut(slot.index()) {
@@ -370,7 +371,7 @@ impl Sessions {
         if !entry.session.ending {
             self.faults.expect(self.by_client.remove(&entry.session.client_id), FaultKind::Index);
         }
-        self.indexes.follow(
+        self.indexes.update(
             slot,
             IndexedProperties::of(&entry.session),
             IndexedProperties::default(),
@@ -410,7 +411,7 @@ impl Sessions {
     }
 
     /// Whether the index of expiries is correct.
-    pub(crate) fn has_true_expiries(&self) -> bool {
+    pub(crate) fn is_expiry_index_consistent(&self) -> bool {
         let entry = self.slots.iter().zip(0_u32..).filter_map(|(entry, slot)| Some((entry.as_ref()?, slot)));
         let mut firsts = BTreeSet::new();
         let is_consistent = |(entry, slot): (&Slot, u32)| {
@@ -496,7 +497,7 @@ impl Sessions {
             mark,
             expiries: expiries.into(),
         });
-        self.indexes.follow(slot, IndexedProperties::default(), properties, &mut self.faults);
+        self.indexes.update(slot, IndexedProperties::default(), properties, &mut self.faults);
     }
 }
 

@@ -61,7 +61,7 @@ pub struct MessageStream {
     /// When the stream's newest message arrived.
     pub last_time: Timestamp,
     /// The number of messages that were evicted before their retention time ended, because the storage budget was used up.
-    pub given_way: u64,
+    pub evicted: u64,
     /// The ranges of positions that the stream has skipped, ascending. It skips the positions of a removed stream with the same name, and
     /// one range at each restore from a backup.
     pub gaps: Vec<Range<u64>>,
@@ -85,7 +85,7 @@ impl MessageStream {
             rules,
             items: Backlog::new(id, first),
             last_time: Timestamp(0),
-            given_way: 0,
+            evicted: 0,
             gaps: Vec::from_iter((first > 1).then_some(1..first)),
         }
     }
@@ -180,13 +180,8 @@ impl MessageStream {
             .filters
             .iter()
             .fold(mixer.bytes(self.name.as_bytes()), |mixer, filter| mixer.bytes(filter.as_bytes()));
-        let words = [
-            self.rules.keep.into(),
-            self.rules.maximum,
-            self.items.digest(),
-            self.last_time.0,
-            self.given_way,
-        ];
+        let words =
+            [self.rules.keep.into(), self.rules.maximum, self.items.digest(), self.last_time.0, self.evicted];
         words
             .into_iter()
             .chain(self.gaps.iter().flat_map(|gap| [gap.start, gap.end]))

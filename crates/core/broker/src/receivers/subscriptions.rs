@@ -61,7 +61,7 @@ pub(crate) struct Subscriptions {
     named: HashTable<NodeIndex>,
     count: usize,
     shares: usize,
-    reach: Reach,
+    max_receivers: Reach,
     pub(crate) crowds: Crowds,
 }
 
@@ -74,7 +74,7 @@ impl Subscriptions {
             named: HashTable::new(),
             count: 0,
             shares: 0,
-            reach: Reach::default(),
+            max_receivers: Reach::default(),
             crowds: Crowds::default(),
         }
     }
@@ -90,8 +90,8 @@ impl Subscriptions {
     }
 
     /// An upper bound for the number of subscriptions and shared groups that one message can match.
-    pub(crate) fn reach(&self) -> usize {
-        self.reach.get() + self.shares
+    pub(crate) fn max_receivers(&self) -> usize {
+        self.max_receivers.get() + self.shares
     }
 
     /// Whether a filter begins with this level.
@@ -121,7 +121,7 @@ impl Subscriptions {
             let all = subscribers.len(&self.crowds);
             if is_new {
                 self.count += 1;
-                self.reach.changed(filter, all - 1, all);
+                self.max_receivers.changed(filter, all - 1, all);
             }
             let hash = hash(self.seed, ROOT, filter.as_bytes());
             if subscribers.crowd.is_none() && (all >= CROWD || self.crowds.missed.contains_key(&hash)) {
@@ -165,7 +165,7 @@ impl Subscriptions {
             } else {
                 subscribers.take(session, &mut self.crowds)?;
                 let all = subscribers.len(&self.crowds);
-                self.reach.changed(filter, all + 1, all);
+                self.max_receivers.changed(filter, all + 1, all);
                 subscribers.crowd.take_if(|_| all == 0).inspect(|id| self.crowds.end(*id));
             }
             self.count -= 1;
@@ -216,8 +216,8 @@ impl Subscriptions {
     }
 
     /// The names of the streams that have readers.
-    pub(crate) fn read_streams(&self) -> impl Iterator<Item = &[u8]> {
-        self.reach.streams()
+    pub(crate) fn streams_with_readers(&self) -> impl Iterator<Item = &[u8]> {
+        self.max_receivers.streams()
     }
 
     fn walk<'a>(&self, topic: impl Iterator<Item = &'a [u8]>, mut visit: impl FnMut(&Subscribers)) {
@@ -452,7 +452,7 @@ mod tests {
                 trie.insert(&filter.as_str().try_into().expect("valid"), SessionSlot(device), OPTIONS);
             }
         }
-        assert_eq!(trie.reach(), 1 + 10);
+        assert_eq!(trie.max_receivers(), 1 + 10);
     }
 
     proptest! {
@@ -483,7 +483,7 @@ mod tests {
                 trie.matching(&topic, |session, _| found.push(session), |filter, share| {
                     shared.extend(share.consumers.keys().map(|session| (filter.clone(), *session)));
                 }, |_| {});
-                prop_assert!(found.len() + trie.shares() <= trie.reach(), "{}", topic);
+                prop_assert!(found.len() + trie.shares() <= trie.max_receivers(), "{}", topic);
                 for (filter, session) in &shared {
                     prop_assert!(filter.is_shared() && plain.contains(&(filter.clone(), *session)));
                     found.push(*session);
@@ -497,7 +497,7 @@ mod tests {
             for (filter, session) in &plain {
                 trie.remove(filter, *session);
             }
-            prop_assert_eq!((trie.nodes(), trie.reach()), (0, 0), "removing frees every branch");
+            prop_assert_eq!((trie.nodes(), trie.max_receivers()), (0, 0), "removing frees every branch");
             prop_assert!(trie.named.is_empty());
         }
     }

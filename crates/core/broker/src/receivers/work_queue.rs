@@ -97,7 +97,7 @@ pub enum JobList {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FailedJob {
     /// The job's position in the list of failed jobs.
-    pub place: u64,
+    pub position: u64,
     /// The size of the job's topic, properties and payload, in bytes.
     pub size: u32,
 }
@@ -126,7 +126,7 @@ pub struct WorkProgress {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Barrier {
     /// The next free position in the queue of new jobs when the ordering key changed.
-    pub place: u64,
+    pub position: u64,
     /// The next unused message number when the ordering key changed.
     pub number: u64,
 }
@@ -213,7 +213,7 @@ impl WorkQueue {
     }
 
     /// Whether the per-key queues are below their memory limit and can accept another job.
-    pub(crate) fn has_room(&self) -> bool {
+    pub(crate) fn has_capacity(&self) -> bool {
         self.indexes.in_memory.messages.max(length(self.key_queues.len())) < MAX_JOBS_IN_MEMORY
     }
 
@@ -231,9 +231,9 @@ impl WorkQueue {
         self.indexes.by_size.last().map(|(_, key)| *key)
     }
 
-    /// Evicts jobs of the key with the largest queue; see `KeyQueue::shed` for the result. Returns `None` if no job may be evicted.
-    pub(crate) fn shed(&mut self, is_oldest: bool, wanted: Amount) -> Option<(Option<Delivery>, Amount)> {
-        Some(self.change(self.longest_key_queue()?, |key_queue| key_queue.shed(is_oldest, wanted)))
+    /// Evicts jobs of the key with the largest queue; see `KeyQueue::evict` for the result. Returns `None` if no job may be evicted.
+    pub(crate) fn evict(&mut self, is_oldest: bool, wanted: Amount) -> Option<(Option<Delivery>, Amount)> {
+        Some(self.change(self.longest_key_queue()?, |key_queue| key_queue.evict(is_oldest, wanted)))
     }
 
     /// Whether `worker` has an open or timed-out attempt from this work queue.
@@ -277,11 +277,11 @@ impl WorkQueue {
     /// empty.
     pub(crate) fn change<R>(&mut self, key: u64, change: impl FnOnce(&mut KeyQueue) -> R) -> R {
         let key_queue = self.key_queues.entry(key).or_default();
-        self.indexes.follow(key, key_queue, false);
+        self.indexes.update(key, key_queue, false);
         let before = key_queue.size_class();
         let result = change(key_queue);
         replace(&mut self.indexes.by_size, [before, key_queue.size_class()].map(|class| Some((class?, key))));
-        self.indexes.follow(key, key_queue, true);
+        self.indexes.update(key, key_queue, true);
         if key_queue.jobs.is_empty() && key_queue.backlog.is_none() {
             self.key_queues.remove(&key);
         }
@@ -303,16 +303,16 @@ impl WorkQueue {
             self.failed.iter().chain(&self.in_doubt).fold(mixer, |mixer, kept| mixer.word(kept.digest()));
         let mixer = self.former_filters.iter().fold(mixer, |mixer, filter| mixer.bytes(filter.as_bytes()));
         let mixer = self.unanswered.iter().fold(mixer, |mixer, ((worker, id), job)| {
-            mixer.word(worker.0.into()).word(id.get().into()).optional(job.map(|job| job.place))
+            mixer.word(worker.0.into()).word(id.get().into()).optional(job.map(|job| job.position))
         });
         let answered = self.answered.iter().flat_map(|(worker, sequence)| [worker.0.into(), *sequence]);
-        let barriers = self.barriers.iter().flat_map(|barrier| [barrier.place, barrier.number]);
+        let barriers = self.barriers.iter().flat_map(|barrier| [barrier.position, barrier.number]);
         let mixer = answered.chain(barriers).fold(self.letters.mix(mixer), DigestHasher::word);
         self.key_queues().fold(mixer, |mixer, (key, key_queue)| key_queue.mix(mixer.word(key)))
     }
 
     /// The work queue's name without the tenant prefix, as the tenant's clients see it.
-    pub(crate) fn seen_name(&self) -> &str {
+    pub(crate) fn name_in_tenant(&self) -> &str {
         Namespace::split_name(&self.name).map_or(&self.name, |(_, seen)| seen)
     }
 
@@ -320,11 +320,11 @@ impl WorkQueue {
     #[must_use]
     pub fn oldest_awaiting(&self) -> Option<u64> {
         let failed = self.failed.as_ref()?;
-        self.letters.jobs.values().map(|job| job.place).find(|position| failed.has(*position))
+        self.letters.jobs.values().map(|job| job.position).find(|position| failed.has(*position))
     }
 
     /// Whether this work queue replaces the shared subscription `share`, whose members are then its workers.
-    pub(crate) fn stands_in_for(&self, share: &TopicFilter) -> bool {
+    pub(crate) fn replaces_share(&self, share: &TopicFilter) -> bool {
         share.share().is_some_and(|(name, pattern)| {
             *name == *self.name && self.filters().any(|filter| filter.as_str() == pattern)
         })
@@ -351,7 +351,7 @@ impl WorkQueue {
 impl AwaitedLetters {
     /// Adds the awaited dead letters to a digest. The default value adds nothing, so that older releases get the same digest.
     pub(crate) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let jobs = self.jobs.iter().flat_map(|(number, job)| [*number, job.place]);
+        let jobs = self.jobs.iter().flat_map(|(number, job)| [*number, job.position]);
         jobs.chain((self.acknowledged > 0).then_some(self.acknowledged)).fold(mixer, DigestHasher::word)
     }
 }

@@ -41,7 +41,7 @@ pub struct BrokerBuilder {
 /// Increments the reference count of a queue item's message.
 fn refer(messages: &mut Messages, item: &QueueItem) {
     match item {
-        QueueItem::Message(delivery) => messages.refer(delivery.handle, delivery.size, 1),
+        QueueItem::Message(delivery) => messages.add_references(delivery.handle, delivery.size, 1),
     }
 }
 
@@ -69,7 +69,7 @@ impl BrokerBuilder {
         broker.system = *header.system;
         broker.acl.recheck_from = header.recheck_from;
         broker.receivers.full_queues = FullQueues::restored(header.full_queues);
-        broker.store.room = header.room;
+        broker.store.budget = header.budget;
         broker.receivers.broadcasts = header.broadcasts;
         broker.cluster.ended_boots = header.ended_boots.into_iter().collect();
         for (node, stream) in header.streams {
@@ -101,9 +101,9 @@ impl BrokerBuilder {
                 Ok(())
             }
             Row::Group(part) => self.group(part),
-            Row::Waiting { group, place, item } => self.waiting(group, place, item),
+            Row::Waiting { group, position, item } => self.waiting(group, position, item),
             Row::Session(part) => self.session(part),
-            Row::Queued { session, place, item } => self.queued(session, place, item),
+            Row::Queued { session, position, item } => self.queued(session, position, item),
             Row::Ended { client_id, last_connect } => {
                 self.ended(client_id, last_connect);
                 Ok(())
@@ -114,7 +114,9 @@ impl BrokerBuilder {
                 Ok(())
             }
             Row::Collector(slot, collector) => {
-                collector.jobs().for_each(|job| self.broker.store.messages.refer(job.handle, job.size, 1));
+                collector
+                    .jobs()
+                    .for_each(|job| self.broker.store.messages.add_references(job.handle, job.size, 1));
                 self.broker.receivers.collectors.restore(slot, collector);
                 Ok(())
             }
@@ -154,7 +156,7 @@ impl BrokerBuilder {
     pub fn queued(&mut self, slot: SessionSlot, position: u64, item: QueueItem) -> Result<(), Error> {
         let session = self.sessions.get_mut(&slot).and_then(Arc::get_mut);
         match session {
-            Some(session) if session.outbound.queue().places().end <= position => {
+            Some(session) if session.outbound.queue().positions().end <= position => {
                 refer(&mut self.broker.store.messages, &item);
                 session.outbound.restore_queued(position, item);
                 Ok(())
@@ -170,9 +172,9 @@ impl BrokerBuilder {
     pub fn group(&mut self, part: GroupPart) -> Result<(), Error> {
         let id = part.id;
         for delivery in part.queue.iter().filter_map(|(_, item)| item.delivery()).chain(&part.returned) {
-            self.broker.store.messages.refer(delivery.handle, delivery.size, 1);
+            self.broker.store.messages.add_references(delivery.handle, delivery.size, 1);
         }
-        let queue = Queue::restored(part.passed, part.queue, part.backlog);
+        let queue = Queue::restored(part.head_position, part.queue, part.backlog);
         let mut group = Group::restored(part.filter, queue, part.returned);
         group.abandoned = part.abandoned;
         group.unpumped = part.unpumped;
@@ -191,7 +193,7 @@ impl BrokerBuilder {
     /// [`Error::WaitingPosition`] if the group is missing or the item is out of order.
     pub fn waiting(&mut self, id: GroupId, position: u64, item: QueueItem) -> Result<(), Error> {
         match self.groups.get_mut(&id) {
-            Some(group) if group.queue().places().end <= position => {
+            Some(group) if group.queue().positions().end <= position => {
                 refer(&mut self.broker.store.messages, &item);
                 group.restore_queued(position, item);
                 Ok(())
@@ -206,7 +208,7 @@ impl BrokerBuilder {
     /// [`Error::RetainedTwice`] if the topic already has a message.
     pub fn retained(&mut self, part: RetainedPart) -> Result<(), Error> {
         let RetainedPart { topic, retained } = part;
-        self.broker.store.messages.refer(retained.handle, retained.size, 1);
+        self.broker.store.messages.add_references(retained.handle, retained.size, 1);
         match self.broker.store.retained.restore(&topic, retained) {
             true => Ok(()),
             false => Err(Error::RetainedTwice { topic }),
@@ -242,12 +244,12 @@ impl BrokerBuilder {
         session.inbound.restore(part.repetitions, part.deduplication);
         session.inbound.outcomes = part.outcomes;
         if let Some(will) = part.will {
-            self.broker.store.messages.refer(will.message.handle, will.message.size, 1);
+            self.broker.store.messages.add_references(will.message.handle, will.message.size, 1);
             session.will = Some(Box::new(will));
         }
         for (_, message) in &part.inflight {
             if let Some(delivery) = message.step.delivery() {
-                self.broker.store.messages.refer(delivery.handle, delivery.size, 1);
+                self.broker.store.messages.add_references(delivery.handle, delivery.size, 1);
             }
         }
         for (_, item) in &part.queue {
@@ -257,11 +259,11 @@ impl BrokerBuilder {
             part.window,
             part.next_packet_id,
             part.next_sequence,
-            Queue::restored(part.passed, part.queue, part.backlog),
+            Queue::restored(part.head_position, part.queue, part.backlog),
             Replays::restored(part.replays, part.replay_writing),
             part.inflight,
         );
-        session.outbound.places = part.places;
+        session.outbound.window_limits = part.window_limits;
         session.outbound.resumed_handshakes = part.resumed_handshakes;
         session.outbound.cursors.0 = part.cursors.into();
         session.outbound.freeing_answers = part.freeing_answers;
@@ -290,7 +292,7 @@ impl BrokerBuilder {
     /// [`Error::GroupTwice`] or [`Error::SessionTwice`] for a duplicate filter or client id, and [`Error::Digest`] if the digests differ.
     pub fn finish(mut self) -> Result<Broker, Error> {
         for tenant in Vec::from_iter(self.broker.registry.tenants.after("").cloned()) {
-            self.broker.pass_on_quotas(&tenant);
+            self.broker.copy_quotas_to_stores(&tenant);
         }
         for (id, group) in self.groups {
             let tenant = self.broker.registry.tenants.of_share(&group.filter);

@@ -164,7 +164,7 @@ impl Changes {
         if let Some(rules) = self.queue_rules.take() {
             each(RowChange::Put(Row::QueueRules(rules)));
         }
-        for GroupChange { id, group, queue: QueueChange { passed, expired, from } } in
+        for GroupChange { id, group, queue: QueueChange { dequeued: passed, expired, from } } in
             mem::take(&mut self.groups)
         {
             each(match &group {
@@ -174,9 +174,9 @@ impl Changes {
             if !passed.is_empty() {
                 each(RowChange::DeleteWaiting(id, passed));
             }
-            expired.into_iter().for_each(|place| each(RowChange::Delete(RowKey::Waiting(id, place))));
-            for (place, item) in group.iter().flat_map(|group| group.queue().items_at(from)) {
-                each(RowChange::Put(Row::Waiting { group: id, place, item: item.clone() }));
+            expired.into_iter().for_each(|position| each(RowChange::Delete(RowKey::Waiting(id, position))));
+            for (position, item) in group.iter().flat_map(|group| group.queue().items_at(from)) {
+                each(RowChange::Put(Row::Waiting { group: id, position, item: item.clone() }));
             }
         }
         // Delete ended sessions before writing the others, because a new session may have reused a freed slot.
@@ -184,14 +184,14 @@ impl Changes {
             each(RowChange::Delete(RowKey::Session(slot)));
             delete_queued(slot, positions, &mut each);
         }
-        for SessionChange { slot, session, queue: QueueChange { passed, expired, from } } in
+        for SessionChange { slot, session, queue: QueueChange { dequeued: passed, expired, from } } in
             mem::take(&mut self.sessions)
         {
             each(RowChange::Put(Row::Session(session_part(slot, &session))));
             delete_queued(slot, passed, &mut each);
-            expired.into_iter().for_each(|place| each(RowChange::Delete(RowKey::Queued(slot, place))));
-            for (place, item) in session.outbound.queue().items_at(from) {
-                each(RowChange::Put(Row::Queued { session: slot, place, item: item.clone() }));
+            expired.into_iter().for_each(|position| each(RowChange::Delete(RowKey::Queued(slot, position))));
+            for (position, item) in session.outbound.queue().items_at(from) {
+                each(RowChange::Put(Row::Queued { session: slot, position, item: item.clone() }));
             }
         }
         for (client_id, ended) in mem::take(&mut self.ended) {

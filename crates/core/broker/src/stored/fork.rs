@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use crate::broker::Broker;
 use crate::mutant;
-use crate::stores::cluster::sites::{Resolve, SiteState, Standing};
+use crate::stores::cluster::sites::{ForkDecision, SiteState, Standing};
 use crate::stores::cluster::value_dates::ValueDates;
 use crate::values::capability::Capability;
 use crate::values::timestamp::Timestamp;
@@ -57,22 +57,22 @@ impl Broker {
     /// Gives the new cluster a rank above all its ancestors, and records the point of the fork.
     fn assign_rank(&mut self, now: Timestamp, kind: ForkKind) {
         let before = self.cluster.sites.standing;
-        let (above, resolve) = match kind {
+        let (above, decision) = match kind {
             ForkKind::Promotion if !mutant!(self.cluster.mutants, UnusedPromotionStays) => {
-                (0, Resolve::Undecided)
+                (0, ForkDecision::Undecided)
             }
-            ForkKind::Promotion | ForkKind::Restore => (0, Resolve::Stays),
-            ForkKind::Recovery { fenced_by } => (fenced_by, Resolve::Stays),
+            ForkKind::Promotion | ForkKind::Restore => (0, ForkDecision::Stays),
+            ForkKind::Recovery { fenced_by } => (fenced_by, ForkDecision::Stays),
         };
         let rank = now.0.max(above.max(before.rank).max(self.date().0).saturating_add(1));
         let values = ValueDates {
-            cut: self.date(),
+            forked_at: self.date(),
             first_retained: self.store.retained.next_number(),
             first_message: self.store.messages.next().number(),
             dates: self.cluster.sites.values.take().unwrap_or_default().dates,
         };
         self.cluster.sites = SiteState {
-            standing: Standing { rank, inherited: before.claim(), resolve },
+            standing: Standing { rank, inherited: before.claim(), decision },
             values: Some(values),
             gaps: Default::default(),
         };

@@ -144,11 +144,16 @@ impl ImportedState {
         let added = broker.edit_tenants(tenants.collect(), now);
         assert!(added.is_ok(), "an empty state takes all valid tenants");
         for user in self.users {
-            broker.registry.put(RegistryRow::User(Arc::new(user.applied_to(None, now).at(now))));
+            broker
+                .registry
+                .put(RegistryRow::User(Arc::new(user.applied_to(None, now).with_expiry_applied(now))));
             broker.registry.set_head(RegistryHead { has_had_users: true, ..broker.registry.head });
         }
-        let messages =
-            self.messages.into_iter().map(|message| (broker.store.messages.name(), message)).collect();
+        let messages = self
+            .messages
+            .into_iter()
+            .map(|message| (broker.store.messages.allocate_handle(), message))
+            .collect();
         let mut import = Import { broker, messages, unrouted: Vec::new() };
         // The order matters. Sessions and continued bridges subscribe before the retained messages are added, so that they do not get
         // those again. New links subscribe afterwards, and do get them.
@@ -230,7 +235,7 @@ impl Import {
                     extra_lifetime: ExtraLifetime::NONE,
                     mark: Mark::None,
                 };
-                references.refer(delivery.handle, delivery.size, 1);
+                references.add_references(delivery.handle, delivery.size, 1);
                 match (imported.packet_id.filter(|id| outbound.can_inherit(*id)), delivery.qos) {
                     (Some(id), QoS::ExactlyOnce) => outbound.inherit(id, Inflight::AwaitingPubRec(delivery)),
                     (Some(id), QoS::AtLeastOnce) => outbound.inherit(id, Inflight::AwaitingPubAck(delivery)),
@@ -256,13 +261,13 @@ impl Import {
 
     fn retain(&mut self, message: usize) {
         let (broker, (handle, message)) = (&mut self.broker, &self.messages[message]);
-        broker.store.messages.refer(*handle, message.size(), 1);
+        broker.store.messages.add_references(*handle, message.size(), 1);
         let retained = RetainedMessage {
             handle: *handle,
             qos: message.qos,
             expires_at: message.message_expiry.map(|seconds| broker.cluster.time.plus_seconds(seconds)),
             size: message.size(),
-            number: broker.store.retained.number(),
+            number: broker.store.retained.allocate_number(),
             publisher: retained::publisher(broker.cluster.seed, &[]),
             user: ANONYMOUS,
             set_at: None,

@@ -20,14 +20,14 @@ use crate::receivers::session::inbound::compat::repetitions::Repetitions;
 use crate::receivers::session::inbound::outcomes::Outcomes;
 use crate::receivers::session::inflight::InflightMessage;
 use crate::receivers::session::outbound::freeing::{FreeingAnswers, UnfreedIds};
-use crate::receivers::session::outbound::window::Places;
+use crate::receivers::session::outbound::window::WindowLimits;
 use crate::receivers::session::replays::Replay;
 use crate::receivers::session::will::SessionWill;
 use crate::receivers::stream::used_positions::UsedPositions;
 use crate::receivers::subscriptions::crowds::MissedByCrowds;
 use crate::stored::rows::Row;
 use crate::stores::acl::AccessState;
-use crate::stores::budget::Room;
+use crate::stores::budget::BudgetState;
 use crate::stores::cluster::command_stream::CommandStream;
 use crate::stores::cluster::sites::SiteState;
 use crate::stores::counts::EventCounters;
@@ -121,7 +121,7 @@ pub struct StateHeader {
     /// Full queues for which publishers are refused, ascending.
     pub full_queues: Vec<(QueueName, FullQueue)>,
     /// The nodes' capacities and the usage of the disk budget.
-    pub room: Room,
+    pub budget: BudgetState,
     /// The mapping between replicated time and wall-clock dates.
     pub calendar: Calendar,
     /// Messages with many offline subscribers, which background work still has to add to their queues.
@@ -158,7 +158,7 @@ pub struct GroupPart {
     /// The numbers of messages that no consumer will get, by reason. `None` if there are none.
     pub undelivered: Option<Box<UndeliveredCounts>>,
     /// The position of the queue's first item, or of the next item if the queue is empty.
-    pub passed: u64,
+    pub head_position: u64,
     /// The queue's in-memory items with their positions. QoS and RETAIN are as published.
     pub queue: Vec<(u64, QueueItem)>,
     /// The part of the queue that is on disk.
@@ -210,7 +210,7 @@ pub struct SessionPart {
     /// The maximum number of unacknowledged messages to the current or last connection.
     pub window: u16,
     /// The current connection's adjustments to `window`, such as limits on bytes and on QoS 2 handshakes.
-    pub places: Places,
+    pub window_limits: WindowLimits,
     /// The number of QoS 2 deliveries whose PUBREC came on one connection and which were completed on a later one.
     pub resumed_handshakes: u32,
     /// Which of the client's QoS 2 messages were accepted or rejected, by packet identifier.
@@ -222,7 +222,7 @@ pub struct SessionPart {
     /// The unfinished deliveries to the client, ordered by packet identifier.
     pub inflight: Vec<(PacketId, InflightMessage)>,
     /// The position of the queue's first item, or of the next item if the queue is empty.
-    pub passed: u64,
+    pub head_position: u64,
     /// The queue's in-memory items with their positions.
     pub queue: Vec<(u64, QueueItem)>,
     /// The part of the queue that is on disk.

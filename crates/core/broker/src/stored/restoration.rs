@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use crate::broker::Broker;
 use crate::stored::fork::ForkKind;
-use crate::stores::registry::audit::Deed;
+use crate::stores::registry::audit::AuditAction;
 use crate::values::capability::Capability;
 use crate::values::connection_id::NodeId;
 use crate::values::effect::effects::Effects;
@@ -67,7 +67,7 @@ impl Broker {
     pub fn record_restore(&mut self, action: &str, node: &str, now: Timestamp) {
         if self.cluster.has(Capability::Registry) {
             let subject = alloc::format!("the state after entry {}", self.cluster.index.0).into();
-            let deed = Deed {
+            let deed = AuditAction {
                 who: "a command".into(),
                 proof: "none".into(),
                 from: "its machine".into(),

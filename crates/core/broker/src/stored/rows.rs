@@ -99,7 +99,7 @@ pub enum Row {
         /// The group.
         group: GroupId,
         /// The item's position, counted since the queue was created.
-        place: u64,
+        position: u64,
         /// The item.
         item: QueueItem,
     },
@@ -110,7 +110,7 @@ pub enum Row {
         /// The session.
         session: SessionSlot,
         /// The item's position, counted since the queue was created.
-        place: u64,
+        position: u64,
         /// The item.
         item: QueueItem,
     },
@@ -146,9 +146,9 @@ impl Row {
             Self::Access(_) => RowKey::Access,
             Self::QueueRules(_) => RowKey::QueueRules,
             Self::Group(part) => RowKey::Group(part.id),
-            Self::Waiting { group, place, .. } => RowKey::Waiting(*group, *place),
+            Self::Waiting { group, position, .. } => RowKey::Waiting(*group, *position),
             Self::Session(part) => RowKey::Session(part.slot),
-            Self::Queued { session, place, .. } => RowKey::Queued(*session, *place),
+            Self::Queued { session, position, .. } => RowKey::Queued(*session, *position),
             Self::Ended { client_id, .. } => RowKey::Ended(client_id.clone()),
             Self::Retained(part) => RowKey::Retained(part.topic.clone()),
             Self::UsedKey(key, _) => RowKey::UsedKey(*key),

@@ -86,7 +86,7 @@ pub struct AccessState {
 pub(crate) struct Acl {
     pub(crate) access: AccessState,
     /// Hash of the ACL's text.
-    pub(crate) access_text: u64,
+    pub(crate) text_hash: u64,
     /// Whether the ACL has changed since the last checkpoint.
     pub(crate) access_changed: bool,
     /// The next shared subscription whose waiting messages must be offered again after an ACL change. `None` if all are done.
@@ -122,7 +122,7 @@ impl Acl {
             users: &registry.users,
             tenants: &registry.tenants,
             cluster_version: cluster.cluster_version,
-            version: self.access_text ^ registry.digest() ^ u64::from(has_certificates),
+            version: self.text_hash ^ registry.digest() ^ u64::from(has_certificates),
         }
     }
 }
@@ -142,7 +142,7 @@ pub(crate) struct Rights<'a> {
 
 impl<'a> Rights<'a> {
     /// Whether the client may publish to this topic. A tenant's client may publish only within its tenant.
-    pub(crate) fn publishes(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
+    pub(crate) fn may_publish(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
         client.namespace().is_none_or(|namespace| namespace.contains(topic))
             && self.allow(client, |rights| rights.publish(topic).allowed)
     }
@@ -157,17 +157,17 @@ impl<'a> Rights<'a> {
     }
 
     /// Whether the client may receive a message with this topic.
-    pub(crate) fn receives(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
+    pub(crate) fn may_receive(self, client: ClientIdentity<'a>, topic: &Topic) -> bool {
         self.allow(client, |rights| rights.receive(topic).allowed)
     }
 
     /// Whether the client may read the named stream. It may, unless a rule denies that name or the stream is outside its tenant.
-    pub(crate) fn reads(self, client: ClientIdentity<'a>, stream: &str) -> bool {
+    pub(crate) fn may_read_stream(self, client: ClientIdentity<'a>, stream: &str) -> bool {
         self.allow(client, |rights| rights.reads_stream(stream))
     }
 
     /// Whether the client may be a consumer of this shared subscription.
-    pub(crate) fn shares(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
+    pub(crate) fn may_share(self, client: ClientIdentity<'a>, filter: &TopicFilter) -> bool {
         self.allow(client, |rights| rights.share(filter).allowed) && self.reads_births(client, filter)
     }
 
@@ -187,7 +187,7 @@ impl<'a> Rights<'a> {
 
     /// Whether the client may take the jobs of a work queue. With `needs_all` (since cluster version 5) the client must be allowed to
     /// receive every topic of `filter`.
-    pub(crate) fn works(
+    pub(crate) fn may_work(
         self,
         client: ClientIdentity<'a>,
         queue: &str,
@@ -202,7 +202,7 @@ impl<'a> Rights<'a> {
 
     /// Whether any rules can restrict this client: an ACL is loaded, or its token has grants.
     #[inline]
-    pub(crate) fn limits(self, client: ClientIdentity<'a>) -> bool {
+    pub(crate) fn restricts(self, client: ClientIdentity<'a>) -> bool {
         self.list.is_loaded() || client.grants.is_some()
     }
 
@@ -220,7 +220,7 @@ impl<'a> Rights<'a> {
 
     /// The client's rights under the ACL. `None` if no ACL is loaded, or if this kind of receiver is exempt (a link, for example).
     pub(crate) fn of(self, client: ClientIdentity<'a>) -> Option<StoredRights<'a>> {
-        (self.list.is_loaded() && client.kind.is_of_clients()).then(|| {
+        (self.list.is_loaded() && client.kind.belongs_to_clients()).then(|| {
             StoredRights(ClientRights {
                 list: self.list,
                 subject: self.subject(client),
@@ -249,7 +249,7 @@ impl<'a> ClientIdentity<'a> {
     /// The namespace of the client's tenant. `None` without a tenant, and for receivers that are not clients.
     #[inline]
     pub(crate) fn namespace(self) -> Option<Namespace<'a>> {
-        self.tenant.filter(|_| self.kind.is_of_clients())?;
+        self.tenant.filter(|_| self.kind.belongs_to_clients())?;
         Some(Namespace::split_client_id(self.client_id)?.0)
     }
 }

@@ -29,13 +29,13 @@ pub struct BacklogMeasure {
     pub index: LogIndex,
     /// The bytes of all queue items and their messages. A message in several queues is counted once.
     pub live: u64,
-    /// The value of [`Room::balance`] at `index`.
+    /// The value of [`BudgetState::balance`] at `index`.
     pub balance: u64,
 }
 
 /// The disk and memory capacity that one node has reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct NodeRoom {
+pub struct NodeCapacity {
     /// The bytes available to on-disk queues on this node, including the bytes that they already use.
     pub disk: u64,
     /// Whether the node's memory use is far above its soft limit (the memory mark).
@@ -46,7 +46,7 @@ pub struct NodeRoom {
 
 /// The replicated state from which the disk budget and its usage are computed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Room {
+pub struct BudgetState {
     /// The number of backlogs (on-disk parts of queues) ever created, which is also the last id assigned.
     pub backlogs: u64,
     /// The bytes added to on-disk queues minus the bytes dropped from them. The value wraps, so only differences are meaningful.
@@ -55,7 +55,7 @@ pub struct Room {
     pub measure: BacklogMeasure,
     /// The last report of each member. The report of a node that is down is kept, because that node must store everything when it
     /// returns.
-    pub nodes: BTreeMap<NodeId, NodeRoom>,
+    pub nodes: BTreeMap<NodeId, NodeCapacity>,
     /// The disk space of which the budget is a share. Read it through
     /// [`Ledger::budget_basis`](crate::receivers::ledger::Ledger::budget_basis).
     pub basis: Option<BudgetBasis>,
@@ -73,12 +73,12 @@ pub struct SearchPause {
     /// A search still runs if it may evict from queues smaller than this many bytes, because the failed search did not cover those.
     pub from_weight: u64,
     /// Whether the pause also applies to searches on behalf of a queue that rejects publishers rather than drop messages.
-    pub holds_for_keeping: bool,
+    pub applies_to_lossless: bool,
 }
 
-impl Room {
+impl BudgetState {
     /// Allocates the id of a new backlog (the on-disk part of a queue).
-    pub(crate) fn name_backlog(&mut self) -> BacklogId {
+    pub(crate) fn allocate_backlog_id(&mut self) -> BacklogId {
         self.backlogs += 1;
         BacklogId(self.backlogs)
     }
@@ -94,7 +94,7 @@ impl Room {
 
     /// The lowest soft memory limit of any node, in bytes. `None` if no node has reported one.
     pub(crate) fn smallest_memory(&self) -> Option<u64> {
-        self.nodes.values().map(|room| room.memory).filter(|memory| *memory > 0).min()
+        self.nodes.values().map(|capacity| capacity.memory).filter(|memory| *memory > 0).min()
     }
 
     /// The active pause of eviction searches in this tenant, or cluster-wide if `tenant` is `None`. Returns `None` if searches may run.
@@ -103,7 +103,7 @@ impl Room {
         let Some(tenant) = tenant else { return self.search_pause.filter(is_active) };
         self.tenant_pauses.get(&tenant).copied().filter(is_active).or_else(|| {
             let last = self.tenant_pauses.values().copied().filter(is_active).nth(MAX_PAUSED_TENANTS - 1)?;
-            Some(SearchPause { from_weight: 0, holds_for_keeping: true, ..last })
+            Some(SearchPause { from_weight: 0, applies_to_lossless: true, ..last })
         })
     }
 
@@ -126,15 +126,18 @@ impl Room {
             return 0;
         }
         let BacklogMeasure { index, live, balance } = self.measure;
+        let nodes = self
+            .nodes
+            .iter()
+            .flat_map(|(node, capacity)| [node.0, capacity.disk, capacity.short_of_memory.into()]);
         let nodes =
-            self.nodes.iter().flat_map(|(node, room)| [node.0, room.disk, room.short_of_memory.into()]);
-        let nodes = nodes.chain(self.nodes.values().map(|room| room.memory).filter(|memory| *memory > 0));
+            nodes.chain(self.nodes.values().map(|capacity| capacity.memory).filter(|memory| *memory > 0));
         let basis = self.basis.into_iter().flat_map(|basis| [basis.disk, basis.node.0]);
         let pause = self
             .search_pause
             .iter()
             .chain(self.tenant_pauses.values())
-            .flat_map(|pause| [pause.until.0, pause.from_weight, pause.holds_for_keeping.into()]);
+            .flat_map(|pause| [pause.until.0, pause.from_weight, pause.applies_to_lossless.into()]);
         let words = [self.backlogs, self.balance, index.0, live, balance]
             .into_iter()
             .chain(nodes)

@@ -12,7 +12,7 @@ pub(crate) struct Counts {
     /// Internal inconsistencies found by commands. Some tables, such as the sessions, count their faults separately.
     pub(crate) faults: Faults,
     /// The work units left in this log entry for background work. Each entry resets it.
-    pub(crate) spare: u32,
+    pub(crate) work_left: u32,
     /// The ACL matching steps left in this log entry for checking SUBSCRIBE filters.
     pub(crate) filter_steps: usize,
     /// The number of message copies that this log entry has made for receivers, or has scheduled.

@@ -17,7 +17,7 @@ use crate::values::timestamp::Timestamp;
 
 /// The maximum number of delayed messages of one user. The limit for all users together is an eighth higher. Each message takes about 200
 /// bytes of memory on every node.
-pub const MAXIMUM_DELAYED: usize = 1_000_000;
+pub(crate) const MAX_DELAYED: usize = 1_000_000;
 
 /// One delayed message.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -174,7 +174,7 @@ impl DelayedMessages {
         }
         self.by_time[usize::from(message.is_date)].insert((message.due, message.number));
         self.by_key.extend(message.key.map(|key| (key, message.number)));
-        self.size.follow(Amount::default(), message.amount());
+        self.size.replace_part(Amount::default(), message.amount());
         self.digest ^= message.element();
         self.by_number.insert(message.number, message);
     }
@@ -182,7 +182,7 @@ impl DelayedMessages {
     /// Updates the totals of the message's user and tenant: subtracts `before` and adds `after`.
     fn update_totals(&mut self, message: &DelayedMessage, before: Amount, after: Amount) {
         if let Some(tenant) = message.by.as_ref().and_then(|by| by.tenant) {
-            self.tenants.follow(
+            self.tenants.update(
                 tenant,
                 message.number,
                 [before, after].map(|size| (size, (size.messages > 0).into())),
@@ -193,7 +193,7 @@ impl DelayedMessages {
             .remove(message.owner())
             .unwrap_or_else(|| (Amount::default(), message.by.clone().unwrap_or_default()));
         let mut new = old;
-        new.follow(before, after);
+        new.replace_part(before, after);
         replace(
             &mut self.by_size,
             [old, new].map(|sum| (sum.messages > 0).then(|| (sum.bytes, Arc::clone(&last.user)))),
@@ -218,7 +218,7 @@ impl DelayedMessages {
         let message = self.by_number.remove(&number)?;
         self.by_time[usize::from(message.is_date)].remove(&(message.due, number));
         message.key.inspect(|key| _ = self.by_key.remove(key));
-        self.size.follow(message.amount(), Amount::default());
+        self.size.replace_part(message.amount(), Amount::default());
         self.update_totals(&message, message.amount(), Amount::default());
         self.digest ^= message.element();
         self.changed.insert(number, None);

@@ -18,10 +18,10 @@ use crate::values::message::key::PublishKey;
 use crate::values::timestamp::Timestamp;
 
 /// How long a key is kept if memory allows, in seconds. Programs retry a request within minutes, and job queues within hours.
-pub(crate) const REMEMBERED: u32 = 24 * 60 * 60;
+pub(crate) const MAX_KEY_LIFETIME: u32 = 24 * 60 * 60;
 
 /// The minimum time for which a key is kept, in seconds. If the table is full of younger keys, a new key is rejected.
-pub(crate) const PROMISED: u32 = 10 * 60;
+pub(crate) const MIN_KEY_LIFETIME: u32 = 10 * 60;
 
 /// The record of an idempotency key that a message has used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -40,14 +40,14 @@ impl Messages {
     }
 
     /// Allocates the handle for a new message.
-    pub(crate) fn name(&mut self) -> MessageHandle {
+    pub(crate) fn allocate_handle(&mut self) -> MessageHandle {
         let handle = self.next;
         self.next = MessageHandle(handle.0 + 1);
         handle
     }
 
     /// Adds `references` to a message's count. `size` is the message's size in bytes.
-    pub(crate) fn refer(&mut self, handle: MessageHandle, size: u32, references: u32) {
+    pub(crate) fn add_references(&mut self, handle: MessageHandle, size: u32, references: u32) {
         if let Some(stored) = self.stored.get_mut(&handle) {
             stored.references += references;
         } else {

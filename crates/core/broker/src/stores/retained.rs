@@ -148,7 +148,7 @@ impl RetainedMessages {
     }
 
     /// Allocates the sequence number for a new retained message.
-    pub(crate) fn number(&mut self) -> u64 {
+    pub(crate) fn allocate_number(&mut self) -> u64 {
         let number = self.next_number;
         self.next_number += 1;
         number
@@ -156,7 +156,13 @@ impl RetainedMessages {
 
     /// Returns the limit that retaining this message would exceed, or `None` if it fits. A message no larger than the one that it
     /// replaces always fits, unless it moves the topic to a user who is at a limit.
-    pub(crate) fn limit(&self, topic: &Topic, size: u32, user: u64, settings: &Settings) -> Option<Limit> {
+    pub(crate) fn exceeded_limit(
+        &self,
+        topic: &Topic,
+        size: u32,
+        user: u64,
+        settings: &Settings,
+    ) -> Option<Limit> {
         if is_system(topic.as_bytes(), b'/') {
             return None;
         }
@@ -215,8 +221,8 @@ impl RetainedMessages {
             }
             false => self.bytes += u64::from(retained.size),
         }
-        self.users.follow(retained.user, UserUsage::default(), retained.usage());
-        self.tenants.follow(&key, Amount::default(), retained.amount());
+        self.users.update(retained.user, UserUsage::default(), retained.usage());
+        self.tenants.update(&key, Amount::default(), retained.amount());
         if let Some(at) = retained.expires_at {
             self.deadlines.insert((at, Arc::clone(&key)));
         }
@@ -288,8 +294,8 @@ impl RetainedMessages {
             }
             false => self.bytes -= u64::from(old.size),
         }
-        self.users.follow(old.user, old.usage(), UserUsage::default());
-        self.tenants.follow(&key, old.amount(), Amount::default());
+        self.users.update(old.user, old.usage(), UserUsage::default());
+        self.tenants.update(&key, old.amount(), Amount::default());
         self.changed.insert(Arc::clone(&key), None);
         if let Some(at) = old.expires_at {
             let indexed = self.deadlines.remove(&(at, Arc::clone(&key)));

@@ -2,7 +2,7 @@
 
 use alloc::collections::BTreeMap;
 
-use crate::stores::budget::Room;
+use crate::stores::budget::BudgetState;
 use crate::stores::delayed::DelayedMessages;
 use crate::stores::publish_keys::PublishKeys;
 use crate::stores::references::Messages;
@@ -16,7 +16,7 @@ pub(crate) struct Store {
     pub(crate) messages: Messages,
     pub(crate) retained: RetainedMessages,
     pub(crate) delayed: DelayedMessages,
-    pub(crate) room: Room,
+    pub(crate) budget: BudgetState,
     pub(crate) samples: Samples,
     pub(crate) publish_keys: PublishKeys,
     /// Each tenant's quota of stored bytes; derived from the registry.

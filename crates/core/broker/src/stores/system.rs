@@ -202,7 +202,7 @@ impl SysState {
     }
 
     /// Schedules the values in `tree` that differ from the published ones, and the deletion of topics that `tree` no longer has.
-    pub(crate) fn owe(&mut self, tree: BTreeMap<Topic, Bytes>) {
+    pub(crate) fn schedule_changes(&mut self, tree: BTreeMap<Topic, Bytes>) {
         self.due = self
             .published
             .keys()

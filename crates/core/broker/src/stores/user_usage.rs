@@ -51,15 +51,15 @@ impl Users {
     }
 
     /// Updates a user's totals: subtracts `before` and adds `after`.
-    pub(crate) fn follow(&mut self, user: u64, before: UserUsage, after: UserUsage) {
+    pub(crate) fn update(&mut self, user: u64, before: UserUsage, after: UserUsage) {
         if user == ANONYMOUS || before == after {
             return;
         }
         let usage = self.by_user.entry(user).or_default();
         usage.sessions = usage.sessions + after.sessions - before.sessions;
         usage.connections = usage.connections + after.connections - before.connections;
-        usage.queued.follow(before.queued, after.queued);
-        usage.queued_connected.follow(before.queued_connected, after.queued_connected);
+        usage.queued.replace_part(before.queued, after.queued);
+        usage.queued_connected.replace_part(before.queued_connected, after.queued_connected);
         usage.retained = usage.retained + after.retained - before.retained;
         usage.retained_bytes = usage.retained_bytes + after.retained_bytes - before.retained_bytes;
         if *usage == UserUsage::default() {

@@ -20,7 +20,7 @@ impl Amount {
     }
 
     /// Updates this total after one of its parts has changed from `before` to `after`.
-    pub(crate) fn follow(&mut self, before: Self, after: Self) {
+    pub(crate) fn replace_part(&mut self, before: Self, after: Self) {
         self.messages = self.messages + after.messages - before.messages;
         self.bytes = self.bytes + after.bytes - before.bytes;
     }

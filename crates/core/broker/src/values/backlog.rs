@@ -107,7 +107,7 @@ pub(crate) struct Removed {
 impl BacklogRun {
     /// The positions of the run's items.
     #[must_use]
-    pub fn places(&self) -> Range<u64> {
+    pub fn positions(&self) -> Range<u64> {
         self.first..self.first + self.count
     }
 
@@ -136,7 +136,7 @@ impl Backlog {
             (runs.iter().map(|run| run.count).sum(), runs.iter().map(|run| run.bytes).sum());
         Self {
             id,
-            end: runs.last().map_or(0, |run| run.places().end),
+            end: runs.last().map_or(0, |run| run.positions().end),
             qos0_below: 0,
             chain: 0,
             is_pulled: false,
@@ -214,7 +214,7 @@ impl Backlog {
             let is_short = run.count < shortest_run.messages && run.bytes < shortest_run.bytes;
             let parts =
                 if run.shared > run.bytes / 2 && run.expires_by.is_none() { SHARED_PARTS } else { PARTS };
-            run.places().end == position
+            run.positions().end == position
                 && run.sample.is_none()
                 && (is_short || run.size().weight() < all / parts)
         };
@@ -261,7 +261,7 @@ impl Backlog {
 
     fn change_newest(&mut self, position: u64, change: impl FnOnce(&mut BacklogRun)) -> bool {
         let Some(run) =
-            self.runs.last_mut().filter(|run| run.places().end == position + 1 && run.sample.is_none())
+            self.runs.last_mut().filter(|run| run.positions().end == position + 1 && run.sample.is_none())
         else {
             return false;
         };
@@ -297,7 +297,7 @@ impl Backlog {
     }
 
     fn run_with(&self, position: u64) -> Option<usize> {
-        let at = self.runs.partition_point(|run| run.places().end <= position);
+        let at = self.runs.partition_point(|run| run.positions().end <= position);
         self.runs.get(at).filter(|run| run.first <= position).map(|_| at)
     }
 
@@ -307,7 +307,7 @@ impl Backlog {
         let (at, before) = (self.run_with(position)?, self.size);
         let run = self.runs[at];
         let (items_before, items_after, bytes) =
-            (position - run.first, run.places().end - position - 1, run.bytes.saturating_sub(size.into()));
+            (position - run.first, run.positions().end - position - 1, run.bytes.saturating_sub(size.into()));
         if items_before > 0 && items_after > 0 && self.runs.len() >= MAX_RUNS {
             return None;
         }

@@ -19,7 +19,7 @@ use crate::values::limit::Limit;
 use crate::values::mark::Label;
 use crate::values::message::id::Era;
 use crate::values::message::{Message, MessageHandle};
-use crate::values::principal::Withdrawal;
+use crate::values::principal::Revocation;
 use crate::values::publish::{KeyRefusal, Publish, PublishOutcome, Relayed, SavedOutcome};
 use crate::values::receiver::{Receiver, SessionSlot};
 use crate::values::subscription::Subscription;
@@ -67,7 +67,7 @@ pub enum Effect {
         /// The backlog to append to.
         backlog: BacklogId,
         /// The item's position in the backlog, which is higher than all earlier positions.
-        place: u64,
+        position: u64,
         /// The queue item to store.
         delivery: Delivery,
     },
@@ -216,7 +216,7 @@ pub enum CloseReason {
     /// The ACL does not allow the will's topic: 0x87.
     WillNotAuthorized,
     /// The client's access is denied or revoked, for example by a ban or because its user was disabled.
-    Withdrawn(Withdrawal),
+    Revoked(Revocation),
     /// A cluster-wide limit has been reached: 0x97.
     QuotaExceeded(Limit),
     /// The window of this worker is full of jobs that have timed out: 0x83.

@@ -65,7 +65,7 @@ impl Limit {
     ];
 
     /// Whether all kinds of receivers share this limit. At such a limit, messages are evicted from the largest receiver.
-    pub(crate) fn is_shared_room(self) -> bool {
+    pub(crate) fn is_shared_budget(self) -> bool {
         matches!(self, Self::BacklogBudget | Self::TenantStorage)
     }
 

@@ -77,7 +77,7 @@ mutants! {
         /// Bug: a `Refill` (queue items read back from disk) is applied without checking its position, so items can be queued twice.
         21 RefillRepeated,
         /// Bug: messages that are evicted to free space for other messages are not counted as dropped.
-        20 GivingWayUncounted,
+        20 EvictionUncounted,
         /// Bug: a link does not record that an in-flight message has already been dead-lettered.
         22 DeadLetterUnmarked,
         /// Bug: a retransmitted QoS 2 PUBLISH is routed again while its packet identifier still awaits PUBREL.
@@ -89,9 +89,9 @@ mutants! {
         /// Bug: QoS 2 deduplication treats all messages as having the same content. Clients must not be able to notice this mutant.
         20 AlikeContents,
         /// Bug: a CONNECT is not checked against users and bans again when its log entry is applied.
-        23 ConnectNotJudged,
+        23 ConnectNotRechecked,
         /// Bug: a connection stays open after a change to users or bans has revoked its access.
-        23 WithdrawnConnectionKept,
+        23 RevokedConnectionKept,
         /// Bug: a connection whose access was revoked keeps working until the background sweep closes it.
         23 SweepAwaited,
         /// Bug: a stale or duplicate change to the registry (users, bans and tokens) is applied.
@@ -99,7 +99,7 @@ mutants! {
         /// Bug: a late `History` command gives a stream reader messages that the reader has already received.
         24 HistoryRepeated,
         /// Bug: a stream reader is not notified that messages were deleted before it read them.
-        24 MissedUntold,
+        24 MissedUnreported,
         /// Bug: a stream reader that subscribes again is reset to its start position.
         24 ReadingRestarted,
         /// Bug: jobs with the same key run concurrently instead of one after another.
@@ -123,11 +123,11 @@ mutants! {
         /// Bug: delayed messages do not count towards the limits of their user.
         27 DelayedUnowned,
         /// Bug: messages are evicted from a stream although the queue of a session is larger.
-        27 SmallerStreamGivesWay,
+        27 SmallerStreamEvicted,
         /// Bug: a worker is admitted to a work queue even if the ACL allows it only one of the queue's topics.
         28 WorkerRightsPartial,
         /// Bug: a delayed message is published without checking its publisher's user and permissions again.
-        28 DelayedUnjudged,
+        28 DelayedNotRechecked,
         /// Bug: the timeout of a job keeps running while its worker is still acknowledging earlier jobs.
         29 TimeoutWhileAnswering,
         /// Bug: an acknowledgement that arrives after the job's timeout is ignored.
@@ -223,7 +223,7 @@ mutants! {
         /// Bug: an unhealthy leader never transfers its leadership.
         31 SickLeaderStays,
         /// Bug: the cluster's date follows the leader's clock alone, instead of a majority of the clocks.
-        32 OwnClockTrusted,
+        32 LocalClockTrusted,
         /// Bug: two clusters that were forked from the same cluster treat each other as unrelated.
         34 SiblingsUnrelated,
         /// Bug: a promoted cluster yields to another site without first committing that decision to its log.

@@ -8,7 +8,7 @@ pub struct Principal(pub Utf8String);
 
 /// Why the registry of users, bans and tenants rejects a client or revokes its access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum Withdrawal {
+pub enum Revocation {
     /// The client id, the user or the address is banned.
     Banned,
     /// The client's user is disabled.
@@ -27,7 +27,7 @@ pub enum Withdrawal {
     TenantDisabled,
 }
 
-impl Withdrawal {
+impl Revocation {
     /// The name of the reason in `$events/` messages.
     #[must_use]
     pub fn name(self) -> &'static str {

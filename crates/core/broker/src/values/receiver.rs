@@ -14,7 +14,7 @@ pub(crate) const CLIENT_ID_PREFIX: &str = "$link/";
 pub const QUEUE_PREFIX: &str = "$queue/";
 
 /// The maximum number of streams and work queues together. It is small because applying a log entry visits all of them.
-pub const MAXIMUM_COLLECTORS: usize = 128;
+pub const MAX_COLLECTORS: usize = 128;
 
 /// The index of a session in the session table. Commands carry the slot after CONNACK, so that `apply` needs no lookup by client id.
 /// `apply` always checks that the connection owns the session, so a stale slot is harmless.
@@ -61,7 +61,7 @@ impl ReceiverKind {
 
     /// Whether MQTT clients create this kind of receiver, so that users, bans and the ACL apply. Operators define the other kinds.
     #[must_use]
-    pub fn is_of_clients(self) -> bool {
+    pub fn belongs_to_clients(self) -> bool {
         match self {
             Self::Client | Self::SharedGroup => true,
             Self::Link | Self::Stream | Self::WorkQueue | Self::DeadLetters => false,
@@ -115,7 +115,7 @@ impl Receiver {
     /// The client id or filter under which the receiver is stored, such as `$link/plant/stream`.
     #[must_use]
     pub fn stored_name(&self) -> String {
-        let prefix = if self.kind.is_of_clients() { "" } else { CLIENT_ID_PREFIX };
+        let prefix = if self.kind.belongs_to_clients() { "" } else { CLIENT_ID_PREFIX };
         format!("{prefix}{}", self.kind.link(self.name.as_str()))
     }
 }

@@ -129,7 +129,7 @@ impl<'a> StreamRequest<'a> {
     }
 
     /// Returns the filter under which a session stores this subscription: the request without `@START` and `;notify`.
-    pub(crate) fn in_session(&self) -> Option<TopicFilter> {
+    pub(crate) fn stored_filter(&self) -> Option<TopicFilter> {
         Self { start: None, notifies: false, ..*self }.text().as_str().try_into().ok()
     }
 }

@@ -245,7 +245,7 @@ fn snapshot_with_duplicate_session_node_or_group_is_rejected() {
         unpumped: false,
         cursor: SessionSlot(0),
         overflowed: 0,
-        passed: 0,
+        head_position: 0,
         queue: Vec::new(),
         backlog: None,
         returned: Vec::new(),

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use quartet_broker::{
     AUDIT_RECORDS, AdvanceTime, Ban, BanTarget, Boot, Broker, ChangeRegistry, CloseReason, ClusterCommand,
     Command, Connect, ConnectionCommand, ConnectionId, Effect, Effects, Expects, LogIndex, Login, Message,
-    NEWEST_CLUSTER_VERSION, NodeId, NodeUp, Obstacle, Origin, Principal, Publish, PublishVerdict,
-    RegistryChange, SecretEdit, SecretHash, ServerPacket, SessionSlot, Settings, Timestamp, Unchanged,
-    Upgrade, UserEdit, Will, Withdrawal, invariants,
+    NEWEST_CLUSTER_VERSION, NodeId, NodeUp, Origin, Principal, Publish, PublishVerdict, RegistryChange,
+    RejectReason, Revocation, SecretEdit, SecretHash, ServerPacket, SessionSlot, Settings, Timestamp,
+    Unchanged, Upgrade, UserEdit, Will, invariants,
 };
 use quartet_packet::{PacketId, PublishProperties, QoS, Topic, Utf8String, Version};
 
@@ -21,7 +21,7 @@ struct Cluster {
     broker: Broker,
     time: u64,
     /// The connections that were closed because their access was revoked, in order.
-    closed: Vec<(ConnectionId, Withdrawal)>,
+    closed: Vec<(ConnectionId, Revocation)>,
 }
 
 impl Cluster {
@@ -47,7 +47,7 @@ impl Cluster {
         self.broker.apply(command, &mut effects);
         self.broker.end_entry(&mut effects);
         self.closed.extend(effects.iter().filter_map(|effect| match effect {
-            Effect::Close { connection, reason: CloseReason::Withdrawn(why) } => Some((*connection, *why)),
+            Effect::Close { connection, reason: CloseReason::Revoked(why) } => Some((*connection, *why)),
             _ => None,
         }));
         effects
@@ -65,7 +65,7 @@ impl Cluster {
             request,
             valid_until,
             asked_at,
-            deed: Some(Box::default()),
+            action: Some(Box::default()),
             change,
         })
     }
@@ -86,7 +86,7 @@ impl Cluster {
         client_id: &str,
         user: &str,
         secret: Option<&SecretHash>,
-    ) -> Result<Client, Withdrawal> {
+    ) -> Result<Client, Revocation> {
         let connection = ConnectionId { node: NODE.node, boot: NODE.boot, serial: self.broker.index().0 };
         let text = |text| Utf8String::try_from(text).expect("a name");
         let effects = self.entry(ConnectionCommand::Connect(Connect {
@@ -174,14 +174,14 @@ fn ban(target: BanTarget, until: Option<Timestamp>) -> RegistryChange {
 fn revocation_closes_the_connection_at_once_and_rejects_a_reconnect() {
     let edit = |edit| RegistryChange::EditUsers(vec![edit]);
     for (change, why) in [
-        (disabled(true), Withdrawal::Disabled),
-        (RegistryChange::RemoveUser("ann".into()), Withdrawal::Removed),
-        (edit(UserEdit { until: Some(Some(Timestamp(0))), ..user("ann") }), Withdrawal::Ended),
-        (edit(secret(SecretEdit::Replace(NEW))), Withdrawal::SecretEnded),
-        (edit(UserEdit { only_own_client_ids: Some(true), ..user("ann") }), Withdrawal::ClientId),
-        (edit(UserEdit { client_ids: Some(vec!["phone".into()]), ..user("bob") }), Withdrawal::ClientId),
-        (ban(BanTarget::ClientId("phone".into()), None), Withdrawal::Banned),
-        (ban(BanTarget::User("ann".into()), None), Withdrawal::Banned),
+        (disabled(true), Revocation::Disabled),
+        (RegistryChange::RemoveUser("ann".into()), Revocation::Removed),
+        (edit(UserEdit { until: Some(Some(Timestamp(0))), ..user("ann") }), Revocation::Ended),
+        (edit(secret(SecretEdit::Replace(NEW))), Revocation::SecretEnded),
+        (edit(UserEdit { only_own_client_ids: Some(true), ..user("ann") }), Revocation::ClientId),
+        (edit(UserEdit { client_ids: Some(vec!["phone".into()]), ..user("bob") }), Revocation::ClientId),
+        (ban(BanTarget::ClientId("phone".into()), None), Revocation::Banned),
+        (ban(BanTarget::User("ann".into()), None), Revocation::Banned),
     ] {
         let mut cluster = Cluster::new();
         let (phone, other) = (
@@ -193,7 +193,7 @@ fn revocation_closes_the_connection_at_once_and_rejects_a_reconnect() {
         assert_eq!((cluster.acknowledges(phone), cluster.acknowledges(other)), (false, true));
         assert_eq!(cluster.connect("phone", "ann", Some(&OLD)), Err(why));
         // A revoked client may not publish its will either, unless only its secret has ended.
-        assert_eq!(cluster.wills_published(), u64::from(why == Withdrawal::SecretEnded), "{why:?}");
+        assert_eq!(cluster.wills_published(), u64::from(why == Revocation::SecretEnded), "{why:?}");
         assert_eq!(cluster.broker.inspect().sessions_of("ann"), (1, 0));
     }
 }
@@ -203,8 +203,8 @@ fn revocation_closes_the_connection_at_once_and_rejects_a_reconnect() {
 fn connection_without_secret_id_is_closed_when_its_users_secret_is_revoked() {
     let edit = |edit| RegistryChange::EditUsers(vec![secret(edit)]);
     for (change, why) in [
-        (RegistryChange::RemoveUser("ann".into()), Some(Withdrawal::Removed)),
-        (edit(SecretEdit::Replace(NEW)), Some(Withdrawal::SecretEnded)),
+        (RegistryChange::RemoveUser("ann".into()), Some(Revocation::Removed)),
+        (edit(SecretEdit::Replace(NEW)), Some(Revocation::SecretEnded)),
         (edit(SecretEdit::Rotate(NEW, None)), None),
     ] {
         let mut cluster = Cluster::at(NEWEST_CLUSTER_VERSION);
@@ -220,7 +220,7 @@ fn recreated_user_rejects_the_secret_of_the_removed_user() {
     let mut cluster = Cluster::new();
     cluster.change(RegistryChange::RemoveUser("ann".into()));
     cluster.edit(secret(SecretEdit::Replace(NEW)));
-    assert_eq!(cluster.connect("phone", "ann", Some(&OLD)), Err(Withdrawal::SecretEnded));
+    assert_eq!(cluster.connect("phone", "ann", Some(&OLD)), Err(Revocation::SecretEnded));
 }
 
 #[test]
@@ -238,17 +238,17 @@ fn connection_is_closed_when_its_rotated_secret_or_its_user_expires() {
     cluster.wait_until(499);
     assert_eq!(cluster.closed, []);
     cluster.wait_until(500);
-    assert_eq!(cluster.closed, [(old.0, Withdrawal::SecretEnded)]);
+    assert_eq!(cluster.closed, [(old.0, Revocation::SecretEnded)]);
     cluster.time = 900;
     assert!(!cluster.acknowledges(new));
-    assert_eq!((cluster.closed[1], cluster.broker.next_deadline()), ((new.0, Withdrawal::Ended), None));
+    assert_eq!((cluster.closed[1], cluster.broker.next_deadline()), ((new.0, Revocation::Ended), None));
 }
 
 #[test]
 fn expired_ban_is_removed_and_admits_the_client() {
     let mut cluster = Cluster::new();
     cluster.change(ban(BanTarget::Address("192.0.2.0/24".parse().expect("a network")), Some(Timestamp(500))));
-    assert_eq!(cluster.connect("phone", "", None), Err(Withdrawal::Banned));
+    assert_eq!(cluster.connect("phone", "", None), Err(Revocation::Banned));
     cluster.time = 500;
     assert!(cluster.connect("phone", "", None).is_ok());
     assert!(cluster.broker.registry().bans().is_empty());
@@ -286,7 +286,7 @@ fn late_duplicate_of_a_registry_request_changes_nothing() {
     for time in [0, 1000, 1001, 1002] {
         cluster.wait_until(time);
         cluster.entry(enable.clone());
-        assert_eq!(cluster.connect("phone", "ann", Some(&OLD)), Err(Withdrawal::Disabled));
+        assert_eq!(cluster.connect("phone", "ann", Some(&OLD)), Err(Revocation::Disabled));
     }
     assert_eq!(cluster.broker.registry().audit().newest(), 3);
 }
@@ -295,10 +295,10 @@ fn late_duplicate_of_a_registry_request_changes_nothing() {
 fn batch_of_user_edits_is_atomic() {
     let owns = |name| UserEdit { client_ids: Some(vec!["phone".into()]), ..user(name) };
     for (edits, why, edit) in [
-        (vec![user("bob"), UserEdit { expects: Expects::Absent, ..user("ann") }], Obstacle::Exists, 1),
-        (vec![UserEdit { expects: Expects::Present, ..user("bob") }], Obstacle::Missing, 0),
-        (vec![owns("bob"), owns("ann")], Obstacle::ClientIdTaken, 1),
-        (vec![user("bob"), user("cy"), user("ann"), user("di")], Obstacle::Full, 3),
+        (vec![user("bob"), UserEdit { expects: Expects::Absent, ..user("ann") }], RejectReason::Exists, 1),
+        (vec![UserEdit { expects: Expects::Present, ..user("bob") }], RejectReason::Missing, 0),
+        (vec![owns("bob"), owns("ann")], RejectReason::ClientIdTaken, 1),
+        (vec![user("bob"), user("cy"), user("ann"), user("di")], RejectReason::Full, 3),
     ] {
         let mut cluster = Cluster::new();
         assert_eq!(cluster.change(RegistryChange::EditUsers(edits)), Some(Unchanged { why, edit }));
@@ -338,7 +338,7 @@ fn will_of_a_removed_user_is_dropped_even_if_it_logged_in_without_a_secret() {
 
 #[test]
 fn token_scope_is_checked_again_when_a_user_change_is_applied() {
-    let (mut cluster, refused) = (Cluster::new(), Some(Unchanged { why: Obstacle::OutOfScope, edit: 0 }));
+    let (mut cluster, refused) = (Cluster::new(), Some(Unchanged { why: RejectReason::OutOfScope, edit: 0 }));
     let by_token = |is_disabled| {
         RegistryChange::EditUsersInScope(
             None,

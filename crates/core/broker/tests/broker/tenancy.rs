@@ -22,7 +22,7 @@ pub(crate) fn request(broker: &Broker, change: RegistryChange) -> Command {
         request,
         valid_until: Timestamp(u64::MAX),
         asked_at: Timestamp(request * 1000),
-        deed: None,
+        action: None,
         change,
     })
     .into()

@@ -471,7 +471,7 @@ fn commands_of_backlogs() {
         b"\x22\x01\x02\xac\x02\x01\x01\x03\x04\x05",
     );
     golden(
-        ClusterCommand::NoteSite(quartet_broker::NoteSite::Decide(quartet_broker::Resolve::Yielded)),
+        ClusterCommand::NoteSite(quartet_broker::NoteSite::Decide(quartet_broker::ForkDecision::Yielded)),
         b"\x2b\x00\x02",
     );
     golden(ClusterCommand::SetDate(SetDate { at: Timestamp(1), date: Timestamp(300) }), b"\x29\x01\xac\x02");
@@ -656,7 +656,7 @@ fn changes_of_the_registry() {
             request: 1,
             valid_until: Timestamp(3),
             asked_at: Timestamp(2),
-            deed: Some(deed().into()),
+            action: Some(deed().into()),
             change,
         };
         golden(

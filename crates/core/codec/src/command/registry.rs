@@ -36,12 +36,12 @@ const EDIT_USERS_IN_SCOPE: u8 = 14;
 const REMOVE_USER_IN_SCOPE: u8 = 15;
 
 pub(super) fn put_change_registry(out: &mut Writer<'_>, command: &ChangeRegistry) {
-    let ChangeRegistry { request, valid_until, asked_at, deed, change } = command;
+    let ChangeRegistry { request, valid_until, asked_at, action, change } = command;
     out.u8(kind::CHANGE_REGISTRY);
     out.raw(&request.to_be_bytes());
     out.u64(valid_until.0);
     out.u64(asked_at.0);
-    out.option(deed.as_deref(), put_deed);
+    out.option(action.as_deref(), put_deed);
     match change {
         RegistryChange::EditUsers(edits) => {
             out.u8(EDIT_USERS);
@@ -115,7 +115,7 @@ pub(super) fn put_change_registry(out: &mut Writer<'_>, command: &ChangeRegistry
 pub(super) fn change_registry(reader: &mut Reader) -> Result<ChangeRegistry, Malformed> {
     let (request, valid_until, asked_at) =
         (reader.fixed_u64()?, Timestamp(reader.u64()?), Timestamp(reader.u64()?));
-    let deed = reader.option(deed)?.map(Box::new);
+    let action = reader.option(action)?.map(Box::new);
     let change = match reader.u8()? {
         EDIT_USERS => RegistryChange::EditUsers(reader.list(9, edit)?),
         REMOVE_USER => RegistryChange::RemoveUser(reader.text()?),
@@ -138,7 +138,7 @@ pub(super) fn change_registry(reader: &mut Reader) -> Result<ChangeRegistry, Mal
         FAILED => RegistryChange::Failed(reader.u64()?),
         _ => return Err(reader.malformed("no such change of the registry")),
     };
-    Ok(ChangeRegistry { request, valid_until, asked_at, deed, change })
+    Ok(ChangeRegistry { request, valid_until, asked_at, action, change })
 }
 
 fn put_edit(out: &mut Writer<'_>, edit: &UserEdit) {

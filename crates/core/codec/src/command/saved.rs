@@ -18,13 +18,13 @@ pub(super) fn put_saved(
     put_connection(out, *requester);
     out.u64(valid_until.0);
     out.length(messages.len());
-    for SavedMessage { place, key, is_judged, message } in messages {
-        out.raw(&place.0);
+    for SavedMessage { position_hash, key, has_known_user, message } in messages {
+        out.raw(&position_hash.0);
         out.option(key.as_ref(), |out, (key, scope)| {
             out.raw(&key.0);
             put_key_scope(out, scope);
         });
-        out.bool(*is_judged);
+        out.bool(*has_known_user);
         put_message(out, message);
     }
 }
@@ -32,9 +32,9 @@ pub(super) fn put_saved(
 pub(super) fn saved(reader: &mut Reader) -> Result<PublishSaved, Malformed> {
     let one = |reader: &mut Reader| {
         Ok(SavedMessage {
-            place: publish_key(reader)?,
+            position_hash: publish_key(reader)?,
             key: reader.option(|reader| Ok((publish_key(reader)?, key_scope(reader)?)))?,
-            is_judged: reader.bool()?,
+            has_known_user: reader.bool()?,
             message: message(reader)?,
         })
     };

@@ -204,7 +204,7 @@ pub(crate) fn connection_command() -> impl Strategy<Value = ConnectionCommand> {
 
 /// Any settings; about half have their old value.
 pub(crate) fn settings() -> impl Strategy<Value = Settings> {
-    let values: Vec<_> = SETTINGS.iter().map(|setting| option::of(0..=setting.most)).collect();
+    let values: Vec<_> = SETTINGS.iter().map(|setting| option::of(0..=setting.max)).collect();
     values.prop_map(|values| {
         let mut settings = Settings::default();
         for (setting, value) in SETTINGS.iter().zip(values) {

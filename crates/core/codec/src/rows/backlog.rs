@@ -5,8 +5,8 @@ use core::num::NonZeroU64;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    Backlog, BacklogId, BacklogRun, Broadcast, Broadcasts, Capability, LogIndex, NodeId, NodeRoom,
-    QueueRules, Room, Sample, SearchPause, Timestamp,
+    Backlog, BacklogId, BacklogRun, Broadcast, Broadcasts, BudgetState, Capability, LogIndex, NodeCapacity,
+    NodeId, QueueRules, Sample, SearchPause, Timestamp,
 };
 
 use super::delivery::{delivery, put_delivery};
@@ -100,14 +100,14 @@ pub(super) fn backlog(reader: &mut Reader) -> Result<Box<Backlog>, Malformed> {
     Ok(backlog)
 }
 
-pub(super) fn put_room(out: &mut Writer<'_>, room: &Room, cluster_version: u16) {
+pub(super) fn put_room(out: &mut Writer<'_>, room: &BudgetState, cluster_version: u16) {
     // The pauses of tenants are at the end of the header.
-    let Room { backlogs, balance, measure, nodes, basis, search_pause, tenant_pauses: _ } = room;
+    let BudgetState { backlogs, balance, measure, nodes, basis, search_pause, tenant_pauses: _ } = room;
     out.u64(*backlogs);
     out.u64(*balance);
     put_measure(out, *measure);
     out.length(nodes.len());
-    for (node, NodeRoom { disk, short_of_memory, memory }) in nodes {
+    for (node, NodeCapacity { disk, short_of_memory, memory }) in nodes {
         out.u64(node.0);
         out.u64(*disk);
         out.bool(*short_of_memory);
@@ -123,30 +123,30 @@ pub(super) fn put_room(out: &mut Writer<'_>, room: &Room, cluster_version: u16) 
     }
 }
 
-pub(super) fn room(reader: &mut Reader, cluster_version: u16) -> Result<Room, Malformed> {
+pub(super) fn room(reader: &mut Reader, cluster_version: u16) -> Result<BudgetState, Malformed> {
     let (backlogs, balance, measure) = (reader.u64()?, reader.u64()?, measure(reader)?);
     let nodes = reader.list(3, |reader| {
         let (node, disk, short_of_memory) = (NodeId(reader.u64()?), reader.u64()?, reader.bool()?);
         let memory = if Capability::KeyTable.is_in(cluster_version) { reader.u64()? } else { 0 };
-        Ok((node, NodeRoom { disk, short_of_memory, memory }))
+        Ok((node, NodeCapacity { disk, short_of_memory, memory }))
     })?;
     let basis = if Capability::BudgetBasis.is_in(cluster_version) { reader.option(basis)? } else { None };
     let search_pause =
         if Capability::SharedBytes.is_in(cluster_version) { reader.option(pause)? } else { None };
-    Ok(Room {
+    Ok(BudgetState {
         backlogs,
         balance,
         measure,
         nodes: nodes.into_iter().collect(),
         basis,
         search_pause,
-        ..Room::default()
+        ..BudgetState::default()
     })
 }
 
 pub(super) fn put_pause(
     out: &mut Writer<'_>,
-    SearchPause { until, from_weight, holds_for_keeping }: SearchPause,
+    SearchPause { until, from_weight, applies_to_lossless: holds_for_keeping }: SearchPause,
 ) {
     out.u64(until.0);
     out.u64(from_weight);
@@ -157,7 +157,7 @@ pub(super) fn pause(reader: &mut Reader) -> Result<SearchPause, Malformed> {
     Ok(SearchPause {
         until: Timestamp(reader.u64()?),
         from_weight: reader.u64()?,
-        holds_for_keeping: reader.bool()?,
+        applies_to_lossless: reader.bool()?,
     })
 }
 

@@ -10,8 +10,8 @@ use alloc::boxed::Box;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    BacklogId, Collector, CollectorRules, Cursor, DelayedBy, DelayedMessage, Loss, MessageStream, Past,
-    Reading, Timestamp, UsedPositions,
+    BacklogId, Collector, CollectorRules, Cursor, DelayedBy, DelayedMessage, HistoryItem, Loss,
+    MessageStream, Reading, Timestamp, UsedPositions,
 };
 
 use super::backlog::{backlog, put_backlog};
@@ -32,10 +32,10 @@ pub(super) fn put_collector(collector: &Collector, out: &mut BytesMut) {
     out.bytes(collector.name().as_bytes());
     put_rules(out, &collector.rules());
     match collector {
-        Collector::Stream(MessageStream { name: _, rules: _, items, last_time, given_way, gaps }) => {
+        Collector::Stream(MessageStream { name: _, rules: _, items, last_time, evicted, gaps }) => {
             put_backlog(out, items);
             out.u64(last_time.0);
-            out.u64(*given_way);
+            out.u64(*evicted);
             gaps.iter().flat_map(|gap| [gap.start, gap.end]).for_each(|position| out.u64(position));
         }
         Collector::Queue(queue) => put_work_queue(out, queue),
@@ -47,10 +47,10 @@ pub(super) fn collector(bytes: Bytes) -> Result<Collector, Malformed> {
     let name = reader.text()?;
     let collector = match rules(reader)? {
         CollectorRules::Stream(rules) => {
-            let (items, last_time, given_way) = (*backlog(reader)?, Timestamp(reader.u64()?), reader.u64()?);
+            let (items, last_time, evicted) = (*backlog(reader)?, Timestamp(reader.u64()?), reader.u64()?);
             let gaps = core::iter::from_fn(|| reader.trailing(Reader::range).transpose())
                 .collect::<Result<_, _>>()?;
-            Collector::Stream(MessageStream { name, rules, items, last_time, given_way, gaps })
+            Collector::Stream(MessageStream { name, rules, items, last_time, evicted, gaps })
         }
         CollectorRules::Queue(rules) => Collector::Queue(work_queue(reader, name, rules)?),
     };
@@ -80,12 +80,12 @@ pub(super) fn put_reading(out: &mut Writer<'_>, reading: &Reading) {
     out.length(ahead.len());
     for past in ahead {
         match past {
-            Past::Message(delivery) => {
+            HistoryItem::Message(delivery) => {
                 out.u8(MESSAGE);
                 put_delivery(out, delivery);
             }
-            Past::Missed(next) | Past::CaughtUp(next) => {
-                out.u8(if matches!(past, Past::Missed(_)) { MISSED } else { CAUGHT_UP });
+            HistoryItem::Missed(next) | HistoryItem::CaughtUp(next) => {
+                out.u8(if matches!(past, HistoryItem::Missed(_)) { MISSED } else { CAUGHT_UP });
                 out.u64(*next);
             }
         }
@@ -94,9 +94,9 @@ pub(super) fn put_reading(out: &mut Writer<'_>, reading: &Reading) {
 
 pub(super) fn reading(reader: &mut Reader) -> Result<Box<Reading>, Malformed> {
     let past = |reader: &mut Reader| match reader.u8()? {
-        MESSAGE => delivery(reader).map(Past::Message),
-        MISSED => reader.u64().map(Past::Missed),
-        CAUGHT_UP => reader.u64().map(Past::CaughtUp),
+        MESSAGE => delivery(reader).map(HistoryItem::Message),
+        MISSED => reader.u64().map(HistoryItem::Missed),
+        CAUGHT_UP => reader.u64().map(HistoryItem::CaughtUp),
         _ => Err(reader.malformed("no such item of a reading")),
     };
     Ok(Box::new(Reading {
@@ -195,7 +195,7 @@ mod tests {
             rules,
             items: Backlog::of_runs(BacklogId(9), vec![]),
             last_time: Timestamp(5),
-            given_way: 6,
+            evicted: 6,
             gaps: vec![],
         };
         let (filter, dead_letters) = ("j".try_into().expect("valid"), "d".try_into().ok());
@@ -287,7 +287,7 @@ mod tests {
 
     #[test]
     fn a_reading_has_its_bytes() {
-        let ahead = [Past::Missed(6), Past::Message(job()), Past::CaughtUp(7)].into();
+        let ahead = [HistoryItem::Missed(6), HistoryItem::Message(job()), HistoryItem::CaughtUp(7)].into();
         let expected = Reading {
             backlog: BacklogId(1),
             unread: 2..3,
@@ -343,7 +343,7 @@ mod tests {
         assert_eq!((queue.progress.served_at, queue.progress.last_request), (10, 11));
         assert_eq!(
             queue.unanswered[&(SessionSlot(12), PacketId::new(13).expect("not 0"))],
-            Some(FailedJob { place: 14, size: 15 })
+            Some(FailedJob { position: 14, size: 15 })
         );
 
         let (read, mut written) = (

@@ -21,7 +21,7 @@ pub(crate) fn put_group(group: &GroupPart, out: &mut BytesMut) {
         unpumped,
         cursor,
         overflowed,
-        passed,
+        head_position,
         queue: _,
         backlog,
         returned,
@@ -34,7 +34,7 @@ pub(crate) fn put_group(group: &GroupPart, out: &mut BytesMut) {
     out.bool(*unpumped);
     out.u32(cursor.0);
     out.u64(*overflowed);
-    out.u64(*passed);
+    out.u64(*head_position);
     out.length(returned.len());
     for delivery in returned {
         put_delivery(out, delivery);
@@ -55,7 +55,7 @@ pub(crate) fn group(bytes: Bytes) -> Result<GroupPart, Malformed> {
         unpumped: reader.bool()?,
         cursor: SessionSlot(reader.u32()?),
         overflowed: reader.u64()?,
-        passed: reader.u64()?,
+        head_position: reader.u64()?,
         queue: Vec::new(),
         returned: reader.list(6, delivery)?,
         undelivered: reader.trailing(|reader| reader.option(undelivered))?.flatten().map(Box::new),

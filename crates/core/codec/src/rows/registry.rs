@@ -22,8 +22,8 @@ use alloc::vec::Vec;
 
 use bytes::{Bytes, BytesMut};
 use quartet_broker::{
-    Answer, AuditRecord, Boot, Changed, ConnectionId, CookieId, LogIndex, NodeId, Obstacle, RegistryHead,
-    RegistryKey, RegistryRow, Sweep, Timestamp, Unchanged, User, UserDetails,
+    Answer, AuditRecord, Boot, Changed, ConnectionId, CookieId, LogIndex, NodeId, RegistryHead, RegistryKey,
+    RegistryRow, RejectReason, Sweep, Timestamp, Unchanged, User, UserDetails,
 };
 
 use crate::reader::{Malformed, Reader};
@@ -102,7 +102,7 @@ pub(super) fn put_row(row: &RegistryRow, out: &mut BytesMut) {
         RegistryRow::Audit(record) => {
             out.u64(record.number);
             out.u64(record.time.0);
-            put_deed(out, &record.deed);
+            put_deed(out, &record.action);
             out.bool(record.has_failed);
         }
     }
@@ -125,7 +125,7 @@ pub(super) fn row(kind: u8, value: Bytes) -> Result<RegistryRow, Malformed> {
         _ => RegistryRow::Audit(Arc::new(AuditRecord {
             number: reader.u64()?,
             time: Timestamp(reader.u64()?),
-            deed: deed(reader)?,
+            action: deed(reader)?,
             has_failed: reader.bool()?,
         })),
     };
@@ -229,7 +229,7 @@ fn put_answer(out: &mut Writer<'_>, Answer { index, outcome }: Answer) {
             out.u32(added);
         }
         Err(Unchanged { why, edit }) => {
-            put_choice(out, &Obstacle::ALL, &why);
+            put_choice(out, &RejectReason::ALL, &why);
             out.u32(edit);
         }
     }
@@ -239,7 +239,7 @@ fn answer(reader: &mut Reader) -> Result<Answer, Malformed> {
     let index = LogIndex(reader.u64()?);
     let outcome = match reader.bool()? {
         false => Ok(Changed { record: reader.u64()?, added: reader.u32()? }),
-        true => Err(Unchanged { why: choice(reader, &Obstacle::ALL)?, edit: reader.u32()? }),
+        true => Err(Unchanged { why: choice(reader, &RejectReason::ALL)?, edit: reader.u32()? }),
     };
     Ok(Answer { index, outcome })
 }
@@ -277,7 +277,7 @@ mod tests {
         };
         let answer = |outcome| RegistryRow::Answer(1, Timestamp(2), Answer { index: LogIndex(3), outcome });
         let one = &1_u64.to_be_bytes()[..];
-        let record = AuditRecord { number: 1, time: Timestamp(2), deed: samples::deed(), has_failed: true };
+        let record = AuditRecord { number: 1, time: Timestamp(2), action: samples::deed(), has_failed: true };
         type Raw<'a> = &'a [u8];
         let rows: [(RegistryRow, u8, Raw<'_>, &[Raw<'_>]); 10] = [
             (
@@ -313,7 +313,7 @@ mod tests {
             (RegistryRow::SignOut(CookieId([3; 16]), Timestamp(9)), 85, &[3; 16], &[&[3; 16], b"\x09"]),
             (answer(Ok(Changed { record: 4, added: 5 })), 86, one, &[one, b"\x02\x03\x00\x04\x05"]),
             (
-                answer(Err(Unchanged { why: Obstacle::Full, edit: 5 })),
+                answer(Err(Unchanged { why: RejectReason::Full, edit: 5 })),
                 86,
                 one,
                 &[one, b"\x02\x03\x01\x03\x05"],

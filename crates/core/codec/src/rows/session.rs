@@ -43,7 +43,7 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
         next_packet_id,
         next_sequence,
         inflight,
-        passed,
+        head_position,
         queue: _,
         replays,
         replay_writing,
@@ -57,7 +57,7 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
         had_grants: _,
         missed_before: _,
         deferred: _,
-        places: _,
+        window_limits: _,
         outcomes: _,
         resumed_handshakes: _,
         cursors: _,
@@ -95,11 +95,11 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
     for (packet_id, message) in inflight {
         put_inflight(out, *packet_id, message);
     }
-    out.u64(*passed);
+    out.u64(*head_position);
     out.length(replays.len());
-    for (filter, Replay { place, below, from, reading: _ }) in replays {
+    for (filter, Replay { position, below, from, reading: _ }) in replays {
         out.bytes(filter.as_bytes());
-        out.u64(*place);
+        out.u64(*position);
         out.u64(*below);
         out.bytes(from);
     }
@@ -156,12 +156,12 @@ pub(crate) fn session(bytes: Bytes) -> Result<SessionPart, Malformed> {
         next_packet_id: reader.packet_id()?,
         next_sequence: reader.u64()?,
         inflight: reader.list(6, inflight)?,
-        passed: reader.u64()?,
+        head_position: reader.u64()?,
         queue: Vec::new(),
         replays: reader.list(4, |reader| {
             let filter = filter(reader)?.detach();
-            let (place, below) = (reader.u64()?, reader.u64()?);
-            Ok((filter, Replay { place, below, from: reader.bytes()?.to_vec(), reading: None }))
+            let (position, below) = (reader.u64()?, reader.u64()?);
+            Ok((filter, Replay { position, below, from: reader.bytes()?.to_vec(), reading: None }))
         })?,
         replay_writing: reader.bool()?,
         subscriptions: reader.list(3, |reader| {
@@ -184,7 +184,7 @@ pub(crate) fn session(bytes: Bytes) -> Result<SessionPart, Malformed> {
         missed_before: 0,
         backlog: None,
         deferred: None,
-        places: Default::default(),
+        window_limits: Default::default(),
         resumed_handshakes: 0,
         outcomes: Default::default(),
         cursors: Vec::new(),

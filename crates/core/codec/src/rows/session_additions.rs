@@ -8,7 +8,7 @@ use core::num::{NonZeroU16, NonZeroU64};
 use bytes::BytesMut;
 use quartet_broker::{
     Deduplication, DeduplicationTimes, FreeingAnswers, IdCount, KnownMessage, LinkMarks, Login, Outcomes,
-    Places, RecentIds, SessionPart,
+    RecentIds, SessionPart, WindowLimits,
 };
 
 use super::backlog::{backlog, put_backlog};
@@ -97,12 +97,12 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
         out.u8(GRANTS);
         put_grants(out, &session.grants);
     }
-    if session.places != Places::default() {
+    if session.window_limits != WindowLimits::default() {
         out.u8(PLACES);
-        out.u16(session.places.for_resumed);
-        out.u16(session.places.at_qos2.map_or(0, NonZeroU16::get));
+        out.u16(session.window_limits.for_resumed);
+        out.u16(session.window_limits.at_qos2.map_or(0, NonZeroU16::get));
     }
-    if let Some(units) = session.places.byte_units {
+    if let Some(units) = session.window_limits.byte_units {
         out.u8(WINDOW_BYTES);
         out.u16(units.get());
     }
@@ -149,13 +149,13 @@ pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Resul
             LOGIN => session.login = login(reader)?,
             GRANTS => session.grants = grants(reader)?,
             PLACES => {
-                session.places = Places {
+                session.window_limits = WindowLimits {
                     for_resumed: reader.u16()?,
                     at_qos2: NonZeroU16::new(reader.u16()?),
-                    ..session.places
+                    ..session.window_limits
                 }
             }
-            WINDOW_BYTES => session.places.byte_units = NonZeroU16::new(reader.u16()?),
+            WINDOW_BYTES => session.window_limits.byte_units = NonZeroU16::new(reader.u16()?),
             RESUMED_HANDSHAKES => session.resumed_handshakes = reader.u32()?,
             FREEING_ANSWERS => {
                 session.freeing_answers = FreeingAnswers {

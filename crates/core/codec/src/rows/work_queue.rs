@@ -90,9 +90,9 @@ pub(super) fn put_work_queue(out: &mut Writer<'_>, queue: &WorkQueue) {
         out.u8(ACKNOWLEDGED_LETTERS);
         out.u64(queue.letters.acknowledged);
     }
-    for Barrier { place, number } in &queue.barriers {
+    for Barrier { position, number } in &queue.barriers {
         out.u8(BARRIER);
-        out.u64(*place);
+        out.u64(*position);
         out.u64(*number);
     }
 }
@@ -121,7 +121,7 @@ pub(super) fn work_queue(
             ANSWERED => queue.answered.extend([(SessionSlot(reader.u32()?), reader.u64()?)]),
             AWAITED_LETTER => queue.letters.jobs.extend([(reader.u64()?, failed_job(reader)?)]),
             ACKNOWLEDGED_LETTERS => queue.letters.acknowledged = reader.u64()?,
-            BARRIER => queue.barriers.push(Barrier { place: reader.u64()?, number: reader.u64()? }),
+            BARRIER => queue.barriers.push(Barrier { position: reader.u64()?, number: reader.u64()? }),
             SERVED_AT => queue.progress.served_at = reader.u64()?,
             _ => return Err(reader.malformed("unknown addition; run a newer release")),
         }
@@ -202,13 +202,13 @@ fn key_queue(reader: &mut Reader) -> Result<(u64, KeyQueue), Malformed> {
     ))
 }
 
-fn put_failed_job(out: &mut Writer<'_>, FailedJob { place, size }: FailedJob) {
-    out.u64(place);
+fn put_failed_job(out: &mut Writer<'_>, FailedJob { position, size }: FailedJob) {
+    out.u64(position);
     out.u32(size);
 }
 
 fn failed_job(reader: &mut Reader) -> Result<FailedJob, Malformed> {
-    Ok(FailedJob { place: reader.u64()?, size: reader.u32()? })
+    Ok(FailedJob { position: reader.u64()?, size: reader.u32()? })
 }
 
 fn put_attempt(out: &mut Writer<'_>, (worker, packet_id): (SessionSlot, PacketId)) {
@@ -257,7 +257,7 @@ mod tests {
         assert_eq!(written[..], bytes[..]);
         let Collector::Queue(queue) = read else { panic!("{read:?}") };
         assert_eq!((queue.answered[&SessionSlot(1)], queue.letters.acknowledged), (2, 6));
-        assert_eq!(queue.letters.jobs[&3], FailedJob { place: 4, size: 5 });
-        assert_eq!(queue.barriers, [Barrier { place: 7, number: 8 }]);
+        assert_eq!(queue.letters.jobs[&3], FailedJob { position: 4, size: 5 });
+        assert_eq!(queue.barriers, [Barrier { position: 7, number: 8 }]);
     }
 }

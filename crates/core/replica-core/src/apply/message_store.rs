@@ -126,7 +126,7 @@ impl MessageStore {
 
     /// Bytes of memory for long-lived messages that cannot be evicted until a checkpoint has written them. Includes the temporary copies
     /// that the checkpoint will make.
-    pub fn lasting_bytes(&mut self, now: Timestamp, next: MessageHandle) -> u64 {
+    pub fn long_lived_bytes(&mut self, now: Timestamp, next: MessageHandle) -> u64 {
         self.unwritten.long_lived(now, next.0) * COPIES_WHILE_WRITTEN
     }
 

@@ -20,9 +20,9 @@ pub struct EntryOutcome {
     /// Changes to the routing table for QoS 0 messages that bypass the log, in order.
     pub routes: Vec<RouteChange>,
     /// Whether commands of this node were dropped because an earlier command number is missing. The node must then resend them.
-    pub own_gap: bool,
+    pub has_local_gap: bool,
     /// Whether the entry has routed a QoS 0 message that was published on this node.
-    pub own_qos0: bool,
+    pub has_local_qos0: bool,
     /// Publisher and topic of the entry's QoS 0 messages from other nodes.
     pub peers_qos0: Vec<(ConnectionId, Topic)>,
     /// The current ACL, if the entry changed either the ACL or the groups of a user who has sessions. Otherwise `None`.

@@ -58,7 +58,7 @@ impl Sweep {
     pub fn row(&mut self, row: &Row) {
         match row {
             Row::Header(header) => {
-                (self.measure.index, self.measure.balance) = (header.index, header.room.balance);
+                (self.measure.index, self.measure.balance) = (header.index, header.budget.balance);
                 header.broadcasts.0.iter().for_each(|broadcast| self.in_memory(&broadcast.delivery));
             }
             Row::Session(session) => {
@@ -68,7 +68,7 @@ impl Sweep {
                     .replays
                     .iter()
                     .filter_map(|(_, replay)| replay.reading.as_deref())
-                    .flat_map(Reading::found);
+                    .flat_map(Reading::buffered);
                 sent.chain(found).for_each(|delivery| self.in_memory(delivery));
             }
             Row::Collector(_, collector) => {
@@ -147,7 +147,7 @@ impl Sweep {
     }
 
     /// The numbers of referenced messages that no file covers, in ascending order.
-    pub fn homeless(&self) -> impl Iterator<Item = u64> {
+    pub fn without_file(&self) -> impl Iterator<Item = u64> {
         self.without_file.iter()
     }
 
@@ -166,7 +166,7 @@ impl Sweep {
     fn backlog(&mut self, backlog: Option<&Backlog>) {
         let Some(backlog) = backlog else { return };
         self.missing_items += backlog.messages();
-        for positions in backlog.runs().iter().map(|run| run.places()) {
+        for positions in backlog.runs().iter().map(|run| run.positions()) {
             match self.positions.last_mut() {
                 Some((id, last)) if *id == backlog.id && last.end == positions.start => {
                     last.end = positions.end

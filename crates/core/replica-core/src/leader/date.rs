@@ -6,7 +6,7 @@ use quartet_broker::Timestamp;
 
 /// Wall clocks agree if they are within this many milliseconds. That tolerates the drift of machines without NTP (seconds), but not a clock
 /// that is set wrongly (hours).
-pub const CLOCKS_AGREE: u64 = 30_000;
+pub const MAX_CLOCK_SKEW: u64 = 30_000;
 
 /// The cluster's date is corrected only if it is off by more than this many milliseconds, because a delayed heartbeat makes its sender's
 /// clock seem slow.
@@ -27,14 +27,14 @@ impl Clocks {
         Self { heard, majority }
     }
 
-    /// Returns the median time of the majority whose clocks are closest together. `None` if no majority is within [`CLOCKS_AGREE`].
+    /// Returns the median time of the majority whose clocks are closest together. `None` if no majority is within [`MAX_CLOCK_SKEW`].
     pub(crate) fn agreed(&self) -> Option<Timestamp> {
         let spread = |clocks: &&[Timestamp]| clocks[self.majority - 1].0 - clocks[0].0;
         Some(
             self.heard
                 .windows(self.majority)
                 .min_by_key(spread)
-                .filter(|clocks| spread(clocks) <= CLOCKS_AGREE)?[(self.majority - 1) / 2],
+                .filter(|clocks| spread(clocks) <= MAX_CLOCK_SKEW)?[(self.majority - 1) / 2],
         )
     }
 
@@ -54,7 +54,7 @@ impl Clocks {
     /// The fallback when the clocks disagree after a downtime that began at `date`. Returns the earliest plausible clock, because that
     /// expires the fewest sessions.
     pub(crate) fn earliest_from(&self, date: Timestamp) -> Timestamp {
-        let possible = self.heard.iter().copied().find(|clock| clock.0 + CLOCKS_AGREE >= date.0);
+        let possible = self.heard.iter().copied().find(|clock| clock.0 + MAX_CLOCK_SKEW >= date.0);
         possible.filter(|_| self.heard.len() >= self.majority).unwrap_or(date)
     }
 }

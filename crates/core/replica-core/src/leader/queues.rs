@@ -11,7 +11,7 @@ use quartet_codec::command::is_acknowledge;
 use super::entry_budget::EntryBudget;
 use super::schedule::WaitingCommands;
 use crate::cluster_queue::{ClusterQueue, QueuedCommand};
-use crate::{PricedCommands, Proposals};
+use crate::{EstimatedCommands, Proposals};
 
 /// The leader stops reading a node's stream while this many bytes from it are queued. A few batches are enough to keep the leader busy.
 const MAX_QUEUE_BYTES: usize = 8 << 20;
@@ -28,7 +28,7 @@ pub struct StreamId {
 #[derive(Debug, Default)]
 struct NodeQueue {
     stream: u64,
-    segments: VecDeque<PricedCommands>,
+    segments: VecDeque<EstimatedCommands>,
     bytes: usize,
 }
 
@@ -103,7 +103,7 @@ impl Queues {
         };
         for node in after {
             let Some(queue) = self.by_node.get_mut(&node) else { continue };
-            let Some(PricedCommands { numbered: segment, steps }) = queue.segments.front_mut() else {
+            let Some(EstimatedCommands { numbered: segment, steps }) = queue.segments.front_mut() else {
                 continue;
             };
             let Some(taken) = segment.take_first(|command| entry.try_add(command, true)) else {
@@ -176,7 +176,7 @@ mod tests {
             commands: bytes.freeze(),
         };
         segment.check().expect("a segment");
-        Proposals { cluster: Vec::new(), segments: vec![PricedCommands { numbered: segment, steps: 1 }] }
+        Proposals { cluster: Vec::new(), segments: vec![EstimatedCommands { numbered: segment, steps: 1 }] }
     }
 
     fn open(queues: &mut Queues, node: u64, number: u64) -> StreamId {

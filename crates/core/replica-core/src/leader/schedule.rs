@@ -45,7 +45,7 @@ const HOLD: Duration = Duration::from_millis(1);
 const TIMEOUT_PENALTY: u32 = 3;
 
 /// The cap on the credit that successful holds earn, so that the leader stops holding commands back after eight timeouts in a row.
-const MAXIMUM_CREDIT: u32 = 8 * TIMEOUT_PENALTY;
+const MAX_CREDIT: u32 = 8 * TIMEOUT_PENALTY;
 
 /// After the leader has stopped holding commands back, it tries one hold per this many entries. That slows a client that waits for each
 /// acknowledgement by a few per cent.
@@ -90,7 +90,7 @@ impl Hold {
         if core::mem::take(&mut self.is_active) {
             self.credit = match has_timed_out {
                 true => self.credit.saturating_sub(TIMEOUT_PENALTY),
-                false => MAXIMUM_CREDIT.min(self.credit + 1),
+                false => MAX_CREDIT.min(self.credit + 1),
             };
         } else if self.credit == 0 {
             self.entries_without_credit = (self.entries_without_credit + 1) % RETRY_ENTRIES;

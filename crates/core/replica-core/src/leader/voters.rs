@@ -38,7 +38,7 @@ pub enum LeadRank {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HandOverReason {
     /// The proposals of a majority of the voters do not reach the leader.
-    Unreached,
+    Unreachable,
     /// The leader applies the log far later than a follower.
     Slow,
     /// The leader has stopped serving clients because it is unhealthy.
@@ -82,7 +82,7 @@ impl Voters {
         leader: NodeId,
     ) -> Option<Output> {
         let healthy = self.without(leader).filter(|(_, vitals)| {
-            vitals.is_fit && !vitals.declines_lead && vitals.lag.max(vitals.stall) < beat
+            vitals.is_healthy && !vitals.declines_lead && vitals.lag.max(vitals.stall) < beat
         });
         let better = healthy
             .map(|(node, vitals)| (self.rank(node), vitals.lag, node))
@@ -100,7 +100,7 @@ impl Voters {
 
     /// Whether the healthy voters form a majority without `node`. `None` while this leader is too new to know.
     pub(crate) fn can_spare(&self, node: NodeId) -> Option<bool> {
-        let is_spared = self.is_majority(self.without(node).filter(|(_, vitals)| vitals.is_fit).count());
+        let is_spared = self.is_majority(self.without(node).filter(|(_, vitals)| vitals.is_healthy).count());
         (is_spared || self.has_heard_all).then_some(is_spared)
     }
 
@@ -123,9 +123,9 @@ impl Voters {
             vitals.stall
                 >= (beat * UNREACHABLE_BEATS).max(local.lag.max(local.stall).max(vitals.lag) * SLOW_FACTOR)
         };
-        let best = self
-            .without(leader)
-            .min_by_key(|(node, vitals)| (!vitals.is_fit, vitals.lag >= beat, self.rank(*node), vitals.lag));
+        let best = self.without(leader).min_by_key(|(node, vitals)| {
+            (!vitals.is_healthy, vitals.lag >= beat, self.rank(*node), vitals.lag)
+        });
         let transfer = best.and_then(|(to, best)| {
             Some(Output::HandOver(
                 to,
@@ -134,10 +134,10 @@ impl Voters {
                         self.without(leader).filter(|(_, vitals)| is_unreached(vitals)).count(),
                     ) =>
                     {
-                        HandOverReason::Unreached
+                        HandOverReason::Unreachable
                     }
-                    () if best.is_fit && is_sick => HandOverReason::Sick,
-                    () if best.is_fit
+                    () if best.is_healthy && is_sick => HandOverReason::Sick,
+                    () if best.is_healthy
                         && unapplied >= (beat * MAX_DELAY_BEATS).max(best.lag * SLOW_FACTOR) =>
                     {
                         HandOverReason::Slow
@@ -169,7 +169,7 @@ mod tests {
     const BEAT: Duration = Duration::from_secs(1);
 
     fn fit(lag: u32, stall: u32) -> Option<Vitals> {
-        Some(Vitals { lag: BEAT * lag, stall: BEAT * stall, is_fit: true, ..Vitals::default() })
+        Some(Vitals { lag: BEAT * lag, stall: BEAT * stall, is_healthy: true, ..Vitals::default() })
     }
 
     /// Lets node 0 lead voters with the given health data for ten seconds. Returns its state and the leadership transfers that it
@@ -178,7 +178,7 @@ mod tests {
         let (mut voters, local) = (Voters::default(), all[0].expect("the leader has vitals"));
         let outputs = Vec::from_iter((0..10).map(|second| Moment(BEAT * second)).filter_map(|now| {
             voters.update(now, BEAT, (0..).map(NodeId).zip(all.iter().copied()).collect());
-            voters.hand_over(now, BEAT, NodeId(0), local, local.lag, !local.is_fit)
+            voters.hand_over(now, BEAT, NodeId(0), local, local.lag, !local.is_healthy)
         }));
         (voters, outputs)
     }
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn leader_transfers_leadership_once_and_only_if_it_is_at_fault() {
         let to = |node, why| [Output::HandOver(NodeId(node), why)];
-        assert_eq!(lead(&[fit(0, 0), fit(0, 3), fit(0, 3)]).1, to(1, HandOverReason::Unreached));
+        assert_eq!(lead(&[fit(0, 0), fit(0, 3), fit(0, 3)]).1, to(1, HandOverReason::Unreachable));
         assert_eq!(lead(&[fit(5, 5), fit(2, 5), fit(0, 5)]).1, to(2, HandOverReason::Slow));
         assert_eq!(lead(&[Some(Vitals::default()), None, fit(0, 0)]).1, to(2, HandOverReason::Sick));
         assert_eq!(lead(&[fit(0, 0), fit(0, 9), fit(0, 0)]).1, [], "one follower is cut off");
@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn leadership_moves_to_a_higher_priority_voter_only_if_that_voter_is_healthy() {
         use LeadRank::{Preferred, Usual, Witness};
-        let healthy = Vitals { is_fit: true, ..Vitals::default() };
+        let healthy = Vitals { is_healthy: true, ..Vitals::default() };
         assert_eq!(hands_over_at(Witness, Usual, healthy), Some(ALL_HEARD_BEATS));
         assert_eq!(hands_over_at(Usual, Preferred, healthy), Some(STABLE_BEATS));
         assert_eq!(hands_over_at(Usual, Usual, healthy), None);

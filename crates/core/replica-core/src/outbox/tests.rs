@@ -77,7 +77,7 @@ fn fair_queue_keeps_per_connection_order_and_the_in_flight_limit() {
 #[test]
 fn outbox_releases_all_delayed_commands_when_the_node_is_declared_down() {
     let mut outbox = filled(&[(1, 40_000); 3]);
-    assert!(outbox.awaiting_turn(1) > 0);
+    assert!(outbox.delayed_bytes(1) > 0);
     outbox.set_live(None, Moment::START);
     assert_eq!(rounds(outbox), [[0, 1, 2]]);
 }

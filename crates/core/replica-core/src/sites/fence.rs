@@ -9,10 +9,10 @@ use core::time::Duration;
 
 use quartet_broker::{Mutants, Timestamp, mutant};
 
-use super::{Lineage, Resolve};
+use super::{ForkDecision, Lineage};
 
 /// When nodes of two related clusters meet, they wait this long for both clusters to elect a leader before they act without one.
-pub const PATIENCE: Duration = Duration::from_secs(5);
+pub const ELECTION_WAIT: Duration = Duration::from_secs(5);
 
 /// The status that nodes exchange to find out whether one's cluster has replaced the other's.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -20,7 +20,7 @@ pub struct Greeting {
     /// The identity and ancestry of the node's cluster, as of the node's last applied entry.
     pub lineage: Lineage,
     /// Whether the node has recently heard from a leader or, as the leader, from a majority.
-    pub is_led: bool,
+    pub has_leader: bool,
     /// Whether the node is its cluster's leader.
     pub leads: bool,
     /// Whether the node has passed its startup check for a cluster that replaces its own, and so may have served clients.
@@ -34,7 +34,7 @@ pub struct Greeting {
 pub struct Meeting<'a> {
     /// This node's site.
     pub site: &'a str,
-    /// Whether this node has been in contact with a related cluster for at least [`PATIENCE`].
+    /// Whether this node has been in contact with a related cluster for at least [`ELECTION_WAIT`].
     pub has_waited: bool,
     /// The bugs that a test has planted, to check that the simulation detects them. Empty in production.
     pub mutants: Mutants,
@@ -44,11 +44,11 @@ pub struct Meeting<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// Continue as before.
-    GoOn,
+    Continue,
     /// Do not start serving clients yet, because it is not yet decided which cluster continues.
     Wait,
     /// Propose this decision on whether the local cluster stays or yields to the other.
-    Decide(Resolve),
+    Decide(ForkDecision),
     /// Join the other cluster automatically (see [`rejoin::way`](super::rejoin::way)).
     Follow,
     /// Stop, but allow a restart: the local cluster has no leader, and the other cluster may still yield to it.
@@ -73,48 +73,47 @@ pub fn meet(
     Meeting { site, has_waited, mutants }: Meeting<'_>,
 ) -> Verdict {
     let (ours, theirs) = (&local.lineage, &other.lineage);
-    let is_sibling = ours.cut_of(theirs.cluster_id).or(theirs.cut_of(ours.cluster_id)).is_none();
+    let is_sibling = ours.fork_point(theirs.cluster_id).or(theirs.fork_point(ours.cluster_id)).is_none();
     if !ours.is_relative_of(theirs)
         || ours.replaces(theirs)
-        || theirs.standing.resolve == Resolve::Yielded
+        || theirs.standing.decision == ForkDecision::Yielded
         || (is_sibling && mutant!(mutants, SiblingsUnrelated))
     {
-        return Verdict::GoOn;
+        return Verdict::Continue;
     }
     let is_promoted = theirs.promoted_site() == Some(site);
     let yields = mutant!(
         mutants,
         YieldNotCommitted,
-        right = Verdict::Decide(Resolve::Yielded),
+        right = Verdict::Decide(ForkDecision::Yielded),
         wrong = Verdict::Follow
     );
-    match (ours.standing.resolve, theirs.standing.resolve) {
-        (Resolve::Stays, _) if theirs.replaces(ours) && !is_promoted => Verdict::Fence,
+    match (ours.standing.decision, theirs.standing.decision) {
+        (ForkDecision::Stays, _) if theirs.replaces(ours) && !is_promoted => Verdict::Fence,
         _ if theirs.replaces(ours) => Verdict::Follow,
-        (Resolve::Yielded, _) if other.is_led => Verdict::Follow,
-        (_, Resolve::Undecided)
-            if theirs.outranks(ours) && is_promoted && !local.is_led && (other.is_led || has_waited) =>
+        (ForkDecision::Yielded, _) if other.has_leader => Verdict::Follow,
+        (_, ForkDecision::Undecided)
+            if theirs.outranks(ours)
+                && is_promoted
+                && !local.has_leader
+                && (other.has_leader || has_waited) =>
         {
             Verdict::Follow
         }
-        (Resolve::Undecided, _) if !local.is_led || !other.is_led => {
-            if has_waited || !other.is_led {
-                Verdict::GoOn
-            } else {
-                Verdict::Wait
-            }
+        (ForkDecision::Undecided, _) if !local.has_leader || !other.has_leader => {
+            if has_waited || !other.has_leader { Verdict::Continue } else { Verdict::Wait }
         }
-        (Resolve::Undecided, Resolve::Undecided) if theirs.outranks(ours) => yields,
-        (Resolve::Undecided, Resolve::Stays) if other.has_served_after(ours) => yields,
+        (ForkDecision::Undecided, ForkDecision::Undecided) if theirs.outranks(ours) => yields,
+        (ForkDecision::Undecided, ForkDecision::Stays) if other.has_served_after(ours) => yields,
         // Only the other cluster's leader can confirm that it has not served: a follower may have been down while the rest continued.
-        (Resolve::Undecided, Resolve::Stays) if other.leads => Verdict::Decide(Resolve::Stays),
-        (Resolve::Stays, Resolve::Undecided) if !local.has_served_after(theirs) => {
-            match (has_waited, other.is_led, local.is_led) {
-                (true, false, _) => Verdict::GoOn,
+        (ForkDecision::Undecided, ForkDecision::Stays) if other.leads => Verdict::Decide(ForkDecision::Stays),
+        (ForkDecision::Stays, ForkDecision::Undecided) if !local.has_served_after(theirs) => {
+            match (has_waited, other.has_leader, local.has_leader) {
+                (true, false, _) => Verdict::Continue,
                 (true, true, false) => Verdict::Stop,
                 (false, ..) | (true, true, true) => Verdict::Wait,
             }
         }
-        _ => Verdict::GoOn,
+        _ => Verdict::Continue,
     }
 }

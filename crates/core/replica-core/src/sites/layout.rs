@@ -20,7 +20,7 @@ pub fn rank(placement: &Placement) -> LeadRank {
 /// Returns `member` with the site and role from its configuration. If the site already has members, they determine whether the member is a
 /// standby, so that no file has to be edited after a promotion. A voter keeps its vote.
 #[must_use]
-pub fn place(
+pub fn with_placement(
     mut member: MemberRecord,
     mut configured: Placement,
     is_voter: bool,
@@ -128,7 +128,7 @@ mod tests {
     /// Nodes 1 to 3 are in the site `a`, and 4 to 6 in the standby site `b`.
     fn two_sites() -> Members {
         let member = |node| {
-            place(
+            with_placement(
                 MemberRecord::default(),
                 configured(if node < 4 { "a" } else { "b" }, node >= 4),
                 false,
@@ -172,7 +172,7 @@ mod tests {
         let mut members = Members::new();
         for (node, site) in (1..).zip(["a", "a", "b", "office", "west", "north"]) {
             let member = MemberRecord { stays_learner: node == 2, ..MemberRecord::default() };
-            members.insert(node, place(member, configured(site, node > 4), false, &members));
+            members.insert(node, with_placement(member, configured(site, node > 4), false, &members));
         }
         promote(&mut members, "a");
         let before = members.clone();
@@ -185,7 +185,8 @@ mod tests {
         let mut members = two_sites();
         promote(&mut members, "b");
         let stands_by = |site, is_standby, is_voter| {
-            place(MemberRecord::default(), configured(site, is_standby), is_voter, &members).stays_learner
+            with_placement(MemberRecord::default(), configured(site, is_standby), is_voter, &members)
+                .stays_learner
         };
         assert!(stands_by("a", false, false) && stands_by("c", true, false));
         assert!(!stands_by("b", true, false) && !stands_by("c", true, true));

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{Predecessor, Resolve, Standing};
+use super::{ForkDecision, Predecessor, Standing};
 
 /// A cluster's identity and ancestry. A cluster that was restored from a backup has no predecessors, and so is unrelated to its source.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,7 +19,7 @@ impl Lineage {
     /// Returns the point at which this cluster's history split off from the cluster `cluster_id`. `None` if that cluster is not an
     /// ancestor.
     #[must_use]
-    pub fn cut_of(&self, cluster_id: u128) -> Option<&Predecessor> {
+    pub fn fork_point(&self, cluster_id: u128) -> Option<&Predecessor> {
         self.predecessors.iter().find(|old| old.cluster_id == cluster_id)
     }
 
@@ -33,11 +33,13 @@ impl Lineage {
     #[must_use]
     pub fn replaces(&self, other: &Self) -> bool {
         self.is_relative_of(other)
-            && match self.standing.resolve {
+            && match self.standing.decision {
                 // A cluster that was forked before cluster version 6 has no rank, and replaces only its ancestors.
-                Resolve::Stays if self.standing.rank == 0 => self.cut_of(other.cluster_id).is_some(),
-                Resolve::Stays => self.outranks(other),
-                Resolve::Undecided | Resolve::Yielded => self.standing.inherited > other.standing.rank,
+                ForkDecision::Stays if self.standing.rank == 0 => self.fork_point(other.cluster_id).is_some(),
+                ForkDecision::Stays => self.outranks(other),
+                ForkDecision::Undecided | ForkDecision::Yielded => {
+                    self.standing.inherited > other.standing.rank
+                }
             }
     }
 

@@ -5,11 +5,11 @@ use alloc::vec::Vec;
 use quartet_broker::{Mutants, mutant};
 
 use super::fence::Greeting;
-use super::{Lineage, Predecessor, Resolve};
+use super::{ForkDecision, Lineage, Predecessor};
 
 /// How a node joins the cluster that has replaced its own, without an operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Way {
+pub enum JoinMethod {
     /// The node downloads the new state next to its old state, and then swaps the two. So it always has a complete state to take over with.
     Copy,
     /// The node moves its old data aside and joins empty, under a new id. The other cluster must have a majority without the node.
@@ -19,11 +19,11 @@ pub enum Way {
 /// Chooses how this node joins the cluster of `other`, or returns `None` if it has to wait. `has_free_id` means that the other cluster has
 /// reserved a Raft id for this node, which no data directory has used yet.
 #[must_use]
-pub fn way(other: &Greeting, has_free_id: bool, mutants: Mutants) -> Option<Way> {
+pub fn join_method(other: &Greeting, has_free_id: bool, mutants: Mutants) -> Option<JoinMethod> {
     if has_free_id && !mutant!(mutants, RetiredBeforeCopied) {
-        Some(Way::Copy)
+        Some(JoinMethod::Copy)
     } else {
-        other.is_led.then_some(Way::SetAside)
+        other.has_leader.then_some(JoinMethod::SetAside)
     }
 }
 
@@ -33,15 +33,16 @@ pub fn successor<'a>(
     local: &Lineage,
     answers: impl IntoIterator<Item = &'a Greeting>,
 ) -> Option<&'a Lineage> {
-    let may_follow = |Greeting { lineage, is_led, .. }: &&Greeting| {
-        let is_later = lineage.standing.resolve == Resolve::Undecided && lineage.outranks(local);
-        let is_unused = local.standing.resolve != Resolve::Stays && *is_led && !local.replaces(lineage);
+    let may_follow = |Greeting { lineage, has_leader, .. }: &&Greeting| {
+        let is_later = lineage.standing.decision == ForkDecision::Undecided && lineage.outranks(local);
+        let is_unused =
+            local.standing.decision != ForkDecision::Stays && *has_leader && !local.replaces(lineage);
         lineage.is_relative_of(local)
-            && lineage.standing.resolve != Resolve::Yielded
+            && lineage.standing.decision != ForkDecision::Yielded
             && (lineage.replaces(local) || is_later || is_unused)
     };
     let weight =
-        |other: &&Greeting| (other.lineage.standing.claim(), other.is_led, other.lineage.standing.rank);
+        |other: &&Greeting| (other.lineage.standing.claim(), other.has_leader, other.lineage.standing.rank);
     answers.into_iter().filter(may_follow).max_by_key(weight).map(|other| &other.lineage)
 }
 
@@ -62,7 +63,7 @@ pub fn lost_parts(local: &Lineage, successor: &Lineage, mutants: Mutants) -> Vec
     let (mut cluster_id, mut end) = (local.cluster_id, None::<&Predecessor>);
     while cluster_id != successor.cluster_id {
         let until = end.map(|end| end.index);
-        if let Some(cut) = successor.cut_of(cluster_id) {
+        if let Some(cut) = successor.fork_point(cluster_id) {
             parts.extend(
                 end.is_none_or(|end| cut.lacks(end.term, end.index))
                     .then(|| LostPart { after: cut.clone(), until }),

@@ -29,7 +29,7 @@ const SHOWN_BROKERS: usize = 3;
 const ADVICE: &str = ", verify that ssl.ca.location is correctly configured or root CA certificates are installed (install ca-certificates package)";
 
 /// Most clients of this process. One that hangs past its time-outs keeps its threads, and the link goes on with a new one.
-static CLIENTS: Semaphore = Semaphore::const_new(2 * quartet_broker::MAXIMUM_LINKS);
+static CLIENTS: Semaphore = Semaphore::const_new(2 * quartet_broker::MAX_LINKS);
 
 pub(super) fn settings(runner: &Runner, sasl: &str) -> Result<ClientConfig, SecretError> {
     let (mut settings, url, definition) = (ClientConfig::new(), &runner.plan.url, &runner.plan.definition);

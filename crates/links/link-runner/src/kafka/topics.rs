@@ -15,7 +15,7 @@ use crate::Runner;
 use crate::error::{Failure, KafkaFailure};
 
 /// Most names that are remembered. Publishers choose them.
-const MAXIMUM_NAMES: usize = 10_000;
+const MAX_NAMES: usize = 10_000;
 
 /// Kafka creates a topic within this time after it was first asked for, if it creates topics by itself.
 const CREATION: Duration = Duration::from_secs(2);
@@ -77,7 +77,7 @@ impl Topics {
         match self.known.get(name) {
             Some(Known::Refused(_, at)) if at.elapsed() > REFUSED_FOR => {}
             Some(known) => return Ok(known.clone()),
-            None if self.known.len() >= MAXIMUM_NAMES => *self = Self::default(),
+            None if self.known.len() >= MAX_NAMES => *self = Self::default(),
             None => {}
         }
         let known = self.ask(client, name)?;

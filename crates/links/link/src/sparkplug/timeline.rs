@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 pub(super) const PREFIX: &str = "birth/";
 
 /// Most bytes of memory for the births of one link: some two million metrics. Their notes, which every node has, take less.
-const MAXIMUM_BYTES: usize = 256 << 20;
+const MAX_BYTES: usize = 256 << 20;
 
 /// The cost of an event beside its topic and its metrics.
 const OVERHEAD: usize = 2048;
@@ -113,7 +113,7 @@ impl Timeline {
 
     /// New topics leave an eighth, so that the known ones can be born again.
     pub(super) fn takes_new_topics(&self) -> bool {
-        self.bytes <= MAXIMUM_BYTES / 8 * 7
+        self.bytes <= MAX_BYTES / 8 * 7
     }
 
     /// Adds an event, unless its record has come before. One that `matters` to known births always has room.
@@ -123,7 +123,7 @@ impl Timeline {
         {
             return;
         }
-        if event.birth.size() > MAXIMUM_BYTES.saturating_sub(self.bytes) {
+        if event.birth.size() > MAX_BYTES.saturating_sub(self.bytes) {
             (event.kind, event.birth) = (EventKind::Unusable, Arc::default());
         }
         let value =

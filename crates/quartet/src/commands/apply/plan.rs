@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use quartet_admin::backlog::Holder;
 use quartet_admin::resources::{CompareResources, Difference, GENERATED, Kind, Resource};
-use quartet_broker::MAXIMUM_EDITS;
+use quartet_broker::MAX_EDITS;
 use quartet_operators::admin::MAXIMUM_SLOW;
 
 use super::listed;
@@ -163,14 +163,14 @@ pub(super) fn batches(entries: impl Iterator<Item = Entry>) -> impl Iterator<Ite
                 || (value["secret"].is_string() || value[GENERATED].is_string()) && value["scram"] == true;
             work += match own {
                 // A password is checked twice, and then hashed.
-                Kind::User if is_slow => 3 * MAXIMUM_EDITS / MAXIMUM_SLOW,
+                Kind::User if is_slow => 3 * MAX_EDITS / MAXIMUM_SLOW,
                 Kind::User | Kind::Setting => 1,
                 Kind::Tenant if !value.is_null() => 1,
-                _ => MAXIMUM_EDITS / ONE_BY_ONE,
+                _ => MAX_EDITS / ONE_BY_ONE,
             };
             let had_room = bytes < BATCH_BYTES;
             bytes += name.len() + value.to_string().len();
-            *own == kind && work <= MAXIMUM_EDITS && had_room
+            *own == kind && work <= MAX_EDITS && had_room
         };
         Some((kind, std::iter::from_fn(|| entries.next_if(&mut fits)).collect()))
     })

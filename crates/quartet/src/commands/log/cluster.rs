@@ -2,7 +2,7 @@
 
 use quartet_admin::backlog::QueueRule;
 use quartet_admin::name_of;
-use quartet_broker::{ClusterCommand, NoteSite, Origin, Refill, Resolve};
+use quartet_broker::{ClusterCommand, ForkDecision, NoteSite, Origin, Refill};
 use quartet_operators::admin;
 use quartet_units::words;
 
@@ -126,7 +126,7 @@ pub(super) fn describe(command: &ClusterCommand) -> String {
 
 pub(super) fn site_note(note: NoteSite) -> String {
     match note {
-        NoteSite::Decide(Resolve::Yielded) => {
+        NoteSite::Decide(ForkDecision::Yielded) => {
             "this promoted cluster yields, unless it has been used".to_owned()
         }
         NoteSite::Decide(_) => "this promoted cluster stays, unless it has yielded".to_owned(),

@@ -4,7 +4,7 @@ use quartet_broker::{ChangeRegistry, RegistryChange};
 use serde_json::{Map, Value};
 
 pub(super) fn line(command: &ChangeRegistry) -> String {
-    match (&command.deed, &command.change) {
+    match (&command.action, &command.change) {
         (Some(deed), _) => format!("{} {}, by {} from {}", deed.action, deed.subject, deed.who, deed.from),
         (None, RegistryChange::Failed(number)) => format!("the change of audit record {number} has failed"),
         (None, RegistryChange::SignOut(..)) => "an operator signs out".to_owned(),
@@ -13,8 +13,11 @@ pub(super) fn line(command: &ChangeRegistry) -> String {
 }
 
 pub(super) fn json(command: &ChangeRegistry) -> Value {
-    let deed =
-        command.deed.iter().flat_map(|deed| deed.fields()).map(|(name, text)| (name.to_owned(), text.into()));
+    let deed = command
+        .action
+        .iter()
+        .flat_map(|deed| deed.fields())
+        .map(|(name, text)| (name.to_owned(), text.into()));
     let own = [("kind", "change-registry".into()), ("text", line(command).into())]
         .map(|(name, value)| (name.to_owned(), value));
     deed.chain(own).collect::<Map<_, _>>().into()

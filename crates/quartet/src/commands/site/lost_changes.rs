@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use clap::CommandFactory;
 use quartet_broker::{
-    BanTarget, ChangeRegistry, ClusterCommand, Deed, Expects, LinkChange, RegistryChange, SecretEdit,
+    AuditAction, BanTarget, ChangeRegistry, ClusterCommand, Expects, LinkChange, RegistryChange, SecretEdit,
     TenantEdit, Timestamp, UserEdit,
 };
 use serde_json::{Map, Value, json};
@@ -92,7 +92,7 @@ impl LostChanges {
             ClusterCommand::ChangeRegistry(ChangeRegistry { change: RegistryChange::Failed(_), .. }) => {
                 vec!["# a change just above has failed".to_owned()]
             }
-            ClusterCommand::ChangeRegistry(ChangeRegistry { deed: Some(deed), change, .. })
+            ClusterCommand::ChangeRegistry(ChangeRegistry { action: Some(deed), change, .. })
                 if !LEFT_OUT.contains(&&*deed.action) =>
             {
                 of_deed(&deed, &change)
@@ -122,7 +122,7 @@ impl LostChanges {
     }
 }
 
-fn of_deed(Deed { action, subject, .. }: &Deed, change: &RegistryChange) -> Vec<String> {
+fn of_deed(AuditAction { action, subject, .. }: &AuditAction, change: &RegistryChange) -> Vec<String> {
     let with_options = subject
         .split_once(" {")
         .and_then(|(name, rest)| Some((name, serde_json::from_str::<Value>(&format!("{{{rest}")).ok()?)));

@@ -11,7 +11,7 @@ use quartet_broker::Mutants;
 use quartet_configuration::{Config, Overrides};
 use quartet_operators::admin::address;
 use quartet_replica::sites::fence::Greeting;
-use quartet_replica::sites::{Lineage, Predecessor, Resolve, Standing, rejoin};
+use quartet_replica::sites::{ForkDecision, Lineage, Predecessor, Standing, rejoin};
 use quartet_replica::{MemberStatus, StoppedDisk};
 
 use super::saved_files;
@@ -74,7 +74,7 @@ pub(crate) async fn leave_old_cluster(config: &Config) -> anyhow::Result<Vec<Str
         .with_context(|| format!("{} cannot be written; make room, and try again", aside.display()))?;
     disk.retire()?;
     said.push(format!("the old data is in {}; delete it when the node has joined and you have published or copied lost-messages.jsonl", quoted(&aside)));
-    if successor.promoted_site().is_none() && own.cut_of(successor.cluster_id).is_none() {
+    if successor.promoted_site().is_none() && own.fork_point(successor.cluster_id).is_none() {
         said.push(format!(
             "the cluster was recovered without this node, so it waits for: quartet cluster add {} HOST:PORT",
             config.node.name
@@ -108,12 +108,12 @@ fn greeting(node: Node) -> Option<Greeting> {
     let standing = Standing {
         rank,
         inherited: claim,
-        resolve: if claim == rank { Resolve::Stays } else { Resolve::Undecided },
+        decision: if claim == rank { ForkDecision::Stays } else { ForkDecision::Undecided },
     };
     let lineage = Lineage {
         cluster_id: id(&node.cluster_id)?,
         standing,
         predecessors: node.predecessors.into_iter().filter_map(predecessor).collect(),
     };
-    Some(Greeting { lineage, is_led: node.serving || node.standing_by, ..Greeting::default() })
+    Some(Greeting { lineage, has_leader: node.serving || node.standing_by, ..Greeting::default() })
 }

@@ -10,7 +10,7 @@ use quartet_packet::{Publish, TopicFilter};
 use quartet_sparkplug::{Birth, decode};
 
 /// Most bytes of births. Beyond them all are forgotten: publishers choose the topics.
-const MAXIMUM_BYTES: usize = 256 << 20;
+const MAX_BYTES: usize = 256 << 20;
 /// The cost of a birth beside its topic and its metrics.
 const OVERHEAD: usize = 1024;
 
@@ -63,7 +63,7 @@ impl NewestBirths {
 
     fn learn(&mut self, topic: String, birth: Birth) {
         let size = |birth: &Birth| OVERHEAD + topic.len() + birth.size();
-        if self.bytes > MAXIMUM_BYTES {
+        if self.bytes > MAX_BYTES {
             *self = Self::new(self.has_tenants);
         }
         self.bytes = self.bytes + size(&birth) - self.by_topic.get(&topic).map_or(0, size);

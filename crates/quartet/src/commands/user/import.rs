@@ -13,7 +13,7 @@ use clap::Args;
 use indicatif::ProgressBar;
 use quartet_admin::members::Member;
 use quartet_admin::users::{ImportUsers, ListUsers, UserBatch, UserFields};
-use quartet_broker::MAXIMUM_EDITS;
+use quartet_broker::MAX_EDITS;
 
 use quartet_operators::admin::{MAXIMUM_SLOW, user_fields};
 use quartet_units::grouped;
@@ -196,7 +196,7 @@ fn next_batch(users: &mut Peekable<impl Iterator<Item = UserFields>>) -> Vec<Use
         slow += usize::from(user.scram || user_fields::is_slow(user));
         bytes <= BATCH_BYTES && slow <= MAXIMUM_SLOW
     };
-    std::iter::from_fn(|| users.next_if(&mut fits)).take(MAXIMUM_EDITS).collect()
+    std::iter::from_fn(|| users.next_if(&mut fits)).take(MAX_EDITS).collect()
 }
 
 /// Gives the users that have no secret yet what the node stores. Returns those whose secret is generated. The others keep their passwords,

@@ -12,7 +12,7 @@ impl Task {
         // A node that does not serve may have an old registry, so its client is only told to try again.
         let is_current = context.serves();
         let refuse = |why| match is_current {
-            true => Input::Closed(CloseReason::Withdrawn(why)),
+            true => Input::Closed(CloseReason::Revoked(why)),
             false => Input::ConnectRefused(ConnectRefusal::NotServing),
         };
         if !is_current && listener_tenant.is_none() && connect.principal.0.is_empty() {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use quartet_broker::{Broker, CloseReason, Withdrawal};
+use quartet_broker::{Broker, CloseReason, Revocation};
 use quartet_connection::{
     AuthenticationResult, AuthenticationStep, ClientCredentials, ConnectRefusal, Input,
 };
@@ -144,7 +144,7 @@ impl Task {
         self.input(match answer {
             AuthAnswer::Of(answer) => Input::AuthenticationResult(answer),
             AuthAnswer::Refused(refusal) => Input::ConnectRefused(refusal),
-            AuthAnswer::Banned => Input::Closed(CloseReason::Withdrawn(Withdrawal::Banned)),
+            AuthAnswer::Banned => Input::Closed(CloseReason::Revoked(Revocation::Banned)),
         });
     }
 }

@@ -185,7 +185,8 @@ impl Task {
         self.rights.now();
         let Rights { access, client, .. } = &mut self.rights;
         let (grants, replica) = (self.connection.grants(), &self.context.replica);
-        let cleared = access.let_out(packet, message, grants, || client.subject(&access.list, replica));
+        let cleared =
+            access.authorize_delivery(packet, message, grants, || client.subject(&access.list, replica));
         if matches!(cleared, Err(DeniedBy::Acl)) {
             self.context.metrics.denied(DeniedAction::Receive, 1);
         }

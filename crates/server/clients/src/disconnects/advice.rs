@@ -1,6 +1,6 @@
 //! What to do about a client that was refused or disconnected, where the reason does not show it.
 
-use quartet_broker::{CloseReason, Limit, Withdrawal};
+use quartet_broker::{CloseReason, Limit, Revocation};
 use quartet_connection::{ConnectRefusal, DisconnectReason, Error, StopReason};
 use quartet_packet::ReasonCode;
 
@@ -12,16 +12,16 @@ pub(super) fn advice(disconnect_reason: DisconnectReason) -> Option<&'static str
             "give the client another id, or end the old session with `quartet session delete`; with the setting \
              clean_start_across_users a Clean Start ends it"
         }
-        DisconnectReason::Closed(CloseReason::Withdrawn(Withdrawal::Banned)) => {
+        DisconnectReason::Closed(CloseReason::Revoked(Revocation::Banned)) => {
             "`quartet ban list` shows the ban"
         }
-        DisconnectReason::Closed(CloseReason::Withdrawn(Withdrawal::TenantDisabled)) => {
+        DisconnectReason::Closed(CloseReason::Revoked(Revocation::TenantDisabled)) => {
             "`quartet tenant enable` lets its clients in again"
         }
         DisconnectReason::Closed(CloseReason::QuotaExceeded(
             Limit::TenantSessions | Limit::TenantConnections,
         )) => "`quartet tenant show` shows the quota, and `quartet tenant change` raises it",
-        DisconnectReason::Closed(CloseReason::Withdrawn(_)) => {
+        DisconnectReason::Closed(CloseReason::Revoked(_)) => {
             "`quartet user show` shows the user, and `quartet audit` who has changed it"
         }
         DisconnectReason::Closed(CloseReason::WillNotAuthorized) => {

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
 use quartet_broker::{
-    Ack, Acknowledge, Broker, COPIES_IN_AN_ENTRY, ClusterCommand, ConnectionCommand, LinkNote, LinkView,
-    LogIndex, Message, MessageHandle, Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink, Timestamp,
+    Ack, Acknowledge, Broker, ClusterCommand, ConnectionCommand, LinkNote, LinkView, LogIndex,
+    MAX_COPIES_PER_ENTRY, Message, MessageHandle, Publish, Relay, RelayStep, Relayed, ServerPacket, TakeLink,
+    Timestamp,
 };
 use quartet_connection::Connection;
 use quartet_edge::limits::payloads::{LARGE, Purpose};
@@ -107,7 +108,7 @@ impl TakenLink {
                 .iter()
                 .map(|message| routes.read().receivers(&message.topic, None))
                 .sum::<u64>();
-            before < COPIES_IN_AN_ENTRY
+            before < MAX_COPIES_PER_ENTRY
         };
         steps.iter().take_while(fits).cloned().collect()
     }

@@ -37,7 +37,7 @@ fn higher_basis(replica: &Replica) -> Option<BudgetBasis> {
         let all_reported = status
             .members
             .iter()
-            .all(|member| member.stands_by() || broker.ledger().room_of(member.node).is_some());
+            .all(|member| member.stands_by() || broker.ledger().capacity_of(member.node).is_some());
         broker.ledger().higher_budget_basis().filter(|_| all_reported)
     })
 }

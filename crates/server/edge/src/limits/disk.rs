@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use quartet_broker::{ClusterCommand, NodeRoom, ReportDisk};
+use quartet_broker::{ClusterCommand, NodeCapacity, ReportDisk};
 use quartet_replica::{Replica, Shortage, TestSwitch};
 
 use crate::limits::budget_rise::BudgetRise;
@@ -118,7 +118,7 @@ impl DiskReserve {
                     &replica,
                     origin,
                     &memory,
-                    NodeRoom { disk, short_of_memory: of_memory, memory: memory.mark().unwrap_or(0) },
+                    NodeCapacity { disk, short_of_memory: of_memory, memory: memory.mark().unwrap_or(0) },
                 )
                 .await;
             rise.look(&replica);

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use quartet_broker::{Broker, Capability, ClusterCommand, NodeRoom, Origin, ReportRoom};
+use quartet_broker::{Broker, Capability, ClusterCommand, NodeCapacity, Origin, ReportRoom};
 use quartet_replica::Replica;
 
 use crate::limits::memory::MemoryMark;
@@ -28,7 +28,7 @@ impl RoomReports {
         replica: &Replica,
         origin: Origin,
         memory: &MemoryMark,
-        NodeRoom { disk, short_of_memory, memory: mark }: NodeRoom,
+        NodeCapacity { disk, short_of_memory, memory: mark }: NodeCapacity,
     ) {
         let measure = replica.backlog_files().measure;
         let look = move |broker: &Broker| {
@@ -36,7 +36,10 @@ impl RoomReports {
             let memory = if Capability::KeyTable.is_in(broker.cluster_version()) { mark } else { 0 };
             let measured = measure.filter(|measure| broker.ledger().is_corrected_by(*measure));
             let is_news = measured.is_some()
-                || differs(broker.ledger().room_of(origin.node), NodeRoom { disk, short_of_memory, memory });
+                || differs(
+                    broker.ledger().capacity_of(origin.node),
+                    NodeCapacity { disk, short_of_memory, memory },
+                );
             let report = ReportRoom { origin, disk, short_of_memory, memory, measured };
             (
                 broker.ledger().is_short_of_memory(),
@@ -52,7 +55,7 @@ impl RoomReports {
     }
 }
 
-fn differs(reported: Option<NodeRoom>, now: NodeRoom) -> bool {
+fn differs(reported: Option<NodeCapacity>, now: NodeCapacity) -> bool {
     reported.is_none_or(|reported| {
         reported.short_of_memory != now.short_of_memory
             || reported.memory != now.memory
@@ -66,11 +69,11 @@ mod tests {
 
     #[test]
     fn only_a_change_that_matters_is_news() {
-        let room = |mebibytes: u64| NodeRoom { disk: mebibytes << 20, short_of_memory: false, memory: 0 };
+        let room = |mebibytes: u64| NodeCapacity { disk: mebibytes << 20, short_of_memory: false, memory: 0 };
         let news = |before, now| differs(Some(room(before)), room(now));
         assert!(differs(None, room(0)));
         assert_eq!([news(1000, 990), news(1000, 989), news(1000, 1011)], [false, true, true]);
         assert_eq!([news(0, 1), news(0, 2)], [false, true]);
-        assert!(differs(Some(room(5)), NodeRoom { short_of_memory: true, ..room(5) }));
+        assert!(differs(Some(room(5)), NodeCapacity { short_of_memory: true, ..room(5) }));
     }
 }

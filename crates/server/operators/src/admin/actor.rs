@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use quartet_broker::Deed;
+use quartet_broker::AuditAction;
 use quartet_configuration::tokens::Operator;
 
 use quartet_units::words::shortened;
@@ -57,9 +57,9 @@ impl Actor {
         ACTOR.try_with(Clone::clone).ok().flatten()
     }
 
-    pub(super) fn deed(&self, node: &str, action: &str, subject: &str) -> Box<Deed> {
+    pub(super) fn deed(&self, node: &str, action: &str, subject: &str) -> Box<AuditAction> {
         let [who, proof, from, node, action] =
             [&self.who, self.proof, &self.from, node, action].map(|text| shortened(text, LONGEST));
-        Box::new(Deed { who, proof, from, node, action, subject: shortened(subject, LONGEST_SUBJECT) })
+        Box::new(AuditAction { who, proof, from, node, action, subject: shortened(subject, LONGEST_SUBJECT) })
     }
 }

@@ -7,7 +7,7 @@ use futures::future::BoxFuture;
 use quartet_admin::audit::{AuditRecord, AuditRecords, ListAudit};
 use quartet_admin::sessions::page_size;
 use quartet_admin::{Audit, Audited, Perform};
-use quartet_broker::{Capability, Deed, RegistryChange};
+use quartet_broker::{AuditAction, Capability, RegistryChange};
 use quartet_replica::Role;
 use tokio::time::timeout;
 use tonic::Status;
@@ -28,7 +28,7 @@ impl Audit for Service {
             let deed = self.deed(action, &subject).filter(|_| counts)?;
             let number = self.try_commit(Some(deed.clone()), RegistryChange::Record).await;
             if number.is_none() {
-                let Deed { who, from, .. } = *deed;
+                let AuditAction { who, from, .. } = *deed;
                 tracing::warn!(
                     who,
                     from,
@@ -45,7 +45,7 @@ impl Audit for Service {
 }
 
 impl Service {
-    async fn try_commit(&self, deed: Option<Box<Deed>>, change: RegistryChange) -> Option<u64> {
+    async fn try_commit(&self, deed: Option<Box<AuditAction>>, change: RegistryChange) -> Option<u64> {
         let has_leader = !self.replica().serving().borrow().is_leaderless();
         let answer =
             timeout(if has_leader { LONGEST } else { Duration::ZERO }, self.commit(deed, change)).await;
@@ -65,9 +65,10 @@ impl Perform<ListAudit> for Service {
             self.replica().read(|broker| broker.registry().audit().before(before).cloned().collect());
         in_turn(move || {
             let search = search.to_lowercase();
-            let has =
-                |deed: &Deed| deed.fields().iter().any(|(_, text)| text.to_lowercase().contains(&search));
-            let mut found = all.iter().filter(|record| has(&record.deed));
+            let has = |deed: &AuditAction| {
+                deed.fields().iter().any(|(_, text)| text.to_lowercase().contains(&search))
+            };
+            let mut found = all.iter().filter(|record| has(&record.action));
             let records: Vec<_> = found.by_ref().take(page_size(limit)).map(|record| shown(record)).collect();
             let next = found.next().and(records.last()).map(|last| last.number.to_string());
             AuditRecords { records, next }
@@ -77,7 +78,7 @@ impl Perform<ListAudit> for Service {
 }
 
 fn shown(record: &quartet_broker::AuditRecord) -> AuditRecord {
-    let [who, proof, from, node, action, subject] = record.deed.fields().map(|(_, text)| text.to_owned());
+    let [who, proof, from, node, action, subject] = record.action.fields().map(|(_, text)| text.to_owned());
     AuditRecord {
         number: record.number,
         time: rfc3339(record.time),

@@ -6,8 +6,8 @@ use quartet_admin::backlog::{
     RuleValues,
 };
 use quartet_broker::{
-    Broker, Capability, ClusterCommand, CollectorKind, MAXIMUM_QUEUE_RULES, QueueRule, Receiver,
-    ReceiverKind, RuleHolder, SetQueueRule, WhenQueueFull, link_client_id, link_name,
+    Broker, Capability, ClusterCommand, CollectorKind, MAX_QUEUE_RULES, QueueRule, Receiver, ReceiverKind,
+    RuleHolder, SetQueueRule, WhenQueueFull, link_client_id, link_name,
 };
 use quartet_packet::Utf8String;
 use quartet_units::{ByteSize, Span, parse_size, parse_span};
@@ -87,9 +87,9 @@ impl Service {
                 if rule == before.unwrap_or_default() {
                     return Ok(rule);
                 }
-                if before.is_none() && rules.iter().len() >= MAXIMUM_QUEUE_RULES {
+                if before.is_none() && rules.iter().len() >= MAX_QUEUE_RULES {
                     return Err(refused(format!(
-                        "at most {MAXIMUM_QUEUE_RULES} users, sessions and links can have limits of their own; give them to a user \
+                        "at most {MAX_QUEUE_RULES} users, sessions and links can have limits of their own; give them to a user \
                          in place of its sessions, or remove some with quartet backlog reset"
                     )));
                 }

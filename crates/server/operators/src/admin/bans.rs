@@ -3,7 +3,7 @@
 use quartet_admin::Perform;
 use quartet_admin::bans::{AddBan, Ban, BanKind, Bans, ListBans, NewBan, RemoveBan};
 use quartet_admin::sessions::page_size;
-use quartet_broker::{BanTarget, MAXIMUM_BANS, RegistryChange};
+use quartet_broker::{BanTarget, MAX_BANS, RegistryChange};
 use tonic::Status;
 
 use super::actor::Actor;
@@ -49,8 +49,7 @@ impl Perform<AddBan> for Service {
         let until = answer.until.iter().map(|until| format!(" until {until}"));
         let reason = (!answer.reason.is_empty()).then(|| format!(": {}", answer.reason));
         let subject: String = [in_words(&ban.target)].into_iter().chain(until).chain(reason).collect();
-        let full =
-            |_| refused(format!("there are {MAXIMUM_BANS} bans; lift some, or ban a range of addresses"));
+        let full = |_| refused(format!("there are {MAX_BANS} bans; lift some, or ban a range of addresses"));
         self.change_registry("ban add", &subject, RegistryChange::Ban(Box::new(ban)), Reach::Withdraws, full)
             .await?;
         Ok(answer)

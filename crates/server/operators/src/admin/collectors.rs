@@ -1,7 +1,7 @@
 //! What the handlers of streams and work queues share: each is added, changed and removed as a link is.
 
 use quartet_broker::{
-    Broker, Capability, Collector, CollectorKind, CollectorRules, LinkChange, MAXIMUM_COLLECTORS, Namespace,
+    Broker, Capability, Collector, CollectorKind, CollectorRules, LinkChange, MAX_COLLECTORS, Namespace,
     Receiver, WorkRules, link_client_id,
 };
 use quartet_packet::TopicFilter;
@@ -88,9 +88,9 @@ pub(super) fn count(broker: &Broker) -> usize {
 }
 
 pub(super) fn check_room(broker: &Broker, kind: CollectorKind, name: &str) -> Result<(), Status> {
-    if count(broker) >= MAXIMUM_COLLECTORS {
+    if count(broker) >= MAX_COLLECTORS {
         return Err(refused(format!(
-            "a cluster has at most {MAXIMUM_COLLECTORS} streams and work queues; use wildcards, or remove one"
+            "a cluster has at most {MAX_COLLECTORS} streams and work queues; use wildcards, or remove one"
         )));
     }
     match link_client_id(&kind.link(name)).filter(|id| broker.inspect().last_connect(id.as_str()).is_some()) {

@@ -65,7 +65,7 @@ impl Perform<ListJobs> for Service {
                 Mark::Failed(_, attempts, failure) => (Stage::Dead(failure), attempts),
                 _ => (Stage::Ready, 0),
             };
-            (JobId::Listed(list, place), JobView { job, stage, attempts, holder, behind: 0 })
+            (JobId::Listed(list, place), JobView { job, stage, attempts, holder, later_jobs: 0 })
         });
         let all = current.into_iter().map(|view| (JobId::of(&view), view)).chain(listed);
         let replica = self.replica().clone();
@@ -297,7 +297,7 @@ fn shown(id: JobId, view: &JobView, message: &Message, key: JobKey, now: Timesta
         key: key_of(key, message),
         worker: view.holder.as_ref().map(|(worker, _)| cut(worker.as_str())),
         worker_connected: matches!(view.holder, Some((_, true))),
-        behind: view.behind,
+        behind: view.later_jobs,
         age_milliseconds: now.0.saturating_sub(view.job.link_time.0),
         payload_bytes: message.payload.len() as u64,
         payload: str::from_utf8(&message.payload).ok().map(cut),

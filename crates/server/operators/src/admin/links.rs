@@ -6,7 +6,7 @@ use quartet_admin::links::{
 };
 use quartet_admin::{Perform, everywhere};
 use quartet_broker::{
-    Broker, Capability, ClusterCommand, LinkChange, LinkView, LogIndex, MAXIMUM_LINKS, QueueName, Receiver,
+    Broker, Capability, ClusterCommand, LinkChange, LinkView, LogIndex, MAX_LINKS, QueueName, Receiver,
     ReceiverKind, STARTS, Start, StreamRequest, link_client_id,
 };
 use quartet_connection::read_start;
@@ -353,9 +353,9 @@ fn stream_filter(
 }
 
 fn check_room(broker: &Broker, name: &str) -> Result<(), Status> {
-    if broker.receivers().link_count() >= MAXIMUM_LINKS {
+    if broker.receivers().link_count() >= MAX_LINKS {
         return Err(refused(format!(
-            "a cluster has at most {MAXIMUM_LINKS} links; one link can have several filters"
+            "a cluster has at most {MAX_LINKS} links; one link can have several filters"
         )));
     }
     match link_client_id(name).filter(|id| broker.inspect().last_connect(id.as_str()).is_some()) {

@@ -11,8 +11,8 @@ use futures::future::join_all;
 use quartet_admin::users::{AwaitEntry, Done};
 use quartet_admin::{Address, Perform};
 use quartet_broker::{
-    AnnotationKey, Answer, BanTarget, Broker, Capability, ChangeRegistry, Changed, ClusterCommand, CookieId,
-    Deed, LogIndex, NodeId, RegistryChange, Unchanged,
+    AnnotationKey, Answer, AuditAction, BanTarget, Broker, Capability, ChangeRegistry, Changed,
+    ClusterCommand, CookieId, LogIndex, NodeId, RegistryChange, Unchanged,
 };
 use quartet_connection::StopReason;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -48,7 +48,7 @@ impl Service {
     }
 
     /// What the audit trail gets for the present request.
-    pub(super) fn deed(&self, action: &str, subject: &str) -> Option<Box<Deed>> {
+    pub(super) fn deed(&self, action: &str, subject: &str) -> Option<Box<AuditAction>> {
         Some(Actor::now()?.deed(&self.replica().status().name, action, subject))
     }
 
@@ -96,7 +96,7 @@ impl Service {
     /// Proposes a change until it is applied here.
     pub(super) async fn commit(
         &self,
-        deed: Option<Box<Deed>>,
+        deed: Option<Box<AuditAction>>,
         change: RegistryChange,
     ) -> Result<Answer, Status> {
         let replica = self.replica();
@@ -107,8 +107,13 @@ impl Service {
         )?;
         let (request, valid_until) = (rand::random(), replica.time().plus_seconds(VALID_FOR));
         let asked_at = self.clock().wall;
-        let command =
-            ClusterCommand::ChangeRegistry(ChangeRegistry { request, valid_until, asked_at, deed, change });
+        let command = ClusterCommand::ChangeRegistry(ChangeRegistry {
+            request,
+            valid_until,
+            asked_at,
+            action: deed,
+            change,
+        });
         let answer = |broker: &Broker| broker.registry().answer(request);
         let is_decided = |broker: &Broker| answer(broker).is_some() || broker.time() > valid_until;
         timeout(Duration::from_secs(VALID_FOR.into()), replica.propose_until(&command, is_decided))

@@ -25,7 +25,7 @@ use quartet_admin::resources::{
     Resources,
 };
 use quartet_broker::{
-    AnnotationKey, Broker, Capability, CollectorKind, MAXIMUM_EDITS, Page, RegistryChange, Settings,
+    AnnotationKey, Broker, Capability, CollectorKind, MAX_EDITS, Page, RegistryChange, Settings,
 };
 use quartet_replica::Replica;
 use serde::de::DeserializeOwned;
@@ -119,8 +119,8 @@ impl Perform<CompareResources> for Service {
         &self,
         CompareResources { kind, resources, earlier, owner }: CompareResources,
     ) -> Result<Comparisons, Status> {
-        if resources.len() > MAXIMUM_EDITS {
-            return Err(Status::out_of_range(format!("one request takes {MAXIMUM_EDITS} resources")));
+        if resources.len() > MAX_EDITS {
+            return Err(Status::out_of_range(format!("one request takes {MAX_EDITS} resources")));
         }
         self.check_current()?;
         let replica = self.replica().clone();

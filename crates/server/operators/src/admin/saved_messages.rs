@@ -85,7 +85,7 @@ impl Service {
         let place =
             hashed(&key).unwrap_or_else(|| PublishKey(HttpPublisher::Saved(None).key(key.as_bytes())));
         let key = original_key.map(|key| scoped(key).ok_or("its original_key is not valid")).transpose()?;
-        Ok(SavedMessage { place, key, is_judged, message })
+        Ok(SavedMessage { position_hash: place, key, has_known_user: is_judged, message })
     }
 
     async fn publish_saved(&self, messages: Vec<SavedMessage>) -> Option<Vec<SavedOutcome>> {
@@ -108,7 +108,7 @@ impl Service {
             .message
             .published_by
             .as_ref()
-            .filter(|_| saved.is_judged)
+            .filter(|_| saved.has_known_user)
             .map(|by| by.user.as_str().to_owned());
         let message = Message { published_by: None, id: None, ..saved.message.clone() };
         let outcome = self
@@ -153,7 +153,7 @@ fn is_inherited(key: &str, lineage: &Lineage) -> bool {
     };
     place().is_some_and(|(cluster_id, term, index)| {
         cluster_id == lineage.cluster_id
-            || lineage.cut_of(cluster_id).is_some_and(|cut| !cut.lacks(term, index))
+            || lineage.fork_point(cluster_id).is_some_and(|cut| !cut.lacks(term, index))
     })
 }
 

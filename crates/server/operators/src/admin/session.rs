@@ -124,7 +124,7 @@ fn left_out(count: usize) -> u64 {
 
 /// What a receiver is that no client owns.
 pub(super) fn kind(kind: ReceiverKind) -> Option<String> {
-    (!kind.is_of_clients()).then(|| kind.name().to_owned())
+    (!kind.belongs_to_clients()).then(|| kind.name().to_owned())
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ impl Perform<ListSessions> for Service {
         check_search(&text)?;
         let (index, now) = self.replica().read(|broker| (broker.index(), broker.time()));
         let search =
-            SessionSearch::new(SessionQuery { text, connected, order, most: page_size(limit) }, from);
+            SessionSearch::new(SessionQuery { text, connected, order, limit: page_size(limit) }, from);
         let page = scan::run(self.replica(), search, SessionSearch::step).await?.into_page();
         let members = self.replica().status().members;
         let sessions = page.items.iter().map(|session| summary(session, now, &members)).collect();

@@ -119,7 +119,7 @@ fn node(handle: &Handle, cluster_id: String) -> Node {
             nodes::IdempotencyKeys {
                 keys: keys.keys,
                 bytes: keys.bytes,
-                room_bytes: keys.room,
+                room_bytes: keys.capacity,
                 lifetime_seconds: keys.lifetime,
             }
         }),

@@ -144,6 +144,6 @@ fn shown(stream: &MessageStream, broker: &Broker) -> Stream {
         next_position: positions.end,
         first_time: date(stream.first_time()),
         last_time: date((!positions.is_empty()).then_some(stream.last_time)),
-        given_way: stream.given_way,
+        given_way: stream.evicted,
     }
 }

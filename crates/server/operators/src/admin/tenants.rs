@@ -13,7 +13,7 @@ use quartet_admin::tenants::{
     TenantFields,
 };
 use quartet_broker::{
-    Broker, Capability, Expects, MAXIMUM_TENANTS, Obstacle, Quota, RegistryChange, Tenant, TenantEdit,
+    Broker, Capability, Expects, MAX_TENANTS, Quota, RegistryChange, RejectReason, Tenant, TenantEdit,
     Unchanged,
 };
 use quartet_units::words;
@@ -89,7 +89,7 @@ impl Perform<RemoveTenant> for Service {
         }
         let has = || replica.read(|broker| contents(broker, &tenant));
         let (deleted, change) = (has(), RegistryChange::RemoveTenant { id: tenant.id, deletes: force });
-        let explain = |Unchanged { why, .. }| match why == Obstacle::InUse {
+        let explain = |Unchanged { why, .. }| match why == RejectReason::InUse {
             true => refused(format!(
                 "removing {name} deletes {}; add --force for that, or keep them with quartet tenant disable",
                 has().join(", ")
@@ -133,18 +133,18 @@ impl Service {
         let explain = |Unchanged { why, edit }| {
             let name = names.get(edit as usize).map_or("", |name| name);
             refused(match why {
-                Obstacle::Missing | Obstacle::OutOfScope => return missing(name),
-                Obstacle::Exists => {
+                RejectReason::Missing | RejectReason::OutOfScope => return missing(name),
+                RejectReason::Exists => {
                     format!("there is a tenant {name}; quartet tenant change sets its quotas")
                 }
-                Obstacle::NoTenant => {
+                RejectReason::NoTenant => {
                     format!("the tenant {name} is being removed; wait until it has left quartet tenant list")
                 }
-                Obstacle::InUse | Obstacle::ClientIdTaken => {
+                RejectReason::InUse | RejectReason::ClientIdTaken => {
                     format!("a client has just begun to use {name}/; ask again to learn how")
                 }
-                Obstacle::Full => format!("a cluster has at most {MAXIMUM_TENANTS} tenants; remove some"),
-                Obstacle::ShortOfDisk => {
+                RejectReason::Full => format!("a cluster has at most {MAX_TENANTS} tenants; remove some"),
+                RejectReason::ShortOfDisk => {
                     "a node is short of disk, so no tenant is added; see quartet status".to_owned()
                 }
             })

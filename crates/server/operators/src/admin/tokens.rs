@@ -6,7 +6,7 @@ use quartet_admin::tokens::{
 };
 use quartet_admin::users::UserFields;
 use quartet_broker::{
-    self as state, ApiToken, Broker, Capability, MAXIMUM_TOKENS, Obstacle, RegistryChange, Unchanged,
+    self as state, ApiToken, Broker, Capability, MAX_TOKENS, RegistryChange, RejectReason, Unchanged,
 };
 use tonic::Status;
 
@@ -81,11 +81,11 @@ impl Perform<AddToken> for Service {
             format!("{name}, role {}{of_tenant}", token.role.name()),
         );
         let explain = |Unchanged { why, .. }| match why {
-            Obstacle::Exists => {
+            RejectReason::Exists => {
                 refused(format!("there is a token {name:?}; remove it first, or take another name"))
             }
-            Obstacle::NoTenant => refused("the tenant is being removed; see quartet tenant list"),
-            _ => refused(format!("there are {MAXIMUM_TOKENS} tokens; remove some")),
+            RejectReason::NoTenant => refused("the tenant is being removed; see quartet tenant list"),
+            _ => refused(format!("there are {MAX_TOKENS} tokens; remove some")),
         };
         self.change_registry(
             "token add",

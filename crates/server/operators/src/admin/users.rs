@@ -14,7 +14,7 @@ use quartet_admin::users::{
     UserFields, WhichSecret,
 };
 use quartet_broker::{
-    Broker, Changed, Expects, Obstacle, RegistryChange, SecretEdit, SecretHash, Timestamp, Unchanged,
+    Broker, Changed, Expects, RegistryChange, RejectReason, SecretEdit, SecretHash, Timestamp, Unchanged,
     UserEdit,
 };
 use tonic::Status;
@@ -159,7 +159,7 @@ impl Perform<RemoveUser> for Service {
         };
         let has_other_source = self.has_other_source(&name);
         let explain = |Unchanged { why, .. }| {
-            if why == Obstacle::OutOfScope { out_of_scope(&name) } else { missing(&name) }
+            if why == RejectReason::OutOfScope { out_of_scope(&name) } else { missing(&name) }
         };
         self.change_registry("user remove", &name, change, Reach::Withdraws, explain).await?;
         Ok(ChangedUser { user: None, secret: None, warnings: self.removal_warnings(&name, has_other_source) })
@@ -265,21 +265,21 @@ impl Service {
         let explain = |Unchanged { why, edit }| {
             let name = names.get(edit as usize).map_or("", |name| name);
             match why {
-                Obstacle::Missing => missing(name),
-                Obstacle::OutOfScope => out_of_scope(name),
-                Obstacle::Exists => {
+                RejectReason::Missing => missing(name),
+                RejectReason::OutOfScope => out_of_scope(name),
+                RejectReason::Exists => {
                     refused(format!("there is a user {name:?}; quartet user passwd gives it a new secret"))
                 }
-                Obstacle::NoTenant => {
+                RejectReason::NoTenant => {
                     refused(format!("the tenant of {name:?} is being removed; see quartet tenant list"))
                 }
-                Obstacle::ClientIdTaken | Obstacle::InUse => refused(format!(
+                RejectReason::ClientIdTaken | RejectReason::InUse => refused(format!(
                     "a client id of {name:?} belongs to another user; quartet user list --search ID finds it, unless it begins with a tenant's name"
                 )),
-                Obstacle::Full => refused(
+                RejectReason::Full => refused(
                     "the cluster has reached its limit of users; see maximum_users in quartet settings",
                 ),
-                Obstacle::ShortOfDisk => {
+                RejectReason::ShortOfDisk => {
                     refused("a node is short of disk, so no user is added; see quartet status")
                 }
             }

@@ -6,7 +6,7 @@ use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_admin::backlog::Backlog;
 use quartet_broker::{Capability, SETTINGS, Settings};
 use quartet_link_runner::RunnerState;
-use quartet_replica::{CLOCKS_AGREE, Status};
+use quartet_replica::{MAX_CLOCK_SKEW, Status};
 
 use crate::backlog::receiver;
 use crate::handle::Handle;
@@ -149,7 +149,7 @@ pub(super) fn of_clock(handle: &Handle) -> Option<Alarm> {
     let own = quartet_replica::wall_clock().0;
     let (apart, side) = (own.abs_diff(date.0), if own < date.0 { "behind" } else { "ahead of" });
     let cause = format!("its clock is {} {side} the date of the cluster", words::span(apart));
-    (apart > CLOCKS_AGREE).then(|| {
+    (apart > MAX_CLOCK_SKEW).then(|| {
         Alarm::new(
             AlarmKind::WrongClock,
             "",

@@ -125,16 +125,16 @@ fn streams_giving_way(broker: &Broker) -> Vec<Reading> {
                 "messages that the stream {} deleted before their time, at its tenant's quota or at the budget",
                 stream.name
             );
-            return Reading::Count(Alarm::new(TenantQuota, &stream.name, cause, QUOTAS), stream.given_way);
+            return Reading::Count(Alarm::new(TenantQuota, &stream.name, cause, QUOTAS), stream.evicted);
         }
         let cause = format!(
             "messages that the stream {} deleted before their time, since the budget was used up",
             stream.name
         );
         let remedy = "raise the budget, or give the stream a maximum that fits; see quartet backlog show";
-        Reading::Count(Alarm::new(AlarmKind::BacklogRoom, &stream.name, cause, remedy), stream.given_way)
+        Reading::Count(Alarm::new(AlarmKind::BacklogRoom, &stream.name, cause, remedy), stream.evicted)
     };
-    streams.filter(|stream| stream.given_way > 0).map(reading).collect()
+    streams.filter(|stream| stream.evicted > 0).map(reading).collect()
 }
 
 /// Messages that the replicated state did not deliver, though nobody had asked for that.

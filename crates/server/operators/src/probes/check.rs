@@ -78,7 +78,7 @@ pub(super) fn readiness(phase: Phase, serving: Serving, no_room: Option<NoRoom>)
         | Serving::AskingMembers
         | Serving::Replaced
         | Serving::Standby
-        | Serving::FirstRules
+        | Serving::InitialSettings
         | Serving::AccessList => Some(3),
     };
     let mut checks = chain(["joined", "leader", "applied", "boot"], at.map(|at| (at, serving.reason())));

@@ -6,7 +6,7 @@
 //!   predecessor  = cluster-id(16) term(8) index(8) date(8) promoted-site
 //! ```
 
-use quartet_replica_core::sites::{Lineage, Resolve, Standing};
+use quartet_replica_core::sites::{ForkDecision, Lineage, Standing};
 
 use super::reader::{RecordReader, put_count, put_string};
 use super::{seal, unseal};
@@ -37,7 +37,7 @@ pub fn encode_lineage(Lineage { cluster_id, standing, predecessors }: &Lineage) 
     seal(&mut out, |out| {
         out.extend(cluster_id.to_be_bytes());
         out.extend([standing.rank, standing.inherited].into_iter().flat_map(u64::to_be_bytes));
-        out.push(standing.resolve.number());
+        out.push(standing.decision.number());
         put_predecessors(predecessors, out);
     });
     out
@@ -50,11 +50,11 @@ pub fn encode_lineage(Lineage { cluster_id, standing, predecessors }: &Lineage) 
 pub fn decode_lineage(value: &[u8]) -> Result<Lineage, Error> {
     let mut reader = RecordReader::new("lineage", unseal("lineage", value)?);
     let (cluster_id, rank, inherited) = (reader.u128()?, reader.u64()?, reader.u64()?);
-    let resolve =
-        Resolve::of_number(reader.u8()?).ok_or_else(|| reader.malformed("no such resolve of a cluster"))?;
+    let resolve = ForkDecision::of_number(reader.u8()?)
+        .ok_or_else(|| reader.malformed("no such resolve of a cluster"))?;
     let lineage = Lineage {
         cluster_id,
-        standing: Standing { rank, inherited, resolve },
+        standing: Standing { rank, inherited, decision: resolve },
         predecessors: predecessors(&mut reader)?,
     };
     reader.end().map(|()| lineage)

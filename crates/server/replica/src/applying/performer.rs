@@ -51,7 +51,7 @@ impl Performer {
             view.ended.send(client_id).ok();
         }
         let drained = self.follow(&outcome.routes);
-        if outcome.own_qos0 || !drained.is_empty() {
+        if outcome.has_local_qos0 || !drained.is_empty() {
             view.qos0_after.store(index, Ordering::Release);
         }
         view.set_applied(index);

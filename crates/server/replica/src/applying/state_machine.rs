@@ -121,17 +121,17 @@ impl StateMachine {
         let (took, counters) = (begun.elapsed(), &self.performer.counters);
         counters.apply_times.add(took);
         counters.apply_longest_microseconds.raise(took.as_micros().try_into().unwrap_or(u64::MAX));
-        let has_own_gap = outcome.own_gap;
+        let has_own_gap = outcome.has_local_gap;
         self.performer.perform(entry.log_id.index, outcome);
         let applier = &mut *self.applier.lock();
-        let lasting = applier.messages.lasting_bytes(applier.broker.time(), applier.broker.next_message());
+        let lasting = applier.messages.long_lived_bytes(applier.broker.time(), applier.broker.next_message());
         Ok(Ok(self.member.tell(Input::Applied(AppliedEntry {
             broker: &applier.broker,
             voters: &|| applier.voters(),
             bytes: size(entry),
             took,
             is_stamped: matches!(entry.payload, EntryPayload::Normal(_)),
-            has_own_gap,
+            has_local_gap: has_own_gap,
             backlog_bytes: applier.messages.backlog.bytes(&applier.broker) + lasting,
             grown_backlogs: applier.messages.backlog.grown(),
             released_messages: applier.messages.to_delete(),

@@ -61,7 +61,9 @@ impl TailMessage {
 }
 
 impl From<SavedMessage> for TailMessage {
-    fn from(SavedMessage { place, key, is_judged, message }: SavedMessage) -> Self {
+    fn from(
+        SavedMessage { position_hash: place, key, has_known_user: is_judged, message }: SavedMessage,
+    ) -> Self {
         let by = message.published_by.as_deref().cloned().unwrap_or_default();
         Self {
             key: format!("{:032x}", u128::from_be_bytes(place.0)),

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use quartet_broker::{BacklogId, Message, MessageHandle};
 use quartet_codec::Malformed;
 use quartet_replica_core::apply::MessageLocation;
-use quartet_replica_core::backlog::{BacklogFind, BacklogRead, BacklogSource, Piece};
+use quartet_replica_core::backlog::{BacklogRead, BacklogReadResult, BacklogSource, Piece};
 
 use crate::Error;
 use crate::disk::blocking;
@@ -57,7 +57,7 @@ impl BacklogSource for Source<'_> {
 
 /// # Errors
 /// [`Error::Checkpoint`]: this node stops, and another leader reads its own disk.
-pub(crate) async fn read(formed: &Formed, read: BacklogRead) -> Result<BacklogFind, Error> {
+pub(crate) async fn read(formed: &Formed, read: BacklogRead) -> Result<BacklogReadResult, Error> {
     let (applier, checkpoints) = (Arc::clone(&formed.applier), Arc::clone(&formed.checkpoints));
     blocking(move || {
         let database = checkpoints.database();

@@ -53,12 +53,12 @@ pub(super) fn read(formed: &Formed, gates: &Gates) -> Result<Report, Error> {
     let standbys =
         || metrics.membership_config.membership().nodes().filter(|(_, member)| member.placement.is_standby);
     Ok(Report {
-        stands_by,
+        is_standby: stands_by,
         standbys: standbys().map(|(node, _)| (NodeId(*node), matched(node))).collect(),
         shortage: of_disk.then_some(Sickness::ShortOfDisk).or(of_memory.then_some(Sickness::ShortOfMemory)),
         unanswered: tick::now() - (*formed.contact.answered.lock() + LIVENESS),
-        led,
-        are_others_led: formed.contact.are_others_led.load(Ordering::Relaxed),
+        since_leader_contact: led,
+        others_have_leader: formed.contact.are_others_led.load(Ordering::Relaxed),
         committed: LogIndex(committed.max(formed.contact.committed.load(Ordering::Relaxed))),
         last: LogIndex(metrics.last_log_index.unwrap_or(0)),
         checkpoint,

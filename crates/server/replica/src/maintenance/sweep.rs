@@ -80,7 +80,7 @@ pub(super) fn run(
 /// Notes the files that are missing, and forgets damage among messages that nobody needs. All have numbers below `next`.
 fn judge_damage(files: &MessageFiles, sweep: &Sweep, next: u64) {
     let mut noted_below = 0;
-    for number in sweep.homeless() {
+    for number in sweep.without_file() {
         // A file may have been repaired since the sweep began.
         if number >= noted_below && files.within(&(number..=number)).is_empty() {
             let damage = files.missing(number, next.saturating_sub(1));

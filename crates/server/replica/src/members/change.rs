@@ -215,7 +215,7 @@ pub(crate) async fn update_addresses(
     let mut wish = member.clone();
     now.write(&mut wish);
     if let Some(placement) = now.placement.clone() {
-        wish = layout::place(wish, placement, view.voters.contains(&node.0), &view.members);
+        wish = layout::with_placement(wish, placement, view.voters.contains(&node.0), &view.members);
     }
     if *member == wish {
         return Ok(());
@@ -374,7 +374,7 @@ pub(super) fn placed(
     let wish = hello.placement.clone().map(wire::placement).unwrap_or_default();
     let is_voter = view.named(&member.name).is_some_and(|(node, _)| view.voters.contains(&node));
     match switch_over::check_cluster_version(formed) {
-        Ok(()) => Ok(layout::place(member, wish, is_voter, &view.members)),
+        Ok(()) => Ok(layout::with_placement(member, wish, is_voter, &view.members)),
         Err(too_early) if wish.is_standby && !member.stays_learner => Err(too_early),
         // The node announces its site when the cluster version is in force.
         Err(_) => Ok(member),

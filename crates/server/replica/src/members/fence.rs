@@ -13,9 +13,9 @@ use std::time::{Duration, Instant};
 use futures::StreamExt;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
-use quartet_broker::{ClusterCommand, Mutants, NodeId, NoteSite, Resolve};
+use quartet_broker::{ClusterCommand, ForkDecision, Mutants, NodeId, NoteSite};
 use quartet_raft_log::codec::encode_lineage;
-use quartet_replica_core::sites::fence::{Greeting, Meeting, PATIENCE, Verdict, meet};
+use quartet_replica_core::sites::fence::{ELECTION_WAIT, Greeting, Meeting, Verdict, meet};
 use quartet_replica_core::sites::{Lineage, MemberRecord, rejoin};
 use quartet_replica_core::{Input, Serving};
 use tokio::time::{sleep, timeout};
@@ -44,7 +44,7 @@ pub(crate) async fn run(formed: Arc<Formed>, gates: Arc<Gates>) {
             let members = Vec::from_iter(others(&formed).await.into_iter().map(|(_, member)| member));
             let seeds = other_seeds(&formed, &members);
             let (has_waited, has_seeds) =
-                (first_met.is_some_and(|at: Instant| at.elapsed() >= PATIENCE), !seeds.is_empty());
+                (first_met.is_some_and(|at: Instant| at.elapsed() >= ELECTION_WAIT), !seeds.is_empty());
             let has_met = ask_all(&formed, &gates, [members, seeds].concat(), has_waited).await;
             first_met = has_met.then(|| first_met.unwrap_or_else(Instant::now));
             sleep(PAUSE).await;
@@ -52,7 +52,7 @@ pub(crate) async fn run(formed: Arc<Formed>, gates: Arc<Gates>) {
                 tokio::select! {
                 () = formed.peers.strangers.met.notified() => {}
                 () = sleep(SEEDS_AGAIN), if has_seeds => {}
-                () = formed.view.wait_for(|| formed.is_replaced().then_some(())), if lineage(&formed).standing.resolve != Resolve::Stays => {}
+                () = formed.view.wait_for(|| formed.is_replaced().then_some(())), if lineage(&formed).standing.decision != ForkDecision::Stays => {}
                 }
             }
         }
@@ -65,7 +65,7 @@ pub(crate) fn greeting(formed: &Formed, gates: &Gates) -> Greeting {
     let is_led = others_led::is_led(formed);
     Greeting {
         lineage: lineage(formed),
-        is_led,
+        has_leader: is_led,
         leads: is_led && formed.leadership.borrow().own,
         is_open: gates.has_asked_members.load(Ordering::Acquire),
         date_at_start: formed.date_at_start,
@@ -82,7 +82,7 @@ pub(crate) fn heard(formed: &Formed, fence: Fence) {
             formed.has_met_successor.store(true, Ordering::Release);
             formed.peers.strangers.met.notify_one();
         }
-        Verdict::GoOn | Verdict::Wait | Verdict::Decide(_) | Verdict::Stop => {}
+        Verdict::Continue | Verdict::Wait | Verdict::Decide(_) | Verdict::Stop => {}
     }
 }
 
@@ -104,7 +104,7 @@ async fn ask_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_w
             continue;
         };
         let verdict = meet(&own, &other, meeting(formed, has_waited));
-        (has_met, opens) = (true, opens && verdict == Verdict::GoOn);
+        (has_met, opens) = (true, opens && verdict == Verdict::Continue);
         gates.has_met_relative.store(true, Ordering::Release);
         let cut = rejoin::lost_parts(&own.lineage, &other.lineage, Mutants::default())
             .pop()
@@ -113,10 +113,13 @@ async fn ask_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_w
         let fence =
             Fence { by: other.lineage.clone(), cut, is_lasting: other.lineage.replaces(&own.lineage) };
         match verdict {
-            Verdict::GoOn | Verdict::Wait => {}
+            Verdict::Continue | Verdict::Wait => {}
             Verdict::Decide(resolve) => {
-                let does =
-                    if resolve == Resolve::Yielded { "gives up, and joins" } else { "stays, and fences" };
+                let does = if resolve == ForkDecision::Yielded {
+                    "gives up, and joins"
+                } else {
+                    "stays, and fences"
+                };
                 tracing::warn!("nobody has used this promoted cluster; it {does} the cluster of {node}");
                 formed.member.tell(Input::Cluster(&ClusterCommand::NoteSite(NoteSite::Decide(resolve))));
             }

@@ -60,7 +60,8 @@ pub(crate) async fn put_in_force(formed: &Formed, gates: &Gates, cluster_version
 
 /// Proposes the settings until settings are in force: these, or those that an operator has set since, which must not be overwritten.
 async fn propose_settings(formed: &Formed, cluster_version: u16) -> Result<(), Error> {
-    let (settings, none) = (formed.config.settings.clone().to_form(cluster_version), Settings::default());
+    let (settings, none) =
+        (formed.config.settings.clone().for_formation(cluster_version), Settings::default());
     if settings == none {
         return Ok(());
     }

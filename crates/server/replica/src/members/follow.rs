@@ -11,7 +11,7 @@ use quartet_broker::Mutants;
 use quartet_raft_log::{Identity, Vote};
 use quartet_replica_core::sites::MemberRecord;
 use quartet_replica_core::sites::fence::Greeting;
-use quartet_replica_core::sites::rejoin::{Way, way};
+use quartet_replica_core::sites::rejoin::{JoinMethod, join_method};
 
 use crate::Error;
 use crate::config::MemoryShares;
@@ -26,11 +26,11 @@ const AGAIN: Duration = Duration::from_secs(2);
 
 /// Makes the replica fail with [`Error::Follows`] once all is prepared. `free_id` is this node's Raft id in the cluster of `source`, or 0.
 pub(super) async fn follow(formed: &Formed, source: &MemberRecord, other: &Greeting, free_id: u64) {
-    let Some(way) = way(other, free_id > 0, Mutants::default()) else { return };
+    let Some(way) = join_method(other, free_id > 0, Mutants::default()) else { return };
     let steps = async {
         let config = Arc::clone(&formed.config);
         blocking(move || new_cluster::begin(&config)).await??;
-        if way == Way::Copy {
+        if way == JoinMethod::Copy {
             tracing::warn!("the cluster of {source} takes the place of this one: copying its state");
             copy(
                 formed,

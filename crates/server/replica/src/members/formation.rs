@@ -266,7 +266,7 @@ impl Formation {
         for ((seed, answer), node) in self.config.seeds.iter().zip(answers).zip(1_u64..) {
             let Seed { name, peer_address, client_address } = seed.clone();
             let member = MemberRecord { name, peer_address, client_address, ..MemberRecord::default() };
-            let mut member = layout::place(
+            let mut member = layout::with_placement(
                 member,
                 answer.placement.map(wire::placement).unwrap_or_default(),
                 node == FIRST,

@@ -14,8 +14,16 @@ const KEY: &str = "quartet-vitals-bin";
 
 /// Adds this node's vitals for another.
 pub(crate) fn tell(member: &MemberHandle, to: NodeId, metadata: &mut MetadataMap) {
-    let Vitals { lag, stall, is_fit, out_for, is_spared, declines_lead, standby_reached, wall: _ } =
-        member.read(|member| member.vitals_for(to));
+    let Vitals {
+        lag,
+        stall,
+        is_healthy: is_fit,
+        out_for,
+        is_dispensable: is_spared,
+        declines_lead,
+        standby_reached,
+        wall: _,
+    } = member.read(|member| member.vitals_for(to));
     let [lag, stall, out_for] =
         [lag, stall, out_for].map(|time| time.as_millis().try_into().unwrap_or(u32::MAX));
     metadata.insert_bin(
@@ -44,9 +52,9 @@ pub(crate) fn read(metadata: &MetadataMap) -> Option<Vitals> {
     Some(Vitals {
         lag,
         stall,
-        is_fit,
+        is_healthy: is_fit,
         out_for,
-        is_spared,
+        is_dispensable: is_spared,
         declines_lead,
         standby_reached: standby_reached.map(LogIndex),
         wall: Timestamp(wall),

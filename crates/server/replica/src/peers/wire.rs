@@ -18,7 +18,7 @@ use quartet_raft_log::{
 };
 use quartet_replica_core::sites::Lineage;
 use quartet_replica_core::sites::fence::Greeting;
-use quartet_replica_core::{PricedCommands, Proposals};
+use quartet_replica_core::{EstimatedCommands, Proposals};
 use tonic::Status;
 
 use super::proto;
@@ -180,7 +180,7 @@ pub(crate) fn snapshot_meta(head: &proto::SnapshotHead) -> Result<Meta, Status> 
 
 pub(crate) fn put_proposals(Proposals { cluster, segments }: Proposals) -> proto::ProposeRequest {
     let segment =
-        |PricedCommands { numbered: NumberedCommands { origin, first, count, commands }, steps }| {
+        |EstimatedCommands { numbered: NumberedCommands { origin, first, count, commands }, steps }| {
             proto::Segment { steps: Some(steps), boot: origin.boot.0, first: first.0, count, commands }
         };
     proto::ProposeRequest { cluster, segments: segments.into_iter().map(segment).collect() }
@@ -192,7 +192,7 @@ pub(crate) fn proposals(node: NodeId, request: proto::ProposeRequest) -> Result<
         let origin = Origin { node, boot: Boot(boot) };
         let segment = NumberedCommands { origin, first: CommandNumber(first), count, commands };
         let steps = steps.ok_or_else(|| malformed("a segment without an estimate of its work"))?;
-        segment.check().map(|()| PricedCommands { numbered: segment, steps }).map_err(malformed)
+        segment.check().map(|()| EstimatedCommands { numbered: segment, steps }).map_err(malformed)
     };
     Ok(Proposals {
         cluster: request.cluster,
@@ -213,7 +213,7 @@ pub(crate) fn placement(proto::Placement { site, is_witness, is_standby }: proto
 }
 
 pub(crate) fn put_greeting(
-    Greeting { lineage, is_led, leads, is_open, date_at_start }: Greeting,
+    Greeting { lineage, has_leader: is_led, leads, is_open, date_at_start }: Greeting,
 ) -> proto::Greeting {
     proto::Greeting {
         lineage: encode_lineage(&lineage).into(),
@@ -229,7 +229,7 @@ pub(crate) fn greeting(hello: &proto::HelloResponse) -> Option<Greeting> {
     if let Some(proto::Greeting { ref lineage, is_led, leads, is_open, date_at_start }) = hello.greeting {
         return Some(Greeting {
             lineage: decode_lineage(lineage).ok()?,
-            is_led,
+            has_leader: is_led,
             leads,
             is_open,
             date_at_start: quartet_broker::Timestamp(date_at_start),
@@ -239,7 +239,7 @@ pub(crate) fn greeting(hello: &proto::HelloResponse) -> Option<Greeting> {
     let predecessors = hello.predecessors.iter().flat_map(|bytes| decode_predecessor(bytes)).collect();
     Some(Greeting {
         lineage: Lineage { cluster_id, predecessors, ..Lineage::default() },
-        is_led: true,
+        has_leader: true,
         ..Greeting::default()
     })
 }

@@ -94,7 +94,7 @@ impl Gates {
             return Some(Serving::AskingMembers);
         }
         if self.first_rules.load(Ordering::Acquire) {
-            return Some(Serving::FirstRules);
+            return Some(Serving::InitialSettings);
         }
         let never_had_one = access.loaded_at.0 == 0;
         (self.awaits_own_file() || (never_had_one && self.first.load(Ordering::Acquire)))

@@ -116,7 +116,7 @@ impl MemberHandle {
                 self.handle(&mut locked, Input::Commands(parcel));
             }
         }
-        self.handle(&mut locked, Input::Turn { room });
+        self.handle(&mut locked, Input::Turn { free_slots: room });
         outputs.append(&mut locked.outputs);
         let has_unsent = locked.member.has_unsent();
         let looks_at = match (is_blocked, has_unsent) {
@@ -159,7 +159,7 @@ impl MemberHandle {
 
     /// Waits until a peer's stream may be read. Returns false if it is over.
     pub(crate) async fn wait_for_room(&self, stream: StreamId) -> bool {
-        let has_room = || self.read(|member| member.has_room(stream));
+        let has_room = || self.read(|member| member.has_capacity(stream));
         if has_room() == Some(false) {
             self.counters.batcher_full.one();
         }

@@ -116,9 +116,9 @@ impl Inlet {
         }
     }
 
-    /// See [`Outbox::awaiting_turn`].
+    /// See [`Outbox::delayed_bytes`].
     pub(crate) fn awaiting_turn(&self, serial: u64) -> usize {
-        self.waiting.lock().outbox.awaiting_turn(serial)
+        self.waiting.lock().outbox.delayed_bytes(serial)
     }
 
     /// Waits until no more than so many bytes of a connection's commands wait for their turn.
@@ -132,9 +132,9 @@ impl Inlet {
         }
     }
 
-    /// See [`Outbox::end_turns`].
+    /// See [`Outbox::flush_delayed`].
     pub(crate) fn end_turns(&self) {
-        self.waiting.lock().outbox.end_turns(tick::now());
+        self.waiting.lock().outbox.flush_delayed(tick::now());
         self.turned.notify_waiters();
     }
 

@@ -16,7 +16,7 @@ use crate::tick;
 
 pub(super) fn read(parts: &Parts, formed: Option<&Formed>) -> Status {
     let facts = |member: &Member| {
-        (member.held(), member.log_since_checkpoint(), member.queued_bytes(), member.upgrade_due())
+        (member.window_size(), member.log_since_checkpoint(), member.queued_bytes(), member.upgrade_due())
     };
     let (numbered, log_since_checkpoint, queued_bytes, upgrade_due) =
         formed.map(|formed| formed.member.read(facts)).unwrap_or_default();

@@ -54,7 +54,7 @@ async fn clients_are_served_only_when_the_first_settings_are_in_force() {
     let dir = tempfile::tempdir().expect("a directory");
     let replica = alone(dir.path()).await;
     replica.parts.gates.first_rules.store(true, Ordering::Release);
-    becomes(&replica, Serving::FirstRules).await;
+    becomes(&replica, Serving::InitialSettings).await;
     replica.parts.gates.first_rules.store(false, Ordering::Release);
     becomes(&replica, Serving::Yes).await;
     replica.abort().await;

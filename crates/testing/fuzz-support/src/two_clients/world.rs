@@ -163,7 +163,7 @@ impl TwoNodes {
                 Output::Propose(command) => self.propose(id, command),
                 Output::Route { session, message } => {
                     let is_behind = connection.connection.has_qos0_in_log();
-                    if is_behind || self.replica.routes.takes_log(&message.topic, Some(session)) {
+                    if is_behind || self.replica.routes.needs_log(&message.topic, Some(session)) {
                         let command = connection.connection.through_log(session, message);
                         self.propose(id, command);
                     } else {

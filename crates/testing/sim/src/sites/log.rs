@@ -5,9 +5,9 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use quartet_broker::{
-    Boot, Broker, ClusterCommand, Effect, Effects, KeyScope, LogIndex, Message, MessageId, Mutants, NodeId,
-    NodeUp, Origin, PublishKey, PublishOnce, PublishSaved, PublishedBy, Resolve, SavedMessage, SessionSlot,
-    Settings, Timestamp,
+    Boot, Broker, ClusterCommand, Effect, Effects, ForkDecision, KeyScope, LogIndex, Message, MessageId,
+    Mutants, NodeId, NodeUp, Origin, PublishKey, PublishOnce, PublishSaved, PublishedBy, SavedMessage,
+    SessionSlot, Settings, Timestamp,
 };
 use quartet_packet::QoS;
 use quartet_replica_core::sites::layout::{self, SwitchStep};
@@ -280,7 +280,7 @@ impl World {
             self.acknowledged.push((cluster, index, message.clone()));
             self.say(at, format!("acknowledges entry {index} of cluster {cluster}"));
             return require(
-                self.clusters[cluster].last().lineage.standing.resolve == Resolve::Stays,
+                self.clusters[cluster].last().lineage.standing.decision == ForkDecision::Stays,
                 "a cluster acknowledges after it has yielded",
             );
         }
@@ -290,9 +290,9 @@ impl World {
     pub(super) fn publish_saved(&mut self, cluster: usize) {
         let by = PublishedBy { saved_at: Some(Timestamp(0)), ..PublishedBy::default() };
         let line = |message: &Message| SavedMessage {
-            place: key_of(message),
+            position_hash: key_of(message),
             key: None,
-            is_judged: false,
+            has_known_user: false,
             message: Message { published_by: Some(by.clone().into()), ..message.clone() },
         };
         let command = PublishSaved {

@@ -3,10 +3,10 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use quartet_broker::{ClusterCommand, NoteSite, Resolve, Timestamp};
-use quartet_replica_core::sites::fence::{Greeting, Meeting, PATIENCE, Verdict, meet};
+use quartet_broker::{ClusterCommand, ForkDecision, NoteSite, Timestamp};
+use quartet_replica_core::sites::fence::{ELECTION_WAIT, Greeting, Meeting, Verdict, meet};
 use quartet_replica_core::sites::promotion::Founder;
-use quartet_replica_core::sites::rejoin::{self, LostPart, Way};
+use quartet_replica_core::sites::rejoin::{self, JoinMethod, LostPart};
 use quartet_replica_core::sites::{Lineage, MemberRecord, Members, Placement, layout};
 
 use super::log::{Cluster, State};
@@ -53,7 +53,7 @@ pub(super) struct Process {
 
 /// What a process has begun. A crash undoes it.
 pub(super) enum Task {
-    Propose(Resolve),
+    Propose(ForkDecision),
     TakeOver(String),
     Swap(Lineage, Option<Disk>),
 }
@@ -73,7 +73,7 @@ impl Machine {
     }
 
     pub(super) fn as_member(&self, others: &Members) -> MemberRecord {
-        layout::place(
+        layout::with_placement(
             MemberRecord { name: self.name.clone(), ..MemberRecord::default() },
             self.placement.clone(),
             false,
@@ -108,12 +108,12 @@ impl World {
 
     pub(super) fn is_replaced(&self, at: usize) -> bool {
         self.machines[at].process.as_ref().is_some_and(|process| process.has_met_successor)
-            || self.state_of(at).is_some_and(|state| state.lineage.standing.resolve == Resolve::Yielded)
+            || self.state_of(at).is_some_and(|state| state.lineage.standing.decision == ForkDecision::Yielded)
     }
 
     /// Whether the node serves clients, or stands by.
     pub(super) fn serves(&self, at: usize) -> bool {
-        self.greeting(at).is_some_and(|own| own.is_led && own.is_open)
+        self.greeting(at).is_some_and(|own| own.has_leader && own.is_open)
     }
 
     pub(super) fn greeting(&self, at: usize) -> Option<Greeting> {
@@ -121,7 +121,7 @@ impl World {
             (self.machines[at].process.as_ref()?, self.leader_of(at).filter(|_| !self.is_replaced(at)));
         Some(Greeting {
             lineage: self.state_of(at)?.lineage.clone(),
-            is_led: leader.is_some(),
+            has_leader: leader.is_some(),
             leads: leader == Some(at),
             is_open,
             date_at_start,
@@ -198,11 +198,11 @@ impl World {
             return Ok(());
         };
         let has_waited =
-            process.first_met.is_some_and(|since| Duration::from_millis(self.now - since) >= PATIENCE);
+            process.first_met.is_some_and(|since| Duration::from_millis(self.now - since) >= ELECTION_WAIT);
         let verdict = meet(&own, other, Meeting { site: &placement.site, has_waited, mutants: self.mutants });
-        process.is_kept_closed |= verdict != Verdict::GoOn;
+        process.is_kept_closed |= verdict != Verdict::Continue;
         match verdict {
-            Verdict::GoOn | Verdict::Wait => {}
+            Verdict::Continue | Verdict::Wait => {}
             Verdict::Decide(resolve) => process.task = Some(Task::Propose(resolve)),
             Verdict::Follow => {
                 process.has_met_successor |= other.lineage.replaces(&own.lineage);
@@ -211,9 +211,9 @@ impl World {
                     log_after: disk.reached.unwrap_or(0),
                     ..disk
                 });
-                process.task = match rejoin::way(other, free_id.is_some(), self.mutants) {
-                    Some(Way::Copy) => copy.map(|copy| Task::Swap(other.lineage.clone(), Some(copy))),
-                    Some(Way::SetAside) => Some(Task::Swap(other.lineage.clone(), None)),
+                process.task = match rejoin::join_method(other, free_id.is_some(), self.mutants) {
+                    Some(JoinMethod::Copy) => copy.map(|copy| Task::Swap(other.lineage.clone(), Some(copy))),
+                    Some(JoinMethod::SetAside) => Some(Task::Swap(other.lineage.clone(), None)),
                     None => None,
                 };
                 // The operator has promoted this node's site, and so taken it away.

@@ -46,7 +46,7 @@ impl World {
             )
         });
         let Some((at, last)) = choose(candidates, self.mutants) else { return Ok(()) };
-        if self.greeting(at).is_some_and(|own| !own.is_led)
+        if self.greeting(at).is_some_and(|own| !own.has_leader)
             && let Some(process) = &mut self.machines[at].process
         {
             process.task = Some(Task::TakeOver(site.to_owned()));

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use quartet_broker::MAXIMUM_LINKS;
+use quartet_broker::MAX_LINKS;
 use quartet_link::{LinkDefinition, LinkPlan};
 use quartet_packet::Topic;
 
@@ -60,8 +60,8 @@ pub(super) fn translate<'a>(
             connection.say(Outcome::Missing, "the bridge is left out: no topic could be carried over");
             continue;
         }
-        if names.len() > MAXIMUM_LINKS {
-            leave_out(section, connection, &format!("a cluster has at most {MAXIMUM_LINKS} links"));
+        if names.len() > MAX_LINKS {
+            leave_out(section, connection, &format!("a cluster has at most {MAX_LINKS} links"));
             continue;
         }
         add_secrets(section, &name, &mut links, import)?;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quartet_broker::{MAXIMUM_TENANTS, Namespace, TENANT_NAMES};
+use quartet_broker::{MAX_TENANTS, Namespace, TENANT_NAMES};
 
 use super::Import;
 use super::lines::{Line, Section};
@@ -47,9 +47,10 @@ impl<'a> Mounts<'a> {
         let Some((name, line)) = tenant.zip(listener.get("mount_point")) else { return Ok(()) };
         let tenants = &mut import.installation.state.tenants;
         tenants.extend(is_new.then(|| name.into()));
-        if tenants.len() > MAXIMUM_TENANTS {
-            return Err(line
-                .fault(&format!("a cluster has at most {MAXIMUM_TENANTS} tenants; remove some listeners")));
+        if tenants.len() > MAX_TENANTS {
+            return Err(
+                line.fault(&format!("a cluster has at most {MAX_TENANTS} tenants; remove some listeners"))
+            );
         }
         let dollar = match self.has_dollar_topics {
             true => format!("their topic $x/y is $x/{name}/y to other clients"),

@@ -32,7 +32,7 @@ impl Broker {
                 }
                 let before = mem::replace(&mut queue.rules, rules);
                 if self.cluster.has(Capability::QueueChanges) {
-                    queue.follow_new_times(&before, self.cluster.time);
+                    queue.apply_new_times(&before, self.cluster.time);
                 }
                 if before.key != queue.rules.key {
                     self.work_queues().add_barrier(slot);
@@ -45,7 +45,7 @@ impl Broker {
                         Collector::Stream(MessageStream::new(
                             name,
                             rules,
-                            self.store.room.name_backlog(),
+                            self.store.budget.allocate_backlog_id(),
                             first,
                         ))
                     }

@@ -24,7 +24,7 @@ impl Publish {
             return Arrival::Known;
         }
         // Only for clients: the task that runs a link recognises repeated messages itself.
-        let recognises = session.kind().is_of_clients()
+        let recognises = session.kind().belongs_to_clients()
             && broker.cluster.has(Capability::Policies)
             && broker.cluster.settings.recognise_repetitions;
         if !recognises && !remembers {

@@ -5,7 +5,7 @@ use alloc::sync::Arc;
 
 use crate::broker::Broker;
 use crate::gate::events::level;
-use crate::stores::registry::audit::{AUDIT_RECORDS, AuditRecord, Deed};
+use crate::stores::registry::audit::{AUDIT_RECORDS, AuditAction, AuditRecord};
 use crate::stores::registry::rows::{RegistryKey, RegistryRow};
 use crate::values::effect::effects::Effects;
 use crate::values::json::JsonObject;
@@ -13,13 +13,13 @@ use crate::values::timestamp::Timestamp;
 
 impl Broker {
     /// Adds a record to the audit trail, and returns its number. If the trail is full, the oldest record is removed.
-    pub(crate) fn record(&mut self, deed: Deed, time: Timestamp, effects: &mut Effects) -> u64 {
+    pub(crate) fn record(&mut self, action: AuditAction, time: Timestamp, effects: &mut Effects) -> u64 {
         let trail = &self.registry.audit;
         let number = trail.newest() + 1;
         if let Some((oldest, _)) = trail.0.first_key_value().filter(|_| trail.0.len() >= AUDIT_RECORDS) {
             self.registry.delete(RegistryKey::Audit(*oldest));
         }
-        self.store_record(AuditRecord { number, time, deed, has_failed: false }, effects);
+        self.store_record(AuditRecord { number, time, action, has_failed: false }, effects);
         number
     }
 
@@ -37,9 +37,12 @@ impl Broker {
             json.text("event", "audit");
             json.value("time", record.time.0);
             json.value("number", record.number);
-            record.deed.fields().iter().for_each(|(name, text)| json.text(name, text));
+            record.action.fields().iter().for_each(|(name, text)| json.text(name, text));
             json.value("failed", record.has_failed);
-            self.publish_event(json.message(&format!("$events/audit/{}", level(&record.deed.who))), effects);
+            self.publish_event(
+                json.message(&format!("$events/audit/{}", level(&record.action.who))),
+                effects,
+            );
         }
         self.registry.put(RegistryRow::Audit(Arc::new(record)));
     }

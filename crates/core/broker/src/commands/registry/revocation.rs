@@ -16,7 +16,7 @@ use crate::values::capability::Capability;
 use crate::values::connection_id::{Boot, ConnectionId, NodeId};
 use crate::values::effect::CloseReason;
 use crate::values::effect::effects::Effects;
-use crate::values::principal::Withdrawal;
+use crate::values::principal::Revocation;
 use crate::values::receiver::SessionSlot;
 use crate::values::timestamp::LogIndex;
 
@@ -34,10 +34,11 @@ impl Broker {
     }
 
     /// Why the client of this session would be rejected if it connected now. `None` if it would be admitted, or if the session is a link's.
-    pub(crate) fn withdrawal(&self, slot: SessionSlot) -> Option<Withdrawal> {
+    pub(crate) fn revocation(&self, slot: SessionSlot) -> Option<Revocation> {
         let registry = Some(&self.registry)
             .filter(|all| all.head.has_had_users || !all.bans.is_empty() || !all.tenants.is_empty())?;
-        let session = self.receivers.sessions.get(slot).filter(|session| session.kind().is_of_clients())?;
+        let session =
+            self.receivers.sessions.get(slot).filter(|session| session.kind().belongs_to_clients())?;
         registry.refusal(
             session.client_id.as_str(),
             session.principal.0.as_str(),
@@ -65,7 +66,7 @@ impl Broker {
     pub(crate) fn recheck_user(
         &mut self,
         name: &str,
-        if_no_secret: Option<Withdrawal>,
+        if_no_secret: Option<Revocation>,
         effects: &mut Effects,
     ) {
         for user in Vec::from_iter(self.inspect().hashes_of(name)) {
@@ -73,17 +74,17 @@ impl Broker {
         }
     }
 
-    fn recheck_connections_of(&mut self, user: u64, if_no_secret: Option<Withdrawal>, effects: &mut Effects) {
+    fn recheck_connections_of(&mut self, user: u64, if_no_secret: Option<Revocation>, effects: &mut Effects) {
         let mut from = SessionSlot(0);
         while let Some(slot) = self.receivers.sessions.indexes().connected_of(user, from) {
-            if self.counts.spare == 0 {
+            if self.counts.work_left == 0 {
                 return self.begin_sweep();
             }
             let if_no_secret = if_no_secret.filter(|_| {
                 self.receivers.sessions.get(slot).is_some_and(|session| session.login.secret.is_none())
             });
-            let work = self.close_for(slot, self.withdrawal(slot).or(if_no_secret), effects).max(1);
-            self.counts.spare = self.counts.spare.saturating_sub(work);
+            let work = self.close_for(slot, self.revocation(slot).or(if_no_secret), effects).max(1);
+            self.counts.work_left = self.counts.work_left.saturating_sub(work);
             from = SessionSlot(slot.0 + 1);
         }
     }
@@ -91,11 +92,11 @@ impl Broker {
     /// Checks the connection with this client id after a change, and closes it if its access is revoked.
     pub(crate) fn recheck_client(&mut self, client_id: &str, effects: &mut Effects) {
         let Some(slot) = self.receivers.sessions.find(client_id.as_bytes()) else { return };
-        if self.counts.spare == 0 {
+        if self.counts.work_left == 0 {
             return self.begin_sweep();
         }
         let work = self.close_if_revoked(slot, effects);
-        self.counts.spare = self.counts.spare.saturating_sub(work);
+        self.counts.work_left = self.counts.work_left.saturating_sub(work);
     }
 
     /// Starts a sweep: background work that checks every connection. If a sweep is under way, another one follows it.
@@ -114,18 +115,19 @@ impl Broker {
             && let Some((_, user)) =
                 self.registry.users.first_deadline().filter(|(at, _)| *at <= self.cluster.date())
         {
-            let (before, user) = (Arc::clone(user), Arc::new(User::clone(user).at(self.cluster.date())));
+            let (before, user) =
+                (Arc::clone(user), Arc::new(User::clone(user).with_expiry_applied(self.cluster.date())));
             self.registry.put(RegistryRow::User(Arc::clone(&user)));
-            self.counts.spare = *budget - 1;
+            self.counts.work_left = *budget - 1;
             self.recheck_user(
                 &user.name,
-                user.lacks_a_secret_of(&before).then_some(Withdrawal::SecretEnded),
+                user.lacks_a_secret_of(&before).then_some(Revocation::SecretEnded),
                 effects,
             );
-            *budget = core::mem::take(&mut self.counts.spare);
+            *budget = core::mem::take(&mut self.counts.work_left);
         }
         self.continue_sweep(budget, effects);
-        self.registry.forget(self.cluster.time, self.cluster.date(), budget);
+        self.registry.delete_expired(self.cluster.time, self.cluster.date(), budget);
     }
 
     fn continue_sweep(&mut self, budget: &mut u32, effects: &mut Effects) {
@@ -153,35 +155,35 @@ impl Broker {
 
     /// Closes the connection of a session if its access is revoked. Returns the cost in work units.
     fn close_if_revoked(&mut self, slot: SessionSlot, effects: &mut Effects) -> u32 {
-        self.close_for(slot, self.withdrawal(slot), effects)
+        self.close_for(slot, self.revocation(slot), effects)
     }
 
     /// Closes the client's connection if `why` gives a reason. Returns the cost in work units.
-    fn close_for(&mut self, slot: SessionSlot, why: Option<Withdrawal>, effects: &mut Effects) -> u32 {
+    fn close_for(&mut self, slot: SessionSlot, why: Option<Revocation>, effects: &mut Effects) -> u32 {
         let connection = self
             .receivers
             .sessions
             .get(slot)
-            .filter(|session| session.kind().is_of_clients())
+            .filter(|session| session.kind().belongs_to_clients())
             .and_then(|session| self.cluster.live(session));
-        let keeps = mutant!(self.cluster.mutants, WithdrawnConnectionKept);
+        let keeps = mutant!(self.cluster.mutants, RevokedConnectionKept);
         match connection.zip(why).filter(|_| !keeps) {
             Some((connection, why)) => {
                 // Drop a removed user's will here. The inbound gate would admit it, because a client with a JWT or a certificate needs no
                 // user in the registry.
-                if why == Withdrawal::Removed
+                if why == Revocation::Removed
                     && self.cluster.has(Capability::Scopes)
-                    && self.withdrawal(slot).is_none()
+                    && self.revocation(slot).is_none()
                 {
                     self.drop_will(slot, effects);
                 }
                 // Hand the will to the inbound gate now, so that it is rejected. After the will delay, a new user might have the same name.
                 if self.cluster.has(Capability::WillsEndWithUser)
-                    && self.withdrawal(slot).is_some_and(|why| why != Withdrawal::SecretEnded)
+                    && self.revocation(slot).is_some_and(|why| why != Revocation::SecretEnded)
                 {
                     self.publish_will(slot, effects);
                 }
-                1 + self.close(connection, CloseReason::Withdrawn(why), effects)
+                1 + self.close(connection, CloseReason::Revoked(why), effects)
             }
             None => 0,
         }

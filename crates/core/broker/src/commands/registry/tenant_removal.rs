@@ -10,12 +10,12 @@ use crate::gate::events::SessionEnd;
 use crate::inspect::tenant_usage::TenantUse;
 use crate::receivers::queue::rules::QueueRule;
 use crate::stores::registry::annotation::AnnotationKind;
-use crate::stores::registry::answer::Obstacle;
+use crate::stores::registry::answer::RejectReason;
 use crate::stores::registry::ban::BanTarget;
 use crate::stores::registry::rows::RegistryKey;
 use crate::values::effect::CloseReason;
 use crate::values::effect::effects::Effects;
-use crate::values::principal::Withdrawal;
+use crate::values::principal::Revocation;
 use crate::values::tenant::{Tenant, TenantId, TenantState};
 
 /// Removing a queue rule copies the table of rules. Copying this many rules costs one unit of background work.
@@ -24,13 +24,13 @@ const RULES_PER_UNIT: usize = 64;
 impl Broker {
     /// Deletes a tenant's API tokens, and marks the tenant for removal by background work. Unless `deletes` is set, the tenant must be
     /// empty.
-    pub(crate) fn remove_tenant(&mut self, id: TenantId, deletes: bool) -> Result<(), Obstacle> {
-        let tenant = Tenant::clone(self.registry.tenants.get(id).ok_or(Obstacle::Missing)?);
+    pub(crate) fn remove_tenant(&mut self, id: TenantId, deletes: bool) -> Result<(), RejectReason> {
+        let tenant = Tenant::clone(self.registry.tenants.get(id).ok_or(RejectReason::Missing)?);
         let tokens = self.registry.tokens().filter(|token| token.tenant == Some(id));
         let tokens = Vec::from_iter(tokens.map(|token| RegistryKey::Token(token.name.clone())));
         let is_empty = tokens.is_empty() && self.tenant_use(&tenant) == TenantUse::default();
         if !(deletes || is_empty || tenant.state == TenantState::Removing) {
-            return Err(Obstacle::InUse);
+            return Err(RejectReason::InUse);
         }
         tokens.into_iter().for_each(|token| _ = self.registry.delete(token));
         self.put_tenant(Tenant { state: TenantState::Removing, ..tenant });
@@ -75,7 +75,7 @@ impl Broker {
             return Some(u32::MAX);
         }
         let (_, slot) = self.receivers.sessions.first_with_prefix(&format!("{}/", tenant.name))?;
-        self.take_from_owner(slot, CloseReason::Withdrawn(Withdrawal::WrongTenant), effects);
+        self.take_from_owner(slot, CloseReason::Revoked(Revocation::WrongTenant), effects);
         Some(1 + self.end_session(slot, SessionEnd::Operator, effects))
     }
 

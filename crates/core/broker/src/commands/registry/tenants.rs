@@ -13,9 +13,9 @@ use core::ops::Bound::{Included, Unbounded};
 
 use crate::broker::Broker;
 use crate::stores::registry::RegistryHead;
-use crate::stores::registry::answer::{NameUse, Obstacle, Unchanged};
+use crate::stores::registry::answer::{NameUse, RejectReason, Unchanged};
 use crate::stores::registry::rows::RegistryRow;
-use crate::stores::registry::tenants::MAXIMUM_TENANTS;
+use crate::stores::registry::tenants::MAX_TENANTS;
 use crate::stores::registry::user_edit::Expects;
 use crate::values::capability::Capability;
 use crate::values::tenant::namespace::Namespace;
@@ -101,21 +101,20 @@ impl Broker {
     }
 
     /// Why an edit cannot be applied, if it cannot. `added` is the number of new tenants in the command, up to and including this edit.
-    fn obstacle_to(&self, edit: &TenantEdit, added: u32) -> Option<Obstacle> {
+    fn obstacle_to(&self, edit: &TenantEdit, added: u32) -> Option<RejectReason> {
         let is_full = self.registry.head.tenants_added.checked_add(added).is_none()
-            || usize::try_from(added)
-                .is_ok_and(|added| self.registry.tenants.len() + added > MAXIMUM_TENANTS);
+            || usize::try_from(added).is_ok_and(|added| self.registry.tenants.len() + added > MAX_TENANTS);
         Some(match (self.registry.tenants.named(&edit.name), edit.expects) {
-            (Some(tenant), _) if tenant.state == TenantState::Removing => Obstacle::NoTenant,
-            (Some(_), Expects::Absent) => Obstacle::Exists,
+            (Some(tenant), _) if tenant.state == TenantState::Removing => RejectReason::NoTenant,
+            (Some(_), Expects::Absent) => RejectReason::Exists,
             (Some(_), _) => return None,
-            (None, Expects::Present) => Obstacle::Missing,
+            (None, Expects::Present) => RejectReason::Missing,
             _ if !self.cluster.has(Capability::Tenants) || !Namespace(&edit.name).is_valid() => {
-                Obstacle::Missing
+                RejectReason::Missing
             }
-            _ if self.cluster.proposal_cursors.short_of_disk() => Obstacle::ShortOfDisk,
-            _ if is_full => Obstacle::Full,
-            _ => self.name_use(&edit.name).map(|_| Obstacle::InUse)?,
+            _ if self.cluster.proposal_cursors.short_of_disk() => RejectReason::ShortOfDisk,
+            _ if is_full => RejectReason::Full,
+            _ => self.name_use(&edit.name).map(|_| RejectReason::InUse)?,
         })
     }
 
@@ -138,12 +137,12 @@ impl Broker {
         if tenant.state != TenantState::Enabled && counts.connections > 0 {
             self.begin_sweep();
         }
-        self.pass_on_quotas(&tenant);
+        self.copy_quotas_to_stores(&tenant);
         self.registry.put(RegistryRow::Tenant(Arc::new(tenant)));
     }
 
     /// Copies a tenant's quotas to the message stores, which have no access to the registry.
-    pub(crate) fn pass_on_quotas(&mut self, tenant: &Tenant) {
+    pub(crate) fn copy_quotas_to_stores(&mut self, tenant: &Tenant) {
         self.store.tenant_quotas.insert(tenant.id, tenant.quota(Quota::StoredBytes));
         self.store.retained.limit_tenant(tenant);
     }

@@ -2,7 +2,7 @@
 
 use crate::broker::Broker;
 use crate::mutant;
-use crate::receivers::all::collector_filters::Collecting;
+use crate::receivers::all::collector_filters::CollectorSubscription;
 use crate::values::effect::effects::Effects;
 use crate::values::receiver::SessionSlot;
 use crate::values::stream_request::StreamRequest;
@@ -14,11 +14,11 @@ impl Broker {
     pub(crate) fn add_collecting(
         &mut self,
         slot: SessionSlot,
-        collecting: Collecting,
+        collecting: CollectorSubscription,
         subscription: Subscription,
         effects: &mut Effects,
     ) {
-        let Collecting { filter, reading, .. } = collecting;
+        let CollectorSubscription { filter, reading, .. } = collecting;
         let is_new =
             self.receivers.sessions.get(slot).is_some_and(|session| !session.filters.contains(&filter));
         if let Some(reading) = reading.filter(|_| is_new || mutant!(self.cluster.mutants, ReadingRestarted)) {

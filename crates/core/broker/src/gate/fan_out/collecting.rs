@@ -86,8 +86,8 @@ impl Matched {
             };
             match broker.receivers.sessions.get(slot).filter(is_reader) {
                 Some(session)
-                    if broker.rights().receives(session.client(), topic)
-                        && broker.rights().reads(session.client(), stream) =>
+                    if broker.rights().may_receive(session.client(), topic)
+                        && broker.rights().may_read_stream(session.client(), stream) =>
                 {
                     self.sessions.push((slot, copy, kind))
                 }
@@ -183,7 +183,8 @@ impl FanOutRun<'_> {
         let ledger = self.broker.ledger();
         // Treat the queue as full if only dropping the reader's own messages would free space: it would have to read them again.
         let drops_own = |limit: Limit| {
-            ledger.limits(name).when_full == WhenQueueFull::DropOldest && ledger.loser(name, limit).is_none()
+            ledger.limits(name).when_full == WhenQueueFull::DropOldest
+                && ledger.eviction_victim(name, limit).is_none()
         };
         let is_full = !is_sent
             && (ledger.excess(name, self.load(), 0).is_some_and(|excess| drops_own(excess.limit))
@@ -195,7 +196,7 @@ impl FanOutRun<'_> {
             .get(slot)
             .is_some_and(|session| self.broker.cluster.live(session).is_some());
         let update_cursor = |session: &mut Session| {
-            let queue_position = session.outbound.next_place();
+            let queue_position = session.outbound.next_position();
             let is_sent = is_sent || is_live && session.outbound.sends_at_once();
             let cursor = session.outbound.cursors.of(stream, position);
             if is_full || cursor.loss.is_some() {

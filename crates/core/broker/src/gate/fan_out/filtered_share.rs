@@ -40,11 +40,11 @@ pub(super) fn receiver(broker: &Broker, filter: &TopicFilter, share: &Share, top
             .sessions
             .get(*slot)
             .filter(|session| !session.ending && !session.expired(broker.cluster.time));
-        let Some(session) = session.filter(|session| broker.rights().receives(session.client(), topic))
+        let Some(session) = session.filter(|session| broker.rights().may_receive(session.client(), topic))
         else {
             continue;
         };
-        if broker.rights().shares(session.client(), filter) {
+        if broker.rights().may_share(session.client(), filter) {
             return ShareReceiver::Group;
         }
         allowed.push((*slot, subscription, broker.cluster.live(session).is_some()));

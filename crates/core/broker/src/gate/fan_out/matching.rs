@@ -10,7 +10,7 @@ use crate::broker::Broker;
 use crate::gate::fan_out::collecting::CopyKind;
 use crate::gate::fan_out::filtered_share;
 use crate::gate::fan_out::filtered_share::ShareReceiver;
-use crate::gate::fan_out::passed_over::SkippedSubscribers;
+use crate::gate::fan_out::skipped::SkippedSubscribers;
 use crate::receivers::routes::{MatchedSubscriptions, MessageCopy, merge};
 use crate::values::faults::{FaultKind, Faults};
 use crate::values::message::PublishedBy;
@@ -69,7 +69,7 @@ pub(super) fn matching(
     merge(&mut found, publisher, copies, |slot, merged| {
         let session = matched.faults.expect(broker.receivers.sessions.get(slot), FaultKind::Subscription);
         match session.filter(|session| !session.ending && !session.expired(broker.cluster.time)) {
-            Some(session) if broker.rights().receives(session.client(), topic) => {
+            Some(session) if broker.rights().may_receive(session.client(), topic) => {
                 matched.has_link |= session.link.is_some();
                 matched.sessions.push((slot, merged, CopyKind::Plain))
             }

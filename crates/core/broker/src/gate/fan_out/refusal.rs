@@ -90,7 +90,7 @@ impl FanOut {
         let nothing = QueueLoad::new(0, 0);
         all.filter(|name| ledger.limits(*name).when_full == WhenQueueFull::Keep).find_map(|name| {
             let limit = ledger.excess(name, nothing, 0)?.limit;
-            ledger.loser(name, limit).is_none().then_some(limit)
+            ledger.eviction_victim(name, limit).is_none().then_some(limit)
         })
     }
 
@@ -150,10 +150,10 @@ impl FanOut {
             let has_to_wait = match broker.shared_groups().choose_consumer(*id, self.qos) {
                 // Even with an idle consumer, the message is queued if older messages are waiting.
                 ConsumerChoice::Begin(_) if broker.ledger().may_keep() => {
-                    broker.receivers.groups.get(*id)?.waits()
+                    broker.receivers.groups.get(*id)?.has_messages()
                 }
                 ConsumerChoice::Begin(_) | ConsumerChoice::Wait => true,
-                ConsumerChoice::Once(_) | ConsumerChoice::Nobody => false,
+                ConsumerChoice::SendQos0(_) | ConsumerChoice::Nobody => false,
             };
             let limit =
                 has_to_wait.then(|| broker.queues().queue_limit(name, self.load(1), 0, effects))??;
@@ -165,10 +165,10 @@ impl FanOut {
     fn pushes_back(&self, name: QueueName, limit: Limit, count: u64, broker: &mut Broker) -> bool {
         let could_take = broker.ledger().could_take(name, self.load(count));
         if broker.ledger().limits(name).when_full != WhenQueueFull::Keep {
-            return could_take && broker.queues().awaits(name);
+            return could_take && broker.queues().blocks_publishers(name);
         }
         // An empty queue accepts one message that is larger than its limit. Otherwise that message would be rejected forever.
-        could_take || limit.is_shared_room() || broker.ledger().size(name).messages > 0
+        could_take || limit.is_shared_budget() || broker.ledger().size(name).messages > 0
     }
 
     /// Returns the limit that `copies` more messages would exceed in a session's queue, if any. The caller leaves QoS 0 copies out of that
@@ -186,7 +186,7 @@ impl FanOut {
         let count = if live {
             session.outbound.would_wait(copies, self.size)
         } else {
-            copies + if copies > 0 { length(broker.receivers.broadcasts.owed(slot)) } else { 0 }
+            copies + if copies > 0 { length(broker.receivers.broadcasts.pending_for(slot)) } else { 0 }
         };
         if count == 0 {
             return None;

@@ -70,7 +70,7 @@ impl FanOutRun<'_> {
         let Some(handle) = self.in_backlogs.filter(|_| self.sharing.is_shared) else { return };
         let (size, sample_bytes) = (
             u64::from(self.size),
-            self.broker.ledger().bytes_of_sample(self.sharing.largest.map_or(0, |(weight, _)| weight)),
+            self.broker.ledger().sample_interval(self.sharing.largest.map_or(0, |(weight, _)| weight)),
         );
         let counted = self.sharing.largest.and_then(|(_, name)| {
             self.broker.receivers.change_backlog(name, |backlog| {

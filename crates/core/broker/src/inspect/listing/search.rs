@@ -35,7 +35,7 @@ pub struct SessionQuery {
     /// Lists the sessions for which this value is largest, and omits those where it is 0. With `None`, lists by client id.
     pub order: Option<SessionOrder>,
     /// The maximum number of sessions to return.
-    pub most: usize,
+    pub limit: usize,
 }
 
 /// A session search in progress.
@@ -67,7 +67,7 @@ impl SessionSearch {
             broker.receivers.sessions.clients().range::<[u8], _>((Excluded(after.as_bytes()), Unbounded))
         {
             let Some(session) = broker.receivers.sessions.get(*slot) else { continue };
-            let SessionQuery { text, connected, order, most } = &self.query;
+            let SessionQuery { text, connected, order, limit } = &self.query;
             let value = match order {
                 None => 1,
                 Some(SessionOrder::Queued) => session.outbound.queue().len(),
@@ -85,8 +85,8 @@ impl SessionSearch {
                 self.found.extend(broker.inspect().summary(client_id).map(|summary| (value, summary)));
             }
             work += SESSION_BYTES + names.iter().map(|name| name.as_bytes().len()).sum::<usize>();
-            let is_full = order.is_none() && self.found.len() >= *most;
-            if self.found.len() >= 2 * most {
+            let is_full = order.is_none() && self.found.len() >= *limit;
+            if self.found.len() >= 2 * limit {
                 self.keep_largest();
             }
             if is_full || work >= STEP_BYTES {
@@ -106,7 +106,7 @@ impl SessionSearch {
 
     fn keep_largest(&mut self) {
         self.found.sort_by_key(|(value, _)| Reverse(*value));
-        self.found.truncate(self.query.most);
+        self.found.truncate(self.query.limit);
         self.threshold = self.found.last().map_or(0, |(value, _)| *value);
     }
 }

@@ -46,7 +46,7 @@ impl Receivers {
         let overlapping = shares
             .take_while(|share| share.as_str().starts_with(&prefix))
             .take(MAX_EXAMINED)
-            .filter(|share| !queue.stands_in_for(share) && overlap(share, &rules.filter));
+            .filter(|share| !queue.replaces_share(share) && overlap(share, &rules.filter));
         let members = queue.shares().filter_map(|share| Some(self.sessions.consumers().of(&share)?.counts()));
         let at_qos0 = members.map(|(all, keeping)| all - keeping).sum();
         let varies = |number| {

@@ -25,7 +25,7 @@ use crate::values::stream_request::{STREAM_PREFIX, Start, StreamRequest};
 const UNAVAILABLE: ReasonCode = ReasonCode::ImplementationSpecificError;
 
 /// A subscription to a stream or a work queue.
-pub(crate) struct Collecting {
+pub(crate) struct CollectorSubscription {
     /// The canonical form of the filter, which the session stores.
     pub(crate) filter: TopicFilter,
     /// The topics that the client would receive, which are checked against the ACL.
@@ -36,18 +36,18 @@ pub(crate) struct Collecting {
 impl Receivers {
     /// Resolves a filter that names a stream or a work queue. Returns `None` for an ordinary filter, and the SUBACK code if the
     /// subscription is rejected.
-    pub(crate) fn collecting(
+    pub(crate) fn resolve_collector_filter(
         &self,
         cluster: &ClusterState,
         filter: &TopicFilter,
         qos: QoS,
-    ) -> Option<Result<Collecting, ReasonCode>> {
+    ) -> Option<Result<CollectorSubscription, ReasonCode>> {
         if !cluster.has(Capability::Collectors) || !filter.as_str().starts_with('$') {
             return None;
         }
         if let Some((name, pattern)) = filter.share() {
             let names_collector = pattern.starts_with(STREAM_PREFIX) || pattern.starts_with(QUEUE_PREFIX);
-            let is_queue = self.work_queue(name).is_some_and(|queue| queue.stands_in_for(filter));
+            let is_queue = self.work_queue(name).is_some_and(|queue| queue.replaces_share(filter));
             return names_collector
                 .then_some(Err(ReasonCode::TopicFilterInvalid))
                 .or_else(|| is_queue.then(|| self.resolve_work_queue(name, true, qos)));
@@ -55,7 +55,8 @@ impl Receivers {
         if let Some(rest) = filter.as_str().strip_prefix(QUEUE_PREFIX) {
             let (name, topics) =
                 rest.split_once('/').map_or((rest, None), |(name, topics)| (name, Some(topics)));
-            let fits = |found: &Collecting| topics.is_none_or(|topics| topics == found.topics.as_str());
+            let fits =
+                |found: &CollectorSubscription| topics.is_none_or(|topics| topics == found.topics.as_str());
             return Some(
                 self.resolve_work_queue(name, false, qos)
                     .and_then(|found| fits(&found).then_some(found).ok_or(UNAVAILABLE)),
@@ -64,26 +65,37 @@ impl Receivers {
         filter.as_str().starts_with(STREAM_PREFIX).then(|| self.resolve_stream(cluster, filter))
     }
 
-    fn resolve_work_queue(&self, name: &str, is_shared: bool, qos: QoS) -> Result<Collecting, ReasonCode> {
+    fn resolve_work_queue(
+        &self,
+        name: &str,
+        is_shared: bool,
+        qos: QoS,
+    ) -> Result<CollectorSubscription, ReasonCode> {
         // A worker needs QoS 1 or 2, because only an acknowledgement shows that a job is done.
         let queue = self.work_queue(name).filter(|_| qos > QoS::AtMostOnce).ok_or(UNAVAILABLE)?;
         let filter = worker_filter(name, is_shared).ok_or(UNAVAILABLE)?;
-        Ok(Collecting { filter, topics: queue.rules.filter.clone(), reading: None })
+        Ok(CollectorSubscription { filter, topics: queue.rules.filter.clone(), reading: None })
     }
 
-    fn resolve_stream(&self, cluster: &ClusterState, filter: &TopicFilter) -> Result<Collecting, ReasonCode> {
+    fn resolve_stream(
+        &self,
+        cluster: &ClusterState,
+        filter: &TopicFilter,
+    ) -> Result<CollectorSubscription, ReasonCode> {
         let request = StreamRequest::parse(filter.as_str()).ok_or(ReasonCode::TopicFilterInvalid)?;
         let stream = self.stream(request.name).ok_or(UNAVAILABLE)?;
         if matches!(request.start, Some(Start::Position(position)) if position > stream.positions().end) {
             return Err(UNAVAILABLE);
         }
-        let (filter, topics) =
-            request.in_session().zip(request.filter.try_into().ok()).ok_or(ReasonCode::TopicFilterInvalid)?;
-        Ok(Collecting { filter, topics, reading: Reading::new(stream, &request, cluster) })
+        let (filter, topics) = request
+            .stored_filter()
+            .zip(request.filter.try_into().ok())
+            .ok_or(ReasonCode::TopicFilterInvalid)?;
+        Ok(CollectorSubscription { filter, topics, reading: Reading::new(stream, &request, cluster) })
     }
 
     /// The session's stream and work-queue filters that an UNSUBSCRIBE of `text` removes. Used when no stored filter equals `text`.
-    pub(crate) fn collecting_filters(
+    pub(crate) fn collector_filters_for(
         &self,
         cluster: &ClusterState,
         slot: SessionSlot,
@@ -103,11 +115,11 @@ impl Receivers {
                 .work_queue(name)
                 .filter(|queue| text.splitn(3, '/').nth(2) == Some(queue.rules.filter.as_str()))
                 .and_then(|_| worker_filter(name, true)),
-            (.., Some(request)) => request.in_session(),
+            (.., Some(request)) => request.stored_filter(),
             // The client may have subscribed with a plain filter and named the stream in a property, so try every stream.
             (None, None, None) => {
                 let in_stream =
-                    |name| StreamRequest { name, start: None, notifies: false, filter: text }.in_session();
+                    |name| StreamRequest { name, start: None, notifies: false, filter: text }.stored_filter();
                 let all = self.collectors.streams().filter_map(|(_, stream)| in_stream(&stream.name));
                 return all.filter(|filter| session.filters.contains(filter)).collect();
             }
@@ -127,11 +139,11 @@ impl Receivers {
             && self
                 .collectors
                 .queues()
-                .any(|(_, queue)| queue.stands_in_for(share) && matches(&queue.rules.filter, topic))
+                .any(|(_, queue)| queue.replaces_share(share) && matches(&queue.rules.filter, topic))
     }
 }
 
 /// Whether a session's filter names a stream or a work queue.
-pub(crate) fn is_collecting(filter: &TopicFilter) -> bool {
+pub(crate) fn is_collector_filter(filter: &TopicFilter) -> bool {
     [STREAM_PREFIX, QUEUE_PREFIX].iter().any(|prefix| filter.as_str().starts_with(prefix))
 }

@@ -42,10 +42,10 @@ impl<'a> DiskReads<'a> {
     pub fn ration(self) -> Ration<'a> {
         let indexes = self.receivers.sessions.indexes();
         let held = indexes.totals().inflight
-            + indexes.totals().found
+            + indexes.totals().read_ahead
             + Ledger::new(self.cluster, self.receivers, self.store).in_memory().messages;
         // The threshold includes `queued_in_memory`, because offline clients keep their in-memory messages however long other clients wait.
-        let threshold = self.store.room.smallest_memory().map(|mark| {
+        let threshold = self.store.budget.smallest_memory().map(|mark| {
             mark / PART_OF_MEMORY / COPY_BYTES + u64::from(self.cluster.settings.queued_in_memory)
         });
         let waiting = length(indexes.needing_refill().len() + indexes.reading().len()).max(1);
@@ -71,7 +71,7 @@ impl Ration<'_> {
     /// The maximum number of stream messages that a session may load now. `None` if the session must wait.
     #[must_use]
     pub fn of_history(self, slot: SessionSlot) -> Option<u64> {
-        self.grant(QueueName::Session(slot), u64::MAX, Outbound::found)
+        self.grant(QueueName::Session(slot), u64::MAX, Outbound::read_ahead)
     }
 
     /// How many of `wanted` messages a queue may load now, or `None` if it must wait. `ahead` counts its loaded but unsent messages. Links,
@@ -82,7 +82,7 @@ impl Ration<'_> {
         else {
             return Some(wanted);
         };
-        let held = session.outbound.at_work() + ahead(&session.outbound);
+        let held = session.outbound.active_inflight() + ahead(&session.outbound);
         (held <= copies / 2).then(|| wanted.min(copies - held))
     }
 }

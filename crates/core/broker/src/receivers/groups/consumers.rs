@@ -53,7 +53,7 @@ pub(crate) enum ConsumerChoice {
     /// The message waits in the group.
     Wait,
     /// Send the message at QoS 0 to this connected consumer.
-    Once(SessionSlot),
+    SendQos0(SessionSlot),
     /// No consumer will ever take the message.
     Nobody,
 }
@@ -177,7 +177,7 @@ impl GroupConsumers {
                 ConsumerChoice::Wait
             }
             None => match self.next(last, alive, is_allowed, |attached| [&attached.qos0, &NOBODY]) {
-                Some(slot) => ConsumerChoice::Once(slot),
+                Some(slot) => ConsumerChoice::SendQos0(slot),
                 None if self.acknowledging > 0 => ConsumerChoice::Wait,
                 None => ConsumerChoice::Nobody,
             },
@@ -185,14 +185,14 @@ impl GroupConsumers {
     }
 
     /// Chooses the consumer for a QoS 0 message, round-robin among the connected consumers.
-    pub(crate) fn choose_once(
+    pub(crate) fn choose_for_qos0(
         &self,
         last: SessionSlot,
         alive: impl Fn(Origin) -> bool,
         is_allowed: impl Fn(SessionSlot) -> bool,
     ) -> ConsumerChoice {
         match self.next(last, alive, is_allowed, |attached| [&attached.qos0, &attached.acknowledging]) {
-            Some(slot) => ConsumerChoice::Once(slot),
+            Some(slot) => ConsumerChoice::SendQos0(slot),
             None => ConsumerChoice::Nobody,
         }
     }
@@ -318,7 +318,7 @@ impl Consumers {
         subscription: &Subscription,
         consumer_state: ConsumerState,
     ) {
-        let acknowledging = keeps(subscription);
+        let acknowledging = is_acknowledged(subscription);
         match self.by_filter.get_mut(filter) {
             Some(group_consumers) => group_consumers.add(slot, acknowledging, consumer_state),
             None => {
@@ -341,7 +341,7 @@ impl Consumers {
         let Some(group_consumers) = self.by_filter.get_mut(filter) else {
             return false;
         };
-        let was_there = group_consumers.remove(slot, keeps(subscription), consumer_state);
+        let was_there = group_consumers.remove(slot, is_acknowledged(subscription), consumer_state);
         if group_consumers.consumers == 0 {
             self.by_filter.remove(filter);
         }
@@ -350,7 +350,7 @@ impl Consumers {
 }
 
 /// Whether a subscription has QoS 1 or 2, so that messages are kept until its consumer acknowledges them.
-pub(crate) fn keeps(subscription: &Subscription) -> bool {
+pub(crate) fn is_acknowledged(subscription: &Subscription) -> bool {
     subscription.options.qos > QoS::AtMostOnce
 }
 

@@ -110,7 +110,7 @@ impl Group {
 
     /// Whether the group's consumers will soon need items from disk.
     pub(crate) fn needs_refill(&self) -> bool {
-        !self.abandoned && self.queue.is_pulled_dry()
+        !self.abandoned && self.queue.consumers_need_refill()
     }
 
     /// Records that a consumer wants messages. Only then is the queue refilled from disk, so messages for offline consumers stay on disk.
@@ -200,7 +200,7 @@ impl Group {
     }
 
     /// Whether any message waits in the group.
-    pub(crate) fn waits(&self) -> bool {
+    pub(crate) fn has_messages(&self) -> bool {
         !self.queue.is_empty() || !self.returned.is_empty()
     }
 
@@ -244,7 +244,7 @@ impl Group {
             .word(u64::from(self.cursor.0))
             .word(self.overflowed)
             .word(queue)
-            .word(self.queue.passed())
+            .word(self.queue.head_position())
             .word(returned);
         mix_counts(self.undelivered.as_deref(), mixer).finish()
     }

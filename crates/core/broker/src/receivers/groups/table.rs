@@ -14,7 +14,7 @@ use quartet_packet::TopicFilter;
 use crate::receivers::groups::group::{Group, GroupPosition};
 use crate::receivers::queue::on_disk::IN_BACKLOG;
 use crate::receivers::queue::rows::{QueueChange, QueueRows};
-use crate::receivers::queue::{follow_expiries, size_class};
+use crate::receivers::queue::{apply_expiry_changes, size_class};
 use crate::stores::references::Messages;
 use crate::values::amount::{Amount, weight_class};
 use crate::values::collections::index::{first, replace, reschedule, set_membership};
@@ -217,7 +217,7 @@ impl Groups {
         let expiries = group.take_expiries();
         if !expiries.is_empty() {
             let before = first(&indexed.expiries);
-            let is_applied = follow_expiries(&mut indexed.expiries, expiries);
+            let is_applied = apply_expiry_changes(&mut indexed.expiries, expiries);
             let moved = reschedule(&mut self.expiries, id, before, first(&indexed.expiries));
             self.faults.require(is_applied && moved, FaultKind::Index);
         }
@@ -382,7 +382,7 @@ impl Groups {
     /// The first group at or after this id, and whether messages wait in it for its consumers.
     pub(crate) fn first_from(&self, from: GroupId) -> Option<(GroupId, bool)> {
         let (id, indexed) = self.by_id.range(from..).next()?;
-        Some((*id, !indexed.group.abandoned && indexed.group.waits()))
+        Some((*id, !indexed.group.abandoned && indexed.group.has_messages()))
     }
 
     pub(crate) fn first_abandoned(&self) -> Option<GroupId> {
@@ -407,7 +407,7 @@ impl Groups {
     }
 
     /// Whether the index of expiries is correct.
-    pub(crate) fn has_true_expiries(&self) -> bool {
+    pub(crate) fn is_expiry_index_consistent(&self) -> bool {
         let firsts = self.by_id.iter().filter_map(|(id, indexed)| Some((first(&indexed.expiries)?, *id)));
         let is_consistent = |indexed: &IndexedGroup| indexed.expiries == indexed.group.expiries().collect();
         firsts.collect::<BTreeSet<_>>() == self.expiries && self.by_id.values().all(is_consistent)
@@ -422,7 +422,7 @@ impl Groups {
     pub(crate) fn take_changed(&mut self) -> Vec<GroupChange> {
         let freed = mem::take(&mut self.freed).into_iter();
         let freed = freed.map(|(id, passed)| {
-            let queue = QueueChange { passed, ..QueueChange::default() };
+            let queue = QueueChange { dequeued: passed, ..QueueChange::default() };
             GroupChange { id, group: None, queue }
         });
         let mut changes: Vec<_> = freed.collect();
@@ -475,7 +475,7 @@ impl Groups {
         after: IndexedProperties,
     ) {
         if let Some(tenant) = tenant {
-            self.tenants.follow(tenant, id, [before, after].map(IndexedProperties::for_tenant));
+            self.tenants.update(tenant, id, [before, after].map(IndexedProperties::for_tenant));
         }
         set_membership(&mut self.abandoned, id, after.abandoned);
         set_membership(&mut self.unpumped, id, after.unpumped);
@@ -495,7 +495,7 @@ impl Groups {
             if properties.abandoned { properties.waiting.1 - properties.on_disk.bytes } else { 0 }
         });
         self.abandoned_bytes = self.abandoned_bytes + has - had;
-        self.on_disk.follow(before.on_disk, after.on_disk);
+        self.on_disk.replace_part(before.on_disk, after.on_disk);
         let (messages, bytes) = self.waiting;
         self.waiting =
             (messages + after.waiting.0 - before.waiting.0, bytes + after.waiting.1 - before.waiting.1);

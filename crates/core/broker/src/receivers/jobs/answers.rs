@@ -109,7 +109,7 @@ impl WorkQueues<'_> {
             self.cluster.has(Capability::TimeoutFollowsAnswers)
                 && !mutant!(self.cluster.mutants, TimeoutWhileAnswering)
         }) {
-            self.restart_next_clock(worker, id, sequence);
+            self.restart_next_timeout(worker, id, sequence);
         }
     }
 

@@ -18,17 +18,18 @@ impl Receivers {
     /// change of the ordering key are unfinished.
     pub(crate) fn admits_next_job(&self, slot: SessionSlot) -> bool {
         self.collectors.queue(slot).is_some_and(|queue| {
-            queue.has_room() && (queue.key_queues.is_empty() || self.barriers_reached(slot).is_none())
+            queue.has_capacity() && (queue.key_queues.is_empty() || self.barriers_reached(slot).is_none())
         })
     }
 
     /// The index of the last barrier (change of the ordering key) that precedes the next new job. `None` if no barrier precedes it.
     fn barriers_reached(&self, slot: SessionSlot) -> Option<usize> {
         self.collectors.queue(slot)?.barriers.iter().rposition(|barrier| {
-            let next =
-                self.queue(QueueName::Session(slot)).and_then(|queue| queue.first_place().zip(queue.front()));
+            let next = self
+                .queue(QueueName::Session(slot))
+                .and_then(|queue| queue.first_position().zip(queue.front()));
             next.is_some_and(|(position, job)| {
-                position >= barrier.place || job.handle().number() >= barrier.number
+                position >= barrier.position || job.handle().number() >= barrier.number
             })
         })
     }
@@ -46,7 +47,7 @@ impl WorkQueues<'_> {
             }
             queue.barriers.truncate(MAX_BARRIERS - 1);
             queue.barriers.push(Barrier {
-                place: link.outbound.next_place(),
+                position: link.outbound.next_position(),
                 number: self.store.messages.next().number(),
             });
         }

@@ -164,7 +164,7 @@ impl WorkQueues<'_> {
         let delivery = Delivery { qos, mark, link_time: Timestamp(0), ..job }.for_consumer(&subscription);
         let (qos, deadline) =
             (delivery.qos, queue.rules.deadline(now).filter(|_| delivery.qos == QoS::AtLeastOnce));
-        self.store.messages.refer(delivery.handle, delivery.size, 1);
+        self.store.messages.add_references(delivery.handle, delivery.size, 1);
         let begun = self.receivers.sessions.change(worker.slot, |session| {
             let packet_id = session.outbound.free_packet_id();
             session.outbound.begin(delivery, None, connection, now, effects);
@@ -215,7 +215,7 @@ impl WorkQueues<'_> {
         } else if queue.rules.key == JobKey::All && self.cluster.has(Capability::CommonGates) {
             JobKey::hash(self.cluster.seed, &[])
         } else {
-            JobKey::own(job.handle)
+            JobKey::unique(job.handle)
         };
         let max_in_memory =
             queue.key_queue_length().min(u64::from(self.cluster.settings.queued_in_memory).max(1));
@@ -231,15 +231,16 @@ impl WorkQueues<'_> {
     /// Appends a job to the on-disk part of its key's queue, and releases its reference to the in-memory message.
     fn spill_job(&mut self, (slot, key): KeyQueueName, job: Delivery, effects: &mut Effects) {
         let (delivery, now, budget) =
-            (self.queues().move_to_disk(job, effects), self.cluster.time, &mut self.store.room);
+            (self.queues().move_to_disk(job, effects), self.cluster.time, &mut self.store.budget);
         let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         let (backlog, position) = queue.change(key, |key_queue| {
-            let backlog =
-                key_queue.backlog.get_or_insert_with(|| Box::new(Backlog::new(budget.name_backlog(), 0)));
+            let backlog = key_queue
+                .backlog
+                .get_or_insert_with(|| Box::new(Backlog::new(budget.allocate_backlog_id(), 0)));
             (backlog.id, backlog.push(&delivery, now, SHORTEST_RUN))
         });
         budget.add(ITEM_BYTES);
-        effects.push(Effect::Spill { backlog, place: position, delivery });
+        effects.push(Effect::Spill { backlog, position, delivery });
     }
 
     /// Moves `items`, which the leader has read from the on-disk list `id`, to the in-memory part of their key's queue.

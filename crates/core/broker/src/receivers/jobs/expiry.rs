@@ -21,7 +21,7 @@ impl Delivery {
     /// Moves the job's expiry time from `expires_at` into `mark`, so that ordinary queue expiry cannot drop the job without a dead letter.
     fn hide_expiry(self) -> Self {
         let Some(at) = self.expires_at else { return self };
-        let key = if let Mark::Key(key) = self.mark { key } else { JobKey::own(self.handle) };
+        let key = if let Mark::Key(key) = self.mark { key } else { JobKey::unique(self.handle) };
         let seconds = u32::try_from(at.0.saturating_sub(self.link_time.0) / 1000).unwrap_or(u32::MAX);
         Self { mark: Mark::Expiring(key, seconds), expires_at: None, ..self }
     }

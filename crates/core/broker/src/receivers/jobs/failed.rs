@@ -30,24 +30,25 @@ impl WorkQueues<'_> {
     ) -> Option<FailedJob> {
         let delivery = self.queues().move_to_disk(job, effects);
         let queue = self.receivers.collectors.queue_mut(slot)?;
-        let failed =
-            queue.failed.get_or_insert_with(|| Box::new(Backlog::new(self.store.room.name_backlog(), 1)));
-        let place = failed.push(&delivery, self.cluster.time, SHORTEST_RUN);
-        let kept = Some(FailedJob { place, size: delivery.size });
+        let failed = queue
+            .failed
+            .get_or_insert_with(|| Box::new(Backlog::new(self.store.budget.allocate_backlog_id(), 1)));
+        let position = failed.push(&delivery, self.cluster.time, SHORTEST_RUN);
+        let kept = Some(FailedJob { position, size: delivery.size });
         queue.unanswered.extend(late.into_iter().map(|attempt| (attempt, kept)));
-        self.store.room.add(ITEM_BYTES);
-        effects.push(Effect::Spill { backlog: failed.id, place, delivery });
+        self.store.budget.add(ITEM_BYTES);
+        effects.push(Effect::Spill { backlog: failed.id, position, delivery });
         kept
     }
 
     /// Counts a failed job as done after a late acknowledgement. Does nothing if the job has left the failed list in the meantime, for
     /// example because an operator purged it.
-    pub(crate) fn finish_failed(&mut self, slot: SessionSlot, FailedJob { place, size }: FailedJob) {
+    pub(crate) fn finish_failed(&mut self, slot: SessionSlot, FailedJob { position, size }: FailedJob) {
         if let Some(queue) = self.receivers.collectors.queue_mut(slot)
-            && let Some(removed) = queue.failed.as_mut().and_then(|failed| failed.remove(place, size))
+            && let Some(removed) = queue.failed.as_mut().and_then(|failed| failed.remove(position, size))
         {
             queue.progress.done += 1;
-            self.store.room.free(removed);
+            self.store.budget.free(removed);
             self.queues().count_delivered(1);
         }
     }
@@ -59,7 +60,7 @@ impl WorkQueues<'_> {
             .flat_map(|(_, key_queue)| &key_queue.jobs)
             .for_each(|job| self.store.messages.release(job.handle, effects));
         self.store
-            .room
+            .budget
             .free(queue.on_disk().plus(queue.in_doubt.as_deref().map(Backlog::size).unwrap_or_default()));
         self.queues().count_undelivered(
             QueueName::Session(slot),
@@ -79,11 +80,11 @@ impl WorkQueues<'_> {
         });
         for (slot, number) in Vec::from_iter(awaited) {
             if let Some(queue) = self.receivers.collectors.queue_mut(slot)
-                && let Some(FailedJob { place, size }) = queue.letters.jobs.remove(&number)
-                && let Some(removed) = queue.failed.as_mut().and_then(|failed| failed.remove(place, size))
+                && let Some(FailedJob { position, size }) = queue.letters.jobs.remove(&number)
+                && let Some(removed) = queue.failed.as_mut().and_then(|failed| failed.remove(position, size))
             {
                 queue.letters.acknowledged += 1;
-                self.store.room.free(removed);
+                self.store.budget.free(removed);
                 self.queues().count_undelivered(
                     QueueName::Session(slot),
                     Undelivered::DeadLetter,

@@ -77,15 +77,16 @@ impl WorkQueues<'_> {
         self.queues().count_delivered(1);
         let Some(queue) = self.receivers.collectors.queue_mut(slot) else { return };
         queue.progress.done += 1;
-        let budget = &mut self.store.room;
-        let list = queue.in_doubt.get_or_insert_with(|| Box::new(Backlog::new(budget.name_backlog(), 1)));
+        let budget = &mut self.store.budget;
+        let list =
+            queue.in_doubt.get_or_insert_with(|| Box::new(Backlog::new(budget.allocate_backlog_id(), 1)));
         while list.messages() >= MAX_IN_DOUBT.messages || list.size().bytes >= MAX_IN_DOUBT.bytes {
             budget.free(list.drop_oldest(Amount { messages: 1, bytes: 0 }).size);
         }
         let is_recent = list.runs().last().is_some_and(|run| now < run.since.plus_seconds(RUN_SPAN_SECONDS));
         let position = list.push_to(&delivery, now, is_recent.then_some(SHORTEST_RUN));
         budget.add(ITEM_BYTES);
-        effects.push(Effect::Spill { backlog: list.id, place: position, delivery });
+        effects.push(Effect::Spill { backlog: list.id, position, delivery });
     }
 
     /// Removes the oldest batch of jobs from the in-doubt list, if it has expired.
@@ -100,7 +101,7 @@ impl WorkQueues<'_> {
             && let Some(list) =
                 self.receivers.collectors.queue_mut(slot).and_then(|queue| queue.in_doubt.as_mut())
         {
-            self.store.room.free(list.expire().size);
+            self.store.budget.free(list.expire().size);
         }
     }
 
@@ -117,9 +118,9 @@ impl WorkQueues<'_> {
         let list = self.receivers.collectors.queue_mut(slot).and_then(|queue| queue.in_doubt.as_mut());
         let Some(removed) = list.and_then(|list| list.remove(position, job.size)) else { return };
         if action == JobAction::Purge {
-            return self.store.room.free(removed);
+            return self.store.budget.free(removed);
         }
-        self.store.room.free(Amount { bytes: 0, ..removed });
+        self.store.budget.free(Amount { bytes: 0, ..removed });
         let mark = if let Mark::InDoubt(key, ..) = job.mark { Mark::Key(key) } else { job.mark };
         let job = Delivery { mark, expires_at: None, link_time: self.cluster.time, ..job };
         self.queues().count_matched(1);
@@ -130,7 +131,7 @@ impl WorkQueues<'_> {
         if let Some(list) =
             self.receivers.collectors.queue_mut(slot).and_then(|queue| queue.in_doubt.as_mut())
         {
-            self.store.room.free(list.clear());
+            self.store.budget.free(list.clear());
         }
     }
 }

@@ -52,9 +52,9 @@ impl Roster {
 impl WorkQueues<'_> {
     /// Marks changed workers as stale in the cached rankings. Discards all rankings if the access rights, the cluster version or the live
     /// nodes have changed.
-    pub(crate) fn outdate_rosters(&mut self) {
+    pub(crate) fn invalidate_rosters(&mut self) {
         let rosters = &mut self.receivers.collectors.rosters;
-        if !rosters.hold_for(self.cluster, self.rights.version) {
+        if !rosters.are_valid_for(self.cluster, self.rights.version) {
             let versions = (self.rights.version, self.cluster.cluster_version);
             *rosters =
                 Rosters { by_queue: BTreeMap::new(), versions, boots: living_boots(self.cluster).collect() };
@@ -65,7 +65,7 @@ impl WorkQueues<'_> {
 
     /// Updates and returns the ranking of a work queue's workers. Returns `None` if there is no such work queue.
     pub(crate) fn roster(&mut self, slot: SessionSlot) -> Option<&Roster> {
-        self.outdate_rosters();
+        self.invalidate_rosters();
         let known = self.receivers.collectors.rosters.by_queue.get_mut(&slot).map(mem::take);
         let state = Inspector {
             cluster: self.cluster,
@@ -92,7 +92,7 @@ impl WorkQueues<'_> {
 impl Inspector<'_> {
     /// Checks an invariant: after a refresh, each cached worker ranking equals a rebuilt ranking, and selects the same worker as a full
     /// scan.
-    pub(crate) fn has_true_rosters(self) -> bool {
+    pub(crate) fn are_rosters_consistent(self) -> bool {
         let (rosters, sessions) = (&self.receivers.collectors.rosters, &self.receivers.sessions);
         let is_consistent = |(slot, roster): (&SessionSlot, &Roster)| {
             self.receivers.collectors.queue(*slot).is_some_and(|queue| {
@@ -103,6 +103,7 @@ impl Inspector<'_> {
                     && roster.choose(queue, sessions) == queue.choose_worker(&roster.workers(), sessions)
             })
         };
-        !rosters.hold_for(self.cluster, self.rights.version) || rosters.by_queue.iter().all(is_consistent)
+        !rosters.are_valid_for(self.cluster, self.rights.version)
+            || rosters.by_queue.iter().all(is_consistent)
     }
 }

@@ -44,9 +44,9 @@ impl WorkQueues<'_> {
                 session.outbound.make_jobs_of(group)
             });
             for (packet_id, qos, job) in jobs.unwrap_or_default() {
-                self.store.messages.refer(job.handle, job.size, packet_id.is_some().into());
+                self.store.messages.add_references(job.handle, job.size, packet_id.is_some().into());
                 let deadline = queue.rules.deadline(now).filter(|_| qos == QoS::AtLeastOnce);
-                queue.change(JobKey::own(job.handle), |key_queue| {
+                queue.change(JobKey::unique(job.handle), |key_queue| {
                     key_queue.push(Delivery { link_time: now, ..job });
                     let Some(packet_id) = packet_id else { return };
                     key_queue.handling.since = Some(now);

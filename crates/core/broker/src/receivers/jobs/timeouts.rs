@@ -33,7 +33,7 @@ impl KeyQueue {
 impl WorkQueue {
     /// Applies a change of the rules to existing jobs. A changed timeout restarts at `now` for open QoS 1 jobs, and a shorter pause brings
     /// pending retries forward.
-    pub(crate) fn follow_new_times(&mut self, before: &WorkRules, now: Timestamp) {
+    pub(crate) fn apply_new_times(&mut self, before: &WorkRules, now: Timestamp) {
         let rules = self.rules.clone();
         if (rules.timeout, rules.pause) == (before.timeout, before.pause) {
             return;
@@ -53,7 +53,7 @@ impl WorkQueue {
 impl WorkQueues<'_> {
     /// Restarts the timeout of a worker's next job, after the worker has acknowledged the message with packet identifier `id` and send
     /// sequence number `sequence`.
-    pub(crate) fn restart_next_clock(&mut self, worker: SessionSlot, id: PacketId, sequence: u64) {
+    pub(crate) fn restart_next_timeout(&mut self, worker: SessionSlot, id: PacketId, sequence: u64) {
         let (now, Some(session)) = (self.cluster.time, self.receivers.sessions.get(worker)) else { return };
         // Find the next job separately for each QoS, because a QoS 2 job has no deadline that later QoS 1 jobs could inherit.
         let lanes = self.receivers.collectors.queues().flat_map(|(slot, queue)| {
@@ -89,7 +89,7 @@ impl WorkQueues<'_> {
 
     /// Handles the due deadlines of a work queue: paused and withheld jobs become ready, and unacknowledged attempts time out. Returns the
     /// connections of stuck workers, which must be closed.
-    pub(crate) fn follow_job_deadlines(
+    pub(crate) fn handle_job_deadlines(
         &mut self,
         slot: SessionSlot,
         steps: &mut u32,

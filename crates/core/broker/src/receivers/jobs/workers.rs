@@ -58,12 +58,12 @@ impl Receivers {
         filter: &TopicFilter,
         is_shared: bool,
     ) -> Option<Worker> {
-        let session = self.sessions.get(slot).filter(|session| session.kind().is_of_clients())?;
+        let session = self.sessions.get(slot).filter(|session| session.kind().belongs_to_clients())?;
         // Check the QoS again here, because an older release accepted any subscription under `$queue`, even at QoS 0.
         let subscription =
             *session.filters.get(filter).filter(|subscription| subscription.options.qos > QoS::AtMostOnce)?;
         let connection = cluster.live(session).filter(|_| {
-            rights.works(
+            rights.may_work(
                 session.client(),
                 &queue.name,
                 &queue.rules.filter,
@@ -82,7 +82,7 @@ impl Receivers {
         };
         let [here_at_qos1, here_at_qos2] = queue.indexes.open_counts(slot);
         let here = here_at_qos1 + here_at_qos2;
-        if session.outbound.at_work() > here {
+        if session.outbound.active_inflight() > here {
             let counts = self.collectors.queues().map(|(_, queue)| queue.indexes.open_counts(slot));
             let [at_qos1, at_qos2] =
                 counts.fold([0, 0], |sums, counts| [sums[0] + counts[0], sums[1] + counts[1]]);

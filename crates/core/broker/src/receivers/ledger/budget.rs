@@ -2,7 +2,7 @@
 
 use crate::receivers::ledger::Ledger;
 use crate::stores::budget::basis::BudgetBasis;
-use crate::stores::budget::{BacklogMeasure, NodeRoom, Room};
+use crate::stores::budget::{BacklogMeasure, BudgetState, NodeCapacity};
 use crate::values::capability::Capability;
 use crate::values::connection_id::NodeId;
 use crate::values::timestamp::LogIndex;
@@ -27,53 +27,53 @@ pub struct BacklogUse {
 impl Ledger<'_> {
     /// The disk and memory capacity that a node last reported. `None` if it has not reported yet.
     #[must_use]
-    pub fn room_of(&self, node: NodeId) -> Option<NodeRoom> {
-        self.store.room.nodes.get(&node).copied()
+    pub fn capacity_of(&self, node: NodeId) -> Option<NodeCapacity> {
+        self.store.budget.nodes.get(&node).copied()
     }
 
     /// The index of the log entry at which the size of the on-disk queues was last measured.
     #[must_use]
     pub fn backlog_measured_at(&self) -> LogIndex {
-        self.store.room.measure.index
+        self.store.budget.measure.index
     }
 
     /// Whether `measure` is newer than the stored measurement and would change the estimated disk usage by more than 1%.
     #[must_use]
     pub fn is_corrected_by(&self, measure: BacklogMeasure) -> bool {
         let (now, then) =
-            (self.store.room.estimate(), Room { measure, ..self.store.room.clone() }.estimate());
-        measure.index > self.store.room.measure.index && now.abs_diff(then) > now / 100
+            (self.store.budget.estimate(), BudgetState { measure, ..self.store.budget.clone() }.estimate());
+        measure.index > self.store.budget.measure.index && now.abs_diff(then) > now / 100
     }
 
     /// Whether any live node has reported memory use far above its soft limit.
     #[must_use]
     pub fn is_short_of_memory(&self) -> bool {
         let is_alive = |node| self.cluster.proposal_cursors.get(node).is_some_and(|stream| stream.alive);
-        self.store.room.nodes.iter().any(|(node, room)| room.short_of_memory && is_alive(*node))
+        self.store.budget.nodes.iter().any(|(node, capacity)| capacity.short_of_memory && is_alive(*node))
     }
 
     /// The smallest disk capacity that the nodes have reported, if basing the budget on it would raise the budget.
     #[must_use]
     pub fn higher_budget_basis(&self) -> Option<BudgetBasis> {
-        self.store.room.smallest_report().filter(|smallest| self.is_raised_by(smallest.disk))
+        self.store.budget.smallest_report().filter(|smallest| self.is_raised_by(smallest.disk))
     }
 
     /// The capacity that a node with `disk` available bytes should report. Before cluster version 5 every report changes the budget, so the
     /// value is raised where a lower budget could drop messages.
     #[must_use]
     pub fn disk_to_report(&self, disk: u64) -> u64 {
-        if self.cluster.has(Capability::BudgetBasis) { disk } else { disk.max(self.least_basis()) }
+        if self.cluster.has(Capability::BudgetBasis) { disk } else { disk.max(self.min_basis()) }
     }
 
     /// Whether `disk` bytes exceed the disk space on which the budget is based. A full disk (0 bytes) never qualifies, because a budget of
     /// 0 would drop every message.
     pub(crate) fn is_raised_by(&self, disk: u64) -> bool {
         self.cluster.has(Capability::BudgetBasis)
-            && disk > self.store.room.basis.map_or(0, |basis| basis.disk)
+            && disk > self.store.budget.basis.map_or(0, |basis| basis.disk)
     }
 
     /// The minimum disk space in bytes on which the budget can be based without dropping stored messages.
-    pub(crate) fn least_basis(&self) -> u64 {
+    pub(crate) fn min_basis(&self) -> u64 {
         let for_stored = || {
             let wanted = self.usage().used.saturating_mul(PERCENT_OF_STORED);
             wanted.checked_div(self.settings.backlog_disk_percent.into()).unwrap_or(0)

@@ -10,7 +10,7 @@ use core::cmp::Reverse;
 use core::ops::Range;
 
 use crate::receivers::ledger::Ledger;
-use crate::receivers::ledger::largest::{ASKED, clearly_above};
+use crate::receivers::ledger::largest::{MAX_CANDIDATES, clearly_above};
 use crate::receivers::ledger::slices::{SharedBytes, Slice};
 use crate::values::digest::length;
 use crate::values::receiver::QueueName;
@@ -100,7 +100,7 @@ impl Ledger<'_> {
         let (mut drops, mut joint) = (Vec::new(), BTreeMap::new());
         for candidate in &candidates {
             for (at, slice) in slices(*candidate) {
-                if let Some(own) = slice.own {
+                if let Some(own) = slice.exclusive {
                     drops.push((at, vec![(candidate.name, own)]));
                     break;
                 }
@@ -120,7 +120,7 @@ impl Ledger<'_> {
         for candidate in candidates.iter().filter(|_| !joint.is_empty()) {
             for (_, slice) in slices(*candidate) {
                 if let Some(at) = slice.shared.and_then(|(bytes, _)| joint.get(&bytes)) {
-                    drops[*at].1.push((candidate.name, slice.places));
+                    drops[*at].1.push((candidate.name, slice.positions));
                 }
             }
         }
@@ -145,12 +145,13 @@ impl Ledger<'_> {
         let queues = self.longest().take_while(is_about(outside_above.unwrap_or(threshold)));
         let of_tenant =
             tenant.into_iter().flat_map(|tenant| self.longest_of(tenant).take_while(is_about(threshold)));
-        let names = BTreeSet::from_iter(queues.chain(of_tenant).chain(self.beyond_queues(ASKED)));
-        let candidates = names.iter().copied().filter(|name| self.may_lose(*name)).map(|name| Candidate {
-            name,
-            weight: self.size(name).weight(),
-            drops_oldest: self.limits(name).when_full == WhenQueueFull::DropOldest,
-        });
+        let names = BTreeSet::from_iter(queues.chain(of_tenant).chain(self.beyond_queues(MAX_CANDIDATES)));
+        let candidates =
+            names.iter().copied().filter(|name| self.is_evictable(*name)).map(|name| Candidate {
+                name,
+                weight: self.size(name).weight(),
+                drops_oldest: self.limits(name).when_full == WhenQueueFull::DropOldest,
+            });
         let mut candidates =
             Vec::from_iter(candidates.filter(|candidate| match self.tenant_of(candidate.name) {
                 own if own == tenant => {

@@ -14,7 +14,7 @@ use crate::values::tenant::TenantId;
 
 /// The maximum number of queues that are examined for one eviction, longest first. Queues with the policy `keep` are skipped. Those usually
 /// belong to links, and a cluster has fewer links than this.
-pub(super) const ASKED: usize = 256;
+pub(super) const MAX_CANDIDATES: usize = 256;
 
 /// A queue with the policy `keep` may also evict from a smaller receiver, if that receiver uses more than `1 / LARGE_PART` of the budget.
 const LARGE_PART: u64 = 4;
@@ -56,11 +56,11 @@ impl Ledger<'_> {
     }
 
     /// Chooses another receiver to evict from when the receiver `name` has reached `limit`. Returns `None` if no receiver qualifies.
-    pub(crate) fn loser(&self, name: QueueName, limit: Limit) -> Option<QueueName> {
+    pub(crate) fn eviction_victim(&self, name: QueueName, limit: Limit) -> Option<QueueName> {
         let weight = |name| self.size(name).weight();
         let (threshold, rule) = (clearly_above(weight(name)), |name| self.limits(name).when_full);
         if limit == Limit::BacklogBudget {
-            return self.budget_losers(self.claim_of(name)).first().map(|(loser, _)| *loser);
+            return self.budget_victims(self.claim_of(name)).first().map(|(loser, _)| *loser);
         }
         if limit == Limit::TenantStorage {
             let tenant = self.tenant_of(name)?;
@@ -77,7 +77,7 @@ impl Ledger<'_> {
                 .indexes()
                 .of_user_by_size(session.user, *is_connected)
                 .map(QueueName::Session);
-            let mut longer = of_user.take(ASKED).take_while(|other| weight(*other) > threshold);
+            let mut longer = of_user.take(MAX_CANDIDATES).take_while(|other| weight(*other) > threshold);
             longer.find(|other| matches!(rule(*other), WhenQueueFull::Drop | WhenQueueFull::DropOldest))
         };
         kinds.iter().filter_map(longest_of).max_by_key(|other| weight(*other))
@@ -105,11 +105,12 @@ impl Ledger<'_> {
     /// The largest receiver that has no tenant, exceeds `threshold` bytes, and allows eviction.
     pub(crate) fn largest_above(&self, threshold: u64) -> Option<QueueName> {
         let weight = |name: &QueueName| self.size(*name).weight();
-        let may_lose = |name: &QueueName| self.tenant_of(*name).is_none() && self.may_lose(*name);
-        let queue = self.longest().take(ASKED).take_while(|name| weight(name) > threshold).find(may_lose);
+        let may_lose = |name: &QueueName| self.tenant_of(*name).is_none() && self.is_evictable(*name);
+        let queue =
+            self.longest().take(MAX_CANDIDATES).take_while(|name| weight(name) > threshold).find(may_lose);
         let others = self.beyond_queues(1).filter(|_| {
             self.cluster.has(Capability::EvictionBySize)
-                && !mutant!(self.cluster.mutants, SmallerStreamGivesWay)
+                && !mutant!(self.cluster.mutants, SmallerStreamEvicted)
         });
         others.filter(|name| weight(name) > threshold && may_lose(name)).chain(queue).max_by_key(weight)
     }
@@ -122,7 +123,7 @@ impl Ledger<'_> {
     }
 
     /// Whether messages may be evicted from a receiver. Its policy must not be `keep`, and a work queue must have an evictable job.
-    pub(super) fn may_lose(&self, name: QueueName) -> bool {
+    pub(super) fn is_evictable(&self, name: QueueName) -> bool {
         let has_any = match (self.kind(name), name) {
             (ReceiverKind::WorkQueue, QueueName::Session(slot)) => {
                 !self.receivers.queue(name).is_none_or(Queue::is_empty)

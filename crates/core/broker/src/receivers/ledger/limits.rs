@@ -4,7 +4,7 @@ use quartet_packet::Utf8String;
 
 use crate::receivers::ledger::Ledger;
 use crate::receivers::queue::rules::{QueueLimits, QueueRules};
-use crate::stores::delayed::{DelayedBy, MAXIMUM_DELAYED};
+use crate::stores::delayed::{DelayedBy, MAX_DELAYED};
 use crate::stores::user_usage::ANONYMOUS;
 use crate::values::amount::{Amount, weight};
 use crate::values::capability::Capability;
@@ -127,7 +127,7 @@ impl Ledger<'_> {
         let user = Utf8String::try_from(user).ok().filter(|user| !user.is_empty());
         let (messages, bytes) = user.map_or((u64::MAX, u64::MAX), |user| self.user_limits(&user));
         QueueLimits {
-            messages: messages.min(length(MAXIMUM_DELAYED)),
+            messages: messages.min(length(MAX_DELAYED)),
             bytes,
             age: NEVER,
             when_full: WhenQueueFull::Keep,
@@ -207,7 +207,7 @@ impl Ledger<'_> {
         let held = owner.tenant.map_or(own, |tenant| self.store.delayed.tenants().of(tenant));
         let rows =
             Amount { messages: length(self.store.delayed.len()) + held.messages / LEFT_FOR_OTHERS, bytes: 0 };
-        let max_rows = length(MAXIMUM_DELAYED) + length(MAXIMUM_DELAYED) / LEFT_FOR_OTHERS;
+        let max_rows = length(MAX_DELAYED) + length(MAX_DELAYED) / LEFT_FOR_OTHERS;
         load.over(Limit::UserQueue, own, (limits.messages, limits.bytes))
             .or_else(|| load.over(Limit::UserQueue, rows, (max_rows, u64::MAX)))
             .or_else(|| self.over_quota_or_budget(owner.tenant, load, headroom))
@@ -222,7 +222,7 @@ impl Ledger<'_> {
     ) -> Option<Excess> {
         let Some(tenant) = tenant else { return self.over_budget(load, headroom) };
         self.over_quota(tenant, load, headroom)
-            .or_else(|| self.over_budget(load, self.left_by_tenant(tenant).max(headroom)))
+            .or_else(|| self.over_budget(load, self.tenant_headroom(tenant).max(headroom)))
     }
 
     /// By how much `load` would exceed the disk budget, of which `headroom` bytes must stay free. `None` if it fits.

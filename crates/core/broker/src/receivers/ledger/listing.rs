@@ -7,7 +7,7 @@ use core::cmp::Reverse;
 
 use crate::receivers::collectors::Collector;
 use crate::receivers::ledger::Ledger;
-use crate::receivers::ledger::largest::ASKED;
+use crate::receivers::ledger::largest::MAX_CANDIDATES;
 use crate::receivers::ledger::limits::LEFT_FOR_OTHERS;
 use crate::receivers::queue::rules::{QueueLimits, QueueRules};
 use crate::stores::user_usage::ANONYMOUS;
@@ -131,7 +131,7 @@ impl Ledger<'_> {
     /// first. Returns `None` if everything fits or nothing can be evicted.
     #[must_use]
     pub fn at_risk(&self) -> Option<(u64, Vec<Holding>)> {
-        let (all, mut owners) = (self.usage(), self.largest(ASKED));
+        let (all, mut owners) = (self.usage(), self.largest(MAX_CANDIDATES));
         let needed = all.used + owners.first()?.weight() / LEFT_FOR_OTHERS;
         let missing = needed.saturating_sub(all.budget?).min(all.used);
         owners.retain(|owner| owner.limits.when_full != WhenQueueFull::Keep);

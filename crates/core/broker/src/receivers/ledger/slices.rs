@@ -39,19 +39,19 @@ pub(crate) enum SharedBytes {
 /// A unit of eviction: one message in memory, or a range of on-disk messages up to the next sampled (reference-counted) message.
 #[derive(Clone, Debug)]
 pub(crate) struct Slice {
-    pub(crate) places: Range<u64>,
+    pub(crate) positions: Range<u64>,
     pub(crate) weight: u64,
     /// Identifies the slice's shared bytes, with the number of their holders. `None` if that is unknown because no message was sampled.
     pub(crate) shared: Option<(SharedBytes, u32)>,
     /// The positions that free space when only this receiver drops them. `None` if other holders would have to drop them too.
-    pub(crate) own: Option<Range<u64>>,
+    pub(crate) exclusive: Option<Range<u64>>,
 }
 
 impl Ledger<'_> {
     /// A receiver's slices (units of eviction) in the order in which it drops them: oldest first for `drop-oldest`, otherwise newest first.
     pub(crate) fn slices(&self, name: QueueName) -> Box<dyn Iterator<Item = Slice> + '_> {
         let is_oldest = self.limits(name).when_full == WhenQueueFull::DropOldest;
-        let head = self.receivers.queue(name).into_iter().flat_map(|queue| queue.placed());
+        let head = self.receivers.queue(name).into_iter().flat_map(|queue| queue.positioned_items());
         let runs = self.receivers.backlog(name).map_or(&[][..], Backlog::runs);
         let on_disk = runs
             .split_inclusive(|run| run.sample.is_some())
@@ -78,10 +78,10 @@ impl Ledger<'_> {
         };
         let runs = backlog.map_or(&[][..], Backlog::runs);
         let next_run =
-            if is_oldest { runs.first().filter(|_| queue.places().is_empty()) } else { runs.last() };
+            if is_oldest { runs.first().filter(|_| queue.positions().is_empty()) } else { runs.last() };
         (is_oldest && has_older)
             || next_run.is_some_and(|run| frees_enough(run.size().weight(), run.shared))
-            || self.slices(name).next().is_none_or(|slice| slice.own.is_some())
+            || self.slices(name).next().is_none_or(|slice| slice.exclusive.is_some())
     }
 
     /// The size in bytes of a queue's newest on-disk messages, as far as fewer queues share them than share its oldest sampled message.
@@ -99,11 +99,11 @@ impl Ledger<'_> {
     }
 
     fn slice_in_memory(&self, position: u64, item: &QueueItem) -> Slice {
-        let (places, holders) = (position..position + 1, self.store.messages.references(item.handle()));
+        let (positions, holders) = (position..position + 1, self.store.messages.references(item.handle()));
         let shared = Some((SharedBytes::InMemory(item.handle()), holders));
         Slice {
-            own: (holders == 1).then(|| places.clone()),
-            places,
+            exclusive: (holders == 1).then(|| positions.clone()),
+            positions,
             weight: item.size() + ITEM_BYTES,
             shared,
         }
@@ -123,12 +123,17 @@ impl Ledger<'_> {
                 }
                 None => self.shares_little(),
             };
-        let own = frees.then(|| if is_oldest { first.places() } else { last.places() });
-        Some(Slice { places: first.first..last.places().end, weight: all.size.weight(), shared, own })
+        let exclusive = frees.then(|| if is_oldest { first.positions() } else { last.positions() });
+        Some(Slice {
+            positions: first.first..last.positions().end,
+            weight: all.size.weight(),
+            shared,
+            exclusive,
+        })
     }
 
     /// The interval, in shared bytes, at which messages are sampled for reference counting in an on-disk queue of `weight` bytes.
-    pub(crate) fn bytes_of_sample(&self, weight: u64) -> u64 {
+    pub(crate) fn sample_interval(&self, weight: u64) -> u64 {
         let usage = self.usage();
         let budget = usage.budget.unwrap_or(u64::MAX);
         let of_short = if usage.used > budget / 4 { weight / PARTS_OF_SHORT } else { u64::MAX };
@@ -139,7 +144,7 @@ impl Ledger<'_> {
     /// be assumed to have only one holder left.
     pub(crate) fn shares_little(&self) -> bool {
         let counted = self.in_backlogs().weight();
-        counted - counted / PARTS <= self.store.room.estimate()
+        counted - counted / PARTS <= self.store.budget.estimate()
     }
 }
 

@@ -9,7 +9,7 @@ use core::cmp::Reverse;
 
 use crate::receivers::ledger::Ledger;
 use crate::receivers::ledger::freeing::Claim;
-use crate::receivers::ledger::largest::{ASKED, by_size};
+use crate::receivers::ledger::largest::{MAX_CANDIDATES, by_size};
 use crate::receivers::ledger::limits::{Excess, LEFT_FOR_OTHERS, QueueLoad};
 use crate::values::amount::{Amount, weight};
 use crate::values::limit::Limit;
@@ -70,22 +70,23 @@ impl Ledger<'_> {
 
     /// The bytes of the disk budget that a tenant must leave free for others. The tenant's size is capped at the total usage, because that
     /// size counts a shared message once per queue.
-    pub(super) fn left_by_tenant(&self, tenant: TenantId) -> u64 {
+    pub(super) fn tenant_headroom(&self, tenant: TenantId) -> u64 {
         self.tenant_size(tenant).weight().min(self.usage().used) / LEFT_FOR_OTHERS
     }
 
     /// The tenant's largest receiver that exceeds `threshold` bytes and allows eviction.
     pub(crate) fn largest_of(&self, tenant: TenantId, threshold: u64) -> Option<QueueName> {
         let weight = |name: &QueueName| self.size(*name).weight();
-        let mut queues = self.longest_of(tenant).take(ASKED).take_while(|name| weight(name) > threshold);
+        let mut queues =
+            self.longest_of(tenant).take(MAX_CANDIDATES).take_while(|name| weight(name) > threshold);
         let collectors =
-            self.collectors_of(tenant).filter(|name| weight(name) > threshold && self.may_lose(*name));
-        collectors.chain(queues.find(|name| self.may_lose(*name))).max_by_key(weight)
+            self.collectors_of(tenant).filter(|name| weight(name) > threshold && self.is_evictable(*name));
+        collectors.chain(queues.find(|name| self.is_evictable(*name))).max_by_key(weight)
     }
 
     /// The receivers to evict from when the disk budget is used up, each with the thresholds that apply to it. Receivers of larger tenants
     /// and a larger receiver without a tenant come first, by size. A larger receiver in the same tenant as `claim` comes last.
-    pub(crate) fn budget_losers(&self, claim: Claim) -> Vec<(QueueName, Claim)> {
+    pub(crate) fn budget_victims(&self, claim: Claim) -> Vec<(QueueName, Claim)> {
         let above = claim.tenant.map_or(claim.above, |(_, outside_above)| outside_above);
         let plain = Claim { above, oldest_above: above, tenant: None, ..claim };
         let mut victims =
@@ -114,7 +115,7 @@ impl Ledger<'_> {
                 && self.excess(*name, average_message, 0).is_some()
         };
         let links = self.receivers.links.values().copied().map(QueueName::Session);
-        match links.chain(self.longest().take(ASKED)).find(is_full)? {
+        match links.chain(self.longest().take(MAX_CANDIDATES)).find(is_full)? {
             QueueName::Session(slot) => Some(self.receivers.sessions.get(slot)?.receiver()),
             QueueName::Group(id) => Some(Receiver {
                 kind: ReceiverKind::SharedGroup,

@@ -22,7 +22,7 @@ const SHARED_REFILL_THRESHOLD: u64 = 2048;
 
 impl Queue {
     /// Whether the consumers of a group, or the workers of a work queue, will soon need items from disk.
-    pub(crate) fn is_pulled_dry(&self) -> bool {
+    pub(crate) fn consumers_need_refill(&self) -> bool {
         self.backlog().is_some_and(|backlog| backlog.is_pulled) && self.needs_refill(SHARED_REFILL_THRESHOLD)
     }
 
@@ -39,15 +39,15 @@ impl Queue {
     }
 
     /// The position of the first item, in memory or on disk. `None` if the queue is empty.
-    pub(crate) fn first_place(&self) -> Option<u64> {
-        if self.content.len > 0 { Some(self.passed) } else { self.backlog().map(Backlog::first) }
+    pub(crate) fn first_position(&self) -> Option<u64> {
+        if self.content.len > 0 { Some(self.head_position) } else { self.backlog().map(Backlog::first) }
     }
 
     /// Whether items should be read from disk now, in order to have `wanted` items in memory.
     pub(crate) fn needs_refill(&self, wanted: u64) -> bool {
         self.backlog().is_some_and(|backlog| {
             self.content.len < wanted
-                && (self.content.len == 0 || backlog.first() - self.places().end <= MAX_REFILL_GAP)
+                && (self.content.len == 0 || backlog.first() - self.positions().end <= MAX_REFILL_GAP)
         })
     }
 
@@ -60,7 +60,7 @@ impl Queue {
         shortest_run: Amount,
         new_id: impl FnOnce() -> BacklogId,
     ) -> Option<(BacklogId, u64)> {
-        let position = from.max(self.places().end);
+        let position = from.max(self.positions().end);
         self.content.backlog.get_or_insert_with(|| Box::new(Backlog::new(new_id(), position)));
         self.change_backlog(|backlog| (backlog.id, backlog.push(delivery, now, shortest_run)))
     }

@@ -32,7 +32,7 @@ impl Empty for ExpiredRows {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct QueueChange {
     /// The positions that have left the front of the queue. Their rows are deleted, though some may not exist.
-    pub(crate) passed: Range<u64>,
+    pub(crate) dequeued: Range<u64>,
     /// The positions of expired items. Their rows are deleted before new rows are written.
     pub(crate) expired: Vec<u64>,
     /// The items from this position on are written.
@@ -42,18 +42,18 @@ pub(crate) struct QueueChange {
 impl QueueRows {
     /// Starts tracking a queue that was just loaded from a checkpoint, so that all its items have rows.
     pub(crate) fn written(queue: &Queue) -> Self {
-        Self { positions: Some(queue.places()), ..Self::default() }
+        Self { positions: Some(queue.positions()), ..Self::default() }
     }
 
     /// Records that the item at this position was removed from the queue.
     pub(crate) fn expired(&mut self, position: u64, queue: &Queue) {
         let Some(rows) = &self.positions else { return };
         // Rows before the first item need no entry here, because they are deleted as a range.
-        if rows.contains(&position) && queue.passed() <= position {
+        if rows.contains(&position) && queue.head_position() <= position {
             self.expired.positions.push(position);
         }
         // This also applies if the removed item had no row: the queue may now end before the rows of items that expired earlier.
-        let end = queue.places().end;
+        let end = queue.positions().end;
         if end <= position {
             self.expired.rewrite_from =
                 Some(self.expired.rewrite_from.map_or(end, |rewrite_from| rewrite_from.min(end)));
@@ -62,12 +62,12 @@ impl QueueRows {
 
     /// Returns the row changes since the last call, and treats them as written from now on.
     pub(crate) fn fetch(&mut self, queue: &Queue) -> QueueChange {
-        let positions = queue.places();
+        let positions = queue.positions();
         let rows = self.positions.replace(positions.clone()).unwrap_or(positions.start..positions.start);
         let expired = self.expired.take();
         let rewrite_from = expired.rewrite_from.unwrap_or(rows.end);
         QueueChange {
-            passed: rows.start..rows.end.min(positions.start),
+            dequeued: rows.start..rows.end.min(positions.start),
             expired: expired.positions,
             from: rows.end.min(rewrite_from).max(positions.start),
         }

@@ -11,7 +11,7 @@ use crate::values::settings::WhenQueueFull;
 use crate::values::timestamp::LogIndex;
 
 /// The maximum number of queue rules, because each change hashes and stores all rules.
-pub const MAXIMUM_QUEUE_RULES: usize = 10_000;
+pub const MAX_QUEUE_RULES: usize = 10_000;
 
 /// Queue limits that override the cluster's limits. For a field that is `None`, the cluster's limit applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

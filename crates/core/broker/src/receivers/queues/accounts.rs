@@ -79,7 +79,7 @@ impl Queues<'_> {
 
     /// Called when a client disconnects or reconnects, or its session ends. Adds the QoS 0 messages that the session missed while offline,
     /// which were counted per filter, to the session's counters.
-    pub(crate) fn follow_presence(&mut self, slot: SessionSlot, effects: &mut Effects) {
+    pub(crate) fn update_presence(&mut self, slot: SessionSlot, effects: &mut Effects) {
         let Some(session) = self.receivers.sessions.get(slot) else { return };
         let (missed, before) = (self.receivers.missed_in_crowds(slot), session.missed_before);
         self.receivers.subscriptions.set_offline(slot, session.is_offline());

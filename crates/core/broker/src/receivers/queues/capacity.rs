@@ -9,7 +9,7 @@ use crate::values::limit::Limit;
 use crate::values::receiver::QueueName;
 
 /// The maximum number of evictions for one new message. If more are needed, later messages continue the work.
-pub(crate) const GIVING_WAY: u32 = 64;
+pub(crate) const MAX_EVICTIONS: u32 = 64;
 
 impl Queues<'_> {
     /// Tries to make space for `load` by expiry and eviction. Returns the limit that still rejects the messages, or `None` if they may be
@@ -36,13 +36,13 @@ impl Queues<'_> {
             if !self.cluster.has(Capability::Backlogs) || !self.ledger().could_take(name, load) {
                 return Some(excess.limit);
             }
-            if !self.give_way(name, excess, effects) {
+            if !self.evict_for(name, excess, effects) {
                 let is_taken = self.cluster.has(Capability::SharedBytes)
                     && self.takes_newest_anyway(name, excess, load.size, effects);
                 return (!is_taken).then_some(excess.limit);
             }
             evictions += 1;
-            if evictions == GIVING_WAY {
+            if evictions == MAX_EVICTIONS {
                 return None;
             }
         }
@@ -55,8 +55,8 @@ impl Queues<'_> {
             *steps -= 1;
             return true;
         }
-        let left = self.counts.spare.checked_sub(1);
-        self.counts.spare = left.unwrap_or(0);
+        let left = self.counts.work_left.checked_sub(1);
+        self.counts.work_left = left.unwrap_or(0);
         left.is_some()
     }
 

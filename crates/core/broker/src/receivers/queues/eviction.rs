@@ -19,11 +19,11 @@ use crate::values::undelivered::Undelivered;
 
 impl Queues<'_> {
     /// Evicts some messages, from any eligible receiver, to make space for the queue `name`. Returns false if nothing can be evicted.
-    pub(crate) fn give_way(&mut self, name: QueueName, excess: Excess, effects: &mut Effects) -> bool {
+    pub(crate) fn evict_for(&mut self, name: QueueName, excess: Excess, effects: &mut Effects) -> bool {
         if excess.limit == Limit::BacklogBudget
             && (!self.cluster.has(Capability::EvictionBySize)
-                || mutant!(self.cluster.mutants, SmallerStreamGivesWay))
-            && self.stream_gives_way(None, excess.by.bytes, self.stream_eviction_threshold(name))
+                || mutant!(self.cluster.mutants, SmallerStreamEvicted))
+            && self.trim_largest_stream(None, excess.by.bytes, self.stream_eviction_threshold(name))
         {
             return true;
         }
@@ -32,13 +32,13 @@ impl Queues<'_> {
         }
         let drops_own =
             || (self.ledger().limits(name).when_full == WhenQueueFull::DropOldest).then_some(name);
-        let victim = self.ledger().loser(name, excess.limit).or_else(drops_own);
-        victim.is_some_and(|victim| self.shed(victim, excess, effects))
+        let victim = self.ledger().eviction_victim(name, excess.limit).or_else(drops_own);
+        victim.is_some_and(|victim| self.evict_from(victim, excess, effects))
     }
 
     /// Evicts from a larger receiver in favour of a stream or of a user's delayed messages, whose size is `weight` bytes. Returns false if
     /// nothing can be evicted.
-    pub(crate) fn larger_gives_way(
+    pub(crate) fn evict_from_larger(
         &mut self,
         tenant: Option<TenantId>,
         weight: u64,
@@ -53,14 +53,14 @@ impl Queues<'_> {
             }
             None => self.ledger().largest_above(claim.above),
         };
-        victim.is_some_and(|victim| self.shed(victim, excess, effects))
+        victim.is_some_and(|victim| self.evict_from(victim, excess, effects))
     }
 
     /// Evicts some of the oldest or newest messages of `victim`, according to its policy. Returns false if nothing can be evicted.
-    pub(crate) fn shed(&mut self, victim: QueueName, excess: Excess, effects: &mut Effects) -> bool {
+    pub(crate) fn evict_from(&mut self, victim: QueueName, excess: Excess, effects: &mut Effects) -> bool {
         let is_oldest = self.ledger().limits(victim).when_full == WhenQueueFull::DropOldest;
         let outside_queue = match victim {
-            QueueName::Group(_) if !excess.limit.is_shared_room() => None,
+            QueueName::Group(_) if !excess.limit.is_shared_budget() => None,
             QueueName::Group(id) => self.evict_returned(id, is_oldest, effects),
             QueueName::Session(slot) => match self.ledger().kind(victim) {
                 ReceiverKind::Client
@@ -73,19 +73,19 @@ impl Queues<'_> {
         };
         let dropped =
             outside_queue.unwrap_or_else(|| self.evict_from_queue(victim, is_oldest, excess, effects));
-        self.count_given_way(victim, excess.limit, dropped, effects);
+        self.count_evicted(victim, excess.limit, dropped, effects);
         dropped > 0
     }
 
     /// Records that `dropped` messages were evicted from `victim` because of `limit`.
-    pub(crate) fn count_given_way(
+    pub(crate) fn count_evicted(
         &mut self,
         victim: QueueName,
         limit: Limit,
         dropped: u64,
         effects: &mut Effects,
     ) {
-        if dropped > 0 && !mutant!(self.cluster.mutants, GivingWayUncounted) {
+        if dropped > 0 && !mutant!(self.cluster.mutants, EvictionUncounted) {
             let is_oldest = self.ledger().limits(victim).when_full == WhenQueueFull::DropOldest;
             // A session with a stream cursor rereads the dropped messages from the stream, so no gap is recorded for it.
             if self.ledger().session(victim).is_some_and(|session| session.outbound.cursors.0.is_empty()) {
@@ -111,9 +111,9 @@ impl Queues<'_> {
         {
             return None;
         }
-        let (job, on_disk) = self.receivers.collectors.queue_mut(slot)?.shed(is_oldest, wanted)?;
+        let (job, on_disk) = self.receivers.collectors.queue_mut(slot)?.evict(is_oldest, wanted)?;
         job.iter().for_each(|job| self.store.messages.release(job.handle, effects));
-        self.store.room.free(on_disk);
+        self.store.budget.free(on_disk);
         Some(on_disk.messages + u64::from(job.is_some()))
     }
 
@@ -142,7 +142,7 @@ impl Queues<'_> {
             });
         }
         let Some(queue) = self.receivers.queue(victim) else { return 0 };
-        let (head, has_backlog) = (queue.places(), queue.backlog().is_some());
+        let (head, has_backlog) = (queue.positions(), queue.backlog().is_some());
         let in_memory = match (head.is_empty(), is_oldest) {
             (false, true) => Some(head.start),
             (false, false) if !has_backlog => Some(head.end - 1),
@@ -181,7 +181,7 @@ impl Queues<'_> {
         let read = |queues: &Self| {
             let session =
                 queues.receivers.sessions.get(slot).filter(|session| session.connection.is_some())?;
-            Some((session.outbound.holds_qos0(), session.outbound.queue().first_place()))
+            Some((session.outbound.holds_qos0(), session.outbound.queue().first_position()))
         };
         let before = read(self);
         let result = remove(self, effects);

@@ -85,16 +85,16 @@ impl Queues<'_> {
         user: u64,
         effects: &mut Effects,
     ) -> Option<Limit> {
-        let limit = self.store.retained.limit(topic, size, user, &self.cluster.settings)?;
+        let limit = self.store.retained.exceeded_limit(topic, size, user, &self.cluster.settings)?;
         if !self.cluster.has(Capability::EarlyExpiry) {
             return Some(limit);
         }
         // One removal is always allowed, which is enough for a new message of the same size. A larger message needs more removals, which
         // are charged to the log entry's work limit.
-        let mut budget = self.counts.spare.max(1);
+        let mut budget = self.counts.work_left.max(1);
         self.expire_retained(&mut budget, effects);
-        self.counts.spare = self.counts.spare.min(budget);
-        self.store.retained.limit(topic, size, user, &self.cluster.settings)
+        self.counts.work_left = self.counts.work_left.min(budget);
+        self.store.retained.exceeded_limit(topic, size, user, &self.cluster.settings)
     }
 
     /// Drops the range of on-disk messages that expired first in a queue. Returns whether anything was dropped.

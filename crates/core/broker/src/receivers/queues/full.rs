@@ -15,7 +15,7 @@ const MAX_WAIT_SECONDS: u32 = 60;
 
 /// The maximum number of full queues that block publishers, because each checkpoint writes the whole list. Messages for further full queues
 /// are dropped.
-const MAXIMUM_AWAITED: usize = 1024;
+const MAX_AWAITED: usize = 1024;
 
 /// Whether a queue has a connected consumer.
 enum Presence {
@@ -37,7 +37,7 @@ impl ClusterState {
 
 impl Queues<'_> {
     /// Records that a queue is full. Returns true if publishers must wait for it, and false if its new messages are dropped.
-    pub(crate) fn awaits(&mut self, name: QueueName) -> bool {
+    pub(crate) fn blocks_publishers(&mut self, name: QueueName) -> bool {
         let found = self.presence(name);
         let (presence, taken) =
             self.counts.faults.expect(found, FaultKind::Queue).unwrap_or((Presence::Away, 0));
@@ -80,7 +80,7 @@ impl Queues<'_> {
                 } else {
                     Presence::Away
                 };
-                (presence, group.queue().passed())
+                (presence, group.queue().head_position())
             }),
         }
     }
@@ -89,7 +89,7 @@ impl Queues<'_> {
     /// is over and that forgetting it would not restart the wait.
     fn ensure_tracking_slot(&mut self, name: QueueName) -> bool {
         let queues = &self.receivers.full_queues.by_name;
-        if queues.len() < MAXIMUM_AWAITED {
+        if queues.len() < MAX_AWAITED {
             return true;
         }
         let neighbour = queues.range(name..).next().or_else(|| queues.first_key_value());

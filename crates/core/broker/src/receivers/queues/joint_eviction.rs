@@ -52,7 +52,7 @@ impl Queues<'_> {
     ) -> bool {
         let ledger = self.ledger();
         if ledger.frees_alone(name) {
-            return self.shed(name, excess, effects);
+            return self.evict_from(name, excess, effects);
         }
         let (weight, all) = (ledger.size(name).weight(), ledger.usage());
         let with_equals = Claim { oldest_above: weight - weight / 4, ..claim };
@@ -70,9 +70,9 @@ impl Queues<'_> {
     /// Evicts from the largest receiver that `claim` allows. If that alone would free no space, searches for messages that all their
     /// holders can drop. Returns whether anything was evicted.
     pub(crate) fn free_budget(&mut self, claim: Claim, excess: Excess, effects: &mut Effects) -> bool {
-        self.ledger().budget_losers(claim).into_iter().any(|(victim, claim)| {
+        self.ledger().budget_victims(claim).into_iter().any(|(victim, claim)| {
             if self.ledger().frees_alone(victim) {
-                return self.shed(victim, excess, effects);
+                return self.evict_from(victim, excess, effects);
             }
             self.drop_jointly(claim, |_| Some(claim), excess, effects)
         })
@@ -88,9 +88,9 @@ impl Queues<'_> {
         effects: &mut Effects,
     ) -> bool {
         let (now, tenant) = (self.cluster.time, claim.tenant.map(|(tenant, _)| tenant));
-        let pause = self.store.room.pause(tenant, now);
+        let pause = self.store.budget.pause(tenant, now);
         if pause.is_some_and(|pause| {
-            claim.oldest_above >= pause.from_weight && (pause.holds_for_keeping || !claim.keeps)
+            claim.oldest_above >= pause.from_weight && (pause.applies_to_lossless || !claim.keeps)
         }) {
             return false;
         }
@@ -106,9 +106,9 @@ impl Queues<'_> {
                     until: Timestamp(now.0 + steps / STEPS_PER_PAUSE_MILLISECOND),
                     from_weight: (claim.oldest_above / 3 * 2)
                         .min(pause.map_or(u64::MAX, |pause| pause.from_weight)),
-                    holds_for_keeping: claim.keeps || pause.is_some_and(|pause| pause.holds_for_keeping),
+                    applies_to_lossless: claim.keeps || pause.is_some_and(|pause| pause.applies_to_lossless),
                 };
-                self.store.room.begin_pause(tenant, next, now);
+                self.store.budget.begin_pause(tenant, next, now);
             }
             return false;
         }
@@ -150,7 +150,11 @@ impl Queues<'_> {
             .next()
             .is_some_and(|slice| slice.shared.is_none() && slice.weight > size.into());
         can_swap
-            && self.shed(name, Excess { by: Amount { messages: 1, bytes: size.into() }, ..excess }, effects)
+            && self.evict_from(
+                name,
+                Excess { by: Amount { messages: 1, bytes: size.into() }, ..excess },
+                effects,
+            )
     }
 
     fn drop_positions(&mut self, name: QueueName, positions: &Range<u64>, effects: &mut Effects) {
@@ -175,7 +179,7 @@ impl Queues<'_> {
                     .backlog(name)
                     .is_some_and(|all| all.has(positions.start) || all.has(positions.end - 1))
             };
-            while (in_memory(self) || on_disk(self)) && self.shed(name, run, effects) {}
+            while (in_memory(self) || on_disk(self)) && self.evict_from(name, run, effects) {}
             return;
         }
         let dropped = self.shorten(name, effects, |queues, effects| {
@@ -187,6 +191,6 @@ impl Queues<'_> {
             };
             core::iter::repeat_with(next).take_while(|dropped| *dropped > 0).sum()
         });
-        self.count_given_way(name, Limit::BacklogBudget, dropped, effects);
+        self.count_evicted(name, Limit::BacklogBudget, dropped, effects);
     }
 }

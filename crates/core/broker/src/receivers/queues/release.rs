@@ -55,8 +55,8 @@ impl Queues<'_> {
 
     /// Releases as much of an ended session as the current log entry's work limit allows.
     pub(crate) fn release_session(&mut self, slot: SessionSlot, effects: &mut Effects) {
-        let mut work_left = self.counts.spare;
+        let mut work_left = self.counts.work_left;
         self.release_content(slot, &mut work_left, effects);
-        self.counts.spare = work_left;
+        self.counts.work_left = work_left;
     }
 }

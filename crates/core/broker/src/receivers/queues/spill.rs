@@ -74,9 +74,10 @@ impl Queues<'_> {
     ) {
         let messages = self.ledger().shortest_run(name, &delivery);
         let (now, shortest_run, budget) =
-            (self.cluster.time, Amount { messages, ..SHORTEST_RUN }, &mut self.store.room);
+            (self.cluster.time, Amount { messages, ..SHORTEST_RUN }, &mut self.store.budget);
         let mut push = |queue: &mut Queue, from| {
-            let (id, position) = queue.spill(from, &delivery, now, shortest_run, || budget.name_backlog())?;
+            let (id, position) =
+                queue.spill(from, &delivery, now, shortest_run, || budget.allocate_backlog_id())?;
             if is_shared {
                 queue.change_backlog(|backlog| backlog.mark_shared(position, delivery.size));
             }
@@ -84,14 +85,14 @@ impl Queues<'_> {
         };
         let pushed = match name {
             QueueName::Session(slot) => self.receivers.sessions.change(slot, |session| {
-                let from = session.outbound.next_place();
+                let from = session.outbound.next_position();
                 push(session.outbound.queue_mut(), from)
             }),
             QueueName::Group(id) => self.receivers.groups.change(id, |group| push(group.queue_mut(), 0)),
         };
         if let Some((backlog, position)) = pushed.flatten() {
-            self.store.room.add(ITEM_BYTES);
-            effects.push(Effect::Spill { backlog, place: position, delivery });
+            self.store.budget.add(ITEM_BYTES);
+            effects.push(Effect::Spill { backlog, position, delivery });
         }
     }
 
@@ -103,8 +104,8 @@ impl Queues<'_> {
         size: u32,
         effects: &mut Effects,
     ) -> MessageHandle {
-        let to = self.store.messages.name().in_backlog();
-        self.store.room.add(size.into());
+        let to = self.store.messages.allocate_handle().in_backlog();
+        self.store.budget.add(size.into());
         effects.push(Effect::Copy { from, to });
         to
     }
@@ -113,7 +114,7 @@ impl Queues<'_> {
     pub(crate) fn free(&mut self, dropped: &Removed) {
         let released: u64 = dropped.samples.iter().map(|sample| self.store.samples.release(*sample)).sum();
         self.store
-            .room
+            .budget
             .free(Amount { bytes: dropped.size.bytes - dropped.shared + released, ..dropped.size });
     }
 }

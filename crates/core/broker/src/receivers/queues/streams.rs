@@ -35,14 +35,14 @@ impl Queues<'_> {
         if is_shared {
             stream.items.mark_shared(position, item.size);
         }
-        self.store.room.add(ITEM_BYTES);
-        effects.push(Effect::Spill { backlog, place: position, delivery: item });
+        self.store.budget.add(ITEM_BYTES);
+        effects.push(Effect::Spill { backlog, position, delivery: item });
         if self.cluster.has(Capability::EvictionBySize)
-            && !mutant!(self.cluster.mutants, SmallerStreamGivesWay)
+            && !mutant!(self.cluster.mutants, SmallerStreamEvicted)
         {
             self.evict_after_append(slot, effects);
         } else {
-            self.make_room(0);
+            self.trim_streams_to_fit(0);
         }
     }
 
@@ -53,7 +53,7 @@ impl Queues<'_> {
             let stream_bytes = self.receivers.collectors.stream(slot).map_or(0, MessageStream::bytes);
             if let Some(excess) =
                 tenant.and_then(|tenant| self.ledger().over_quota(tenant, QueueLoad::new(0, 0), 0))
-                && (self.larger_gives_way(tenant, stream_bytes, excess, effects)
+                && (self.evict_from_larger(tenant, stream_bytes, excess, effects)
                     || self.trim_largest_stream_at_quota(tenant, excess.by.bytes))
             {
                 continue;
@@ -62,8 +62,8 @@ impl Queues<'_> {
             let bytes = all.used.saturating_sub(all.budget.unwrap_or(u64::MAX));
             let excess = Excess { limit: Limit::BacklogBudget, by: Amount { messages: 0, bytes } };
             if bytes == 0
-                || !(self.larger_gives_way(tenant, stream_bytes, excess, effects)
-                    || self.stream_gives_way(tenant, bytes, 0))
+                || !(self.evict_from_larger(tenant, stream_bytes, excess, effects)
+                    || self.trim_largest_stream(tenant, bytes, 0))
             {
                 return;
             }
@@ -71,7 +71,7 @@ impl Queues<'_> {
     }
 
     /// Trims streams until `bytes` more bytes fit in the disk budget, and returns whether they fit. Used only before cluster version 5.
-    pub(crate) fn make_room(&mut self, bytes: u64) -> bool {
+    pub(crate) fn trim_streams_to_fit(&mut self, bytes: u64) -> bool {
         let missing = |queues: &Self| {
             let all = queues.ledger().usage();
             all.used.saturating_add(bytes).saturating_sub(all.budget.unwrap_or(u64::MAX))
@@ -79,7 +79,7 @@ impl Queues<'_> {
         for _ in 0..MAX_EVICTIONS_PER_APPEND {
             match missing(self) {
                 0 => return true,
-                bytes if self.stream_gives_way(None, bytes, 0) => {}
+                bytes if self.trim_largest_stream(None, bytes, 0) => {}
                 _ => return false,
             }
         }
@@ -88,7 +88,12 @@ impl Queues<'_> {
 
     /// Trims the largest stream of `tenant` (`None`: of no tenant) if it exceeds `threshold` bytes, unless all streams together are within
     /// their reserved share of the budget. Returns whether a stream was trimmed.
-    pub(crate) fn stream_gives_way(&mut self, tenant: Option<TenantId>, bytes: u64, threshold: u64) -> bool {
+    pub(crate) fn trim_largest_stream(
+        &mut self,
+        tenant: Option<TenantId>,
+        bytes: u64,
+        threshold: u64,
+    ) -> bool {
         let Some((_, slot)) = self.streams_of(tenant).max().filter(|(largest, _)| *largest > threshold)
         else {
             return false;
@@ -120,7 +125,7 @@ impl Queues<'_> {
     pub(crate) fn trim_stream(&mut self, slot: SessionSlot, bytes: u64) -> bool {
         let Some(stream) = self.receivers.collectors.stream_mut(slot) else { return false };
         let dropped = stream.items.drop_oldest(Amount { messages: 0, bytes });
-        stream.given_way += dropped.size.messages;
+        stream.evicted += dropped.size.messages;
         self.free(&dropped);
         true
     }

@@ -40,7 +40,7 @@ use crate::values::faults::{FaultKind, Faults};
 
 /// The maximum number of released messages that one session remembers (80 KiB). It is twice the default `receive_maximum`, for this
 /// connection and the previous one. Further messages are published, but their repetitions are not recognised.
-pub(crate) const MAXIMUM_IN_DOUBT: usize = 2048;
+pub(crate) const MAX_IN_DOUBT: usize = 2048;
 
 /// What a session remembers of an incoming QoS 2 message, in order to recognise a repetition. A message that arrived before the cluster had
 /// `Capability::Deduplication` has the default value.
@@ -136,7 +136,7 @@ impl Deduplication {
         // A PUBLISH with DUP may be a late resend after the reconnect, so only evidence from earlier connections applies to it.
         let given_up = if dup { self.times.given_up_earlier } else { self.times.given_up };
         held.answered < given_up
-            || held.answered < self.times.connected && self.count.has_come_round(packet_id, held.begun)
+            || held.answered < self.times.connected && self.count.has_wrapped_to(packet_id, held.begun)
     }
 
     /// Records that PUBREC is sent again for an unreleased message. Returns the updated record of the message.
@@ -207,7 +207,7 @@ impl Deduplication {
             None => {}
         }
         if let Some(message) = held.or(earlier)
-            && self.released.len() < MAXIMUM_IN_DOUBT
+            && self.released.len() < MAX_IN_DOUBT
         {
             self.released.insert(packet_id, KnownMessage { answered: now, ..message });
             self.unconfirmed.insert(now, packet_id);

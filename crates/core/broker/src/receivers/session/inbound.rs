@@ -161,7 +161,7 @@ impl Inbound {
 
     /// Records the identifier of a QoS 1 PUBLISH, a SUBSCRIBE or an UNSUBSCRIBE. Deduplication needs to see all
     /// identifiers that a client uses.
-    pub(crate) fn pass(&mut self, packet_id: PacketId, dup: bool, connected: LogIndex) {
+    pub(crate) fn record_other_packet(&mut self, packet_id: PacketId, dup: bool, connected: LogIndex) {
         if let Some(repetitions) = &mut self.repetitions {
             repetitions.pass(packet_id, &self.unreleased, connected);
         }

@@ -51,7 +51,7 @@ use crate::receivers::session::inflight::{HeldMessages, Inflight, InflightMessag
 use crate::receivers::session::outbound::freeing::FreeingAnswers;
 use crate::receivers::session::outbound::qos0_batch::Qos0Batch;
 use crate::receivers::session::outbound::replaying::ReplayPause;
-use crate::receivers::session::outbound::window::{Places, WindowTerms};
+use crate::receivers::session::outbound::window::{WindowLimits, WindowTerms};
 use crate::receivers::session::pulls::{PullOutcome, Pulls};
 use crate::receivers::session::pump_context::{PumpContext, Subscriber};
 use crate::receivers::session::replays::{Replay, Replays};
@@ -71,7 +71,7 @@ use crate::values::timestamp::Timestamp;
 pub(crate) struct Outbound {
     /// The size of the send window: the maximum number of unacknowledged messages on the current connection.
     window: u16,
-    pub(crate) places: Places,
+    pub(crate) window_limits: WindowLimits,
     /// The number of QoS 2 handshakes whose PUBCOMP arrived on a later connection than their PUBREC.
     pub(crate) resumed_handshakes: u32,
     /// The identifier to try next.
@@ -118,7 +118,7 @@ impl Outbound {
     pub(crate) fn new(window: u16) -> Self {
         Self {
             window,
-            places: Places::default(),
+            window_limits: WindowLimits::default(),
             resumed_handshakes: 0,
             next_packet_id: PacketId::MIN,
             unfreed: 0,
@@ -168,26 +168,26 @@ impl Outbound {
             Some(to) if delivery.qos > QoS::AtMostOnce && self.sends_at_once() => {
                 self.begin(delivery, None, to, now, effects)
             }
-            Some(_) | None => self.queue.push(self.next_place(), QueueItem::Message(delivery)),
+            Some(_) | None => self.queue.push(self.next_position(), QueueItem::Message(delivery)),
         }
     }
 
     /// The queue position for a new item, which comes after all queued items and all replays.
-    pub(crate) fn next_place(&self) -> u64 {
+    pub(crate) fn next_position(&self) -> u64 {
         self.queue
             .backlog()
-            .map_or(self.queue.places().end, |backlog| backlog.end)
-            .max(self.replays.last_place())
+            .map_or(self.queue.positions().end, |backlog| backlog.end)
+            .max(self.replays.last_position())
     }
 
     /// Whether the first replay (of retained or stream messages) can be sent now, because no queued item comes before it.
     pub(crate) fn replay_is_due(&self) -> bool {
-        self.replays.is_due(self.reached())
+        self.replays.is_due(self.front_position())
     }
 
     /// The position of the first queued item, or `u64::MAX` if the queue is empty.
-    pub(crate) fn reached(&self) -> u64 {
-        self.queue.first_place().unwrap_or(u64::MAX)
+    pub(crate) fn front_position(&self) -> u64 {
+        self.queue.first_position().unwrap_or(u64::MAX)
     }
 
     /// Removes an expired message from the queue.
@@ -201,7 +201,7 @@ impl Outbound {
     }
 
     /// The number of PUBRELs that a new connection gets at once.
-    pub(crate) fn releases(&self) -> u32 {
+    pub(crate) fn pending_pubrels(&self) -> u32 {
         let received =
             self.sent.inflight.values().filter(|message| message.step == Inflight::AwaitingPubComp);
         received.fold(0, |count, _| count + 1)
@@ -223,11 +223,11 @@ impl Outbound {
             released += u64::from(message.step == Inflight::AwaitingPubComp);
         }
         order.sort_unstable();
-        (self.window, self.places) = (terms.window, Places::new(terms, released));
+        (self.window, self.window_limits) = (terms.window, WindowLimits::new(terms, released));
         // The window may be smaller than before. PUBRELs do not wait for it.
         let mut free_slots =
-            (u64::from(terms.window) + u64::from(self.places.for_resumed)).saturating_sub(released);
-        let mut at_qos2 = self.places.at_qos2.map_or(u16::MAX, NonZeroU16::get);
+            (u64::from(terms.window) + u64::from(self.window_limits.for_resumed)).saturating_sub(released);
+        let mut at_qos2 = self.window_limits.at_qos2.map_or(u16::MAX, NonZeroU16::get);
         for (_, packet_id) in order {
             let taken = self.take(packet_id);
             let Some(mut message) = self.faults.expect(taken, FaultKind::Identifier) else {
@@ -265,14 +265,14 @@ impl Outbound {
             self.put(packet_id, InflightMessage { owed: false, ..message });
         }
         self.replays.set_writing(false);
-        self.places = Places::default();
+        self.window_limits = WindowLimits::default();
         self.freeing_answers.probe = None;
     }
 
     /// Schedules a replay of the retained messages that match a filter, after the queued items. It replaces the filter's earlier replay.
     /// Only retained messages with a sequence number less than `below` are sent.
     pub(crate) fn replay(&mut self, filter: TopicFilter, below: u64) {
-        let replay = Replay { place: self.next_place(), below, from: Vec::new(), reading: None };
+        let replay = Replay { position: self.next_position(), below, from: Vec::new(), reading: None };
         self.replays.put(filter, replay, &mut self.faults);
     }
 
@@ -328,7 +328,7 @@ impl Outbound {
         loop {
             if let Some((_, packet_id)) = self.sent.owed.first_key_value() {
                 let packet_id = *packet_id;
-                if !self.has_place() {
+                if !self.has_free_slot() {
                     return false;
                 }
                 let taken = self.take(packet_id);
@@ -357,7 +357,7 @@ impl Outbound {
                 }
             }
             let is_qos0 = self.queue.front().is_some_and(QueueItem::is_qos0);
-            if self.has_place() {
+            if self.has_free_slot() {
                 match pulls.next(self.queue.front().map(QueueItem::handle), context) {
                     PullOutcome::Message(delivery, from) => {
                         self.begin(delivery, Some(from), to, context.now, context.effects);
@@ -467,7 +467,7 @@ impl Outbound {
 
     fn combine_digests(&self, inflight: u64, queue: u64, replays: u64) -> u64 {
         self.cursors
-            .mix(self.places.mix(self.mix_unfreed(DigestHasher::new(DigestKind::Inflight))))
+            .mix(self.window_limits.mix(self.mix_unfreed(DigestHasher::new(DigestKind::Inflight))))
             .word(u64::from(self.window))
             .word(u64::from(self.next_packet_id.get()))
             .word(self.next_sequence)

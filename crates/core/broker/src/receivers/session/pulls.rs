@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use quartet_packet::TopicFilter;
 
-use crate::receivers::groups::consumers::keeps;
+use crate::receivers::groups::consumers::is_acknowledged;
 use crate::receivers::groups::group::GroupSource;
 use crate::receivers::groups::table::Groups;
 use crate::receivers::session::pump_context::{PumpContext, Subscriber};
@@ -60,14 +60,15 @@ impl<'a> Pulls<'a> {
 
     /// The shared groups that the session subscribes to with QoS 1 or 2. `Settings::maximum_shared_subscriptions` bounds their number.
     fn subscribed_groups(&self) -> impl Iterator<Item = GroupId> {
-        let filters = self.subscriber.filters.shared().filter(|(_, subscription)| keeps(subscription));
+        let filters =
+            self.subscriber.filters.shared().filter(|(_, subscription)| is_acknowledged(subscription));
         filters.filter_map(|(filter, _)| self.groups.find(filter))
     }
 
     /// The filter of a group, if the session subscribes to it with QoS 1 or 2.
     fn subscribed_filter(&self, id: GroupId) -> Option<&TopicFilter> {
         let filter = &self.groups.get(id)?.filter;
-        self.subscriber.filters.get(filter).is_some_and(keeps).then_some(filter)
+        self.subscriber.filters.get(filter).is_some_and(is_acknowledged).then_some(filter)
     }
 
     fn may_take(&self, id: GroupId) -> bool {

@@ -39,7 +39,7 @@ pub(crate) struct WorkBudget {
     /// The number of queued messages that were dropped because the client will reread them from their stream.
     pub(crate) skipped: u64,
     /// The number of messages that were sent at QoS 0.
-    pub(crate) sent_once: u64,
+    pub(crate) sent_at_qos0: u64,
     /// For a link that reads a stream: the link's position after each gap, where stream messages had been deleted or had expired.
     pub(crate) gaps: Vec<u64>,
 }
@@ -66,13 +66,13 @@ impl Subscriber<'_> {
 
     /// Whether the client's tenant and rights allow it to read this shared subscription.
     pub(crate) fn may_share(&self, filter: &TopicFilter) -> bool {
-        self.access.shares(self.client, filter)
+        self.access.may_share(self.client, filter)
     }
 
     /// Whether the client may receive a retained message. `next` is the search position after the message, from which its topic is derived.
     pub(super) fn may_receive(&self, next: &[u8]) -> bool {
         let topic = || retained::topic_before(next);
         self.client.namespace().is_none_or(|namespace| namespace.contains(&topic()))
-            && (!self.access.limits(self.client) || self.access.receives(self.client, &topic()))
+            && (!self.access.restricts(self.client) || self.access.may_receive(self.client, &topic()))
     }
 }

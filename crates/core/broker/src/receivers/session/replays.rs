@@ -33,8 +33,8 @@ use crate::values::faults::{FaultKind, Faults};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Replay {
     /// The replay is sent before the queue item at this position. Positions are numbered like
-    /// [`passed`](crate::stored::parts::SessionPart::passed).
-    pub place: u64,
+    /// [`head_position`](crate::stored::parts::SessionPart::head_position).
+    pub position: u64,
     /// Only retained messages with a lower sequence number are replayed. Newer messages arrive live, through the subscription.
     pub below: u64,
     /// Where the search through the retained topics continues. Empty at the start.
@@ -72,8 +72,8 @@ impl Replays {
     pub(crate) fn put(&mut self, filter: TopicFilter, replay: Replay, faults: &mut Faults) {
         self.remove(&filter, faults);
         self.digest ^= element(&filter, &replay);
-        self.positions.insert(filter.clone(), replay.place);
-        self.due.insert((replay.place, filter), replay);
+        self.positions.insert(filter.clone(), replay.position);
+        self.due.insert((replay.position, filter), replay);
     }
 
     /// Removes a filter's replay. Returns false if the filter had no replay.
@@ -117,7 +117,7 @@ impl Replays {
     }
 
     /// The queue position of the last replay, or 0 if there is no replay.
-    pub(crate) fn last_place(&self) -> u64 {
+    pub(crate) fn last_position(&self) -> u64 {
         self.due.last_key_value().map_or(0, |((position, _), _)| *position)
     }
 
@@ -146,8 +146,8 @@ impl Replays {
     /// Whether the maps `due` and `positions` are consistent.
     pub(crate) fn is_indexed(&self) -> bool {
         let found = |(filter, replay): (&TopicFilter, &Replay)| {
-            self.positions.get(filter) == Some(&replay.place)
-                && self.due.contains_key(&(replay.place, filter.clone()))
+            self.positions.get(filter) == Some(&replay.position)
+                && self.due.contains_key(&(replay.position, filter.clone()))
         };
         self.positions.len() == self.due.len() && self.iter().all(found)
     }
@@ -166,7 +166,7 @@ impl Replays {
 fn element(filter: &TopicFilter, replay: &Replay) -> u64 {
     let mixer = DigestHasher::new(DigestKind::Replay)
         .bytes(filter.as_bytes())
-        .word(replay.place)
+        .word(replay.position)
         .word(replay.below)
         .bytes(&replay.from);
     replay.reading.iter().fold(mixer, |mixer, reading| reading.mix(mixer)).finish()

@@ -33,7 +33,7 @@ pub(crate) struct Totals {
     pub(crate) wills: u64,
     pub(crate) replays: u64,
     /// The number of stream messages that have been read from disk but not sent to their readers yet.
-    pub(crate) found: u64,
+    pub(crate) read_ahead: u64,
 }
 
 /// The properties of a session that the indexes and totals depend on. The default value represents a session that does not exist.
@@ -92,7 +92,7 @@ impl IndexedProperties {
                 shared: u64::from(session.filters.shared_len()),
                 wills: u64::from(session.will.is_some()),
                 replays: length(outbound.replays().len()),
-                found: outbound.found(),
+                read_ahead: outbound.read_ahead(),
             },
         }
     }
@@ -275,7 +275,7 @@ impl Indexes {
     }
 
     /// Updates all indexes and totals after one session has changed.
-    pub(super) fn follow(
+    pub(super) fn update(
         &mut self,
         slot: SessionSlot,
         before: IndexedProperties,
@@ -312,19 +312,19 @@ impl Indexes {
         replace(&mut self.by_size, sizes);
         replace(&mut self.by_user_and_size, [before.user_size(slot), after.user_size(slot)]);
         if before.user == after.user {
-            self.users.follow(after.user, before.usage(), after.usage());
+            self.users.update(after.user, before.usage(), after.usage());
         } else {
             // The session was added or removed, or a user has claimed an imported session.
-            self.users.follow(before.user, before.usage(), UserUsage::default());
-            self.users.follow(after.user, UserUsage::default(), after.usage());
+            self.users.update(before.user, before.usage(), UserUsage::default());
+            self.users.update(after.user, UserUsage::default(), after.usage());
         }
         // A session never changes its tenant.
         if let Some(tenant) = before.tenant.or(after.tenant) {
             let both = [before.contribution(), after.contribution()];
-            self.tenants.follow(tenant, slot, both);
+            self.tenants.update(tenant, slot, both);
             if both[0].counts != both[1].counts || before.user != after.user {
                 for user in [before.user, after.user] {
-                    self.tenants.follow_user(tenant, user, self.users.of(user).sessions > 0);
+                    self.tenants.update_user(tenant, user, self.users.of(user).sessions > 0);
                 }
             }
         }
@@ -332,7 +332,7 @@ impl Indexes {
         totals.queued = totals.queued + after.totals.queued - before.totals.queued;
         totals.queued_bytes = totals.queued_bytes + after.totals.queued_bytes - before.totals.queued_bytes;
         totals.ended_bytes = totals.ended_bytes + after.totals.ended_bytes - before.totals.ended_bytes;
-        totals.on_disk.follow(before.totals.on_disk, after.totals.on_disk);
+        totals.on_disk.replace_part(before.totals.on_disk, after.totals.on_disk);
         totals.waiting = totals.waiting + after.totals.waiting - before.totals.waiting;
         totals.inflight = totals.inflight + after.totals.inflight - before.totals.inflight;
         totals.unreleased = totals.unreleased + after.totals.unreleased - before.totals.unreleased;
@@ -340,7 +340,7 @@ impl Indexes {
             totals.subscriptions + after.totals.subscriptions - before.totals.subscriptions;
         totals.shared = totals.shared + after.totals.shared - before.totals.shared;
         totals.replays = totals.replays + after.totals.replays - before.totals.replays;
-        totals.found = totals.found + after.totals.found - before.totals.found;
+        totals.read_ahead = totals.read_ahead + after.totals.read_ahead - before.totals.read_ahead;
         totals.wills = totals.wills + after.totals.wills - before.totals.wills;
     }
 }

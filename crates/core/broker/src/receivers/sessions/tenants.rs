@@ -52,8 +52,8 @@ impl TenantSessions {
     }
 
     /// Updates a tenant's totals after one session has changed. `both` is the session's contribution before and after the change.
-    pub(super) fn follow(&mut self, tenant: TenantId, slot: SessionSlot, both: [Contribution; 2]) {
-        self.queues.follow(tenant, slot, both.map(|one| one.queue));
+    pub(super) fn update(&mut self, tenant: TenantId, slot: SessionSlot, both: [Contribution; 2]) {
+        self.queues.update(tenant, slot, both.map(|one| one.queue));
         replace(&mut self.collectors, both.map(|one| one.is_collector.then_some((tenant, slot))));
         let [before, after] = both.map(|one| one.counts);
         if before != after {
@@ -68,7 +68,7 @@ impl TenantSessions {
     }
 
     /// Records whether a user has sessions in a tenant. `user` is `Session::user`: the hash of the name, combined with the tenant.
-    pub(super) fn follow_user(&mut self, tenant: TenantId, user: u64, has_sessions: bool) {
+    pub(super) fn update_user(&mut self, tenant: TenantId, user: u64, has_sessions: bool) {
         let key = (in_tenant(user, Some(tenant)), tenant);
         replace(&mut self.users, [!has_sessions, has_sessions].map(|is_there| is_there.then_some(key)));
     }

@@ -79,7 +79,7 @@ impl SharedGroups<'_> {
         let Some(id) = self.counts.faults.expect(self.receivers.groups.find(filter), FaultKind::Group) else {
             return;
         };
-        let waits = self.receivers.groups.get(id).is_some_and(|group| group.waits());
+        let waits = self.receivers.groups.get(id).is_some_and(|group| group.has_messages());
         if acknowledging > 0 || (consumers > 0 && !waits) {
             return;
         }
@@ -114,7 +114,7 @@ impl SharedGroups<'_> {
                 let choice = self.choose_consumer(id, QoS::AtLeastOnce);
                 let slot = match choice {
                     ConsumerChoice::Begin(slot) => slot,
-                    ConsumerChoice::Wait | ConsumerChoice::Once(_) | ConsumerChoice::Nobody => break,
+                    ConsumerChoice::Wait | ConsumerChoice::SendQos0(_) | ConsumerChoice::Nobody => break,
                 };
                 if *budget == 0 {
                     return;
@@ -171,13 +171,15 @@ impl Receivers {
         let consumers = self.sessions.consumers().of(&group.filter)?.candidates(rights.version);
         let (alive, denied) = (|origin| cluster.proposal_cursors.alive(origin), RefCell::new(Vec::new()));
         let is_allowed = |slot| {
-            let is_allowed =
-                self.sessions.get(slot).is_some_and(|session| rights.shares(session.client(), &group.filter));
+            let is_allowed = self
+                .sessions
+                .get(slot)
+                .is_some_and(|session| rights.may_share(session.client(), &group.filter));
             denied.borrow_mut().extend((!is_allowed).then_some(slot));
             is_allowed
         };
         let choice = match qos {
-            QoS::AtMostOnce => consumers.choose_once(group.cursor, alive, is_allowed),
+            QoS::AtMostOnce => consumers.choose_for_qos0(group.cursor, alive, is_allowed),
             QoS::AtLeastOnce | QoS::ExactlyOnce => {
                 consumers.choose(group.cursor, alive, is_allowed, |slot| self.sessions.load(slot))
             }

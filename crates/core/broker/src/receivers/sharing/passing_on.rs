@@ -80,7 +80,7 @@ impl SharedGroups<'_> {
         let is_allowed = |slot| self.takes_share(slot, &group.filter, size);
         match consumers.choose(group.cursor, alive, is_allowed, |slot| self.receivers.sessions.load(slot)) {
             ConsumerChoice::Begin(slot) => Some((slot, true)),
-            ConsumerChoice::Wait | ConsumerChoice::Once(_) | ConsumerChoice::Nobody => {
+            ConsumerChoice::Wait | ConsumerChoice::SendQos0(_) | ConsumerChoice::Nobody => {
                 consumers.choose_to_queue(group.cursor, alive, is_allowed).map(|slot| (slot, false))
             }
         }
@@ -90,7 +90,7 @@ impl SharedGroups<'_> {
     pub(crate) fn takes_share(&self, slot: SessionSlot, filter: &TopicFilter, size: u32) -> bool {
         self.receivers.sessions.get(slot).is_some_and(|session| {
             session.maximum_packet_size().is_none_or(|max| max > size)
-                && self.rights.shares(session.client(), filter)
+                && self.rights.may_share(session.client(), filter)
         })
     }
 
@@ -109,12 +109,12 @@ impl SharedGroups<'_> {
             if is_allowed(chosen) {
                 return Some(chosen);
             }
-            match consumers.choose_once(
+            match consumers.choose_for_qos0(
                 chosen,
                 |origin| self.cluster.proposal_cursors.alive(origin),
                 is_allowed,
             ) {
-                ConsumerChoice::Once(other) => Some(other),
+                ConsumerChoice::SendQos0(other) => Some(other),
                 ConsumerChoice::Begin(_) | ConsumerChoice::Wait | ConsumerChoice::Nobody => None,
             }
         })

@@ -28,7 +28,7 @@ pub(crate) struct CrowdId(pub(super) NodeIndex, pub(super) bool);
 
 /// The number of messages that offline subscribers have missed, by the hash of their filter. The first counter is for subscribers with QoS
 /// 0, the second for subscribers with QoS 1 or 2.
-pub type MissedByCrowds = BTreeMap<u64, [u64; 2]>;
+pub(crate) type MissedByCrowds = BTreeMap<u64, [u64; 2]>;
 
 /// The sessions that subscribe to one filter, each with its subscription options.
 type Members = BTreeMap<SessionSlot, Subscription>;

@@ -9,7 +9,7 @@ use alloc::collections::BTreeMap;
 use quartet_packet::TopicFilter;
 
 use crate::values::digest::{DigestHasher, DigestKind};
-use crate::values::receiver::MAXIMUM_COLLECTORS;
+use crate::values::receiver::MAX_COLLECTORS;
 use crate::values::stream_request::STREAM_PREFIX;
 
 /// An upper bound for the subscriptions that one message matches. For each filter shape (pattern of wildcards), it adds the subscribers of
@@ -29,7 +29,7 @@ impl Reach {
     }
 
     pub(super) fn streams(&self) -> impl Iterator<Item = &[u8]> {
-        self.readers.keys().take(MAXIMUM_COLLECTORS).map(|name| name.as_bytes())
+        self.readers.keys().take(MAX_COLLECTORS).map(|name| name.as_bytes())
     }
 
     /// Updates the bound after the number of a filter's subscribers has changed from `before` to `now`.

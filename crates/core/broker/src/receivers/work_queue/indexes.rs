@@ -45,7 +45,7 @@ impl Indexes {
     }
 
     /// Adds the queue of `key` to the indexes and totals, or removes it if `is_present` is false. The caller updates `by_size`.
-    pub(super) fn follow(&mut self, key: u64, key_queue: &KeyQueue, is_present: bool) {
+    pub(super) fn update(&mut self, key: u64, key_queue: &KeyQueue, is_present: bool) {
         let (first, value) = (key_queue.jobs.front().map(|job| (job.handle, key)), is_present.then_some(key));
         match key_queue.stage {
             Stage::Ready => update_set(&mut self.ready, first, is_present),
@@ -80,7 +80,11 @@ impl Indexes {
         for (sum, part) in
             [(&mut self.in_memory, key_queue.in_memory()), (&mut self.on_disk, key_queue.on_disk())]
         {
-            if is_present { sum.follow(Amount::default(), part) } else { sum.follow(part, Amount::default()) }
+            if is_present {
+                sum.replace_part(Amount::default(), part)
+            } else {
+                sum.replace_part(part, Amount::default())
+            }
         }
     }
 }

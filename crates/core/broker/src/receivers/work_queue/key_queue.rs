@@ -127,7 +127,7 @@ impl KeyQueue {
 
     /// Evicts from the oldest end if `is_oldest`, otherwise from the newest end. Returns either one job removed from memory, or the amount
     /// dropped from disk. The queue must have a [`size_class`](Self::size_class).
-    pub(super) fn shed(&mut self, is_oldest: bool, wanted: Amount) -> (Option<Delivery>, Amount) {
+    pub(super) fn evict(&mut self, is_oldest: bool, wanted: Amount) -> (Option<Delivery>, Amount) {
         let in_memory = self.jobs.len();
         let dropped = match (&mut self.backlog, is_oldest) {
             (Some(backlog), false) => backlog.drop_newest().size,

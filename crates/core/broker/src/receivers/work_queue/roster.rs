@@ -94,7 +94,7 @@ impl Rosters {
     }
 
     /// Whether the cache is still valid: the access rights, the cluster version and the live nodes are unchanged.
-    pub(crate) fn hold_for(&self, cluster: &ClusterState, rights_version: u64) -> bool {
+    pub(crate) fn are_valid_for(&self, cluster: &ClusterState, rights_version: u64) -> bool {
         self.versions == (rights_version, cluster.cluster_version)
             && living_boots(cluster).eq(self.boots.iter().copied())
     }

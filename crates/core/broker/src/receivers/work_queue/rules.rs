@@ -86,7 +86,7 @@ impl JobKey {
     }
 
     /// A unique key for an unordered job: the number of its message.
-    pub(crate) fn own(handle: MessageHandle) -> u64 {
+    pub(crate) fn unique(handle: MessageHandle) -> u64 {
         handle.number()
     }
 

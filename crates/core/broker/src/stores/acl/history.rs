@@ -7,8 +7,8 @@ use crate::values::timestamp::{LogIndex, Timestamp};
 
 /// The maximum number of earlier ACLs, and their maximum total size. Every node holds them in memory, and rewrites them with each new
 /// ACL.
-const MAXIMUM_LISTS: usize = 32;
-const MAXIMUM_BYTES: usize = 4 << 20;
+const MAX_LISTS: usize = 32;
+const MAX_BYTES: usize = 4 << 20;
 
 /// An ACL that has been replaced.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,10 +41,10 @@ impl AccessHistory {
         let mut bytes = 0;
         let fits = |list: &EarlierAccess| {
             bytes += list.text.len();
-            bytes <= MAXIMUM_BYTES
+            bytes <= MAX_BYTES
         };
         self.0 =
-            [newest].into_iter().chain(self.0.iter().cloned()).take(MAXIMUM_LISTS).take_while(fits).collect();
+            [newest].into_iter().chain(self.0.iter().cloned()).take(MAX_LISTS).take_while(fits).collect();
     }
 
     /// Hashes the history. An empty history adds nothing, so that older releases get the same digest.
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn history_drops_the_oldest_acls_above_its_count_or_byte_limit() {
-        for (bytes, kept) in [(1, MAXIMUM_LISTS), (1 << 20, 4)] {
+        for (bytes, kept) in [(1, MAX_LISTS), (1 << 20, 4)] {
             let (mut history, list) = (
                 AccessHistory::default(),
                 EarlierAccess::new("#".repeat(bytes).into(), LogIndex(0), Timestamp(0)),

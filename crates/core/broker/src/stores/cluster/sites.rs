@@ -22,7 +22,7 @@ pub struct SiteState {
     pub gaps: BTreeMap<NodeId, StandbyGap>,
 }
 
-/// The precedence of a cluster among its forks (clusters that descend from the same state). Only `resolve` changes, and only once.
+/// The precedence of a cluster among its forks (clusters that descend from the same state). Only `decision` changes, and only once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Standing {
     /// The date of the fork in milliseconds, raised if needed to exceed the ranks of all ancestors. 0 if the cluster was never forked.
@@ -30,12 +30,12 @@ pub struct Standing {
     /// The rank of the newest ancestor cluster that had decided to stay. This state descends from what clients did there.
     pub inherited: u64,
     /// Whether this cluster may still step down in favour of the cluster that it was forked from.
-    pub resolve: Resolve,
+    pub decision: ForkDecision,
 }
 
 /// Whether a promoted cluster continues, or yields (steps down) to a lower-ranked cluster that turns out to be still running.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Resolve {
+pub enum ForkDecision {
     /// The cluster continues, and never yields to a lower rank.
     #[default]
     Stays,
@@ -59,11 +59,11 @@ impl Standing {
     /// ancestor's rank.
     #[must_use]
     pub fn claim(self) -> u64 {
-        if self.resolve == Resolve::Stays { self.rank } else { self.inherited }
+        if self.decision == ForkDecision::Stays { self.rank } else { self.inherited }
     }
 }
 
-impl Resolve {
+impl ForkDecision {
     /// The number that encodes this value on disk and between nodes.
     #[must_use]
     pub fn number(self) -> u8 {
@@ -87,9 +87,9 @@ impl SiteState {
         if *self == Self::default() {
             return 0;
         }
-        let Standing { rank, inherited, resolve } = self.standing;
+        let Standing { rank, inherited, decision } = self.standing;
         let mixer =
-            DigestHasher::new(DigestKind::Sites).word(rank).word(inherited).word(resolve.number().into());
+            DigestHasher::new(DigestKind::Sites).word(rank).word(inherited).word(decision.number().into());
         let mixer = self.values.iter().fold(mixer, |mixer, values| values.mix(mixer));
         self.gaps
             .iter()

@@ -25,7 +25,7 @@ const KEPT_FOR: u64 = 30 * 86_400_000;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValueDates {
     /// The date of the last entry before the fork.
-    pub cut: Timestamp,
+    pub forked_at: Timestamp,
     /// The number of the first retained message after the fork.
     pub first_retained: u64,
     /// The number of the first message after the fork.
@@ -55,7 +55,7 @@ impl ValueName<'_> {
 
 impl ValueDates {
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
-        let mixer = mixer.word(self.cut.0).word(self.first_retained).word(self.first_message);
+        let mixer = mixer.word(self.forked_at.0).word(self.first_retained).word(self.first_message);
         self.dates.iter().fold(mixer, |mixer, (hash, date)| mixer.word(*hash).word(date.0))
     }
 }
@@ -63,7 +63,7 @@ impl ValueDates {
 impl ClusterState {
     /// Records the date on which a retained or delayed message was set or removed. Pass `None` for a message that is set now: its
     /// sequence number already shows that it is newer than the fork.
-    pub(crate) fn date_value(&mut self, name: ValueName<'_>, date: Option<Timestamp>) {
+    pub(crate) fn record_value_date(&mut self, name: ValueName<'_>, date: Option<Timestamp>) {
         let has_expired = self.date().0 > self.sites.standing.rank.saturating_add(KEPT_FOR);
         let Some(ValueDates { dates, .. }) = &mut self.sites.values else { return };
         if has_expired {
@@ -75,8 +75,8 @@ impl ClusterState {
     }
 
     /// Records that a retained or delayed message was removed now.
-    pub(crate) fn end_value(&mut self, name: ValueName<'_>) {
-        self.date_value(name, Some(self.date()));
+    pub(crate) fn record_value_removal(&mut self, name: ValueName<'_>) {
+        self.record_value_date(name, Some(self.date()));
     }
 
     /// Called when a delayed message with a key becomes due. Its sequence number is about to be deleted with it. So if the message was
@@ -86,7 +86,7 @@ impl ClusterState {
         if self.sites.values.as_ref().is_some_and(|values| {
             number >= values.first_message && !values.dates.contains_key(&name.hash(self.seed))
         }) {
-            self.end_value(name);
+            self.record_value_removal(name);
         }
     }
 
@@ -100,7 +100,7 @@ impl ClusterState {
         };
         match values.dates.get(&name.hash(self.seed)) {
             Some(known) => *known > date,
-            None => number.is_some_and(|number| number >= first || date < values.cut),
+            None => number.is_some_and(|number| number >= first || date < values.forked_at),
         }
     }
 }

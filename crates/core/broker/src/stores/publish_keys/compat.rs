@@ -3,12 +3,12 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::num::NonZeroU64;
 
-use crate::stores::publish_keys::{KeyChanges, PROMISED, REMEMBERED, UsedKey};
+use crate::stores::publish_keys::{KeyChanges, MAX_KEY_LIFETIME, MIN_KEY_LIFETIME, UsedKey};
 use crate::values::message::key::PublishKey;
 use crate::values::timestamp::Timestamp;
 
 /// The maximum number of keys, for operators and for users separately. Each key costs about 100 bytes of memory on every node.
-const MAXIMUM_KEYS: usize = 1_000_000;
+const MAX_KEYS: usize = 1_000_000;
 
 const OF_OPERATORS: usize = 0;
 const OF_USERS: usize = 1;
@@ -32,14 +32,14 @@ impl EarlierKeys {
 
     /// Returns whether this user may add a key, and evicts an old key if necessary. A user may hold only as many keys as there are free
     /// slots, so that no user fills the table.
-    pub(crate) fn make_room(&mut self, user: NonZeroU64, now: Timestamp) -> bool {
-        self.count_by_user.get(&user).unwrap_or(&0) + self.by_age[OF_USERS].len() < MAXIMUM_KEYS
-            || self.forget_older(OF_USERS, PROMISED, now)
+    pub(crate) fn ensure_capacity(&mut self, user: NonZeroU64, now: Timestamp) -> bool {
+        self.count_by_user.get(&user).unwrap_or(&0) + self.by_age[OF_USERS].len() < MAX_KEYS
+            || self.forget_older(OF_USERS, MIN_KEY_LIFETIME, now)
     }
 
     /// Remembers a new key.
     pub(crate) fn insert(&mut self, key: PublishKey, used: UsedKey) {
-        if used.user.is_none() && self.by_age[OF_OPERATORS].len() >= MAXIMUM_KEYS {
+        if used.user.is_none() && self.by_age[OF_OPERATORS].len() >= MAX_KEYS {
             self.forget_older(OF_OPERATORS, 0, used.at);
         }
         self.restore(key, used);
@@ -59,7 +59,9 @@ impl EarlierKeys {
     /// Removes expired keys. Each costs one unit of the work `budget`.
     pub(crate) fn expire(&mut self, now: Timestamp, budget: &mut u32) {
         while *budget > 0
-            && [OF_OPERATORS, OF_USERS].into_iter().any(|owners| self.forget_older(owners, REMEMBERED, now))
+            && [OF_OPERATORS, OF_USERS]
+                .into_iter()
+                .any(|owners| self.forget_older(owners, MAX_KEY_LIFETIME, now))
         {
             *budget -= 1;
         }
@@ -104,7 +106,7 @@ mod tests {
     fn key_limit_of_one_user_does_not_affect_other_users() {
         let (mut keys, busy, start) = (EarlierKeys::default(), NonZeroU64::MIN, Timestamp(0));
         let mut count = 0_u128;
-        while keys.make_room(busy, start.plus_seconds(PROMISED - 1)) {
+        while keys.ensure_capacity(busy, start.plus_seconds(MIN_KEY_LIFETIME - 1)) {
             keys.restore(
                 PublishKey(count.to_be_bytes()),
                 UsedKey { content: 0, at: start, user: Some(busy) },
@@ -112,9 +114,10 @@ mod tests {
             count += 1;
         }
         assert_eq!(count, 500_000);
-        assert!(keys.make_room(NonZeroU64::MAX, start) && keys.get(PublishKey([0; 16])).is_some());
+        assert!(keys.ensure_capacity(NonZeroU64::MAX, start) && keys.get(PublishKey([0; 16])).is_some());
         assert!(
-            keys.make_room(busy, start.plus_seconds(PROMISED)) && keys.get(PublishKey([0; 16])).is_none()
+            keys.ensure_capacity(busy, start.plus_seconds(MIN_KEY_LIFETIME))
+                && keys.get(PublishKey([0; 16])).is_none()
         );
         assert_eq!(keys.count_by_user[&busy], 499_999);
     }

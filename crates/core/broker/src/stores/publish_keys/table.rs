@@ -15,14 +15,14 @@ use core::ops::Bound::{Excluded, Included, Unbounded};
 
 use crate::stores::publish_keys::batch::{BatchChanges, KeyBatch, KeyBatchId};
 use crate::stores::publish_keys::slots::{List, Slots};
-use crate::stores::publish_keys::{PROMISED, REMEMBERED, UsedKey};
+use crate::stores::publish_keys::{MAX_KEY_LIFETIME, MIN_KEY_LIFETIME, UsedKey};
 use crate::values::collections::index::replace;
 use crate::values::digest::length;
 use crate::values::message::key::PublishKey;
 use crate::values::timestamp::Timestamp;
 
 /// The bytes of memory that one key takes, including its share of the hash buckets.
-pub const KEY_BYTES: u64 = 46;
+pub(crate) const KEY_BYTES: u64 = 46;
 
 /// The bytes of memory that all indexes take for each client with keys.
 const HOLDER_BYTES: u64 = 128;
@@ -85,7 +85,7 @@ impl KeyTable {
     }
 
     /// Evicts old keys if necessary, so that one more key of this client fits in `capacity` bytes. Returns false if it does not fit.
-    pub(crate) fn make_room(
+    pub(crate) fn ensure_capacity(
         &mut self,
         user: Option<NonZeroU64>,
         holder: NonZeroU64,
@@ -158,7 +158,7 @@ impl KeyTable {
             if self.slots.oldest(self.unkeyed).is_some_and(|at| at.plus_seconds(UNKEYED_FOR) < now) {
                 self.forget_oldest(UNKEYED);
             } else if let Some((_, holder)) =
-                self.by_age.first().filter(|(at, _)| at.plus_seconds(REMEMBERED) <= now)
+                self.by_age.first().filter(|(at, _)| at.plus_seconds(MAX_KEY_LIFETIME) <= now)
             {
                 self.forget_oldest(*holder);
             } else if let Some((_, largest)) = self.evictable.last().filter(|_| self.bytes > capacity) {
@@ -172,7 +172,9 @@ impl KeyTable {
 
     /// Adds to `evictable` the clients whose oldest key has reached the minimum lifetime.
     fn update_evictable(&mut self, now: Timestamp) {
-        let Some(until) = now.0.checked_sub(u64::from(PROMISED) * 1000).map(Timestamp) else { return };
+        let Some(until) = now.0.checked_sub(u64::from(MIN_KEY_LIFETIME) * 1000).map(Timestamp) else {
+            return;
+        };
         let from = self
             .evictable_until
             .replace(until)

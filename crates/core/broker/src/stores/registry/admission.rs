@@ -7,7 +7,7 @@ use core::net::IpAddr;
 use crate::stores::registry::Registry;
 use crate::stores::registry::user::SecretId;
 use crate::values::digest::DigestHasher;
-use crate::values::principal::Withdrawal;
+use crate::values::principal::Revocation;
 use crate::values::tenant::namespace::Namespace;
 use crate::values::tenant::{Tenant, TenantId, TenantState};
 use crate::values::timestamp::Timestamp;
@@ -26,18 +26,18 @@ pub struct Login {
 impl Registry {
     /// Returns why a client with the user name `name` is rejected at the date `now`, or `None` if it is admitted.
     #[must_use]
-    pub fn refusal(&self, client_id: &str, name: &str, login: Login, now: Timestamp) -> Option<Withdrawal> {
+    pub fn refusal(&self, client_id: &str, name: &str, login: Login, now: Timestamp) -> Option<Revocation> {
         if self.bans.of(client_id, name, login.address, now).is_some() {
-            return Some(Withdrawal::Banned);
+            return Some(Revocation::Banned);
         }
         let user = self.users.get(name);
-        if let Some(withdrawal) = user.and_then(|user| user.withdrawal(now)) {
-            return Some(withdrawal);
+        if let Some(revocation) = user.and_then(|user| user.revocation(now)) {
+            return Some(revocation);
         }
         if let Some(used) = login.secret {
-            let Some(user) = user else { return Some(Withdrawal::Removed) };
+            let Some(user) = user else { return Some(Revocation::Removed) };
             if user.secrets(now).all(|secret| secret.id() != used) {
-                return Some(Withdrawal::SecretEnded);
+                return Some(Revocation::SecretEnded);
             }
         }
         let tenant = self.tenants.of_client(client_id);
@@ -48,15 +48,15 @@ impl Registry {
             None => login.tenant.is_some() || !self.is_former_member(name),
         };
         if !fits_user || !login.tenant.is_none_or(owns_client_id) {
-            return Some(Withdrawal::WrongTenant);
+            return Some(Revocation::WrongTenant);
         }
         let seen_id = login.seen_id(client_id);
         let is_foreign = (tenant.is_some() && login.tenant.is_none())
             || self.users.owner_of(login.tenant, seen_id).is_some_and(|owner| *owner.name != *name);
         if is_foreign || user.is_some_and(|user| !user.may_use(seen_id)) {
-            return Some(Withdrawal::ClientId);
+            return Some(Revocation::ClientId);
         }
-        tenant.filter(|tenant| tenant.state == TenantState::Disabled).map(|_| Withdrawal::TenantDisabled)
+        tenant.filter(|tenant| tenant.state == TenantState::Disabled).map(|_| Revocation::TenantDisabled)
     }
 
     /// Finds a client's tenant from its user and from `named`, the tenant names given by its listener and its credentials. Returns `None`
@@ -68,11 +68,11 @@ impl Registry {
         &self,
         user: &str,
         named: impl IntoIterator<Item = &'a str>,
-    ) -> Result<Option<&Arc<Tenant>>, Withdrawal> {
+    ) -> Result<Option<&Arc<Tenant>>, Revocation> {
         let of_user = self.users.get(user).and_then(|user| user.tenant).map(|id| self.tenants.get(id));
         let mut all = of_user.into_iter().chain(named.into_iter().map(|name| self.tenants.named(name)));
         let Some(first) = all.next() else { return Ok(None) };
-        (first.is_some() && all.all(|other| other == first)).then_some(first).ok_or(Withdrawal::WrongTenant)
+        (first.is_some() && all.all(|other| other == first)).then_some(first).ok_or(Revocation::WrongTenant)
     }
 }
 

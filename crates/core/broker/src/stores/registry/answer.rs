@@ -27,14 +27,14 @@ pub struct Changed {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Unchanged {
     /// The reason for the rejection.
-    pub why: Obstacle,
+    pub why: RejectReason,
     /// The index of the first rejected edit in the request.
     pub edit: u32,
 }
 
 /// Why a change is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Obstacle {
+pub enum RejectReason {
     /// The name is taken.
     Exists,
     /// There is no such user, ban or token.
@@ -71,14 +71,14 @@ impl Answer {
         let mixer = mixer.word(self.index.0).flag(self.outcome.is_ok());
         match self.outcome {
             Ok(Changed { record, added }) => mixer.word(record).word(added.into()),
-            Err(Unchanged { why, edit }) => {
-                mixer.optional(Obstacle::ALL.iter().position(|one| *one == why).map(length)).word(edit.into())
-            }
+            Err(Unchanged { why, edit }) => mixer
+                .optional(RejectReason::ALL.iter().position(|one| *one == why).map(length))
+                .word(edit.into()),
         }
     }
 }
 
-impl Obstacle {
+impl RejectReason {
     /// All obstacles, in the order of their numbers on disk.
     pub const ALL: [Self; 8] = [
         Self::Exists,

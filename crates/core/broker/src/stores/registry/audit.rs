@@ -13,7 +13,7 @@ pub const AUDIT_RECORDS: usize = 10_000;
 
 /// An operator's action: who requested which change, and from where.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Deed {
+pub struct AuditAction {
     /// The operator's name.
     pub who: Box<str>,
     /// How the operator was authenticated: `token`, `certificate`, or `none`.
@@ -36,7 +36,7 @@ pub struct AuditRecord {
     /// When the change was requested, by the clock of the node that took the request.
     pub time: Timestamp,
     /// Who changed what.
-    pub deed: Deed,
+    pub action: AuditAction,
     /// Whether the change failed after it was recorded. Some changes are recorded before they are attempted.
     pub has_failed: bool,
 }
@@ -58,7 +58,7 @@ impl AuditTrail {
     }
 }
 
-impl Deed {
+impl AuditAction {
     /// Returns each field's name (as used in events) and value, in the order in which they are stored.
     #[must_use]
     pub fn fields(&self) -> [(&'static str, &str); 6] {
@@ -77,6 +77,6 @@ impl Deed {
 impl AuditRecord {
     pub(super) fn mix(&self, mixer: DigestHasher) -> DigestHasher {
         let mixer = mixer.word(self.number).word(self.time.0).flag(self.has_failed);
-        self.deed.fields().iter().fold(mixer, |mixer, (_, text)| mixer.bytes(text.as_bytes()))
+        self.action.fields().iter().fold(mixer, |mixer, (_, text)| mixer.bytes(text.as_bytes()))
     }
 }

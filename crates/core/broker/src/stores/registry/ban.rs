@@ -11,7 +11,7 @@ use crate::values::digest::DigestHasher;
 use crate::values::timestamp::Timestamp;
 
 /// The maximum number of bans. Each takes up to a kilobyte on every node.
-pub const MAXIMUM_BANS: usize = 100_000;
+pub const MAX_BANS: usize = 100_000;
 
 /// The clients that a ban applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

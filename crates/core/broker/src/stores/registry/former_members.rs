@@ -9,7 +9,7 @@ use crate::stores::user_usage::user;
 use crate::values::timestamp::Timestamp;
 
 /// The maximum number of names, at about 70 bytes each. Beyond this limit the oldest name is forgotten.
-const MAXIMUM_NAMES: usize = 1_000_000;
+const MAX_NAMES: usize = 1_000_000;
 
 impl Registry {
     pub(super) fn is_former_member(&self, name: &str) -> bool {
@@ -18,9 +18,7 @@ impl Registry {
 
     /// Remembers that a tenant's user was removed on this date.
     pub(crate) fn add_former_member(&mut self, name: &str, date: Timestamp) {
-        if let Some(oldest) =
-            self.former_members.first().filter(|_| self.former_members.len() >= MAXIMUM_NAMES)
-        {
+        if let Some(oldest) = self.former_members.first().filter(|_| self.former_members.len() >= MAX_NAMES) {
             self.delete(RegistryKey::FormerMember(oldest));
         }
         self.put(RegistryRow::FormerMember(hash(name), date));

@@ -239,7 +239,7 @@ impl Registry {
 
     /// Deletes expired rows, each for one unit of the work `budget`. Bans expire by the wall-clock `date`; sign-outs, answers and used
     /// names by the replicated time `now`.
-    pub(crate) fn forget(&mut self, now: Timestamp, date: Timestamp, budget: &mut u32) {
+    pub(crate) fn delete_expired(&mut self, now: Timestamp, date: Timestamp, budget: &mut u32) {
         while *budget > 0 {
             let ban = self.bans.first_deadline().filter(|(at, _)| *at <= date);
             let expired = ban

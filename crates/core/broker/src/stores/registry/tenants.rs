@@ -12,7 +12,7 @@ use crate::values::tenant::namespace::Namespace;
 use crate::values::tenant::{Quota, Tenant, TenantId, TenantState};
 
 /// The maximum number of tenants. Each request for the metrics iterates over all of them.
-pub const MAXIMUM_TENANTS: usize = 100_000;
+pub const MAX_TENANTS: usize = 100_000;
 
 /// All tenants, also those that are being removed.
 #[derive(Clone, Debug, Default)]
@@ -106,7 +106,7 @@ impl Tenants {
 
     /// Whether the tenant exists and is not being removed.
     #[must_use]
-    pub fn stays(&self, id: TenantId) -> bool {
+    pub fn is_live(&self, id: TenantId) -> bool {
         self.by_id.contains_key(&id) && !self.removing.contains(&id)
     }
 

@@ -10,10 +10,10 @@ use crate::values::tenant::TenantId;
 use crate::values::timestamp::Timestamp;
 
 /// The maximum number of API tokens. Each request's token is compared with all of them.
-pub const MAXIMUM_TOKENS: usize = 1000;
+pub const MAX_TOKENS: usize = 1000;
 
 /// The maximum number of signed-out cookies that are remembered. This is far more than people use within a cookie's lifetime.
-pub const MAXIMUM_SIGN_OUTS: usize = 65_536;
+pub(crate) const MAX_SIGN_OUTS: usize = 65_536;
 
 /// What a token may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

@@ -12,7 +12,7 @@ use crate::values::capability::Capability;
 use crate::values::digest::{DigestHasher, DigestKind};
 
 /// The maximum number of names, which take a few megabytes. Beyond this limit the least recently used name is forgotten.
-const MAXIMUM_NAMES: usize = 65_536;
+const MAX_NAMES: usize = 65_536;
 
 /// A name's row is written again only after this many seconds.
 const DAY: u32 = 86_400;
@@ -78,7 +78,7 @@ impl Registry {
             if self.used_names.get(hash).is_none_or(|(end, ())| end.plus_seconds(DAY) < until) {
                 self.put(RegistryRow::UsedName(hash, until));
             }
-            if let Some(oldest) = self.used_names.first().filter(|_| self.used_names.len() > MAXIMUM_NAMES) {
+            if let Some(oldest) = self.used_names.first().filter(|_| self.used_names.len() > MAX_NAMES) {
                 self.delete(RegistryKey::UsedName(oldest));
             }
         }

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use crate::values::digest::{DigestHasher, DigestKind};
-use crate::values::principal::Withdrawal;
+use crate::values::principal::Revocation;
 use crate::values::tenant::TenantId;
 use crate::values::timestamp::Timestamp;
 
@@ -104,9 +104,9 @@ impl User {
 
     /// Returns why all clients of this user are rejected at the date `now`: the user is disabled or has expired. Otherwise `None`.
     #[must_use]
-    pub fn withdrawal(&self, now: Timestamp) -> Option<Withdrawal> {
+    pub fn revocation(&self, now: Timestamp) -> Option<Revocation> {
         let has_ended = self.until().is_some_and(|until| until <= now);
-        self.is_disabled.then_some(Withdrawal::Disabled).or(has_ended.then_some(Withdrawal::Ended))
+        self.is_disabled.then_some(Revocation::Disabled).or(has_ended.then_some(Revocation::Ended))
     }
 
     /// Whether any secret of `before`, an earlier version of this user, has been revoked.
@@ -127,7 +127,7 @@ impl User {
     }
 
     /// Applies the expiry dates up to `now`: marks an expired user, and drops an expired previous secret.
-    pub(crate) fn at(mut self, now: Timestamp) -> Self {
+    pub(crate) fn with_expiry_applied(mut self, now: Timestamp) -> Self {
         if let Some(details) = &mut self.details {
             details.has_ended = details.until.is_some_and(|until| until <= now);
             details.old_secret.take_if(|old| old.1.is_some_and(|until| until <= now));

@@ -63,7 +63,7 @@ impl UserEdit {
     /// Whether the edit makes a difference to this user at this date.
     #[must_use]
     pub fn changes(&self, user: &User, now: Timestamp) -> bool {
-        self.clone().applied_to(Some(user), now).at(now) != *user
+        self.clone().applied_to(Some(user), now).with_expiry_applied(now) != *user
     }
 
     /// Returns the edited user. If `user` is `None`, creates a user that is added at the date `now`.

@@ -34,9 +34,9 @@ pub(crate) enum LookupStep<'a> {
         next: Vec<u8>,
     },
     /// No match yet. The search continues at this position.
-    Leap(Vec<u8>),
+    SkipTo(Vec<u8>),
     /// There are no more matches.
-    Over,
+    Done,
 }
 
 impl RetainedMessages {
@@ -47,12 +47,12 @@ impl RetainedMessages {
             // Skip straight to the filter's levels before its first wildcard. This needs no look-up in the map.
             let start = literal_prefix(filter);
             if !start.is_empty() {
-                return LookupStep::Leap(start);
+                return LookupStep::SkipTo(start);
             }
         }
         let mut after = self.by_topic.range::<[u8], _>((Included(from), Unbounded));
         let Some((key, retained)) = after.next() else {
-            return LookupStep::Over;
+            return LookupStep::Done;
         };
         match compare(filter, key) {
             Compared::Matches => {
@@ -62,8 +62,8 @@ impl RetainedMessages {
                 next.push(SEPARATOR);
                 LookupStep::Match { retained, next }
             }
-            Compared::SkipTo(to) => LookupStep::Leap(to),
-            Compared::Done => LookupStep::Over,
+            Compared::SkipTo(to) => LookupStep::SkipTo(to),
+            Compared::Done => LookupStep::Done,
         }
     }
 
@@ -71,8 +71,8 @@ impl RetainedMessages {
     /// topics each, scanning is cheaper than one look-up per device.
     pub(crate) fn stride(&self, filter: &[u8], from: &[u8]) -> LookupStep<'_> {
         let from = match self.step(filter, from) {
-            LookupStep::Leap(to) if !from.is_empty() => to,
-            other @ (LookupStep::Match { .. } | LookupStep::Leap(_) | LookupStep::Over) => return other,
+            LookupStep::SkipTo(to) if !from.is_empty() => to,
+            other @ (LookupStep::Match { .. } | LookupStep::SkipTo(_) | LookupStep::Done) => return other,
         };
         let mut last = &from[..];
         for (key, _) in self.by_topic.range::<[u8], _>((Included(last), Unbounded)).take(MAX_SCAN) {
@@ -90,13 +90,13 @@ impl RetainedMessages {
             return self.stride(filter, from);
         }
         let from = match self.step(filter, from) {
-            LookupStep::Leap(to) if !from.is_empty() => to,
-            other @ (LookupStep::Match { .. } | LookupStep::Leap(_) | LookupStep::Over) => return other,
+            LookupStep::SkipTo(to) if !from.is_empty() => to,
+            other @ (LookupStep::Match { .. } | LookupStep::SkipTo(_) | LookupStep::Done) => return other,
         };
         let wanted = last_level_hash(filter, b'/');
         let keys = self.by_last_level.range((wanted, from.into())..).take_while(|(hash, _)| *hash == wanted);
         let found = keys.enumerate().find(|(passed, (_, key))| *passed == MAX_SCAN || may_match(filter, key));
-        found.map_or(LookupStep::Over, |(_, (_, key))| self.step(filter, key))
+        found.map_or(LookupStep::Done, |(_, (_, key))| self.step(filter, key))
     }
 }
 
@@ -272,11 +272,11 @@ mod tests {
                     assert!(next > from, "a walk goes forward");
                     from = next;
                 }
-                LookupStep::Leap(to) => {
+                LookupStep::SkipTo(to) => {
                     assert!(to > from, "a walk goes forward");
                     from = to;
                 }
-                LookupStep::Over => return (found, steps),
+                LookupStep::Done => return (found, steps),
             }
         }
     }

@@ -43,7 +43,7 @@ impl TenantRetained {
     }
 
     /// Updates the totals when the message at `key` is added or removed: subtracts `before` and adds `after`.
-    pub(super) fn follow(&mut self, key: &[u8], before: Amount, after: Amount) {
+    pub(super) fn update(&mut self, key: &[u8], before: Amount, after: Amount) {
         let mut levels = key.split(|byte| *byte == SEPARATOR);
         let Some((mut name, second)) = levels.next().zip(levels.next()) else { return };
         if name.starts_with(b"$") && !is_reserved(name.iter().copied()) {
@@ -53,7 +53,7 @@ impl TenantRetained {
             name = second;
         }
         if let Some(account) = self.by_name.get_mut(name) {
-            account.used.follow(before, after);
+            account.used.replace_part(before, after);
         }
     }
 }

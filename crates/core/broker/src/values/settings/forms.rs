@@ -20,7 +20,7 @@ fn introduced_in(cluster_version: u16) -> impl Iterator<Item = &'static Setting>
 
 impl Setting {
     /// The twenty original settings, which cluster versions 1 to 3 store as a fixed sequence of values.
-    pub fn in_a_row() -> impl Iterator<Item = &'static Self> {
+    pub fn in_fixed_layout() -> impl Iterator<Item = &'static Self> {
         introduced_in(FIRST_CLUSTER_VERSION)
     }
 }
@@ -52,14 +52,14 @@ impl Settings {
     /// Adapts the settings for forming a new cluster at `cluster_version`. In versions without on-disk queues, unlimited queue sizes and
     /// unlimited connections per user fall back to their old, finite defaults.
     #[must_use]
-    pub fn to_form(mut self, cluster_version: u16) -> Self {
+    pub fn for_formation(mut self, cluster_version: u16) -> Self {
         let old = Self::default();
         let is_lifted = |key: &str| key.contains("_queued_") || key == "maximum_user_connections";
         for limit in SETTINGS
             .iter()
             .filter(|limit| !Capability::Backlogs.is_in(cluster_version) && is_lifted(limit.key))
         {
-            if (limit.get)(&self) == limit.most {
+            if (limit.get)(&self) == limit.max {
                 (limit.set)(&mut self, (limit.get)(&old));
             }
         }
@@ -96,7 +96,7 @@ impl Settings {
     /// The hash of the settings in the state digest. It covers the layout of cluster version 3, followed by only those newer settings that
     /// were changed, so that older releases compute the same hash.
     pub(crate) fn element(&self) -> u64 {
-        let row = Setting::in_a_row().map(|setting| (setting.get)(self));
+        let row = Setting::in_fixed_layout().map(|setting| (setting.get)(self));
         let policies = (!self.has_old_policies()).then(|| self.packed_policies());
         let later =
             self.changed().filter(|(setting, _)| setting.since >= Capability::NumberedSettings.since());
@@ -114,7 +114,7 @@ mod tests {
     #[test]
     fn settings_hashes_match_release_0_3_0() {
         assert_eq!(Settings::default().element(), 0x6b54_0efc_0ba7_2c97);
-        let formed = Settings::of_new_clusters().to_form(Capability::Policies.since());
+        let formed = Settings::of_new_clusters().for_formation(Capability::Policies.since());
         assert_eq!(formed.element(), 0x91f4_51ba_69e3_443a);
         assert_eq!(Settings { events: true, ..Settings::default() }.element(), 0x05e4_112b_d01c_ec3f);
     }

@@ -14,7 +14,7 @@ pub struct Setting {
     /// The unit and range of the accepted values.
     pub kind: SettingKind,
     /// The highest number that the setting's field holds.
-    pub most: u64,
+    pub max: u64,
     /// The first cluster version that has the setting.
     pub since: u16,
     /// The setting's value as a number.
@@ -135,7 +135,7 @@ macro_rules! settings {
             key: stringify!($key),
             text: concat!($($text),+).trim_ascii_start(),
             kind: SettingKind::$kind $(($names))?,
-            most: <$type>::MAX_NUMBER,
+            max: <$type>::MAX_NUMBER,
             since: $since,
             get: |settings| settings.$key.into(),
             set: |settings, number| <$type>::from_number(number).map(|value| settings.$key = value),
@@ -162,18 +162,18 @@ mod tests {
 
     #[test]
     fn each_setting_kind_matches_the_range_of_its_field() {
-        for Setting { key, kind, most, get, set, .. } in SETTINGS {
+        for Setting { key, kind, max, get, set, .. } in SETTINGS {
             let fits = match kind {
-                SettingKind::Flag => *most == 1,
-                SettingKind::Count | SettingKind::CountAboveZero => *most >= u16::MAX.into(),
-                SettingKind::Bytes | SettingKind::BytesAboveZero => *most == u64::MAX,
-                SettingKind::Expiry => *most == u64::from(u32::MAX),
-                SettingKind::Choice(names) => (0..=*most).all(|n| names.iter().any(|name| name.1 == n)),
+                SettingKind::Flag => *max == 1,
+                SettingKind::Count | SettingKind::CountAboveZero => *max >= u16::MAX.into(),
+                SettingKind::Bytes | SettingKind::BytesAboveZero => *max == u64::MAX,
+                SettingKind::Expiry => *max == u64::from(u32::MAX),
+                SettingKind::Choice(names) => (0..=*max).all(|n| names.iter().any(|name| name.1 == n)),
             };
             assert!(fits, "{key} is no {kind:?}");
             let mut settings = Settings::default();
-            assert_eq!((set(&mut settings, *most), get(&settings)), (Some(()), *most), "{key}");
-            assert!(most.checked_add(1).is_none_or(|beyond| set(&mut settings, beyond).is_none()), "{key}");
+            assert_eq!((set(&mut settings, *max), get(&settings)), (Some(()), *max), "{key}");
+            assert!(max.checked_add(1).is_none_or(|beyond| set(&mut settings, beyond).is_none()), "{key}");
         }
     }
 }

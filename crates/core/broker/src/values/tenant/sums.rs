@@ -42,14 +42,14 @@ impl<K: Copy + Ord> TenantSums<K> {
     }
 
     /// Updates a tenant's total after the amount and size class of `key` have changed. Keys of class 0 are left out of the size index.
-    pub(crate) fn follow(&mut self, tenant: TenantId, key: K, [before, after]: [(Amount, u32); 2]) {
+    pub(crate) fn update(&mut self, tenant: TenantId, key: K, [before, after]: [(Amount, u32); 2]) {
         if before == after {
             return;
         }
         let empty = || TenantSum { amount: Amount::default(), by_size: BTreeSet::new() };
         let sum = self.by_tenant.entry(tenant).or_insert_with(empty);
         let old = sum.amount;
-        sum.amount.follow(before.0, after.0);
+        sum.amount.replace_part(before.0, after.0);
         replace(&mut sum.by_size, [before, after].map(|(_, class)| (class > 0).then_some((class, key))));
         let index_key =
             |amount: Amount| (amount.messages > 0).then(|| (weight_class(amount.weight()), tenant));

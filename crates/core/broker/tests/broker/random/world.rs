@@ -479,7 +479,7 @@ impl World {
                 request: *request,
                 valid_until: Timestamp(self.time + 1_000),
                 asked_at: Timestamp(self.time),
-                deed: Some(Box::default()),
+                action: Some(Box::default()),
                 change: change.at(self.time),
             })
             .into(),
@@ -513,10 +513,10 @@ impl World {
                         effect
                     );
                 }
-                Effect::Spill { backlog, place, delivery } => {
+                Effect::Spill { backlog, position, delivery } => {
                     prop_assert!(self.store.contains_key(&delivery.handle));
                     prop_assert!(
-                        self.spilled.insert((*backlog, *place), delivery.clone()).is_none(),
+                        self.spilled.insert((*backlog, *position), delivery.clone()).is_none(),
                         "{:?} again",
                         effect
                     );
@@ -608,8 +608,8 @@ impl World {
             // Routes that are updated from effects lag until background work has cleaned up after stopped nodes and ended sessions.
             if !self.first.has_work() {
                 let publisher = Some(SessionSlot(0));
-                let followed = self.routes.takes_log(&topic, publisher);
-                prop_assert_eq!(followed, fresh.takes_log(&topic, publisher), "{}", topic);
+                let followed = self.routes.needs_log(&topic, publisher);
+                prop_assert_eq!(followed, fresh.needs_log(&topic, publisher), "{}", topic);
             }
         }
         Ok(())

@@ -263,7 +263,7 @@ type Scenario = fn(Mutants) -> u64;
 /// Scenarios in which a small queue or stream must lose nothing, each with the planted bug that makes it lose messages.
 pub(super) const LOSSES_OF_SMALL_OWNERS: [(Mutant, Scenario); 2] = [
     (Mutant::ReturnedUnowned, lost_beside_returned_messages),
-    (Mutant::SmallerStreamGivesWay, lost_from_a_smaller_stream),
+    (Mutant::SmallerStreamEvicted, lost_from_a_smaller_stream),
 ];
 
 #[test]

@@ -125,7 +125,7 @@ impl Neighbours {
             request.requester = new_connection(origin, subject);
             if request.login.is_none() {
                 // Skip the operator's message if the tenant is being removed: publishing would put the tenant's name in use again.
-                if !subject.broker.registry().tenants().stays(tenant.id) {
+                if !subject.broker.registry().tenants().is_live(tenant.id) {
                     return Ok(());
                 }
                 // The operator's idempotency keys are shared by all tenants, so each neighbour needs a different key.

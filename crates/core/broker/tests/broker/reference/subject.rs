@@ -92,8 +92,11 @@ impl Subject {
             Effect::Store { handle, message } => drop(self.store.insert(handle, Arc::new(message))),
             Effect::Copy { from, to } => drop(self.store.insert(to, Arc::clone(&self.store[&from]))),
             Effect::Release { handle } => drop(self.store.remove(&handle)),
-            Effect::Spill { backlog, place, delivery } => {
-                assert!(self.items.insert((backlog, place), delivery).is_none(), "a position is used twice")
+            Effect::Spill { backlog, position, delivery } => {
+                assert!(
+                    self.items.insert((backlog, position), delivery).is_none(),
+                    "a position is used twice"
+                )
             }
             Effect::Close { connection, reason } => return Some((client(connection), Seen::Closed(reason))),
             Effect::Send { to, packet } => return Some((client(to), self.seen(client(to), &packet)?)),
@@ -193,7 +196,7 @@ impl Subject {
                 && self
                     .broker
                     .access()
-                    .let_out(packet, Arc::clone(message), &self.grants[client], subject)
+                    .authorize_delivery(packet, Arc::clone(message), &self.grants[client], subject)
                     .is_err(),
         ))
     }
@@ -249,8 +252,9 @@ impl Subject {
                 .extend(session.queue.iter().map(|(_, QueueItem::Message(item))| (item.handle, item.size)));
         }
         backlogs.extend(self.stream().map(|stream| &stream.items));
-        let runs =
-            backlogs.iter().flat_map(|backlog| backlog.runs().iter().map(|run| (backlog.id, run.places())));
+        let runs = backlogs
+            .iter()
+            .flat_map(|backlog| backlog.runs().iter().map(|run| (backlog.id, run.positions())));
         messages.extend(
             runs.flat_map(|(id, positions)| self.read(id, positions))
                 .map(|(_, item)| (item.handle, item.size)),

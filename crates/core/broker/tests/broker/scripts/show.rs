@@ -31,8 +31,8 @@ pub(crate) fn effect(
         }
         Effect::Release { handle } => format!("release {}", handle.0),
         Effect::Copy { from, to } => format!("copy {} to {}", from.number(), to.number()),
-        Effect::Spill { backlog, place, delivery } => {
-            format!("backlog {} has {} at {place}", backlog.0, delivery.handle.number())
+        Effect::Spill { backlog, position, delivery } => {
+            format!("backlog {} has {} at {position}", backlog.0, delivery.handle.number())
         }
         Effect::Route(change) => match change {
             RouteChange::Subscribed { session, filter, .. } => {
@@ -211,7 +211,7 @@ fn close(reason: CloseReason) -> String {
         CloseReason::NotAuthorized => "not authorized",
         CloseReason::WillNotAuthorized => "will not authorized",
         CloseReason::QuotaExceeded(limit) => return format!("quota exceeded: {}", limit.name()),
-        CloseReason::Withdrawn(why) => why.name(),
+        CloseReason::Revoked(why) => why.name(),
         CloseReason::JobsUnanswered => "jobs unanswered",
         CloseReason::Poisoned => "poisoned",
         CloseReason::ProtocolError => "protocol error",

@@ -242,8 +242,8 @@ impl Stage {
             if let Effect::Copy { from, to } = effect {
                 self.store.insert(*to, self.store[from].clone());
             }
-            if let Effect::Spill { backlog, place, delivery } = effect {
-                self.spilled.insert((*backlog, *place), delivery.clone());
+            if let Effect::Spill { backlog, position, delivery } = effect {
+                self.spilled.insert((*backlog, *position), delivery.clone());
             }
             if let Effect::Send { to, packet: ServerPacket::ConnAck { session, .. } } = effect {
                 self.slots.insert(*to, *session);

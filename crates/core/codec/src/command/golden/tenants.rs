@@ -9,8 +9,13 @@ use crate::registry::samples::{TENANT, token, token_bytes};
 
 #[track_caller]
 fn golden_change(change: RegistryChange, bytes: &[&[u8]]) {
-    let command =
-        ChangeRegistry { request: 1, valid_until: Timestamp(3), asked_at: Timestamp(2), deed: None, change };
+    let command = ChangeRegistry {
+        request: 1,
+        valid_until: Timestamp(3),
+        asked_at: Timestamp(2),
+        action: None,
+        change,
+    };
     golden(
         ClusterCommand::ChangeRegistry(command),
         &[&b"\x24\0\0\0\0\0\0\0\x01\x03\x02\0"[..], &bytes.concat()].concat(),

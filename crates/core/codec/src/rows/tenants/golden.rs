@@ -57,7 +57,9 @@ fn other_rows_of_the_registry() {
         b"t",
         &[&token_bytes(), b"\0\0\x07"],
     );
-    for (why, number) in [(Obstacle::InUse, 5), (Obstacle::NoTenant, 6), (Obstacle::OutOfScope, 7)] {
+    for (why, number) in
+        [(RejectReason::InUse, 5), (RejectReason::NoTenant, 6), (RejectReason::OutOfScope, 7)]
+    {
         let answer = Answer { index: LogIndex(3), outcome: Err(Unchanged { why, edit: 4 }) };
         golden(RegistryRow::Answer(1, Timestamp(2), answer), 86, ONE, &[ONE, &[2, 3, 1, number, 4]]);
     }
@@ -94,8 +96,8 @@ fn the_end_of_the_header() {
     reached.counters.reached.of_tenants_mut().copy_from_slice(&[1, 2, 3, 4]);
     assert_eq!(written(&reached), [&written(&plain)[..], &no_sites, &[1, 2, 3, 4, 0]].concat());
     paused
-        .room
+        .budget
         .tenant_pauses
-        .insert(TENANT, SearchPause { until: Timestamp(8), from_weight: 9, holds_for_keeping: true });
+        .insert(TENANT, SearchPause { until: Timestamp(8), from_weight: 9, applies_to_lossless: true });
     assert_eq!(written(&paused), [&written(&plain)[..], &no_sites, &[0, 0, 0, 0, 1, 7, 8, 9, 1]].concat());
 }

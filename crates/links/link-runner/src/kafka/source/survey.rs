@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use quartet_broker::{ADDED_NOTE, DEFINED_NOTE, LinkNote, MAXIMUM_PARTITIONS, Partition, RelaySource};
+use quartet_broker::{ADDED_NOTE, DEFINED_NOTE, LinkNote, MAX_PARTITIONS, Partition, RelaySource};
 use quartet_kafka_ffi::TopicDescription;
 use quartet_link::kafka::{Identity, KafkaSourcePlan, OffsetRange, TopicCursor};
 use quartet_link::{Loss, note, read_note};
@@ -117,8 +117,8 @@ impl Source<'_> {
                 self.commit(name, Some(loss), vec![RelaySource::Offset(partition, range.first)]).await?;
             }
         }
-        if marks.offsets.len() + new.len() > MAXIMUM_PARTITIONS {
-            return Err(KafkaFailure::TooManyPartitions { max: MAXIMUM_PARTITIONS }.into());
+        if marks.offsets.len() + new.len() > MAX_PARTITIONS {
+            return Err(KafkaFailure::TooManyPartitions { max: MAX_PARTITIONS }.into());
         }
         let since = self.cursor(name).since;
         let starts = self

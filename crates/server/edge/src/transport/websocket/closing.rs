@@ -29,7 +29,7 @@ fn code(disconnect_reason: DisconnectReason) -> CloseCode {
             | CloseReason::AdministrativeAction
             | CloseReason::NotAuthorized
             | CloseReason::WillNotAuthorized
-            | CloseReason::Withdrawn(_)
+            | CloseReason::Revoked(_)
             | CloseReason::QuotaExceeded(_) => CloseCode::Policy,
             // A live client should try again.
             CloseReason::Superseded => CloseCode::Again,

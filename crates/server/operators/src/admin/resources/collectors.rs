@@ -6,7 +6,7 @@ use quartet_admin::resources::{Difference, Resource};
 use quartet_admin::streams::{AddStream, ChangeStream, RemoveStream};
 use quartet_admin::work_queues::{AddWorkQueue, ChangeWorkQueue, RemoveWorkQueue, WorkValues};
 use quartet_broker::{
-    AnnotationKey, AnnotationKind, Broker, CollectorKind, CollectorRules, MAXIMUM_COLLECTORS, Page, Settings,
+    AnnotationKey, AnnotationKind, Broker, CollectorKind, CollectorRules, MAX_COLLECTORS, Page, Settings,
     StreamRules,
 };
 use quartet_units::{ByteSize, Span, words};
@@ -60,7 +60,7 @@ impl ResourceKind for CollectorKind {
     }
 
     fn room(&self, broker: &Broker, _: &Settings) -> usize {
-        MAXIMUM_COLLECTORS.saturating_sub(collectors::count(broker))
+        MAX_COLLECTORS.saturating_sub(collectors::count(broker))
     }
 
     fn make<'a>(

@@ -5,7 +5,7 @@ use quartet_admin::backlog::{ChangeQueueRule, Holder, RemoveQueueRule};
 use quartet_admin::carry_out;
 use quartet_admin::resources::{Difference, Resource};
 use quartet_broker::{
-    AnnotationKey, Broker, MAXIMUM_QUEUE_RULES, Page, QueueRule, QueueRules, RuleHolder, Settings,
+    AnnotationKey, Broker, MAX_QUEUE_RULES, Page, QueueRule, QueueRules, RuleHolder, Settings,
 };
 use serde_json::{Value, json};
 use tonic::Status;
@@ -66,7 +66,7 @@ impl ResourceKind for Holder {
     }
 
     fn room(&self, broker: &Broker, _: &Settings) -> usize {
-        MAXIMUM_QUEUE_RULES.saturating_sub(broker.receivers().queue_rules().iter().len())
+        MAX_QUEUE_RULES.saturating_sub(broker.receivers().queue_rules().iter().len())
     }
 
     fn make<'a>(

@@ -4,7 +4,7 @@ use futures::future::BoxFuture;
 use quartet_admin::carry_out;
 use quartet_admin::links::{ChangeLink, LinkAction, PauseLink, PutLink, RemoveLink, ResumeLink};
 use quartet_admin::resources::{Difference, Resource, SECRET_FIELDS};
-use quartet_broker::{AnnotationKey, AnnotationKind, Broker, MAXIMUM_LINKS, Page, Settings};
+use quartet_broker::{AnnotationKey, AnnotationKind, Broker, MAX_LINKS, Page, Settings};
 use quartet_link::LinkDefinition;
 use quartet_units::words;
 use serde_json::Value;
@@ -71,7 +71,7 @@ impl ResourceKind for Links {
     }
 
     fn room(&self, broker: &Broker, _: &Settings) -> usize {
-        MAXIMUM_LINKS.saturating_sub(broker.receivers().link_count())
+        MAX_LINKS.saturating_sub(broker.receivers().link_count())
     }
 
     fn make<'a>(

@@ -7,7 +7,7 @@ use quartet_admin::carry_out;
 use quartet_admin::resources::{Difference, Resource};
 use quartet_admin::tenants::{RemoveTenant, TenantFields};
 use quartet_broker::{
-    AnnotationKey, AnnotationKind, Broker, MAXIMUM_TENANTS, Page, Quota, Settings, TenantEdit, TenantState,
+    AnnotationKey, AnnotationKind, Broker, MAX_TENANTS, Page, Quota, Settings, TenantEdit, TenantState,
 };
 use quartet_replica::Replica;
 use serde_json::{Value, json};
@@ -68,7 +68,7 @@ impl ResourceKind for Tenants {
     }
 
     fn room(&self, broker: &Broker, _: &Settings) -> usize {
-        MAXIMUM_TENANTS.saturating_sub(broker.registry().tenants().len())
+        MAX_TENANTS.saturating_sub(broker.registry().tenants().len())
     }
 
     fn make<'a>(

@@ -87,7 +87,7 @@ impl ResourceKind for Users {
                 (if is_named { "new" } else { GENERATED }.into(), false.into(), given.scram.into());
         }
         let loss = old.and_then(|old| {
-            let is_withdrawn = old.withdrawal(clock.wall).is_none() && new.withdrawal(clock.wall).is_some();
+            let is_withdrawn = old.revocation(clock.wall).is_none() && new.revocation(clock.wall).is_some();
             is_withdrawn
                 .then(of_withdrawal)
                 .flatten()

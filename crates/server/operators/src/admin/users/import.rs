@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use quartet_admin::Perform;
 use quartet_admin::users::{ImportUsers, ImportedUsers, UserFields};
-use quartet_broker::{Broker, MAXIMUM_EDITS, SecretEdit, SecretHash, User, UserEdit};
+use quartet_broker::{Broker, MAX_EDITS, SecretEdit, SecretHash, User, UserEdit};
 use tonic::Status;
 
 use super::secrets_of;
@@ -21,11 +21,11 @@ pub const MAXIMUM_SLOW: usize = 100;
 impl Perform<ImportUsers> for Service {
     async fn perform(&self, request: ImportUsers) -> Result<ImportedUsers, Status> {
         let (users, clock) = (request.body.users, self.clock());
-        if users.len() > MAXIMUM_EDITS
+        if users.len() > MAX_EDITS
             || users.iter().filter(|fields| user_fields::is_slow(fields)).count() > MAXIMUM_SLOW
         {
             return Err(Status::out_of_range(format!(
-                "one request takes {MAXIMUM_EDITS} users, and {MAXIMUM_SLOW} of them with a password or scram; send the rest in another"
+                "one request takes {MAX_EDITS} users, and {MAXIMUM_SLOW} of them with a password or scram; send the rest in another"
             )));
         }
         let present = self

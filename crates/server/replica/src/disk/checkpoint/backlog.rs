@@ -118,7 +118,7 @@ impl DatabaseSnapshot<'_> {
                 database.damaged(format!("{} items of backlogs have no piece", sweep.missing_items()))
             );
         }
-        let homeless = sweep.homeless().next();
+        let homeless = sweep.without_file().next();
         let before = files
             .iter()
             .zip(sweep.files())

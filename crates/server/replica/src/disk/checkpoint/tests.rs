@@ -73,7 +73,7 @@ impl Living {
             match effect {
                 Effect::Store { handle, message } => applier.messages.store(*handle, message.clone()),
                 Effect::Release { handle } => applier.messages.release(*handle),
-                Effect::Spill { backlog, place, delivery } => {
+                Effect::Spill { backlog, position: place, delivery } => {
                     applier.messages.backlog.add_item(*backlog, *place, delivery)
                 }
                 _ => {}

@@ -134,7 +134,7 @@ impl IdCount {
     }
 
     /// Whether the client's counter has wrapped around to an identifier that it chose at time `begun`, on an earlier connection.
-    pub(super) fn has_come_round(&self, packet_id: PacketId, begun: u64) -> bool {
+    pub(super) fn has_wrapped_to(&self, packet_id: PacketId, begun: u64) -> bool {
         self.known_since.is_some() && begun >= self.since && self.position(packet_id) > self.before.top
     }
 
@@ -210,7 +210,7 @@ mod tests {
 
     #[test]
     fn wraparound_is_detected_after_a_full_cycle_of_packet_ids() {
-        assert!(!after((1..=9).chain([0]).chain(10..=40_000)).has_come_round(id(9), 9));
-        assert!(after((1..=9).chain([0]).chain(10..=u16::MAX).chain(1..=8)).has_come_round(id(9), 9));
+        assert!(!after((1..=9).chain([0]).chain(10..=40_000)).has_wrapped_to(id(9), 9));
+        assert!(after((1..=9).chain([0]).chain(10..=u16::MAX).chain(1..=8)).has_wrapped_to(id(9), 9));
     }
 }

@@ -25,7 +25,7 @@ use crate::values::timestamp::Timestamp;
 
 /// The stored progress of freeing a client's packet identifiers after a fork (such as a restore): the number of identifiers still to free,
 /// and the identifiers whose PUBREL is unanswered.
-pub type UnfreedIds = (u16, Vec<PacketId>);
+pub(crate) type UnfreedIds = (u16, Vec<PacketId>);
 
 /// After this many consecutive connections end with an unanswered PUBREL, the broker stops freeing the client's identifiers. A few such
 /// disconnects are normal on a bad network.

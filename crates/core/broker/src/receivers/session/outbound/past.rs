@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 
 use quartet_packet::{QoS, TopicFilter};
 
-use crate::receivers::reading::{Past, Reading};
+use crate::receivers::reading::{HistoryItem, Reading};
 use crate::receivers::session::outbound::Outbound;
 use crate::receivers::session::outbound::qos0_batch::Qos0Batch;
 use crate::receivers::session::outbound::replaying::ReplayPause;
@@ -30,7 +30,8 @@ pub(super) struct StreamReader<'a> {
 impl Outbound {
     /// Schedules the stored messages of a stream for a subscription. They are sent after the items that are queued now.
     pub(crate) fn read(&mut self, filter: TopicFilter, reading: Box<Reading>) {
-        let replay = Replay { place: self.next_place(), below: 0, from: Vec::new(), reading: Some(reading) };
+        let replay =
+            Replay { position: self.next_position(), below: 0, from: Vec::new(), reading: Some(reading) };
         self.replays.put(filter, replay, &mut self.faults);
     }
 
@@ -42,7 +43,7 @@ impl Outbound {
     }
 
     /// The number of stream messages that have been read from disk and wait for the send window. Only the first reading buffers messages.
-    pub(crate) fn found(&self) -> u64 {
+    pub(crate) fn read_ahead(&self) -> u64 {
         if self.replays.is_empty() {
             return 0;
         }
@@ -51,7 +52,7 @@ impl Outbound {
 
     /// Changes the reading that `due_reading` returns. `None` if no reading is due.
     pub(crate) fn change_reading<R>(&mut self, change: impl FnOnce(&mut Reading) -> R) -> Option<R> {
-        let reached = self.reached();
+        let reached = self.front_position();
         let (filter, mut replay) = self.replays.take_due(reached, &mut self.faults)?;
         let result = replay.reading.as_deref_mut().map(change);
         self.replays.put(filter, replay, &mut self.faults);
@@ -70,20 +71,20 @@ impl Outbound {
         let StreamReader { filter, subscription, namespace } = reader;
         let qos = self.qos(QoS::ExactlyOnce, subscription.options.qos);
         while let Some(next) = reading.ahead.front() {
-            let size = if let Past::Message(delivery) = next { delivery.size } else { 0 };
-            if !(if qos == QoS::AtMostOnce { batch.fits(size) } else { self.has_place() }) {
+            let size = if let HistoryItem::Message(delivery) = next { delivery.size } else { 0 };
+            if !(if qos == QoS::AtMostOnce { batch.fits(size) } else { self.has_free_slot() }) {
                 return ReplayPause::Waits;
             }
-            let is_end = matches!(next, Past::CaughtUp(_));
+            let is_end = matches!(next, HistoryItem::CaughtUp(_));
             let found = match reading.ahead.pop_front() {
-                Some(Past::Message(delivery)) => {
+                Some(HistoryItem::Message(delivery)) => {
                     Some(delivery).filter(|delivery| !delivery.expired(context.now))
                 }
                 // A link gets no notices, because its target would mistake them for data. The operator sees a gap in
                 // the counters and the log.
                 other => other.filter(|_| !self.is_link).and_then(|past| past.notice(filter, namespace)).map(
                     |message| {
-                        let (handle, size) = (context.messages.name(), message.size());
+                        let (handle, size) = (context.messages.allocate_handle(), message.size());
                         context.effects.push(Effect::Store { handle, message });
                         Delivery::new(handle, qos, size)
                     },
@@ -95,7 +96,7 @@ impl Outbound {
             };
             let (handle, delivery) = (found.handle, Delivery { qos, ..found.for_consumer(subscription) });
             context.work.replayed += 1;
-            context.messages.refer(handle, delivery.size, 1);
+            context.messages.add_references(handle, delivery.size, 1);
             if qos == QoS::AtMostOnce {
                 batch.send(to, delivery, context);
                 context.messages.release(handle, context.effects);

@@ -35,7 +35,7 @@ impl Qos0Batch {
 
     /// Sends one message. The caller keeps the reference to it.
     pub(super) fn send(&mut self, to: ConnectionId, delivery: Delivery, context: &mut PumpContext<'_>) {
-        context.work.sent_once += 1;
+        context.work.sent_at_qos0 += 1;
         self.messages += 1;
         self.bytes += u64::from(delivery.size);
         let packet = ServerPacket::Publish {

@@ -38,7 +38,7 @@ impl Outbound {
         if self.replays.is_writing() {
             return ReplayPause::Waits;
         }
-        let reached = self.reached();
+        let reached = self.front_position();
         let Some((filter, mut replay)) = self.replays.take_due(reached, &mut self.faults) else {
             return ReplayPause::Over;
         };
@@ -73,8 +73,8 @@ impl Outbound {
                 return ReplayPause::OutOfWork;
             }
             match (context.search)(all_retained, filter.as_bytes(), &replay.from) {
-                LookupStep::Over => return ReplayPause::Over,
-                LookupStep::Leap(to) => replay.from = to,
+                LookupStep::Done => return ReplayPause::Over,
+                LookupStep::SkipTo(to) => replay.from = to,
                 LookupStep::Match { retained, next } => {
                     let due = retained.number < replay.below
                         && !retained.expired(context.now)
@@ -121,10 +121,10 @@ impl Outbound {
                 batch.send(to, delivery, context);
             }
             QoS::AtLeastOnce | QoS::ExactlyOnce => {
-                if !self.has_place() {
+                if !self.has_free_slot() {
                     return false;
                 }
-                context.messages.refer(delivery.handle, delivery.size, 1);
+                context.messages.add_references(delivery.handle, delivery.size, 1);
                 self.begin(delivery, None, to, context.now, context.effects);
             }
         }

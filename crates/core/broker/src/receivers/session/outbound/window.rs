@@ -31,7 +31,7 @@ const BYTE_UNIT: u64 = 64 << 10;
 
 /// Adjustments to the send window of one connection. All fields have their default value while the session is offline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Places {
+pub struct WindowLimits {
     /// The number of extra window slots for QoS 2 handshakes whose PUBREC arrived on an earlier connection.
     pub for_resumed: u16,
     /// The maximum number of open QoS 2 handshakes, which adapts to the client's speed. `None` if the window does not adapt.
@@ -82,7 +82,7 @@ fn byte_units(tenant: &Tenant) -> Option<NonZeroU16> {
     NonZeroU16::new(u16::try_from(share / BYTE_UNIT).unwrap_or(u16::MAX).max(1))
 }
 
-impl Places {
+impl WindowLimits {
     /// The adjustments for a new connection. `released` is the number of handshakes that still wait for PUBCOMP.
     pub(super) fn new(terms: WindowTerms, released: u64) -> Self {
         let spare = terms.receive_maximum.saturating_sub(terms.window).min(MAX_RESUMED);
@@ -109,20 +109,21 @@ impl Outbound {
     /// The free window slots, ignoring the adaptive QoS 2 limit. Messages that wait to be resent take no slot. The subtraction saturates
     /// because the window may have shrunk below the number of messages in flight.
     fn free_slots_for_jobs(&self) -> u64 {
-        let window = u64::from(self.window) + self.sent.held.resumed.min(self.places.for_resumed.into());
+        let window =
+            u64::from(self.window) + self.sent.held.resumed.min(self.window_limits.for_resumed.into());
         window.saturating_sub(length(self.sent.inflight.len() - self.sent.owed.len()))
     }
 
     /// The free window slots for ordinary messages. The adaptive QoS 2 limit also holds back QoS 1 messages, so that they do not overtake.
     fn free_slots(&self) -> u64 {
         let free_at_qos2 = |max: NonZeroU16| u64::from(max.get()).saturating_sub(self.sent.held.at_qos2);
-        self.free_slots_for_jobs().min(self.places.at_qos2.map_or(u64::MAX, free_at_qos2))
+        self.free_slots_for_jobs().min(self.window_limits.at_qos2.map_or(u64::MAX, free_at_qos2))
     }
 
     /// The bytes left under the window's byte limit. `None` if there is no limit, or if resends are pending: their bytes are already
     /// counted, so the limit could block them for ever.
     fn free_bytes(&self) -> Option<u64> {
-        let units = self.places.byte_units.filter(|_| self.sent.owed.is_empty())?;
+        let units = self.window_limits.byte_units.filter(|_| self.sent.owed.is_empty())?;
         Some(
             (u64::from(units.get()) * BYTE_UNIT)
                 .saturating_sub(self.sent.held.bytes - self.sent.held.job_bytes),
@@ -130,7 +131,7 @@ impl Outbound {
     }
 
     /// Whether all limits of the send window allow another message.
-    pub(crate) fn has_place(&self) -> bool {
+    pub(crate) fn has_free_slot(&self) -> bool {
         self.free_slots() > 0 && !self.is_full_of_bytes() && self.free_bytes() != Some(0)
     }
 
@@ -140,7 +141,7 @@ impl Outbound {
 
     /// Whether a new message would be sent at once, if a client is connected.
     pub(crate) fn sends_at_once(&self) -> bool {
-        self.nothing_waits() && self.has_place()
+        self.nothing_waits() && self.has_free_slot()
     }
 
     /// How many of `count` new messages of this size would have to wait.
@@ -151,18 +152,18 @@ impl Outbound {
 
     /// The number of messages that the client is working on. `None` if it cannot be sent another message now.
     pub(crate) fn load(&self) -> Option<u64> {
-        self.sends_at_once().then(|| self.at_work())
+        self.sends_at_once().then(|| self.active_inflight())
     }
 
     /// Like `load`, but for a job of a work queue: the adaptive QoS 2 limit and the byte limits do not apply.
     pub(crate) fn load_for_job(&self) -> Option<u64> {
-        (self.nothing_waits() && self.free_slots_for_jobs() > 0).then(|| self.at_work())
+        (self.nothing_waits() && self.free_slots_for_jobs() > 0).then(|| self.active_inflight())
     }
 
     /// Whether a worker can be sent another job. It has `jobs` open jobs, of which `at_qos2` use QoS 2. While other messages wait for the
     /// worker, jobs may use only half of each limit.
     pub(crate) fn takes_job(&self, jobs: u64, at_qos2: u64, follows_reader: bool) -> bool {
-        let max_at_qos2 = self.places.at_qos2.map_or(u64::MAX, |max| max.get().into());
+        let max_at_qos2 = self.window_limits.at_qos2.map_or(u64::MAX, |max| max.get().into());
         let is_below = match self.nothing_waits() {
             true => !follows_reader || at_qos2 < max_at_qos2,
             false => {
@@ -173,18 +174,18 @@ impl Outbound {
     }
 
     /// The number of messages in flight, without the handshakes whose PUBREC arrived on an earlier connection.
-    pub(crate) fn at_work(&self) -> u64 {
+    pub(crate) fn active_inflight(&self) -> u64 {
         length(self.sent.inflight.len()) - self.sent.held.resumed
     }
 
     /// Whether QoS 2 handshakes from earlier connections fill the whole window. The client then gets no message until it sends a PUBCOMP.
     pub(crate) fn is_stuck(&self) -> bool {
         let resumed = self.sent.held.resumed;
-        resumed > 0 && resumed >= u64::from(self.window) + u64::from(self.places.for_resumed)
+        resumed > 0 && resumed >= u64::from(self.window) + u64::from(self.window_limits.for_resumed)
     }
 
     /// Sets the adaptive QoS 2 limit to the value that the client's node has measured. Returns true if the limit has risen.
     pub(crate) fn follow_reader(&mut self, max: NonZeroU16) -> bool {
-        self.places.at_qos2.as_mut().is_some_and(|before| core::mem::replace(before, max) < max)
+        self.window_limits.at_qos2.as_mut().is_some_and(|before| core::mem::replace(before, max) < max)
     }
 }

@@ -22,7 +22,7 @@ fn publish(table: &mut KeyTable, client: Client, number: u64, milliseconds: u64)
     let (user, holder, at) =
         (NonZeroU64::new(client.0), NonZeroU64::new(client.1).expect("not 0"), Timestamp(milliseconds));
     table.expire(CAPACITY, at, &mut 256);
-    let fits = table.make_room(user, holder, CAPACITY, at);
+    let fits = table.ensure_capacity(user, holder, CAPACITY, at);
     if fits {
         table.insert(key(client, number), UsedKey { content: number, at, user }, holder);
     }

@@ -115,7 +115,7 @@ impl Stage {
 
     fn room(&self, line: &Line) -> Outcome<Command> {
         let (origin, disk) = (self.origin(line.word(1)?)?, line.number(2)?);
-        let (index, balance) = (self.broker.index(), self.broker.freeze().header().room.balance);
+        let (index, balance) = (self.broker.index(), self.broker.freeze().header().budget.balance);
         let measured = line.option("live")?.map(|live| BacklogMeasure { index, live, balance });
         Ok(ClusterCommand::ReportRoom(ReportRoom {
             origin,

@@ -12,7 +12,8 @@ impl Stage {
         let mut output = self.propose(request(&self.broker, self.registry_change(name, line)?));
         if let Err(Unchanged { why, .. }) = self.broker.registry().answer(number).ok_or("no answer")?.outcome
         {
-            let used = self.broker.name_use(name).filter(|_| why == Obstacle::InUse && !line.has("remove"));
+            let used =
+                self.broker.name_use(name).filter(|_| why == RejectReason::InUse && !line.has("remove"));
             output.push(format!(
                 "{name}: {why:?}{}",
                 used.map(|used| format!(" by {used:?}")).unwrap_or_default()

@@ -40,7 +40,7 @@ use crate::values::timestamp::LogIndex;
 /// The maximum number of messages that one session remembers (about 64 KiB), equal to the default `receive_maximum`.
 /// That is enough, because the remembered messages were all unreleased at the same time. Further messages are
 /// published, but their repetitions are not recognised.
-pub(crate) const MAXIMUM_REMEMBERED: usize = 1024;
+pub(crate) const MAX_REMEMBERED: usize = 1024;
 
 /// What a session remembers of its client's QoS 2 messages under cluster version 3, in order to recognise repetitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -148,7 +148,7 @@ impl Repetitions {
 
     /// Remembers the content of the accepted message that was just passed to [`begin`](Self::begin).
     pub(crate) fn hold(&mut self, packet_id: PacketId, content: ContentHash) {
-        if self.messages.len() < MAXIMUM_REMEMBERED {
+        if self.messages.len() < MAX_REMEMBERED {
             let (begun, released, answered) = (self.clock, false, self.clock);
             self.messages.insert(packet_id, RememberedMessage { content, begun, released, answered });
         }
@@ -173,7 +173,7 @@ impl Repetitions {
     pub(crate) fn release(&mut self, packet_id: PacketId, connected: LogIndex, faults: &mut Faults) {
         self.record_packet(connected);
         let clock = self.clock;
-        // The message may be unknown, for example because `MAXIMUM_REMEMBERED` was reached.
+        // The message may be unknown, for example because `MAX_REMEMBERED` was reached.
         let Some(message) = self.messages.get_mut(&packet_id) else { return };
         let before =
             core::mem::replace(message, RememberedMessage { released: true, answered: clock, ..*message });

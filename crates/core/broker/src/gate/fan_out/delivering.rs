@@ -159,7 +159,7 @@ impl FanOutRun<'_> {
         // Eviction may drop a copy that this fan-out has just queued, so first count the new references in the store.
         if self.references > 0 {
             let own = u32::from(!core::mem::replace(&mut self.holds_reference, true));
-            self.broker.store.messages.refer(
+            self.broker.store.messages.add_references(
                 self.handle,
                 self.size,
                 core::mem::take(&mut self.references) + own,
@@ -211,7 +211,7 @@ impl FanOutRun<'_> {
         }
         let handle = if self.is_new {
             let handle = self.handle.in_backlog();
-            self.broker.store.room.add(self.size.into());
+            self.broker.store.budget.add(self.size.into());
             self.effects.push(match self.unstored.clone() {
                 Some(message) => Effect::Store { handle, message },
                 None => Effect::Copy { from: self.handle, to: handle },
@@ -240,13 +240,13 @@ impl FanOutRun<'_> {
         let early = (!self.broker.cluster.has(Capability::Backlogs)).then(|| self.limit(name));
         let broker = &mut *self.broker;
         let group = broker.counts.faults.expect(broker.receivers.groups.get(id), FaultKind::Group);
-        let Some(waits) = group.map(|group| group.waits()) else {
+        let Some(waits) = group.map(|group| group.has_messages()) else {
             return;
         };
         broker.queues().count_matched(1);
         match (broker.shared_groups().choose_consumer(id, self.qos), waits) {
             (ConsumerChoice::Nobody, _) => self.drop_qos0(QueueName::Group(id), Undelivered::AwayAtQos0),
-            (ConsumerChoice::Once(slot), _) => {
+            (ConsumerChoice::SendQos0(slot), _) => {
                 let slot = broker.shared_groups().consumer_for_qos0(id, slot, self.size).unwrap_or(slot);
                 self.send_once_to_consumer(id, slot);
             }
@@ -333,7 +333,7 @@ impl FanOutRun<'_> {
         self.store();
         self.references += 1;
         let (handle, qos, expires_at, size) = (self.handle, self.qos, self.expires_at, self.size);
-        let number = self.broker.store.retained.number();
+        let number = self.broker.store.retained.allocate_number();
         let cluster = &self.broker.cluster;
         let set_at = NonZeroU64::new(cluster.date().0).filter(|_| cluster.has(Capability::RetainedOrigin));
         let retained = RetainedMessage { handle, qos, expires_at, size, number, publisher, user, set_at };
@@ -352,13 +352,13 @@ impl FanOutRun<'_> {
         let (handle, size, is_new, messages) =
             (self.handle, self.size, self.is_new, &mut self.broker.store.messages);
         if is_new && (self.unstored.is_none() || self.in_backlogs.is_some()) {
-            messages.name();
+            messages.allocate_handle();
         }
         if self.unstored.is_some() {
             return;
         }
         if self.references > 0 {
-            messages.refer(handle, size, self.references);
+            messages.add_references(handle, size, self.references);
         }
         if self.holds_reference {
             messages.release(handle, self.effects);

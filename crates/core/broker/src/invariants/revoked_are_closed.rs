@@ -15,7 +15,7 @@ fn check(broker: &Broker) -> Result<(), Violation> {
     })?;
     let is_due = registry.users.first_deadline().is_some_and(|(at, _)| at <= broker.cluster.date());
     for (slot, session) in broker.receivers.sessions.iter() {
-        let Some((connection, why)) = broker.cluster.live(session).zip(broker.withdrawal(slot)) else {
+        let Some((connection, why)) = broker.cluster.live(session).zip(broker.revocation(slot)) else {
             continue;
         };
         let awaits_sweep =
