@@ -186,11 +186,11 @@ pub(crate) fn subject(reader: &mut Reader) -> Result<AnnotationKey, Malformed> {
     Ok(AnnotationKey(choice(reader, &AnnotationKind::ALL)?, reader.text()?))
 }
 
-pub(crate) fn put_deed(out: &mut Writer<'_>, deed: &AuditAction) {
+pub(crate) fn put_audit_action(out: &mut Writer<'_>, deed: &AuditAction) {
     deed.fields().iter().for_each(|(_, text)| put_text(out, text));
 }
 
-pub(crate) fn deed(reader: &mut Reader) -> Result<AuditAction, Malformed> {
+pub(crate) fn audit_action(reader: &mut Reader) -> Result<AuditAction, Malformed> {
     let (who, proof, from) = (reader.text()?, reader.text()?, reader.text()?);
     Ok(AuditAction {
         who,
@@ -224,7 +224,7 @@ pub(crate) mod samples {
     pub(crate) const TENANT: quartet_broker::TenantId =
         quartet_broker::TenantId(core::num::NonZeroU32::new(7).expect("not 0"));
 
-    pub(crate) fn deed() -> AuditAction {
+    pub(crate) fn audit_action() -> AuditAction {
         let [who, proof, from, node, action, subject] = ["w", "p", "f", "n", "a", "s"].map(Box::from);
         AuditAction { who, proof, from, node, action, subject }
     }

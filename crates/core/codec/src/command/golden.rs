@@ -656,7 +656,7 @@ fn changes_of_the_registry() {
             request: 1,
             valid_until: Timestamp(3),
             asked_at: Timestamp(2),
-            action: Some(deed().into()),
+            action: Some(audit_action().into()),
             change,
         };
         golden(

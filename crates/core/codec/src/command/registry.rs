@@ -12,9 +12,9 @@ use quartet_broker::{ChangeRegistry, CookieId, RegistryChange, SecretEdit, Times
 use super::kind;
 use crate::reader::{Malformed, Reader};
 use crate::registry::{
-    EXPECTS, TENANT_FOLLOWS, array, ban, choice, deed, end, put_ban, put_choice, put_deed, put_end,
-    put_secret, put_subject, put_target, put_text, put_texts, put_token, secret, subject, target, texts,
-    token,
+    EXPECTS, TENANT_FOLLOWS, array, audit_action, ban, choice, end, put_audit_action, put_ban, put_choice,
+    put_end, put_secret, put_subject, put_target, put_text, put_texts, put_token, secret, subject, target,
+    texts, token,
 };
 use crate::tenant::{put_tenant_edit, tenant_edit};
 use crate::writer::Writer;
@@ -41,7 +41,7 @@ pub(super) fn put_change_registry(out: &mut Writer<'_>, command: &ChangeRegistry
     out.raw(&request.to_be_bytes());
     out.u64(valid_until.0);
     out.u64(asked_at.0);
-    out.option(action.as_deref(), put_deed);
+    out.option(action.as_deref(), put_audit_action);
     match change {
         RegistryChange::EditUsers(edits) => {
             out.u8(EDIT_USERS);
@@ -115,7 +115,7 @@ pub(super) fn put_change_registry(out: &mut Writer<'_>, command: &ChangeRegistry
 pub(super) fn change_registry(reader: &mut Reader) -> Result<ChangeRegistry, Malformed> {
     let (request, valid_until, asked_at) =
         (reader.fixed_u64()?, Timestamp(reader.u64()?), Timestamp(reader.u64()?));
-    let action = reader.option(action)?.map(Box::new);
+    let action = reader.option(audit_action)?.map(Box::new);
     let change = match reader.u8()? {
         EDIT_USERS => RegistryChange::EditUsers(reader.list(9, edit)?),
         REMOVE_USER => RegistryChange::RemoveUser(reader.text()?),

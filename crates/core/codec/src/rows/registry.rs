@@ -28,8 +28,8 @@ use quartet_broker::{
 
 use crate::reader::{Malformed, Reader};
 use crate::registry::{
-    array, ban, choice, deed, end, put_ban, put_choice, put_deed, put_end, put_secret, put_subject,
-    put_target, put_text, put_texts, put_token, secret, subject, texts, token,
+    array, audit_action, ban, choice, end, put_audit_action, put_ban, put_choice, put_end, put_secret,
+    put_subject, put_target, put_text, put_texts, put_token, secret, subject, texts, token,
 };
 use crate::tenant::{put_tenant, tenant};
 use crate::writer::Writer;
@@ -102,7 +102,7 @@ pub(super) fn put_row(row: &RegistryRow, out: &mut BytesMut) {
         RegistryRow::Audit(record) => {
             out.u64(record.number);
             out.u64(record.time.0);
-            put_deed(out, &record.action);
+            put_audit_action(out, &record.action);
             out.bool(record.has_failed);
         }
     }
@@ -125,7 +125,7 @@ pub(super) fn row(kind: u8, value: Bytes) -> Result<RegistryRow, Malformed> {
         _ => RegistryRow::Audit(Arc::new(AuditRecord {
             number: reader.u64()?,
             time: Timestamp(reader.u64()?),
-            action: deed(reader)?,
+            action: audit_action(reader)?,
             has_failed: reader.bool()?,
         })),
     };
@@ -277,7 +277,8 @@ mod tests {
         };
         let answer = |outcome| RegistryRow::Answer(1, Timestamp(2), Answer { index: LogIndex(3), outcome });
         let one = &1_u64.to_be_bytes()[..];
-        let record = AuditRecord { number: 1, time: Timestamp(2), action: samples::deed(), has_failed: true };
+        let record =
+            AuditRecord { number: 1, time: Timestamp(2), action: samples::audit_action(), has_failed: true };
         type Raw<'a> = &'a [u8];
         let rows: [(RegistryRow, u8, Raw<'_>, &[Raw<'_>]); 10] = [
             (
