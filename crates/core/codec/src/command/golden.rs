@@ -617,7 +617,7 @@ fn changes_of_the_registry() {
         BanTarget, ChangeRegistry, CookieId, Expects, RegistryChange, SecretEdit, SecretHash, UserEdit,
     };
 
-    use crate::registry::samples::{BAN, DEED, ban, deed, token, token_bytes};
+    use crate::registry::samples::{BAN, DEED, audit_action, ban, token, token_bytes};
     let edit = |secret| UserEdit { name: "u".into(), secret, ..UserEdit::default() };
     let hash = || SecretHash::Text("h".into());
     let whole = UserEdit {
