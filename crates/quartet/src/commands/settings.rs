@@ -1,4 +1,4 @@
-//! `quartet settings`: the settings of the whole cluster.
+//! `quartet settings`: shows or changes the replicated settings of the whole cluster.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -76,7 +76,7 @@ struct ShowArguments {
     json: bool,
 }
 
-/// Only checks the form. The cluster checks key and value.
+/// Checks only that an argument has the form `KEY=VALUE`. The cluster validates the key and the value.
 fn assignment(text: &str) -> Result<String, String> {
     match text.split_once('=') {
         Some((key, _)) if !key.trim().is_empty() => Ok(text.to_owned()),
@@ -103,7 +103,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
                 ensure!(is_known, "there is no setting {key:?}; quartet settings lists all");
             }
             reply.settings.retain(|setting| keys.is_empty() || keys.contains(&setting.key));
-            // Who asks for one setting wants to know what it is for.
+            // A narrow terminal may drop these columns, but not if the user asked for specific settings and so wants their descriptions.
             let dispensable: &[&str] = if keys.is_empty() { &["what it is for", "default"] } else { &[] };
             let text = table(&reply).dropping(dispensable).to_string();
             (reply, json, text)
@@ -114,7 +114,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// A value without the quotes of TOML.
+/// Returns a setting's value without its TOML quotes, or "never" if the setting has no value.
 fn value(toml: Option<&String>) -> &str {
     toml.map_or("never", |toml| toml.trim_matches('"'))
 }
@@ -135,7 +135,7 @@ fn table(reply: &Settings) -> Table {
     table
 }
 
-/// A line for each change.
+/// Formats one line, `key: old -> new`, for each setting that changed.
 fn changes(reply: &Settings) -> String {
     let changed = reply.settings.iter().filter(|setting| setting.changed);
     let line = |setting: &Setting| {
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn changes_are_printed() {
+    fn only_changed_settings_are_printed_with_their_previous_value() {
         let reply = |settings| Settings { settings, ..Settings::default() };
         let some = reply(vec![
             setting("a", Some("\"1 min\""), Some(None)),

@@ -1,10 +1,10 @@
-//! Words for commands that people copy into a shell.
+//! Quotes the arguments of printed commands, so that users can paste them into a shell.
 
 use std::path::Path;
 
 use super::table::escaped;
 
-/// A path as one word of a shell.
+/// Returns the path as a single shell argument, in quotes if necessary.
 pub(crate) fn quoted(path: &Path) -> String {
     let text = path.to_string_lossy();
     match !text.is_empty()
@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn paths_survive_a_shell() {
+    fn paths_are_quoted_only_if_they_contain_special_characters() {
         assert_eq!(quoted(Path::new("./quartet-dev")), "./quartet-dev");
         assert_eq!(quoted(Path::new("my dir")), "'my dir'");
         assert_eq!(quoted(Path::new("it's")), "'it'\\''s'");

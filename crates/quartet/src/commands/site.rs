@@ -1,4 +1,4 @@
-//! `quartet site …`.
+//! `quartet site …`: subcommands that move a cluster to another site, and bring a lost site back.
 
 mod lost_changes;
 mod newest_lines;

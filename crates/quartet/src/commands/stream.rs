@@ -1,4 +1,4 @@
-//! `quartet stream …`.
+//! `quartet stream …`: subcommands that manage streams, which store the history of topics for replay.
 
 use std::io::Write;
 use std::process::ExitCode;

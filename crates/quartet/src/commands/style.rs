@@ -4,11 +4,11 @@ use anstyle::{AnsiColor, Style};
 
 /// No colour.
 pub(crate) const PLAIN: Style = Style::new();
-/// All is well.
+/// Style for a healthy state or a success.
 pub(crate) const GOOD: Style = AnsiColor::Green.on_default();
-/// Something works, but needs attention.
+/// Style for something that works, but needs attention.
 pub(crate) const WARNING: Style = AnsiColor::Yellow.on_default();
-/// Something does not work.
+/// Style for a failure.
 pub(crate) const BAD: Style = AnsiColor::Red.on_default().bold();
 /// Important text.
 pub(crate) const STRONG: Style = Style::new().bold();

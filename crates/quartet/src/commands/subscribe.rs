@@ -1,4 +1,4 @@
-//! `quartet sub`.
+//! `quartet sub`: subscribes to topics and prints their messages. It accepts the flags of `mosquitto_sub`.
 
 mod format;
 mod history;
@@ -115,7 +115,7 @@ pub(crate) struct Arguments {
     history: HistoryFlags,
 }
 
-/// Default of -x without -c, in seconds: longer than a failover.
+/// Default session expiry (`-x`) without `-c`, in seconds. It is long enough for the session to survive a failover.
 pub(super) const EXPIRY_OF_OTHERS: u32 = 300;
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -137,12 +137,14 @@ async fn subscribe(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()>
     let of_url = of_url.map_err(|why| wrong_usage(format!("-L: {why}")))?;
     let (filters, mut history) =
         arguments.history.plan(of_url.into_iter().chain(arguments.topic).collect(), plan.options.version)?;
-    // Certificates name the aliases of today: not those in a stream or in a queue.
+    // Subscribe to Sparkplug birth certificates only for live messages: the current metric aliases may not match older messages from a
+    // stream or a queue.
     let is_live = history.is_none() && !plan.persistent && !arguments.remove_retained;
     let mut births = arguments.decode.is_some().then(|| metrics::NewestBirths::new(arguments.tenants));
     let optional =
         births.as_ref().filter(|_| is_live).map(|births| births.certificates(&filters)).unwrap_or_default();
-    // What a group or a queue has sent to this client, it does not send to another.
+    // With `-C`, take one message at a time from shared subscriptions and work queues, and unsubscribe before exiting: a surplus message
+    // sent to this client would not go to another.
     let mut leaves_first = filters.clone();
     leaves_first.retain(|filter| {
         arguments.count.is_some() && (filter.is_shared() || filter.as_str().starts_with(QUEUE_PREFIX))
@@ -156,7 +158,8 @@ async fn subscribe(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()>
     {
         connect.receive_maximum.get_or_insert(NonZeroU16::MIN);
     }
-    // A group ends with its last member, so one that is going to return stays. Its session keeps the next message for it.
+    // A persistent session stays in its shared subscriptions, because a group ends when its last member leaves. The session keeps the next
+    // message until the client returns.
     leaves_first.retain(|filter| !(plan.persistent && filter.is_shared()));
     let subscribe = SubscribeOptions {
         leaves_first,
@@ -218,7 +221,7 @@ async fn subscribe(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()>
                 None => arguments.printer.print(publish, dialect, plan.quiet),
             };
             match shown.iter().try_for_each(print) {
-                // The reader of this pipe has ended, as `head` does.
+                // The process that reads our output has exited, as `head` does.
                 Err(error) if error.kind() == io::ErrorKind::BrokenPipe => return Ok(AfterMessage::Decline),
                 printed => printed?,
             }

@@ -1,4 +1,4 @@
-//! `quartet session show`.
+//! `quartet session show`: prints a client's session, with its connection, subscriptions, queue and open handshakes.
 
 use std::fmt::Write as _;
 use std::io::Write as _;
@@ -115,7 +115,7 @@ fn will_due(will: &Will) -> String {
     }
 }
 
-/// The session as text.
+/// Formats the session as the text that `quartet session show` prints.
 pub(crate) fn text(session: &SessionState) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
     writeln!(
@@ -208,7 +208,7 @@ fn subscriptions(text: &mut String, session: &SessionState) -> std::fmt::Result 
     left_out(text, session.subscriptions_left_out)
 }
 
-/// What the members of a shared subscription have in common.
+/// Describes a shared subscription: the number of its members, and the queue that they share.
 fn share(share: &Share) -> String {
     let members = words::count(share.members, "member");
     let waiting = words::count(share.messages, "message");
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_is_described() {
+    fn connected_session_shows_connection_queue_will_subscriptions_and_handshakes() {
         assert_eq!(
             plain(&session()),
             "alice  MQTT 5.0, kept 1 d after a disconnect\n\
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn an_idle_session_is_described() {
+    fn offline_session_shows_time_to_expiry_pending_will_and_lost_messages() {
         let quiet = SessionState {
             connection: None,
             expires_in_milliseconds: Some(90_000),
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn json_keeps_its_words() {
+    fn session_json_has_stable_field_names_and_values() {
         let session = session();
         let value = json!(session);
         assert_eq!(value["handshakes"][0]["direction"], "from-client");

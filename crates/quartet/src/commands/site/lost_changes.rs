@@ -1,6 +1,7 @@
-//! The changes of operators in a lost log, as commands that make them again.
+//! Turns the operators' changes that were lost in a site failover into `quartet` command lines that repeat them on the new cluster.
 //!
-//! A change that no command can repeat becomes a comment. The log has only the hashes of secrets, so a command makes a new secret.
+//! A change that no command can repeat is written as a shell comment. The log stores only hashes of secrets, so a repeated command
+//! generates a new secret.
 
 use std::cell::RefCell;
 use std::collections::HashSet;
@@ -19,10 +20,10 @@ use crate::commands::shell::quoted;
 use crate::commands::table::escaped;
 use crate::new_file;
 
-/// The commands that are printed. The file has all.
+/// Maximum number of commands printed to the terminal. The file `lost-changes.txt` lists them all.
 const PRINTED: usize = 20;
 
-/// The commands whose subject in the audit trail is their one argument.
+/// Commands that can be rebuilt from their audit record alone, because the record's subject is their only argument.
 const NAMED: [&str; 11] = [
     "tenant remove",
     "user disable",
@@ -37,7 +38,7 @@ const NAMED: [&str; 11] = [
     "site prefer",
 ];
 
-/// The commands that leave nothing to repeat, or whose own entries say more than the audit trail.
+/// Commands whose audit records are skipped: either there is nothing to repeat, or another log entry describes the change in more detail.
 const LEFT_OUT: [&str; 9] = [
     "drain",
     "reload",
@@ -55,10 +56,10 @@ thread_local! {
     static PARSER: RefCell<clap::Command> = RefCell::new(crate::commands::Arguments::command());
 }
 
-/// The changes so far. The log bounds them.
+/// Collects the lost changes as command lines. Its size is bounded by the length of the log.
 pub(super) struct LostChanges {
     dir: PathBuf,
-    /// A command of the cluster may be in the log several times.
+    /// The commands handled so far, to skip duplicates: the log may contain the same cluster command several times.
     seen: HashSet<ClusterCommand>,
     lines: Vec<String>,
 }
@@ -104,7 +105,7 @@ impl LostChanges {
         Ok(())
     }
 
-    /// Writes the file, if there are any changes. Returns the lines for the operator.
+    /// Writes `lost-changes.txt`, if there are any changes. Returns the lines to print for the operator.
     pub(super) fn finish(self) -> io::Result<Vec<String>> {
         if self.lines.is_empty() {
             return Ok(Vec::new());
@@ -190,7 +191,8 @@ fn of_tenant(action: &str, edit: &TenantEdit) -> Vec<String> {
         .collect()
 }
 
-/// The log has only a tenant's number. If the record lacks its name, the command must fail: without a tenant it would open all.
+/// Extracts the tenant's name from an audit record's subject, because the logged change has only the tenant's number. If the name is
+/// missing or ambiguous, returns a placeholder that makes the command fail: without a tenant, it would grant access to all tenants.
 fn tenant_in(subject: &str) -> &str {
     let mut names = subject.split([';', ',']).filter_map(|part| part.strip_prefix(" tenant "));
     names.next().filter(|_| names.next().is_none()).unwrap_or("ITS TENANT")
@@ -226,7 +228,7 @@ fn of_user(edit: &UserEdit, subject: &str) -> Vec<String> {
     commands
 }
 
-/// Splits `a=1 GiB b=2` in front of each word with an equals sign.
+/// Splits text such as `a=1 GiB b=2` into its `KEY=VALUE` assignments. Values may contain spaces.
 fn assignments(mut text: &str) -> Vec<&str> {
     let mut all = Vec::new();
     while let Some(at) = text.rfind('=').and_then(|sign| text[..sign].rfind(' ')) {
@@ -248,7 +250,8 @@ fn date(at: Timestamp) -> String {
     format!("{}Z", date_and_time(at.0).split('.').next().unwrap_or_default().replace(' ', "T"))
 }
 
-/// A line for a shell, with a flag for each option. It is a comment if this program would not accept it, or if one line cannot hold it.
+/// Builds a `quartet` command line with a flag for each option. The line is commented out if `quartet` would reject it, or if an argument
+/// contains a character that must be escaped, such as a line break.
 fn command(action: &str, arguments: &[&str], options: Value) -> String {
     let mut words = Vec::from_iter(["quartet"].into_iter().chain(action.split(' ')).map(str::to_owned));
     for (name, value) in options.as_object().into_iter().flatten() {
@@ -282,7 +285,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_stay_text() {
+    fn special_characters_in_names_cannot_inject_flags_or_shell_commands() {
         let disable = |name| command("user disable", &[name], json!({}));
         assert_eq!(disable("-a; b"), "quartet user disable -- '-a; b'");
         assert!(disable("a\nb").starts_with("# ") && !disable("a\nb").contains('\n'));

@@ -1,6 +1,7 @@
 //! [`NewestLines`]: which saved messages are replaced by later lines.
 //!
-//! A watchdog sets its timer again before that is due. Published hours later, each of these timers would fire at once.
+//! For example, a watchdog keeps replacing its timer (a delayed message with a key) before the timer is due. If all the saved timers were
+//! published hours later, each would fire immediately.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -8,7 +9,7 @@ use quartet_admin::sites::SavedMessage;
 use quartet_broker::{Delay, Timestamp};
 use quartet_packet::Topic;
 
-/// It has an item for each retained topic and each timer with a key in the files.
+/// The send times of saved messages: the newest for each retained topic, and all for each timer (a delayed message with a key).
 #[derive(Default)]
 pub(super) struct NewestLines {
     retained: HashMap<String, Option<u64>>,
@@ -29,7 +30,7 @@ impl NewestLines {
         }
     }
 
-    /// Whether it is a timer that was set again or cancelled before it was due.
+    /// Whether `line` is a delayed message that a later line replaced or cancelled before it was due.
     pub(super) fn never_fired(&self, line: &SavedMessage) -> bool {
         let is_replaced = |(delay, sent): (Delay, u64)| {
             let due = delay.due(Timestamp(sent))?;
@@ -38,7 +39,7 @@ impl NewestLines {
         delay(line).zip(line.date).and_then(is_replaced) == Some(true)
     }
 
-    /// Whether a later line retains another value on its topic.
+    /// Whether the saved files have a newer retained message on the topic of `line`.
     pub(super) fn has_later_value(&self, line: &SavedMessage) -> bool {
         self.retained.get(topic(line)).is_some_and(|newest| *newest > line.date)
     }

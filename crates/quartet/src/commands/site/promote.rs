@@ -1,4 +1,4 @@
-//! `quartet site promote`.
+//! `quartet site promote`: makes a standby site the main site, by a switch-over or after the loss of the main site.
 
 use std::io::Write;
 use std::time::Duration;
@@ -54,10 +54,11 @@ pub(crate) struct Arguments {
     target: Target,
 }
 
-/// A site that follows a leader as a standby for so long has yielded, or another command has taken its promotion back.
+/// The command fails if the site remains a standby for this long: either the site has yielded to the old main site, or another command has
+/// reverted the promotion.
 const TAKEN_BACK: Duration = Duration::from_secs(15);
 
-/// Pause between two questions.
+/// Interval between polls of the nodes' status.
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
@@ -91,7 +92,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
             writeln!(out, "the main site lives, so this is a switch-over that loses nothing")?;
         }
     }
-    // The nodes of other sites get their votes when they are back.
+    // Do not wait for unreachable nodes of other sites: they get their voting rights when they return.
     members.retain(|member| site.nodes.contains(&member.name) || (!is_lost && member.status.is_ok()));
     let awaited = Vec::from_iter(members.iter().map(|member| member.name.clone()));
     members.retain(|member| site.nodes.contains(&member.name));
@@ -120,7 +121,7 @@ async fn take_over(arguments: &Arguments, members: &[Member], site: &[String]) -
     let name = &arguments.name;
     for Member { name, status, .. } in members.iter().filter(|member| site.contains(&member.name)) {
         match status {
-            // It may have the newest log, or be taking over after an earlier run of this command.
+            // An unreachable node may have the newest log, or may already be taking over after an earlier run of this command.
             Err(error) if !matches!(error, Error::OtherCluster(_)) => {
                 bail!("{name} {error}; wait for it, or make sure that it is down and add --without {name}")
             }
@@ -184,7 +185,7 @@ async fn take_over(arguments: &Arguments, members: &[Member], site: &[String]) -
     Ok(writeln!(out, "when the old site returns, run quartet site rejoin on each of its nodes")?)
 }
 
-/// Asks only these nodes: each of a lost site would cost a time-out.
+/// Polls the nodes in `site` until `found` returns a value. Other nodes are not polled, because each request to a lost site would time out.
 async fn wait<T>(
     arguments: &Arguments,
     site: &[Member],

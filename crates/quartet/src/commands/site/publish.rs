@@ -1,4 +1,4 @@
-//! `quartet site publish`.
+//! `quartet site publish`: publishes the messages that `quartet site rejoin` saved from the log of a lost site.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Write};
@@ -35,15 +35,15 @@ pub(crate) struct Arguments {
     target: Target,
 }
 
-/// A request ends after so many bytes of lines: about 1,000 small messages.
+/// Bytes of input lines after which a batch is sent as one request: about 1,000 small messages.
 const BATCH: usize = 256 << 10;
 
-/// The same before behaviour 6, where each message waits for a commit.
+/// The smaller batch size, in bytes, for cluster versions before 6, which commit the messages one at a time.
 const ONE_BY_ONE: usize = 16 << 10;
 
 pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     let mut newest = NewestLines::default();
-    // A mistake in a late line must not leave the work half done.
+    // Parse all files before publishing anything, so that an invalid line does not leave the work half done.
     for file in &arguments.files {
         lines(file)?.try_for_each(|line| line.map(|(line, _)| newest.note(&line)))?;
     }
@@ -67,7 +67,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
                 {
                     *retain = false.into();
                 }
-                // A node of 0.5.0 refuses fields that it does not know.
+                // Omit the newer fields for an older cluster, because a 0.5.0 node rejects unknown fields.
                 messages.push(if is_current {
                     message
                 } else {
@@ -108,7 +108,7 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
         .try_for_each(|(_, note)| writeln!(anstream::stderr(), "note: {note}"))?)
 }
 
-/// Each message, with the length of its line.
+/// Reads a file of saved messages, and yields each message with the length of its line in bytes.
 fn lines(file: &Path) -> anyhow::Result<impl Iterator<Item = anyhow::Result<(SavedMessage, usize)>>> {
     let lines = BufReader::new(File::open(file).with_context(|| file.display().to_string())?).lines();
     let read = |line: String| {

@@ -1,4 +1,4 @@
-//! `quartet site rejoin`.
+//! `quartet site rejoin`: prepares a stopped node of a lost site to join the cluster that replaced its own.
 
 use std::io::Write;
 
@@ -43,14 +43,15 @@ pub(super) async fn run(arguments: &Arguments) -> anyhow::Result<()> {
     Ok(writeln!(anstream::stdout(), "{}\nstart this node now", said.join("\n"))?)
 }
 
-/// Returns the lines for the operator.
+/// Saves the messages and changes that the new cluster lacks, and moves the node's old data aside. Returns the lines to print for the
+/// operator.
 pub(crate) async fn leave_old_cluster(config: &Config) -> anyhow::Result<Vec<String>> {
     let Some(disk) = StoppedDisk::open(&config.for_node().replica)? else {
         return Ok(vec!["the old data is set aside already".to_owned()]);
     };
     let fenced_by = disk.fence()?.map(|fence| fence.by);
     let (own, members) = match disk.cluster() {
-        // A fenced disk may be damaged, and its log is still worth saving.
+        // If the node was fenced (marked as replaced), continue even though its state is unreadable: its log is still worth saving.
         Err(_) if fenced_by.is_some() => {
             (Lineage { cluster_id: disk.content.identity().cluster_id, ..Lineage::default() }, Vec::new())
         }
@@ -60,7 +61,7 @@ pub(crate) async fn leave_old_cluster(config: &Config) -> anyhow::Result<Vec<Str
         disk.retire()?;
         return Ok(vec!["this node had got nothing of its cluster yet, and is empty again".to_owned()]);
     }
-    // The cluster that has fenced the disk may have been replaced since.
+    // Prefer the members' answer to `fenced_by`, because the cluster that fenced this node may itself have been replaced since.
     let successor = match disk.successor() {
         Some(prepared) => Some(prepared),
         None => ask_members(config, &own, members).await?.or(fenced_by),

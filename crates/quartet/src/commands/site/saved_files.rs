@@ -1,4 +1,4 @@
-//! Writes what a new cluster lacks into the directory for a node's old data.
+//! Saves the messages and operator changes that a site failover lost, as files in the directory for the node's old data.
 
 use std::fs;
 use std::io::{BufWriter, Write};
@@ -16,7 +16,7 @@ use crate::commands::calendar::date_and_time;
 use crate::commands::shell::quoted;
 use crate::new_file;
 
-/// Returns the lines for the operator.
+/// Writes `lost-messages.jsonl` and `lost-changes.txt` from the lost `parts` of the log. Returns the lines to print for the operator.
 pub(super) fn write(disk: &StoppedDisk, parts: &[LostPart]) -> anyhow::Result<Vec<String>> {
     let dir = disk.retired_dir();
     let (file, unfinished) = (dir.join("lost-messages.jsonl"), dir.join("lost-messages.unfinished"));
@@ -68,7 +68,7 @@ fn missing(entries: &RangeInclusive<u64>) -> String {
 fn line(
     TailMessage { key, date, client_id, user, original_key, message }: TailMessage,
 ) -> serde_json::Result<SavedMessage> {
-    // A request over HTTP has a client id of its own only in a tenant.
+    // For a message published over HTTP, keep the client id only if it has a tenant prefix (`TENANT/`).
     let of_request =
         message.published_by.as_ref().map(|by| by.client_id.clone()).filter(|id| id.contains('/'));
     let client_id = client_id.or(of_request);

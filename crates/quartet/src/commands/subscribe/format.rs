@@ -13,12 +13,12 @@ use super::json;
 const FIELDS: &str = "ACDEFIJPRSUXjlmpqrtx";
 /// Fields that take a width.
 const PADDED: &str = "ACEFIRSXlmptx";
-/// Fields that `0` pads with zeros.
+/// Letters of the fields that the `0` flag pads with zeros.
 const ZERO_PADDED: &str = "AEFSXlmpx";
 /// Fields that take a maximum width.
 const CUT: &str = "CIRt";
 
-/// A checked format.
+/// A parsed and validated `-F` format string.
 #[derive(Clone, Debug)]
 pub(super) struct Format(Vec<Part>);
 
@@ -29,7 +29,7 @@ enum Part {
     Field(Field),
 }
 
-/// `%[-][0][WIDTH][.MAXIMUM]LETTER`. Widths count bytes.
+/// A message field in a format string, written `%[-][0][WIDTH][.MAXIMUM]LETTER`. Widths are in bytes.
 #[derive(Clone, Debug)]
 struct Field {
     letter: char,
@@ -88,14 +88,14 @@ fn parse_field(rest: &mut Peekable<Chars<'_>>) -> Result<Part, String> {
     }
 }
 
-/// No topic is longer than the largest width.
+/// Parses a field width, or returns 0 if there are no digits. The limit is 65,535, the maximum length of a topic.
 fn parse_width(rest: &mut Peekable<Chars<'_>>) -> Result<usize, &'static str> {
     let digits: String = std::iter::from_fn(|| rest.next_if(char::is_ascii_digit)).collect();
     format!("0{digits}").parse::<u16>().map(usize::from).map_err(|_| "a width is at most 65535")
 }
 
 impl Format {
-    /// The output for a message. `warn` is told of a payload that `%J` cannot print.
+    /// Formats a message. Calls `warn` if `%J` meets a payload that is not valid JSON.
     pub(super) fn render(
         &self,
         publish: &Publish,
@@ -137,7 +137,7 @@ impl Field {
     }
 }
 
-/// `None` if the message lacks this property.
+/// Returns the text of the format field `letter` for a message. It is `None` or empty if the message lacks that property.
 fn value(letter: char, publish: &Publish, now: &Zoned) -> Option<Vec<u8>> {
     let hex = |digits: &[u8; 16]| {
         let halves = publish.payload.iter().flat_map(|byte| [byte >> 4, byte & 15]);
@@ -181,7 +181,7 @@ pub(super) fn text(value: impl ToString) -> Vec<u8> {
     value.to_string().into_bytes()
 }
 
-/// As C's strftime, which prints an unknown conversion as it is.
+/// Formats `now` like C's `strftime`, which prints an unknown conversion unchanged.
 fn time(now: &Zoned, format: &str) -> Vec<u8> {
     let formatted =
         BrokenDownTime::from(now).to_string_with_config(&Config::new().custom(PosixCustom::new()), format);

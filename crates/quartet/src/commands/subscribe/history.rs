@@ -1,4 +1,4 @@
-//! `quartet sub --stream`: its filters, and where its reading ends.
+//! `quartet sub --stream`: builds the topic filters that replay a stream, and detects when the replay has reached `--until`.
 
 use std::time::Duration;
 
@@ -24,32 +24,32 @@ pub(super) struct HistoryFlags {
     until: Option<End>,
 }
 
-/// The last value of a message's property that is printed.
+/// The `--until` bound: a message is printed only if its user property `property` (time or stream position) is at most `last`.
 #[derive(Clone, Copy, Debug)]
 struct End {
     property: &'static str,
     last: u64,
 }
 
-/// What a message means for the reading.
+/// What to do with a message received during a stream replay.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Print,
     Skip,
-    /// Say this on standard error.
+    /// Print this warning to standard error.
     Warn(String),
     End,
 }
 
-/// A reading of some filters.
+/// The progress of a stream replay over one or more topic filters.
 pub(super) struct History {
     until: Option<End>,
-    /// Filters that have not caught up. Each goes through the past on its own.
+    /// Number of filters that have not caught up with live messages yet. Each filter replays the stream independently.
     behind: usize,
 }
 
 impl HistoryFlags {
-    /// The filters to subscribe to, and the reading if there is one.
+    /// Returns the filters to subscribe to and, with `--stream`, the state that tracks the replay.
     pub(super) fn plan(
         self,
         filters: Vec<TopicFilter>,
@@ -94,7 +94,7 @@ impl History {
 }
 
 impl End {
-    /// The broker's property comes behind any of the publisher's.
+    /// Whether `publish` is past this bound. Uses the last property of that name, because the broker appends its own after the publisher's.
     fn is_before(self, publish: &Publish) -> bool {
         let values = publish.properties.iter().filter_map(|property| match property {
             PublishProperty::UserProperty(name, value) if name.as_str() == self.property => {
@@ -107,7 +107,7 @@ impl End {
 }
 
 fn parse_name(text: &str) -> Result<String, String> {
-    // That of a tenant is `TENANT:NAME`.
+    // A tenant's stream is named `TENANT:NAME`, so check each part separately.
     text.splitn(2, ':')
         .try_for_each(|part| quartet_link::check_name("stream", part))
         .map(|()| text.to_owned())

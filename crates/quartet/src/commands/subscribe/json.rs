@@ -1,6 +1,6 @@
 //! `%j` and `%J`: a message as JSON, with the keys and the layout of `mosquitto_sub`.
 //!
-//! It is written as bytes, because keys keep their order and may repeat, and payloads need not be UTF-8.
+//! The JSON is assembled directly as bytes, because keys must keep their order and may repeat, and payloads need not be UTF-8.
 
 use std::iter::repeat_n;
 
@@ -8,11 +8,12 @@ use quartet_packet::{Publish, PublishProperty};
 
 use super::format::{text, topic};
 
-/// With `embeds` the payload is a JSON value and not a string; `None` if it is no JSON.
+/// Formats a message as JSON. With `embeds`, the payload is embedded as a JSON value instead of a string, and the result is `None` if the
+/// payload is not valid JSON.
 pub(super) fn message(publish: &Publish, time: &[u8], embeds: bool, pretty: bool) -> Option<Vec<u8>> {
     let payload = match &publish.payload[..] {
         [] => text("null"),
-        // Parsing also limits the depth, and with it the indentation.
+        // Besides validating the payload, parsing limits its nesting depth, and so the indentation of the output.
         json if embeds => serde_json::from_slice::<serde_json::Value>(json).ok().map(|_| json.to_vec())?,
         bytes => string(bytes),
     };
@@ -63,7 +64,7 @@ fn object(members: &[(impl AsRef<str>, Vec<u8>)]) -> Vec<u8> {
     [b"{", &members.collect::<Vec<_>>().join(&b',')[..], b"}"].concat()
 }
 
-/// Bytes that are no UTF-8 stay as they are.
+/// Quotes `bytes` as a JSON string. Invalid UTF-8 is copied unchanged.
 fn string(bytes: &[u8]) -> Vec<u8> {
     let mut out = vec![b'"'];
     for chunk in bytes.utf8_chunks() {
@@ -75,7 +76,7 @@ fn string(bytes: &[u8]) -> Vec<u8> {
     out
 }
 
-/// Replaces the white space of valid JSON: with none, or with a line for each member of an object.
+/// Reformats valid JSON: without white space or, if `pretty` is set, with each object member on its own line.
 fn lay_out(json: &[u8], pretty: bool) -> Vec<u8> {
     let mut out = Vec::with_capacity(json.len());
     let mut open = Vec::new();

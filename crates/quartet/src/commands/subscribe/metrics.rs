@@ -9,16 +9,17 @@ use quartet_link::sparkplug::topics;
 use quartet_packet::{Publish, TopicFilter};
 use quartet_sparkplug::{Birth, decode};
 
-/// Most bytes of births. Beyond them all are forgotten: publishers choose the topics.
+/// Maximum bytes of cached Sparkplug birth messages; above it, the cache is cleared. Publishers could otherwise grow it without bound by
+/// using new topics.
 const MAX_BYTES: usize = 256 << 20;
-/// The cost of a birth beside its topic and its metrics.
+/// Bytes counted for each cached birth message, in addition to its topic and its metrics.
 const OVERHEAD: usize = 1024;
 
-/// The newest birth of each edge node and device.
+/// A cache of the newest Sparkplug birth message of each edge node and device, used to decode their data messages.
 pub(super) struct NewestBirths {
     by_topic: HashMap<String, Birth>,
     bytes: usize,
-    /// Whether a level before `spBv1.0` is a tenant. A client cannot ask which tenants there are.
+    /// Whether to treat a topic level before `spBv1.0` as a tenant name (`--tenants`). A client cannot ask the broker which tenants exist.
     has_tenants: bool,
 }
 
@@ -27,7 +28,7 @@ impl NewestBirths {
         Self { by_topic: HashMap::new(), bytes: 0, has_tenants }
     }
 
-    /// The filters for the certificates that explain the messages of these filters.
+    /// Returns the topic filters for the Sparkplug birth certificates needed to decode the messages that match `filters`.
     pub(super) fn certificates(&self, filters: &[TopicFilter]) -> Vec<TopicFilter> {
         topics::certificates(filters, &|level| self.is_tenant(level))
     }
@@ -36,7 +37,8 @@ impl NewestBirths {
         self.has_tenants && (level == "+" || Namespace(level).is_valid())
     }
 
-    /// Each has `NAME = VALUE` as its payload, or all of the metric as JSON. A message on another topic stays as it is.
+    /// Splits a Sparkplug message into one message per metric, whose payload is `NAME = VALUE` or, with `as_json`, the whole metric as
+    /// JSON. A message on a non-Sparkplug topic is returned unchanged.
     pub(super) fn metrics(&mut self, publish: &Publish, as_json: bool) -> Result<Vec<Publish>, String> {
         let text = super::format::topic(publish);
         let tenant = Namespace::of_topic(text).map(|tenant| tenant.0).filter(|name| self.is_tenant(name));
