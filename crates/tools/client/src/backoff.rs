@@ -1,14 +1,15 @@
-//! The wait before the next try to connect.
+//! Exponential backoff with jitter between connection attempts.
 
 use std::time::Duration;
 
-/// The first wait.
+/// The wait before the first retry, without jitter.
 const FIRST: Duration = Duration::from_millis(100);
 
 /// The longest wait: a cluster elects a leader within seconds, and a person waits at the terminal.
 const LONGEST: Duration = Duration::from_secs(5);
 
-/// Doubles the wait from `FIRST` to `LONGEST`. Each wait is drawn from the upper half, so that clients do not all connect at once.
+/// Doubles the wait between connection attempts from `FIRST` up to `LONGEST`. Each wait is scaled by a random factor of 0.5 to 1, so that
+/// clients do not all connect at once.
 #[derive(Debug, Default)]
 pub(crate) struct Backoff {
     tries: u32,
@@ -33,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn waits_grow_to_a_bound_until_a_reset() {
+    fn backoff_grows_to_its_maximum_and_restarts_after_reset() {
         let mut backoff = Backoff::default();
         let waits: Vec<Duration> = (0..40).map(|_| backoff.next_wait()).collect();
         assert!(waits[0] <= FIRST && waits[0] >= FIRST / 2);

@@ -13,10 +13,10 @@ use tokio::time::Instant;
 
 use crate::transport::{OpenError, Stream, Transport, tls_problem};
 
-/// Largest packet taken from a broker, in bytes: the most memory that one packet may cost.
+/// The largest packet accepted from a broker, in bytes. This bounds the memory that one packet can use.
 pub(crate) const LARGEST_PACKET: usize = 64 << 20;
 
-/// Least room for a read, in bytes: many small packets take one system call.
+/// The minimum free space in the input buffer before a read, in bytes, so that one system call can read many small packets.
 const READ_SIZE: usize = 2048;
 
 /// First bytes of a TLS alert (RFC 8446, 5.1), the answer of a TLS port to CONNECT. No broker sends a packet of this type.
@@ -61,7 +61,7 @@ pub enum ConnectionError {
     /// The packet has no encoding in this protocol version.
     #[error("the packet cannot be encoded: {0}")]
     Unencodable(#[from] EncodeError),
-    /// The broker answered CONNECT with this packet.
+    /// The broker answered CONNECT with a packet other than CONNACK. Holds the name of the packet type.
     #[error("{0} before CONNACK")]
     NoConnAck(&'static str),
 }
@@ -72,14 +72,14 @@ impl Connection {
         Ok(Self::new(Stream::tcp(TcpStream::connect(address).await?), version))
     }
 
-    /// Opens a connection over any transport. The caller limits the time.
+    /// Opens a connection over any transport. There is no timeout: the caller must apply one.
     pub async fn open_over(
         transport: &Transport,
         host: &str,
         port: u16,
         version: Version,
     ) -> Result<Self, OpenError> {
-        // The handshakes have a large state, which need not stay in the caller's task.
+        // The future of the TLS and WebSocket handshakes is large. Boxing it keeps the caller's task small.
         Ok(Self::new(Box::pin(transport.open(host, port)).await?, version))
     }
 
@@ -105,7 +105,7 @@ impl Connection {
         self.send(&[Packet::Disconnect(Disconnect::new(ReasonCode::Success))]).await
     }
 
-    /// The next packet. Cancelling it loses nothing.
+    /// Waits for the next packet from the broker. Cancel-safe.
     pub async fn receive(&mut self) -> Result<Packet, ConnectionError> {
         loop {
             let alert = self.input.starts_with(&TLS_ALERT);
@@ -131,17 +131,17 @@ impl Connection {
         Ok(self.flush().await?)
     }
 
-    /// Adds a packet to the output.
+    /// Encodes a packet into the output buffer without writing to the socket.
     pub fn put(&mut self, packet: &Packet) -> Result<(), EncodeError> {
         encode(packet, self.version, &mut self.output)
     }
 
-    /// Writes the output. After a cancelled call the next one continues at the right byte.
+    /// Writes the output buffer to the socket. If a call is cancelled, the next call continues with the first unwritten byte.
     pub async fn flush(&mut self) -> io::Result<()> {
         while !self.output.is_empty() {
             match self.stream.write(&self.output).await? {
                 0 => return Err(io::ErrorKind::WriteZero.into()),
-                // Unlike `advance`, this keeps the whole buffer for the next packets.
+                // Unlike `advance`, `clear` keeps the buffer's whole capacity for the next packets.
                 written if written == self.output.len() => self.output.clear(),
                 written => self.output.advance(written),
             }

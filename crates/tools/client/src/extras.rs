@@ -8,15 +8,15 @@ use quartet_packet::{Connect, Disconnect, Packet};
 /// What `quartet pub` and `quartet sub` add to each connection.
 #[derive(Clone, Debug, Default)]
 pub struct Extras {
-    /// A CONNECT whose properties are sent.
+    /// A template that supplies the properties of the client's CONNECT.
     pub connect: Option<Connect>,
-    /// A DISCONNECT whose properties are sent.
+    /// A template that supplies the properties of the client's DISCONNECT.
     pub disconnect: Option<Disconnect>,
-    /// Sees every packet.
+    /// An observer that is called for every packet sent or received.
     pub observer: Option<Arc<dyn PacketObserver>>,
-    /// The first connection is tried once, even if the broker is only busy.
+    /// Whether to give up when the first connection attempt fails, even if the broker is only busy.
     pub single_try: bool,
-    /// What an MQTT 5.0 broker has to confirm.
+    /// A Quartet extension to request in CONNECT (MQTT 5.0 only). Connecting fails unless CONNACK confirms it.
     pub feature: Option<crate::Feature>,
 }
 

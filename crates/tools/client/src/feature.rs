@@ -1,8 +1,8 @@
-//! What a client can ask Quartet for in CONNECT. CONNACK confirms each with the same user property.
+//! Quartet's extensions to MQTT that a client can request with a user property in CONNECT. CONNACK confirms each with the same property.
 
 use quartet_packet::{UserProperties, Utf8String};
 
-/// Something that a broker may lack. It would then ignore it without a word.
+/// An extension to MQTT. A broker that lacks the extension would silently ignore it, so the client asks for a confirmation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
     /// A message whose key was used before is not published again.
@@ -12,7 +12,8 @@ pub enum Feature {
 }
 
 impl Feature {
-    /// Its user property: in CONNECT and CONNACK with the value `true`, and in PUBLISH with the key or the id.
+    /// The name of the feature's user property. Its value is `true` in CONNECT and CONNACK, and the idempotency key or message id in
+    /// PUBLISH.
     pub fn property(self) -> &'static str {
         match self {
             Self::IdempotencyKeys => "idempotency-key",
@@ -20,13 +21,13 @@ impl Feature {
         }
     }
 
-    /// The user properties of a CONNECT that also asks for this.
+    /// Returns the CONNECT user properties `properties`, extended by the request for this feature.
     pub fn asked_in(self, properties: &UserProperties) -> UserProperties {
         let asking = Utf8String::try_from(self.property()).ok().zip(Utf8String::try_from("true").ok());
         UserProperties::new(properties.iter().chain(asking)).unwrap_or_else(|_| properties.clone())
     }
 
-    /// Checks the user properties of CONNACK. The error says what to do.
+    /// Checks that the user properties of CONNACK confirm this feature. The error tells the user how to get the feature.
     pub fn confirmed_in(self, properties: &UserProperties) -> Result<(), &'static str> {
         match self {
             _ if properties.is_true(self.property()) => Ok(()),

@@ -4,16 +4,17 @@ use quartet_packet::{Publish, Topic, Version};
 
 use crate::Feature;
 
-/// The key of one message, or the beginning of the keys of several.
+/// The idempotency key for a single message, or the common prefix of the keys for several messages.
 #[derive(Clone, Debug)]
 pub struct Keys {
-    /// The text that the user has given.
+    /// The key or key prefix as the user gave it.
     pub text: String,
     /// Whether the n-th message gets `TEXT-n`, from 1. The same input then has the same keys in each run.
     pub is_numbered: bool,
 }
 
-/// Puts a key into a user property, or before MQTT 5.0 into the topic. `None` if it cannot stand there.
+/// Adds an idempotency key to a message: as a user property, or before MQTT 5.0 as the topic prefix `$once/KEY/`. Returns `None` if the key
+/// is not valid in that position.
 pub fn with_key(publish: Publish, key: &str, version: Version) -> Option<Publish> {
     if version.is_v5() {
         let properties =
@@ -26,7 +27,7 @@ pub fn with_key(publish: Publish, key: &str, version: Version) -> Option<Publish
 }
 
 impl Keys {
-    /// The message with this number, from 1, with its key.
+    /// Adds the idempotency key to `publish`, which is message `number` of the input, counted from 1. Returns `None` if the key is invalid.
     pub fn apply(&self, publish: Publish, number: u64, version: Version) -> Option<Publish> {
         match self.is_numbered {
             true => with_key(publish, &format!("{}-{number}", self.text), version),

@@ -60,12 +60,12 @@ pub struct Options {
     pub keep_alive: Duration,
     /// Message that the broker publishes after a connection without DISCONNECT.
     pub will: Option<Will>,
-    /// Properties, and an observer of packets.
+    /// Additional options of `quartet pub` and `quartet sub`, such as CONNECT properties and a packet observer.
     pub extras: Extras,
 }
 
 impl Options {
-    /// The broker and the credentials of a URL, with MQTT 5.0, a keep alive of a minute and no will.
+    /// Builds options from the address and credentials in a URL, with MQTT 5.0, a keep alive of one minute and no will.
     pub fn from_url(url: &BrokerUrl, tls: &TlsFlags, client_id: Utf8String) -> Result<Self, TlsError> {
         Ok(Self {
             host: url.host.clone(),
@@ -88,12 +88,12 @@ impl Options {
         }
     }
 
-    /// Opens a connection, ready for [`Connection::login`]. The caller limits the time.
+    /// Opens a connection, ready for [`Connection::login`]. There is no timeout: the caller must apply one.
     pub async fn open(&self) -> Result<Connection, OpenError> {
         Connection::open_over(&self.transport, &self.host, self.port, self.version).await
     }
 
-    /// CONNECT with these options and a clean start.
+    /// Builds a CONNECT packet with these options and a clean start.
     pub fn connect_packet(&self) -> Connect {
         let plain = || Connect::new(self.version, self.client_id.clone());
         Connect {
@@ -132,7 +132,7 @@ pub enum Error {
         /// What failed.
         cause: OpenError,
     },
-    /// The connection ended, and the options allow no other one.
+    /// The connection ended or could not be made, and the client will not try again.
     #[error("{address}: {why}")]
     Interrupted {
         /// The broker's address.
@@ -150,7 +150,7 @@ pub enum Error {
         /// Reason code and reason string.
         reason: String,
     },
-    /// The broker ended the connection for a reason that stays.
+    /// The broker sent DISCONNECT with a reason that would also end the next connection.
     #[error("{address}: the broker ended the connection: {reason}")]
     Ended {
         /// The broker's address.
@@ -158,18 +158,18 @@ pub enum Error {
         /// Reason code and reason string.
         reason: String,
     },
-    /// The broker closes each connection at the same point.
+    /// The broker closed several connections in a row right after the same packet, so it presumably rejects that packet.
     #[error(
         "{address}: the broker closed {times} connections, each right after {what}. It refuses this, and its log may say why{hint}"
     )]
     Cut {
         /// The broker's address.
         address: String,
-        /// Number of connections.
+        /// How many connections in a row the broker closed.
         times: u32,
         /// The last packet sent.
         what: String,
-        /// What else to check.
+        /// Advice for the user that is appended to the error message. May be empty.
         hint: &'static str,
     },
     /// The connection ended after a QoS 0 message, which has no acknowledgement.

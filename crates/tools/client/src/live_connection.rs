@@ -1,4 +1,4 @@
-//! A connection of `quartet pub` or `quartet sub`: keep alive, and whether another try may help after it has ended.
+//! A connection of `quartet pub` or `quartet sub`. It handles keep alive, and classifies each failure by whether reconnecting may help.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -13,7 +13,8 @@ use super::connection::{Connection, ConnectionError};
 use super::transport::{OpenError, tls_problem};
 use super::{Error, Options};
 
-/// How long the broker may take to accept and to answer CONNECT, which it commits first: enough for two elections.
+/// The timeout for opening the connection, and again for CONNACK. Quartet commits CONNECT to its log before answering, so this allows for
+/// two elections.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long the broker may take to answer PINGREQ before the connection counts as lost.
@@ -22,26 +23,26 @@ const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long the broker may take to close the connection after DISCONNECT: a round trip on a slow network.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// An accepted connection.
+/// A client connection whose CONNECT the broker has accepted, with its keep-alive state.
 #[derive(Debug)]
 pub(crate) struct LiveConnection {
     connection: Connection,
     options: Options,
     keep_alive: Duration,
     last_sent: Instant,
-    /// When the PINGREQ was sent whose PINGRESP is awaited.
+    /// When the outstanding PINGREQ was sent. `None` if no PINGRESP is awaited.
     pinged: Option<Instant>,
     /// Whether any packet came after CONNACK.
     answered: bool,
-    /// Largest packet that the broker takes, in bytes, if it has said so.
+    /// The broker's Maximum Packet Size in bytes, if CONNACK stated one.
     maximum_packet_size: Option<usize>,
-    /// The topics of the broker's aliases, at most the 65,535 that there are.
+    /// The topic for each Topic Alias that the broker has defined. There are at most 65,535 aliases.
     aliases: BTreeMap<NonZeroU16, Topic>,
     /// Whether CONNACK has accepted the connection.
     is_accepted: bool,
 }
 
-/// Why there is no connection (any more).
+/// Why a connection attempt failed or a connection ended.
 #[derive(Debug)]
 pub(crate) enum ConnectionLoss {
     /// Another try may help: a network problem, a node that stops or is busy.
@@ -50,12 +51,13 @@ pub(crate) enum ConnectionLoss {
     Unanswered(String),
     /// No TCP connection was possible: another try may help if an earlier one succeeded.
     Unreachable(io::Error),
-    /// Another try does not help.
+    /// A failure that reconnecting cannot fix.
     Permanent(Error),
 }
 
 impl LiveConnection {
-    /// Connects. `clean_start` and `session_expiry` (seconds; 5.0 only) go into CONNECT. `first`: there was no connection before.
+    /// Connects and waits for CONNACK. `clean_start` and `session_expiry` (seconds; 5.0 only) go into CONNECT. `first` is true if this
+    /// client has not been connected before.
     pub(crate) async fn open(
         options: &Options,
         clean_start: bool,
@@ -159,12 +161,12 @@ impl LiveConnection {
         self.last_sent.elapsed()
     }
 
-    /// When the last bytes came, if they are only a part of a packet.
+    /// While a packet is only partly received, returns the time of the last read. `None` if the input buffer is empty.
     pub(crate) fn receiving_since(&self) -> Option<Instant> {
         (!self.connection.input.is_empty()).then_some(self.connection.last_read)
     }
 
-    /// The packet's size and the broker's limit, if the size is above the limit.
+    /// If the packet exceeds the broker's Maximum Packet Size, returns its size and that limit, in bytes.
     pub(crate) fn excess(&self, packet: &Packet) -> Option<(usize, usize)> {
         let size = encoded_len(packet, self.options.version).ok()?;
         self.maximum_packet_size.filter(|maximum| size > *maximum).map(|maximum| (size, maximum))
@@ -183,7 +185,7 @@ impl LiveConnection {
         }
     }
 
-    /// The next packet but PINGRESP. Cancelling it loses nothing.
+    /// Waits for the next packet other than PINGRESP. Cancel-safe.
     pub(crate) async fn receive(&mut self) -> Result<Packet, ConnectionLoss> {
         loop {
             match self.next().await? {
@@ -193,7 +195,7 @@ impl LiveConnection {
         }
     }
 
-    /// The next packet. Cancelling it loses nothing.
+    /// Waits for the next packet, including PINGRESP. A DISCONNECT is returned as an error. Cancel-safe.
     pub(crate) async fn next(&mut self) -> Result<Packet, ConnectionLoss> {
         let mut received = self.connection.receive().await;
         if let Ok(Packet::Publish(publish)) = &mut received {
@@ -253,7 +255,7 @@ impl LiveConnection {
         match self.pinged {
             Some(since) => since + PING_TIMEOUT,
             None if self.keep_alive.is_zero() => Instant::now() + Duration::from_secs(86_400),
-            // The last quarter is for the way to the broker.
+            // Ping after three quarters of the keep alive, which leaves one quarter for the PINGREQ to reach the broker.
             None => self.last_sent + self.keep_alive * 3 / 4,
         }
     }
@@ -282,7 +284,7 @@ impl LiveConnection {
         if end_session && self.options.version.is_v5() {
             disconnect.session_expiry.get_or_insert(0);
         }
-        // The connection ends either way.
+        // A failure to send DISCONNECT is ignored, because the connection is being closed anyway.
         let _sent = self.send(&[Packet::Disconnect(disconnect)]).await;
         // Closing a socket with unread bytes resets it, and the broker may then miss our last packets.
         let stream = &mut self.connection.stream;

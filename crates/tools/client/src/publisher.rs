@@ -16,8 +16,8 @@ use super::repeated_failures::{RepeatedFailures, unanswered};
 use super::session_state::{Received, SessionEvent, SessionState};
 use super::{Error, Notify, Options};
 
-/// Default of the messages in flight, unless the broker's Receive Maximum is lower: enough to fill group commits, few enough to send
-/// them again in a moment.
+/// The default limit on messages in flight; the broker's Receive Maximum applies if it is lower. The limit is high enough to fill group
+/// commits, and low enough to resend all messages quickly.
 const WINDOW: usize = 100;
 
 /// How long the session outlives a connection, in seconds: longer than `PATIENCE`.
@@ -29,15 +29,15 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// How every message is published.
 #[derive(Clone, Debug)]
 pub struct PublishOptions {
-    /// Every message, but for its payload.
+    /// The template for every PUBLISH. Only the payload is replaced.
     pub message: Publish,
     /// Whether to resume the session of an earlier process, and to leave the session for the next one.
     pub persistent: bool,
     /// How long the session outlives its connection, in seconds. Before 5.0 it only matters whether this is 0.
     pub session_expiry: u32,
-    /// Most messages in flight.
+    /// The maximum number of messages in flight.
     pub window: usize,
-    /// Least time between two messages.
+    /// The minimum time between two messages.
     pub pause: Duration,
     /// Whether to make sure that the broker has read the last message at QoS 0.
     pub confirms: bool,
@@ -46,7 +46,7 @@ pub struct PublishOptions {
 }
 
 impl PublishOptions {
-    /// The defaults for such messages.
+    /// Default options for publishing with `message` as the template.
     pub fn new(message: Publish) -> Self {
         let session_expiry = if message.qos == QoS::AtMostOnce { 0 } else { SESSION_EXPIRY };
         Self {
@@ -105,17 +105,18 @@ struct Publisher<'a> {
     unsent: Option<Publish>,
     /// A QoS 0 message was sent, and the broker has not answered anything since.
     unconfirmed: bool,
-    /// The connection ended after the last QoS 0 message: the error, unless another message is published.
+    /// Set when the connection ended after a QoS 0 message, which the broker may have rejected. The run ends with this error unless a later
+    /// message is sent.
     perhaps_refused: Option<Error>,
     /// Size of the last payload sent, in bytes.
     last_size: usize,
     failures: RepeatedFailures,
     /// How many messages the broker refused.
     refused: u64,
-    /// How many messages were read, and how many of them the broker knew by their keys.
+    /// `published` counts the messages read from the input. `repeated` counts those whose idempotency key the broker had seen before.
     published: u64,
     repeated: u64,
-    /// The last message that was too large for the broker.
+    /// The error text for the most recent message that exceeded the broker's Maximum Packet Size.
     too_large: Option<String>,
 }
 
@@ -163,7 +164,7 @@ impl Publisher<'_> {
                     (self.notify)(&format!("connection lost: {error}"));
                 }
                 Err(ConnectionLoss::Temporary(why) | ConnectionLoss::Unanswered(why)) => {
-                    // Without its session, a repeated message could be published twice.
+                    // Without a session to resume, resending an unacknowledged QoS 2 message could publish it twice, so give up.
                     if !resumable
                         && self.publish.message.qos == QoS::ExactlyOnce
                         && self.session.in_flight() > 0
@@ -195,13 +196,14 @@ impl Publisher<'_> {
         Error::Cut { address: self.options.address(), times, what: self.suspect(), hint }
     }
 
-    /// The message that the broker probably refuses: the largest one in flight, or else the last one.
+    /// Describes, for an error text, the message that the broker probably rejects: the largest in flight, or else the last one sent.
     fn suspect(&self) -> String {
         let size = self.session.largest_payload().unwrap_or(self.last_size);
         format!("a message of {size} bytes to {}", self.publish.topic())
     }
 
-    /// Tries until there is a connection. With `first`, a broker that does not listen or never answers is an error.
+    /// Connects, retrying for up to `PATIENCE`. For the `first` connection it gives up sooner if the broker does not listen or keeps
+    /// closing without CONNACK.
     async fn connect(&mut self, clean: bool, first: bool) -> Result<(LiveConnection, ConnAck), Error> {
         let mut backoff = Backoff::default();
         let deadline = Instant::now() + PATIENCE;
@@ -246,7 +248,7 @@ impl Publisher<'_> {
             self.send(connection, publish).await?;
         }
         loop {
-            // No pause follows the last message.
+            // Detect the end of the input here, so that the pause between messages is skipped after the last message.
             self.all_read |= self.payloads.is_closed() && self.payloads.is_empty();
             if self.all_read && self.session.in_flight() == 0 {
                 return self.settle(connection).await;
@@ -300,7 +302,7 @@ impl Publisher<'_> {
             None => publish,
         };
         self.paused_until = (!self.publish.pause.is_zero()).then(|| Instant::now() + self.publish.pause);
-        // For its size any identifier will do.
+        // This packet is only built to measure its size, so any packet identifier will do.
         let packet_id = (publish.qos != QoS::AtMostOnce).then_some(PacketId::MIN);
         let packet = Packet::Publish(Publish { packet_id, ..publish.clone() });
         let Some((size, limit)) = connection.excess(&packet) else {
@@ -333,8 +335,8 @@ impl Publisher<'_> {
         sent
     }
 
-    /// QoS 0 has no acknowledgement, but a broker that refuses a message closes the connection and does not answer the next
-    /// packet.
+    /// Checks with a PINGREQ that the broker has accepted the last QoS 0 message. QoS 0 has no acknowledgement, but a broker that rejects a
+    /// message closes the connection instead of answering the next packet.
     async fn settle(&mut self, connection: &mut LiveConnection) -> Result<(), ConnectionLoss> {
         if !std::mem::take(&mut self.unconfirmed) {
             return Ok(());

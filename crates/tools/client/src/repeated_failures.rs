@@ -7,17 +7,18 @@ use std::time::Duration;
 
 use super::{Error, Options};
 
-/// A connection that ends so soon after the last packet was sent ended because of that packet.
+/// If a connection ends within this time after a packet was sent, that packet is assumed to be the cause.
 const SOON: Duration = Duration::from_secs(2);
 
-/// This many connections in a row that end right after a packet are an error. A node that stops causes one, the next node perhaps another.
+/// The client gives up when this many connections in a row end right after it sent a packet. Fewer can be chance: a stopping node ends one
+/// connection, and the next node may end another.
 const MAXIMUM_CUT: u32 = 3;
 
-/// This many unanswered CONNECTs in a row are an error. The waits between them take ten seconds together: a balancer without a
-/// running node behind it closes connections like this.
+/// The client gives up after this many unanswered CONNECTs in a row. The retries take about ten seconds in total, because a load balancer
+/// also closes connections this way while none of its nodes is running.
 const MAXIMUM_UNANSWERED: u32 = 8;
 
-/// Counts the last connections that ended without any progress.
+/// Counts consecutive connections that ended without any progress.
 #[derive(Debug, Default)]
 pub(super) struct RepeatedFailures {
     cut: u32,
@@ -25,15 +26,16 @@ pub(super) struct RepeatedFailures {
 }
 
 impl RepeatedFailures {
-    /// Counts a connection that was lost this long after the last packet to the broker; `answered`: the broker had sent
-    /// something. Returns the number of such connections if it is too high.
+    /// Records a lost connection. `after` is the time since the last packet was sent, and `answered` is whether the broker had sent
+    /// anything after CONNACK. Returns the number of consecutive quick, unanswered losses once it reaches `MAXIMUM_CUT`.
     pub(super) fn lost(&mut self, after: Duration, answered: bool) -> Option<u32> {
         self.unanswered = 0;
         self.cut = if answered || after > SOON { 0 } else { self.cut + 1 };
         (self.cut >= MAXIMUM_CUT).then_some(self.cut)
     }
 
-    /// Counts a connection that was closed this long after CONNECT, without CONNACK.
+    /// Records a connection that was closed without CONNACK. `after` is the time since the attempt began. Returns the number of consecutive
+    /// quick closes once it reaches `MAXIMUM_UNANSWERED`.
     pub(super) fn unanswered(&mut self, after: Duration) -> Option<u32> {
         self.unanswered = if after > SOON { 0 } else { self.unanswered + 1 };
         (self.unanswered >= MAXIMUM_UNANSWERED).then_some(self.unanswered)
@@ -45,7 +47,7 @@ impl RepeatedFailures {
     }
 }
 
-/// The error after so many unanswered CONNECTs.
+/// Builds the error for a broker that closed `times` connections without answering CONNECT.
 pub(super) fn unanswered(options: &Options, times: u32) -> Error {
     Error::Cut {
         address: options.address(),
@@ -60,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_losses_in_a_row_at_the_same_point_are_an_error() {
+    fn client_gives_up_only_after_three_quick_unanswered_connection_losses_in_a_row() {
         let (soon, later) = (Duration::from_millis(5), Duration::from_secs(3));
         let mut failures = RepeatedFailures::default();
         for (after, answered, error) in [
@@ -78,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn some_connects_may_stay_unanswered() {
+    fn client_gives_up_only_at_the_limit_of_connects_closed_quickly_without_connack() {
         let mut failures = RepeatedFailures::default();
         let soon = Duration::from_millis(5);
         assert!((1..MAXIMUM_UNANSWERED).all(|_| failures.unanswered(soon).is_none()));

@@ -5,8 +5,8 @@
 //!                            ▲                                                          │
 //!                            └───────────────── until none is left ◄────────────────────┘
 //! ```
-//! The result is what the last listing of the target shows. So a lost connection only costs another round, and a second copy publishes
-//! nothing.
+//! The report is based on the last listing of the target's retained messages. So a lost connection only costs another round, and running
+//! the copy again publishes nothing.
 
 mod listing;
 mod peer;
@@ -20,48 +20,48 @@ use crate::{Error, Notify, Options};
 use listing::{Inventory, Stock};
 use peer::Peer;
 
-/// Rounds in a row that may copy nothing: enough for an election at the target.
+/// The copy gives up after this many rounds in a row that copy nothing. That leaves time for an election at the target broker.
 const FRUITLESS_ROUNDS: u32 = 5;
 
 /// The wait after a lost connection.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What is copied.
+/// Options for copying retained messages.
 #[derive(Clone, Debug)]
 pub struct CopyOptions {
-    /// The topics.
+    /// The filters that select the topics to copy.
     pub filters: Vec<TopicFilter>,
-    /// Whether another message that the target has for a topic is replaced.
+    /// Whether to overwrite a different retained message that the target broker already has for a topic.
     pub replace: bool,
-    /// A broker that sends no retained message for this long has sent all. MQTT does not mark the last one.
+    /// After this long without a retained message, a broker is assumed to have sent them all. MQTT does not mark the last retained message.
     pub quiet: Duration,
 }
 
-/// The result of a copy, in messages.
+/// The message counts of a finished copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CopyReport {
-    /// The number that the source itself gives for all its topics.
+    /// The total number of retained messages that the source broker reports under `$SYS`, if known.
     pub announced: Option<usize>,
     /// The number of messages copied to the target.
     pub copied: usize,
     /// The number of messages that the target already had.
     pub present: usize,
-    /// The target has another message for their topic, which was kept.
+    /// The number of messages not copied because the target has a different message for the topic.
     pub differing: usize,
-    /// The target does not have them.
+    /// The number of messages that the target still lacks after the copy.
     pub missing: usize,
-    /// The topic of one of those, and why.
+    /// The topic of one missing message, with the reason why it is missing.
     pub first_missing: Option<String>,
 }
 
 impl CopyReport {
-    /// Found at the source, and still there when it was their turn.
+    /// The number of messages found at the source, excluding any that disappeared before they could be copied.
     pub fn found(&self) -> usize {
         self.copied + self.present + self.differing + self.missing
     }
 }
 
-/// Copies. `notify` gets lines for the person at the terminal.
+/// Copies retained messages from `source` to `target`. `notify` receives progress lines for the user.
 ///
 /// # Errors
 /// A broker cannot be reached, or refuses the connection or a subscription.
@@ -72,7 +72,7 @@ pub async fn run(
     notify: &mut Notify<'_>,
 ) -> Result<CopyReport, Error> {
     let (mut source, mut target) = (Peer::new(source, copy.quiet), Peer::new(target, copy.quiet));
-    // Wrong addresses and passwords are found before any work.
+    // Connect to both brokers first, so that a wrong address or password fails before any work is done.
     source.connect().await?;
     target.connect().await?;
     let (mut wanted, announced) = listing::list_all(&mut source, &copy.filters, notify).await?;
@@ -93,7 +93,7 @@ pub async fn run(
             Some(_) | None => true,
         });
         fruitless = if is_first || wanted.len() < before { 0 } else { fruitless + 1 };
-        // A refusal would only be repeated.
+        // After a rejected message, one round without progress is enough to stop: the message would only be rejected again.
         if wanted.is_empty() || fruitless >= FRUITLESS_ROUNDS || (fruitless > 0 && refusal.is_some()) {
             break;
         }
@@ -138,10 +138,10 @@ async fn copy_all(
     Ok(refusal)
 }
 
-/// The messages of these topics, each at its own QoS. Those that do not come were deleted, or have expired.
+/// Fetches the retained messages of `topics`, each at its own QoS. A message that does not arrive was deleted or has expired.
 async fn fetch(source: &mut Peer, topics: &[Topic]) -> Result<Vec<Publish>, ConnectionLoss> {
     let mut messages = std::collections::BTreeMap::new();
-    // A broker with a short queue drops a part. So the rest is asked for again, while anything comes.
+    // A broker with a short queue drops some messages. So request the missing topics again, until a request brings nothing new.
     loop {
         let rest = topics.iter().filter(|topic| !messages.contains_key(*topic));
         let filters: Vec<_> = rest.filter_map(|topic| TopicFilter::try_from(topic.as_str()).ok()).collect();

@@ -20,9 +20,9 @@ use quartet_packet::{
 /// How packet identifiers are chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IdentifierOrder {
-    /// The lowest that is free. The same few are used again and again, so a late packet meets another handshake.
+    /// Use the lowest free identifier. The same few are reused constantly, so a late packet collides with a newer handshake.
     Lowest,
-    /// The identifier after the last, from 65,535 back to 1.
+    /// Use the next free identifier after the last one used, wrapping from 65,535 to 1.
     Next,
 }
 
@@ -33,21 +33,21 @@ pub enum SessionEvent {
     Acknowledged(Publish, ReasonCode),
     /// A message arrived for the first time in its handshake.
     Message(Publish),
-    /// PUBLISH has another payload than the earlier one whose handshake is open under this identifier. The standard makes
-    /// us take it for a repetition `[MQTT-4.3.3-10]`, so the message is lost.
+    /// A PUBLISH reuses the identifier of an open QoS 2 handshake with a different payload. The standard requires treating it as a
+    /// duplicate `[MQTT-4.3.3-10]`, so the message is lost.
     IdentifierReused(PacketId),
     /// SUBACK answered our last SUBSCRIBE.
     Subscribed(Vec<ReasonCode>),
-    /// This packet answers nothing of ours.
+    /// The broker sent a packet that matches no open request. Holds the name of the packet type.
     Unexpected(&'static str),
 }
 
 /// The result of a packet from the broker.
 #[derive(Debug, Default)]
 pub struct Received {
-    /// The packet that answers it.
+    /// The packet to send back to the broker, if any.
     pub reply: Option<Packet>,
-    /// What happened.
+    /// The event that the received packet caused, if any.
     pub event: Option<SessionEvent>,
 }
 
@@ -100,7 +100,7 @@ impl SessionState {
         self.unacknowledged.iter().chain(&self.released).map(|publish| publish.payload.len()).max()
     }
 
-    /// The packet that sends `publish` for the first time. The caller keeps fewer than 65,535 messages in flight.
+    /// Starts the handshake for `publish` and returns the packet to send. The caller must keep fewer than 65,535 messages in flight.
     pub fn publish(&mut self, mut publish: Publish) -> Packet {
         if publish.qos != QoS::AtMostOnce {
             publish.packet_id = Some(self.free_id());
@@ -117,8 +117,8 @@ impl SessionState {
         subscribe(packet_id, filters, qos)
     }
 
-    /// The packets that a new connection begins with. Without a session at the broker nothing is a repetition: it gets the
-    /// unacknowledged messages as new ones, and a message with PUBREC is published already.
+    /// Returns the PUBREL and PUBLISH packets to resend on a new connection. If the broker has no session, unacknowledged messages are sent
+    /// as new ones, without DUP, and messages that got PUBREC are forgotten because they are already published.
     pub fn resume(&mut self, session_present: bool) -> Vec<Packet> {
         // The answer to a SUBSCRIBE is lost with its connection.
         self.subscribing = None;
@@ -140,7 +140,7 @@ impl SessionState {
         released.into_iter().chain(unacknowledged)
     }
 
-    /// Takes a packet from the broker.
+    /// Processes a packet from the broker, and returns the reply to send and the resulting event.
     pub fn receive(&mut self, packet: Packet) -> Received {
         let packet_type = packet.packet_type().name();
         let (reply, event) = match packet {
@@ -165,8 +165,8 @@ impl SessionState {
                 }
             }
             Packet::PubComp(PubComp { packet_id, .. }) => {
-                // After PUBREC the message is published. "Packet identifier not found" answers a repeated PUBREL whose first
-                // PUBCOMP was lost.
+                // The reason code of PUBCOMP is ignored, because PUBREC already confirmed the message. "Packet identifier not found" just
+                // answers a repeated PUBREL whose first PUBCOMP was lost.
                 let publish = take(&mut self.released, packet_id, QoS::ExactlyOnce);
                 (None, publish.map(|publish| SessionEvent::Acknowledged(publish, ReasonCode::Success)))
             }

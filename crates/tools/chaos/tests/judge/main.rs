@@ -1,4 +1,4 @@
-//! The judge must find each planted bug of a broker double, and name the right property.
+//! Tests the judge of `quartet chaos` against a fake broker with planted bugs. The judge must find each bug and name the violated property.
 
 mod double;
 
@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use double::{BrokerDouble, PlantedBug};
 
-/// A short run with many messages and hops, so that a rare bug shows often.
+/// The plan for a short run with many messages and frequent reconnects (hops), so that a rare bug shows often.
 fn plan(scenario: Scenario, seed: u64) -> Plan {
     Plan {
         scenario,
@@ -26,14 +26,15 @@ fn plan(scenario: Scenario, seed: u64) -> Plan {
     }
 }
 
-/// A bug must be found with one of these seeds. On a busy machine a run has few hops, and the bug may not show in them.
+/// A planted bug must be found with at least one of these seeds. On a busy machine clients reconnect only a few times per run, so a single
+/// run may miss the bug.
 const SEEDS: std::ops::Range<u64> = 5..9;
 
 async fn judged(scenario: Scenario, bug: PlantedBug, seed: u64) -> Outcome {
     let (_sender, stop) = watch::channel(false);
     let double: Arc<dyn Brokers> = Arc::new(BrokerDouble::start(3, bug).await);
     let (mut plan, progress) = (plan(scenario, seed), Progress::silent());
-    // Without a bug the drain ends with the last message, which is late on a busy machine.
+    // Allow a bug-free run more time for its last messages, which are late on a busy machine. The wait ends as soon as they have arrived.
     if matches!(bug, PlantedBug::None) {
         plan.drain = Duration::from_secs(30);
     }
@@ -42,7 +43,7 @@ async fn judged(scenario: Scenario, bug: PlantedBug, seed: u64) -> Outcome {
     outcome.expect("the run was possible")
 }
 
-/// Runs against a broker with this bug until `caught` is true. Returns that verdict.
+/// Runs the scenario against a broker with `bug`, seed by seed, and returns the first verdict for which `caught` is true.
 async fn caught(scenario: Scenario, bug: PlantedBug, caught: impl Fn(&Verdict) -> bool) -> Verdict {
     let mut missed = Vec::new();
     for seed in SEEDS {
@@ -70,7 +71,7 @@ fn not_violated(verdict: &Verdict, properties: &[Property]) {
 }
 
 #[tokio::test]
-async fn a_broker_without_bugs_is_clean() {
+async fn broker_without_bugs_gets_a_clean_verdict() {
     for scenario in [Scenario::ClientHop, Scenario::Kill] {
         let mut busy = false;
         for seed in SEEDS {
@@ -89,7 +90,7 @@ async fn a_broker_without_bugs_is_clean() {
 }
 
 #[tokio::test]
-async fn one_fault_of_targets_runs_its_commands_and_clients_stay() {
+async fn fault_on_external_broker_runs_its_shell_commands_and_clients_stay_connected() {
     let cases = [
         (Scenario::Pause, "pause\nresume\n"),
         (Scenario::Partition, "isolate\nrejoin\n"),
@@ -116,71 +117,72 @@ async fn one_fault_of_targets_runs_its_commands_and_clients_stay() {
 }
 
 #[tokio::test]
-async fn loss_is_found() {
+async fn dropped_messages_are_reported_as_lost() {
     let verdict = finds(PlantedBug::Loses, &[Property::Lost]).await;
     not_violated(&verdict, &[Property::Duplicated, Property::OutOfOrder, Property::SessionLost]);
 }
 
 #[tokio::test]
-async fn doubling_is_found() {
+async fn messages_delivered_twice_are_reported_as_duplicated() {
     let verdict = finds(PlantedBug::Doubles, &[Property::Duplicated]).await;
     not_violated(&verdict, &[Property::Lost, Property::OutOfOrder, Property::SessionLost]);
 }
 
 #[tokio::test]
-async fn disorder_is_found() {
+async fn reordered_messages_are_reported_as_out_of_order() {
     let verdict = finds(PlantedBug::Reorders, &[Property::OutOfOrder]).await;
     not_violated(&verdict, &[Property::Duplicated, Property::SessionLost]);
 }
 
 #[tokio::test]
-async fn lost_sessions_and_their_messages_are_found() {
+async fn forgotten_sessions_are_reported_as_lost_sessions_and_lost_messages() {
     finds(PlantedBug::ForgetsSessions, &[Property::SessionLost, Property::Lost]).await;
 }
 
 #[tokio::test]
-async fn forgotten_identifiers_of_the_publisher_are_found() {
+async fn broker_that_forgets_publisher_packet_ids_is_reported_for_duplicates() {
     let verdict = finds(PlantedBug::ForgetsIncoming, &[Property::Duplicated]).await;
     not_violated(&verdict, &[Property::Lost, Property::SessionLost]);
 }
 
 #[tokio::test]
-async fn forgotten_handshakes_of_the_subscriber_are_found() {
+async fn broker_that_forgets_subscriber_handshakes_is_reported_for_duplicates() {
     finds(PlantedBug::ForgetsOutgoing, &[Property::Duplicated]).await;
 }
 
 #[tokio::test]
-async fn packets_from_an_old_connection_are_found() {
+async fn broker_that_accepts_packets_from_a_replaced_connection_fails_the_run() {
     caught(Scenario::ClientHop, PlantedBug::DoesNotFence, |verdict| !verdict.is_clean()).await;
 }
 
 #[tokio::test]
-async fn acknowledging_before_storing_is_found_by_kills() {
+async fn kill_scenario_reports_loss_if_broker_acknowledges_before_storing() {
     let loses = |verdict: &Verdict| verdict.count(Property::Lost) > 0;
     caught(Scenario::Kill, PlantedBug::AcknowledgesBeforeStoring, loses).await;
 }
 
 #[tokio::test]
-async fn reused_identifiers_are_found() {
+async fn reuse_of_in_flight_packet_ids_is_reported_as_forbidden() {
     finds(PlantedBug::ReusesIdentifiers, &[Property::Forbidden]).await;
 }
 
 #[tokio::test]
-async fn altered_payloads_are_found() {
+async fn altered_payloads_are_reported_as_phantom_and_lost_messages() {
     finds(PlantedBug::Alters, &[Property::Phantom, Property::Lost]).await;
 }
 
 #[tokio::test]
-async fn unanswered_handshakes_are_found() {
+async fn unanswered_handshakes_are_reported_as_left_in_flight() {
     finds(PlantedBug::NeverAnswers, &[Property::LeftInFlight]).await;
 }
 
 #[tokio::test]
-async fn forgotten_subscriptions_are_found() {
+async fn forgotten_subscriptions_are_reported_as_lost_messages() {
     finds(PlantedBug::ForgetsSubscriptions, &[Property::Lost]).await;
 }
 
-/// The verdict on a broker with this bug, for the first seed at which it is not clean.
+/// Sends messages through a stream, work queue or delay (`passage`) of a broker with `bug`. Tries seed after seed and returns the first
+/// verdict that is not clean. With `PlantedBug::None` it returns the first verdict.
 async fn through(passage: Passage, bug: PlantedBug) -> Verdict {
     let mut seeds = SEEDS;
     loop {
@@ -196,7 +198,7 @@ async fn through(passage: Passage, bug: PlantedBug) -> Verdict {
 }
 
 #[tokio::test]
-async fn streams_queues_and_delays_are_judged() {
+async fn planted_stream_queue_and_delay_bugs_are_reported_and_correct_runs_are_clean() {
     let clean = [Passage::Stream, Passage::Queue, Passage::Delay].map(async |passage| {
         let verdict = through(passage, PlantedBug::None).await;
         assert!(

@@ -13,16 +13,17 @@ use super::{FRUITLESS_ROUNDS, PAUSE};
 use crate::live_connection::ConnectionLoss;
 use crate::{Error, Notify};
 
-/// Messages that fit the queue of a broker with default settings, and their bytes, which this process holds.
+/// The limits of one batch, as (messages, bytes). The message count fits the queue of a broker with default settings, and the byte count
+/// bounds this process's memory.
 const BATCH: (usize, usize) = (500, 16 << 20);
 
-/// Most topics of a listing: ten times what a cluster keeps by default, in about 2 GB of memory.
+/// The maximum number of topics in a listing. This is ten times what a cluster retains by default, and takes about 2 GB of memory.
 const MAXIMUM_TOPICS: usize = 10_000_000;
 
-/// Most searches through all branches. Each is followed by another only if it has found something.
+/// The maximum number of passes over the whole topic tree. Another pass follows only if the previous pass found new topics.
 const MAXIMUM_SEARCHES: usize = 20;
 
-/// What is known of a message.
+/// The hash and size of a retained message, which a listing keeps instead of the message.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stock {
     /// Hash of payload and properties.
@@ -33,7 +34,7 @@ pub(super) struct Stock {
 pub(super) type Inventory = BTreeMap<Topic, Stock>;
 
 impl Stock {
-    /// `None` for a topic of the broker itself.
+    /// Returns the topic of `message` with its hash and size. `None` for a reserved topic of the broker, such as `$SYS`.
     pub(super) fn of(message: &Publish) -> Option<(Topic, Self)> {
         let topic = message.topic.as_ref().filter(|topic| !topic.is_reserved())?.detach();
         let content = (&message.payload, message.properties.as_bytes());
@@ -45,7 +46,7 @@ impl Stock {
     }
 }
 
-/// Divides items, each with its messages and bytes, into batches.
+/// Splits items into batches within the limits of `BATCH`. Each item comes with its (message count, byte count).
 pub(super) fn batches<T>(items: Vec<(T, (usize, usize))>) -> Vec<Vec<T>> {
     let (mut batches, mut load): (Vec<Vec<T>>, _) = (Vec::new(), (0, 0));
     for (item, (messages, bytes)) in items {
@@ -61,14 +62,15 @@ pub(super) fn batches<T>(items: Vec<(T, (usize, usize))>) -> Vec<Vec<T>> {
     batches
 }
 
-/// Asks once. That is enough for Quartet, which sends as fast as its client reads.
+/// Lists the retained messages with a single SUBSCRIBE. That is enough for Quartet, which sends only as fast as its client reads.
 pub(super) async fn list(peer: &mut Peer, filters: &[TopicFilter]) -> Result<Inventory, Error> {
     let mut listing = Listing { peer, filters, found: Inventory::new() };
     listing.ask(filters, None).await?;
     Ok(listing.found)
 }
 
-/// Asks until nothing new comes. Also returns the number that the broker gives, if all topics are wanted.
+/// Lists the retained messages, searching repeatedly until no new topic appears. If `filters` include `#`, also returns the count that the
+/// broker reports under `$SYS`.
 pub(super) async fn list_all(
     peer: &mut Peer,
     filters: &[TopicFilter],
@@ -80,7 +82,7 @@ pub(super) async fn list_all(
     listing.ask(filters, None).await?;
     for _ in 0..MAXIMUM_SEARCHES {
         let before = listing.found.len();
-        // Its number is some seconds old, so only an equal one is believed.
+        // The broker's `$SYS` count is a few seconds old, so it is only trusted if it equals the number of messages found.
         if announced == Some(before) || (announced.is_none() && before < BATCH.0) {
             break;
         }
@@ -90,7 +92,7 @@ pub(super) async fn list_all(
             break;
         }
     }
-    // Late answers must not be taken for those of the copy.
+    // Close the connection, so that late messages of the listing are not mistaken for answers during the copy.
     listing.peer.close().await;
     Ok((listing.found, announced))
 }
@@ -126,14 +128,14 @@ impl Listing<'_> {
         Ok(())
     }
 
-    /// Goes down the branches that are too large for one answer. It does not wait for quiet after each: a broker that queues all at once
-    /// answers PINGREQ behind them.
+    /// Walks the topic tree, and requests in parts each branch that is too large for one subscription. A part ends with PINGRESP rather
+    /// than after a period of silence, because a broker that queues all messages at once answers PINGREQ after them.
     async fn search(&mut self) -> Result<(), Error> {
         self.ask(self.filters, None).await?;
-        // Each is empty, or ends with `/`.
+        // The topic prefixes of the branches still to be split. Each prefix is empty (the root) or ends with `/`.
         let mut large = vec![String::new()];
         while !large.is_empty() {
-            // This user may not be allowed to read more than is wanted.
+            // Only use filters that the requested filters cover, because the user may lack permission to read anything else.
             let wanted = self.filters;
             let may_ask =
                 |filter: &TopicFilter| wanted.iter().any(|wanted| covers(wanted.as_str(), filter.as_str()));
@@ -158,14 +160,14 @@ impl Listing<'_> {
         Ok(())
     }
 
-    /// The known topics that begin with `branch`, without it.
+    /// Iterates over the topics found so far that start with `branch`, with that prefix removed.
     fn below<'a>(&'a self, branch: &'a str) -> impl Iterator<Item = (&'a str, &'a Stock)> {
         let from = Topic::try_from(branch).map_or(std::ops::Bound::Unbounded, std::ops::Bound::Included);
         let range = self.found.range((from, std::ops::Bound::Unbounded));
         range.map_while(move |(topic, stock)| Some((topic.as_str().strip_prefix(branch)?, stock)))
     }
 
-    /// The levels below `branch` that have further levels, with the messages and bytes that are known there.
+    /// Maps each child level of `branch` that has sublevels to the (message count, byte count) found under it so far.
     fn branches(&self, branch: &str) -> BTreeMap<String, (usize, usize)> {
         let mut branches = BTreeMap::<String, (usize, usize)>::new();
         for (rest, stock) in self.below(branch) {
@@ -178,7 +180,7 @@ impl Listing<'_> {
     }
 }
 
-/// The number of retained messages by `$SYS`, as Mosquitto and Quartet have it.
+/// Reads the number of retained messages from the `$SYS` topic that Mosquitto and Quartet provide. `None` if it is unavailable.
 async fn announced(peer: &mut Peer) -> Option<usize> {
     let (mut count, mut is_mosquitto) = (None, false);
     let mut take = |message: Publish| match message.topic.as_ref().map(Topic::as_str) {
@@ -190,6 +192,6 @@ async fn announced(peer: &mut Peer) -> Option<usize> {
     };
     let own =
         peer.replay(&[TopicFilter::try_from("$SYS/#").ok()?], QoS::AtMostOnce, None, &mut take).await.ok()?;
-    // Mosquitto counts its own topics too.
+    // Mosquitto's count includes its retained `$SYS` topics, so subtract them.
     count?.checked_sub(if is_mosquitto { own } else { 0 })
 }

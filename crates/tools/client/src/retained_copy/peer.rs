@@ -1,4 +1,4 @@
-//! One broker of a copy: asks it for retained messages, and gives it some.
+//! The connection to the source or target broker of a copy. It fetches and publishes retained messages.
 
 use std::time::Duration;
 
@@ -9,19 +9,19 @@ use crate::live_connection::{ConnectionLoss, LiveConnection, reason_text};
 use crate::session_state::{Received, SessionEvent, SessionState};
 use crate::{Error, Options};
 
-/// Most messages in flight to the target: enough to fill its group commits.
+/// The maximum number of messages in flight to the target broker: enough to fill its group commits.
 const WINDOW: usize = 500;
 
 /// How long a broker may take for an answer: enough for two elections.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Well below any keep alive that a broker sets.
+/// How often to send PINGREQ while reading retained messages. This is well below any keep alive that a broker sets.
 const PING_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Peer {
     options: Options,
     quiet: Duration,
-    /// Dropped at any failure. The next call opens another one.
+    /// The current connection. It is dropped on any failure, and the next request opens a new connection.
     open: Option<OpenConnection>,
 }
 
@@ -31,7 +31,7 @@ struct OpenConnection {
     window: usize,
 }
 
-/// A loss in words.
+/// Describes a connection loss for the user.
 pub(super) fn why(loss: ConnectionLoss) -> String {
     match loss {
         ConnectionLoss::Temporary(why) | ConnectionLoss::Unanswered(why) => why,
@@ -49,7 +49,7 @@ impl Peer {
         self.options.address()
     }
 
-    /// The error for a loss after which there is no further try.
+    /// Converts a connection loss into the error to return when giving up.
     pub(super) fn error(&self, loss: ConnectionLoss) -> Error {
         match loss {
             ConnectionLoss::Permanent(error) => error,
@@ -81,7 +81,7 @@ impl Peer {
     }
 
     async fn take(&mut self) -> Result<OpenConnection, ConnectionLoss> {
-        // It has waited while the other broker was read.
+        // The connection was idle while the other broker was read. Reuse it only if no keep-alive ping is overdue.
         if let Some(open) = self.open.take().filter(|open| open.connection.wake_at() > Instant::now()) {
             return Ok(open);
         }
@@ -106,17 +106,17 @@ impl Peer {
         let (mut count, mut is_subscribed, mut is_settled) = (0, false, false);
         let mut until = Instant::now() + ANSWER_TIMEOUT;
         while !(is_settled && expected.is_some_and(|expected| count >= expected)) {
-            // Not `keep_alive`: behind many messages, the answer may be late or dropped.
+            // `keep_alive` is not used here because it fails without a timely PINGRESP, which may be late or dropped after many messages.
             if connection.since_sent() >= PING_INTERVAL {
                 connection.ping().await?;
             }
             let packet = tokio::select! {
-                // Packets first: it may be this process that was slow.
+                // Poll for packets before the timers: a timer may have expired only because this process was slow.
                 biased;
                 packet = connection.next() => packet?,
                 () = sleep(PING_INTERVAL) => continue,
                 () = sleep_until(until) => match connection.receiving_since() {
-                    // A large message is on its way.
+                    // A large message is still arriving, so extend the deadline.
                     Some(at) if at.elapsed() < ANSWER_TIMEOUT => {
                         until = Instant::now() + self.quiet;
                         continue;
@@ -149,7 +149,7 @@ impl Peer {
                     (count, until) = (count + 1, until.max(Instant::now() + self.quiet));
                     each(message);
                 }
-                // Messages that are published meanwhile do not count.
+                // Live (non-retained) messages do not extend the deadline, so stop once it has passed.
                 _ if Instant::now() >= until && connection.receiving_since().is_none() => break,
                 Some(
                     SessionEvent::Message(_)
@@ -193,7 +193,7 @@ impl Peer {
                     subscription_identifiers: Vec::new(),
                     ..message
                 };
-                // Either would end the connection.
+                // Skip a message that has a disallowed character or is too large, because the broker would close the connection.
                 let disallowed = message
                     .topic
                     .as_ref()
@@ -244,7 +244,7 @@ impl OpenConnection {
             beyond: Default::default(),
             user_properties: UserProperties::default(),
         };
-        // Its UNSUBACK is skipped like any packet that answers nothing.
+        // The UNSUBACK is not awaited. It is ignored later, like any other unexpected packet.
         self.connection.send(&[Packet::Unsubscribe(unsubscribe)]).await
     }
 }
