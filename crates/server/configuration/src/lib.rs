@@ -8,8 +8,8 @@
 //! descriptions (`reference.rs`). Rules about several sections are in `check.rs`. All faults are reported at once, one a line: where it was
 //! written, the key, what is wrong, what to write instead. The running node gets plain numbers (`for_node.rs`).
 //!
-//! A reload reads the file, the environment and the node's flags again (`operators/reload.rs`). One fault, and nothing changes: half a
-//! configuration would be worse than the old one.
+//! A reload reads the file, the environment and the node's flags again (`operators/reload.rs`). If there is any fault, the reload changes
+//! nothing: half a configuration would be worse than the old one.
 
 pub(crate) mod access;
 pub mod access_file;
@@ -67,7 +67,7 @@ const MAXIMUM_FILE: u64 = 1 << 20;
 #[expect(missing_docs, reason = "each section has its file")]
 pub struct Config {
     pub node: node::Config,
-    /// At least one, unless the node is a witness.
+    /// The sockets where clients connect. There is at least one, unless the node is a witness.
     pub listeners: Vec<listener::Config>,
     pub authentication: quartet_authentication::Config,
     pub cluster: cluster::Config,
@@ -83,17 +83,17 @@ pub struct Config {
     keys: Vec<Key>,
 }
 
-/// The layers above the file.
+/// Environment variables and `--set` flags, which override values of the configuration file.
 #[derive(Clone, Debug, Default)]
 pub struct Overrides {
-    /// The environment of the process; only names that begin with `QUARTET__` count.
+    /// The environment variables of the process. Only names that begin with `QUARTET__` are used.
     pub(crate) environment: Vec<(String, String)>,
     /// `--set` flags in the order given.
     pub(crate) flags: Vec<String>,
 }
 
 impl Overrides {
-    /// The environment of this process, and these flags.
+    /// Collects the `QUARTET__` environment variables of this process, together with the given `--set` flags.
     pub fn of_process(flags: &[String]) -> Self {
         let environment = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
@@ -104,7 +104,7 @@ impl Overrides {
 }
 
 impl Config {
-    /// Reads the file at `path` and the layers above it.
+    /// Reads the configuration file at `path`, and applies `overrides` on top of it.
     pub fn load(path: &Path, overrides: Overrides) -> Result<Self, Error> {
         let text = text_file::read(path, MAXIMUM_FILE).map_err(|fault| Error::File(fault.at(path)))?;
         Self::read(path, &text, overrides)
@@ -118,8 +118,8 @@ impl Config {
         }
     }
 
-    /// The faults of the file at `path`, and as much of it as can be read. A key with a fault has its default, so the result serves further
-    /// checks, and no node may run with it.
+    /// Returns as much of the configuration at `path` as can be read, and all its faults. A faulty key gets its default, so the result is
+    /// only good for further checks: no node may run with it.
     pub fn examine(path: &Path, overrides: Overrides) -> (Option<Self>, Vec<String>) {
         match text_file::read(path, MAXIMUM_FILE) {
             Ok(text) => {
@@ -134,7 +134,7 @@ impl Config {
         let mut layers = Layers::default();
         layers.file(path, text);
         if !layers.problems.is_empty() {
-            // Keys are not missing only because the file could not be read.
+            // Stop at a fault of the file itself. Otherwise the keys that could not be parsed would also be reported as missing.
             return (None, layers.problems);
         }
         layers.environment(overrides.environment);
@@ -153,22 +153,22 @@ impl Config {
     /// Checks the files that the configuration names.
     ///
     /// # Errors
-    /// The faults of the files.
+    /// Lists each file that is missing or invalid.
     pub fn check_files(&self) -> Result<(), Error> {
         self.faults(self.faults_of(|_| true).collect())
     }
 
-    /// The faults of password files, keys of tokens, operators' tokens and the ACL, each with its key.
+    /// Checks the password files, JWT keys, operators' tokens and the ACL. Returns the configuration key and the message of each fault.
     pub fn faults_of_access_files(&self) -> impl Iterator<Item = (String, String)> {
         self.faults_of(|set| !set.is_tls())
     }
 
-    /// The directory with the secrets of links.
+    /// The directory with the secrets that links (bridges to other systems) use, if one is configured.
     pub fn link_secrets(&self) -> Option<&Path> {
         self.links.secrets.as_deref()
     }
 
-    /// The files of TLS: for the listeners, the cluster and HTTP.
+    /// The TLS certificate and key files of the listeners, the cluster port and the HTTP port.
     pub fn tls_identities(&self) -> impl Iterator<Item = quartet_edge::tls::Config> {
         let of_clients =
             self.listeners.iter().filter_map(|listener| Some(listener.tls.as_ref()?.config.clone()));
@@ -179,12 +179,12 @@ impl Config {
     /// Checks the files that a running node reads again by itself: the tokens, the ACL, and those of single sign-on.
     ///
     /// # Errors
-    /// The faults of the files.
+    /// Lists each file that is missing or invalid.
     pub fn check_watched_files(&self) -> Result<(), Error> {
         self.faults(self.faults_of(FileSet::is_read_late).collect())
     }
 
-    /// The faults of the chosen files, each with its key.
+    /// Checks the files that `is_chosen` selects. Returns the configuration key and the message of each fault.
     fn faults_of(&self, is_chosen: fn(&FileSet) -> bool) -> impl Iterator<Item = (String, String)> {
         self.file_sets().filter(is_chosen).flat_map(|set| set.faults()).map(|file| (file.setting, file.fault))
     }
@@ -193,7 +193,7 @@ impl Config {
         if faults.is_empty() { Ok(()) } else { Err(self.file_faults(faults)) }
     }
 
-    /// An error from faults of files: for each the key that names the file, and the text.
+    /// Builds one error from faults of files. Each fault is a pair of the configuration key that names the file, and a message.
     pub fn file_faults(&self, faults: Vec<(String, String)>) -> Error {
         let problem = |(setting, text)| {
             let value = self.keys.iter().find(|key| key.path() == setting).and_then(|key| key.value.as_ref());

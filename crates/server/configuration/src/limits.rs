@@ -40,23 +40,24 @@ pub struct Config {
     pub(crate) shutdown_timeout: Span,
 }
 
-/// The default is enough for the pictures of a camera, and for a gateway's list of some thousand devices.
+/// The default `maximum_packet_size`. It is enough for a camera's pictures, and for a gateway's list of a few thousand devices.
 const DEFAULT_PACKET: ByteSize = ByteSize::mib(10);
 
 /// The largest Remaining Length, in bytes, and so the largest size that every client understands as a limit.
 const LARGEST_PACKET: u64 = 268_435_455;
 
-/// 256 MiB and the few bytes of the fixed header are accepted too: they stand for the largest packet there is.
+/// The highest value accepted for `maximum_packet_size`, in bytes. Values above `LARGEST_PACKET`, such as 256 MiB or the size with the
+/// fixed header, are treated as `LARGEST_PACKET`.
 const MEANS_LARGEST: u64 = LARGEST_PACKET + 5;
 
 /// The lowest allowed `maximum_packet_size`, in bytes. A CONNECT with a usual client id and a will needs this much.
 const SMALLEST_PACKET: u64 = 256;
 
-/// Seconds that every client waits for a PINGRESP before it gives up.
+/// The longest pause that throttling may cause, in seconds. Every client waits this long for a PINGRESP before it gives up.
 pub(super) const MAXIMUM_PAUSE: u64 = 10;
 
 impl Config {
-    /// Reads the section.
+    /// Reads the `[limits]` section.
     #[rustfmt::skip]
     pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let mut section = reader.section("limits");
@@ -68,7 +69,8 @@ impl Config {
             0 => Err("no client could connect; write at least 1".to_owned()),
             _ => Ok(()),
         };
-        // With a limit of bytes a second, a packet of the default size is no larger than what a client may send while it waits.
+        // If `publish_bytes_per_second` is set, lower the default packet size, so that a single packet does not get its client throttled
+        // for longer than `MAXIMUM_PAUSE`.
         let rate = section.peek("publish_bytes_per_second").unwrap_or(ByteSize(0));
         let default_packet = match rate.0.saturating_mul(MAXIMUM_PAUSE) {
             0 => DEFAULT_PACKET,
@@ -186,7 +188,7 @@ impl Config {
         }
     }
 
-    /// The limits for all clients together, as far as they are written.
+    /// The configured limits for all clients of the node together. A limit that is not configured is `None`.
     pub fn capacity(&self) -> WrittenCapacity {
         WrittenCapacity {
             connections: self.maximum_connections,
@@ -195,7 +197,7 @@ impl Config {
         }
     }
 
-    /// The largest packet that is accepted, in bytes, as CONNACK has it.
+    /// The size of the largest accepted packet, in bytes, as announced in CONNACK.
     pub(super) fn packet_size(&self) -> u32 {
         u32::try_from(self.maximum_packet_size.0.min(LARGEST_PACKET)).unwrap_or(u32::MAX)
     }

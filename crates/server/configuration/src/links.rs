@@ -1,18 +1,18 @@
-//! `[links]`: what links need of each node. The links themselves are in the replicated state.
+//! `[links]`: this node's settings for links (bridges to other systems). The links themselves are defined in the replicated state.
 
 use std::path::PathBuf;
 
 use super::key::Applies::Restart;
 use super::reader::ConfigReader;
 
-/// Settings for links.
+/// This node's settings for links (bridges to other systems).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Config {
     pub(crate) secrets: Option<PathBuf>,
 }
 
 impl Config {
-    /// Reads the section.
+    /// Reads the `[links]` section.
     #[rustfmt::skip]
     pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let secrets = reader.section("links").key("secrets", Restart,

@@ -18,7 +18,7 @@ use quartet_edge::tls::{self, ClientCertificate, ClientNameKind, PemFile};
 /// Settings of one listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// An IP address, since a host name may change its meaning, and may have several addresses.
+    /// The address to listen on. It is not a host name, because a name may resolve to changing or multiple addresses.
     pub address: SocketAddr,
     /// Settings of WebSockets; `None` for plain MQTT.
     pub websocket: Option<WebSocket>,
@@ -26,9 +26,9 @@ pub struct Config {
     pub(crate) sys: Permission,
     pub(crate) use_username_as_client_id: bool,
     pub(crate) tenant: Option<String>,
-    /// The listener's certificate, and what clients have to show; `None` without TLS.
+    /// The listener's certificate, and its rules for client certificates. `None` without TLS.
     pub tls: Option<ListenerTls>,
-    /// The balancers whose PROXY headers count; `None` if clients connect directly.
+    /// The networks of the load balancers whose PROXY headers are trusted. `None` if clients connect directly.
     pub(crate) proxies: Option<Vec<Network>>,
 }
 
@@ -67,7 +67,7 @@ impl Choice for ClientCertificate {
         &[("none", Self::None), ("optional", Self::Optional), ("required", Self::Required)];
 }
 
-/// The name in a client's certificate that is its user name; `None`: the credentials of its CONNECT name the user.
+/// Which field of a client's certificate gives its user name. With `None`, the credentials in CONNECT name the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct UserName(Option<ClientNameKind>);
 
@@ -131,10 +131,10 @@ impl Config {
     }
 }
 
-/// Most listeners of one node: each costs a socket and a task, and more than a few are a mistake.
+/// The maximum number of listeners of one node. Each costs a socket and a task, and more than a few are likely a mistake.
 const MAXIMUM_LISTENERS: usize = 16;
 
-/// Most networks of balancers: each accepted socket is compared with all of them.
+/// The maximum number of networks in `trusted_proxies`. It is limited because each accepted socket is compared with all of them.
 const MAXIMUM_PROXIES: usize = 64;
 
 /// Reads all listeners; at least one is required, and a witness has none.
@@ -188,7 +188,7 @@ fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
         "The tenant of all clients of this listener. Users of another tenant are refused, and so are all while the tenant does not exist.")
         .optional_if(|name: &String| Namespace(name).is_valid().then_some(()).ok_or_else(|| format!("write {TENANT_NAMES}")));
     let behind_proxy = section.peek("proxy_protocol") == Some(ProxyProtocol::Required);
-    // A balancer on this machine brings clients from elsewhere.
+    // By default only local clients may read `$SYS`. A loopback listener behind a load balancer has remote clients too.
     let sys = match address.is_some_and(|address| address.ip().is_loopback()) && !behind_proxy {
         true => Permission::Allow,
         false => Permission::Deny,
@@ -216,7 +216,7 @@ fn read_one(reader: &mut ConfigReader, path: &str) -> Option<Config> {
     Some(Config { address: address?, websocket, anonymous, sys, use_username_as_client_id, tenant, tls, proxies })
 }
 
-/// Reads the keys of TLS; `None` without it.
+/// Reads a listener's TLS settings. Returns `None` if TLS is off, or if the certificate or its key is not configured.
 #[rustfmt::skip]
 fn read_tls(section: &mut Section<'_>, path: &str) -> Option<ListenerTls> {
     let is_on = section.key("tls", Restart, "Whether the listener speaks TLS 1.3 and 1.2, also under WebSockets (`wss`).").or(false);

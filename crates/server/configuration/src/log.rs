@@ -4,41 +4,41 @@ use super::choice::Choice;
 use super::key::Applies::{AtOnce, Restart};
 use super::reader::ConfigReader;
 
-/// Settings of the log.
+/// Settings of the process's diagnostic log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// The least important lines that are written.
+    /// The lowest severity that is logged.
     pub level: Level,
-    /// How lines are written.
+    /// Whether log lines are text or JSON.
     pub format: Format,
 }
 
-/// The importance of a line.
+/// The severity of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Level {
-    /// Only errors.
+    /// Logs only errors.
     Error,
-    /// Also warnings.
+    /// Logs warnings and errors.
     Warn,
-    /// Also ordinary events.
+    /// Logs ordinary events, warnings and errors.
     Info,
-    /// Also details for finding a fault.
+    /// Logs details for finding a fault, in addition to all that `Info` logs.
     Debug,
-    /// Everything.
+    /// Logs everything.
     Trace,
 }
 
-/// The form of a line.
+/// The format of a log line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Lines for people.
+    /// Human-readable lines.
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
 impl Config {
-    /// Reads the section.
+    /// Reads the `[log]` section.
     #[rustfmt::skip]
     pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let mut section = reader.section("log");

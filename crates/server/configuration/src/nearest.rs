@@ -1,11 +1,12 @@
-//! The key that was probably meant.
+//! Finds the name that a misspelled key probably meant, for "did you mean" suggestions.
 //!
-//! The distance counts inserted, removed, changed and swapped letters (optimal string alignment). Upper case, `-` and `_` do not count,
-//! since they are the most common slips.
+//! The edit distance counts inserted, removed, changed and swapped letters (optimal string alignment). Case, `-` and `_` are ignored, since
+//! they are the most common typos.
 
 use strsim::osa_distance as distance;
 
-/// The candidate nearest to `written`, if one is near: at most a third of the letters differ, or two, or one name contains the other.
+/// Returns the candidate most similar to `written`, or `None` if none is similar. Two names are similar if at most two letters or a third
+/// of the letters differ, or if one contains the other.
 pub fn nearest<'a>(written: &str, candidates: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let written = plain(written);
     candidates
@@ -33,7 +34,7 @@ mod tests {
     const KEYS: [&str; 4] = ["maximum_packet_size", "receive_maximum", "connect_timeout", "data_dir"];
 
     #[test]
-    fn slips_are_recognised() {
+    fn misspelled_key_is_matched_to_the_intended_key() {
         for (written, meant) in [
             ("maximum_paket_size", "maximum_packet_size"),
             ("max_packet_size", "maximum_packet_size"),
@@ -48,14 +49,14 @@ mod tests {
     }
 
     #[test]
-    fn a_distant_name_is_no_suggestion() {
+    fn name_unlike_any_key_gets_no_suggestion() {
         for written in ["", "x", "bridge", "password_file"] {
             assert_eq!(nearest(written, KEYS), None, "{written}");
         }
     }
 
     #[test]
-    fn a_swap_counts_once() {
+    fn swapping_adjacent_letters_counts_as_one_edit() {
         assert_eq!(distance(&plain("abcd"), &plain("abdc")), 1);
         assert_eq!(distance(&plain("kitten"), &plain("sitting")), 3);
         assert_eq!(distance(&plain(""), &plain("abc")), 3);

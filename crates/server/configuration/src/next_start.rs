@@ -1,7 +1,7 @@
-//! Whether a running node could start again with the files as they are now.
+//! Checks whether a running node could restart with its files as they are on disk now.
 //!
-//! The certificates and the files for logins that are in use have their own watches. This checks the rest: the configuration, the tokens,
-//! the ACL, and files that only an edited configuration names. It puts nothing in force.
+//! The certificates and login files that are in use are watched elsewhere. This module checks the other files: the configuration, the
+//! tokens, the ACL, and files that only an edited configuration names. It only reports faults, and applies no change.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -11,32 +11,34 @@ use quartet_edge::file_watch::{FileStamps, FileWatch, RefusedFile};
 use super::file_set::FileSet;
 use super::{Config, Overrides};
 
-/// The check of one node.
+/// Checks whether the files on disk would let this node start again.
 pub struct NextStart {
     path: PathBuf,
     overrides: Overrides,
     /// The files that the node was started with.
     started: Vec<FileSet>,
-    /// The files of the last check, beside the configuration.
+    /// The files that the last check examined, in addition to the configuration file.
     checked: Vec<FileSet>,
 }
 
 impl NextStart {
-    /// For a node that was started with this configuration. `None` if that came from a pipe, which cannot be read twice.
+    /// Creates the check for a node that was started with the configuration `started`. Returns `None` if `path` is not a regular file: a
+    /// pipe cannot be read twice.
     pub fn new(path: &Path, overrides: Overrides, started: &Config) -> Option<Self> {
         let started = Vec::from_iter(started.file_sets());
         let checked = started.iter().filter(|set| set.is_read_late()).cloned().collect();
         path.is_file().then(|| Self { path: path.to_owned(), overrides, started, checked })
     }
 
-    /// Checks the files if that is due. `reloaded` is the last configuration that the node has taken. Blocks.
+    /// Checks the files if `watch` says that a check is due. `reloaded` is the last configuration that the node has accepted. Blocks on
+    /// file I/O.
     pub fn look(&mut self, watch: &FileWatch, reloaded: &Config) {
         if watch.is_due(&self.stamps(), self.checked.iter().any(FileSet::is_tls), Instant::now()) {
             self.check(watch, reloaded);
         }
     }
 
-    /// Checks the files now. Blocks.
+    /// Checks the files now, and records the faulty ones in `watch`. Blocks on file I/O.
     pub fn check(&mut self, watch: &FileWatch, reloaded: &Config) {
         let (stamps, mut refused) = (self.stamps(), Vec::new());
         self.checked = self.started.iter().filter(|set| set.is_read_late()).cloned().collect();
@@ -65,7 +67,8 @@ impl NextStart {
     }
 }
 
-/// Leaves out quoted text. Operators who only read see the status, and a URL in the configuration may have a key.
+/// Replaces quoted values in an error message with an ellipsis. Read-only operators see the message in the status, and a URL in the
+/// configuration may contain a secret.
 fn without_values(fault: &str) -> String {
     Vec::from_iter(fault.replace("\\\"", "").split('"').step_by(2)).join("\"…\"")
 }
@@ -80,7 +83,7 @@ mod tests {
         cluster = { address = '127.0.0.1:2', seeds = ['a=127.0.0.1:2'] }\naccess.file = 'acl'\n";
 
     #[test]
-    fn each_file_that_would_stop_a_start_is_refused_until_it_is_good() {
+    fn file_that_would_prevent_a_restart_is_reported_until_it_is_fixed() {
         let directory = tempfile::tempdir().expect("a directory");
         let [path, acl, users] = ["quartet.toml", "acl", "users"].map(|name| directory.path().join(name));
         fs::write(&path, GOOD).expect("written");

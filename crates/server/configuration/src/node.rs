@@ -24,14 +24,14 @@ pub struct Config {
     pub role: NodeRole,
 }
 
-/// What a node is for.
+/// The role of a node in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeRole {
     /// The node serves clients.
     Broker,
-    /// The node only stores and votes.
+    /// The node only stores the log and votes. It serves no clients.
     Witness,
-    /// The node follows the log until its site is promoted.
+    /// The node replicates the log without voting or serving clients, until an operator promotes its site.
     Standby,
 }
 
@@ -41,14 +41,14 @@ impl Choice for NodeRole {
         &[("broker", Self::Broker), ("witness", Self::Witness), ("standby", Self::Standby)];
 }
 
-/// Longest node name in bytes: it stands in tables, metrics and every peer's memory.
+/// The maximum length of a node name, in bytes. The name appears in tables and metrics, and every peer keeps it in memory.
 const MAXIMUM_NAME: usize = 64;
 
-/// Longest wait for balancers: the operator who stops the node waits as long.
+/// The maximum `drain_wait`, the time that load balancers get to notice a shutdown. The operator who stops the node has to wait that long.
 const MAXIMUM_WAIT: Duration = Duration::from_secs(600);
 
 impl Config {
-    /// Reads the section; `None` if a required key is missing.
+    /// Reads the `[node]` section. Returns `None` if a required key is missing.
     #[rustfmt::skip]
     pub(super) fn read(reader: &mut ConfigReader) -> Option<Self> {
         let mut section = reader.section("node");
@@ -91,7 +91,7 @@ impl Config {
     }
 }
 
-/// Whether a name can stand in tables, file names and metrics as it is.
+/// Whether a name can be used in tables, file names and metrics without escaping.
 pub fn valid_name(name: &str) -> bool {
     (1..=MAXIMUM_NAME).contains(&name.len())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.'))

@@ -16,7 +16,7 @@ impl Choice for ClientAuthentication {
         &[("client_secret_basic", Self::Basic), ("client_secret_post", Self::Post)];
 }
 
-/// Reads the section.
+/// Reads the `[http.oidc]` section. Returns `None` if single sign-on is not configured, or a required key is missing.
 #[rustfmt::skip]
 pub(super) fn read(reader: &mut ConfigReader) -> Option<Config> {
     let mut section = reader.section("http.oidc");
@@ -69,7 +69,7 @@ pub(super) fn read(reader: &mut ConfigReader) -> Option<Config> {
     Some(Config { issuer, authority, client_id, client_secret, client_authentication, public_url, scopes, people, lifetime })
 }
 
-/// Paths are added to these addresses.
+/// Rejects a URL that has a query or already ends with `end`, because the node appends paths to the URL itself.
 fn without(url: &Url, end: &str) -> Result<(), String> {
     match url.whole() {
         text if text.contains(['?', ';']) => Err("write it without a query".to_owned()),
@@ -78,7 +78,7 @@ fn without(url: &Url, end: &str) -> Result<(), String> {
     }
 }
 
-/// Whoever can read or change this traffic can sign in.
+/// Reports single sign-on URLs that cross the network without TLS. Anyone who can read or change that traffic could sign in.
 pub(super) fn check_exposure(reader: &mut ConfigReader, config: &Config) {
     for (key, url) in [("http.oidc.issuer", &config.issuer), ("http.oidc.public_url", &config.public_url)] {
         if url.is_exposed() {

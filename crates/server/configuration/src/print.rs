@@ -6,7 +6,7 @@ use super::Config;
 use super::layers::Origin;
 
 impl fmt::Display for Config {
-    /// Every key with its value, and with its origin unless it is the default. Reads back as the same configuration.
+    /// Writes every key with its value, and with its origin unless it is the default. The output parses to the same configuration.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let values = || self.keys.iter().filter_map(|key| Some((key, key.value.as_ref()?)));
         let width =

@@ -4,12 +4,12 @@ use std::fmt;
 
 use super::layers::Origin;
 
-/// One fault.
+/// One fault in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// The place of the fault.
+    /// Where the faulty value was written: a line of the file, an environment variable or a flag.
     pub(crate) origin: Origin,
-    /// The key, what is wrong and what to do.
+    /// The message, which names the key, what is wrong and what to do.
     pub(crate) text: String,
 }
 
@@ -35,7 +35,7 @@ pub enum Error {
     /// The file cannot be read, or is not text.
     #[error("{0}")]
     File(String),
-    /// All faults, one a line.
+    /// The configuration has faults. They are displayed one per line.
     #[error("{}", lines(.0))]
     Wrong(Vec<Problem>),
 }

@@ -1,4 +1,4 @@
-//! Reads the sections out of the layers, and reports every key that no section has read.
+//! Reads the sections from the merged layers (file, environment and flags), and reports every key that no section has read.
 //!
 //! An unknown key is reported with the nearest known key of its section.
 
@@ -11,39 +11,39 @@ use super::nearest::nearest;
 use super::problem::Problem;
 use super::section::Section;
 
-/// Most problems reported at once: more are not read before the first ones are repaired.
+/// The maximum number of problems reported at once. Nobody reads more before fixing the first ones.
 pub(super) const MAXIMUM_PROBLEMS: usize = 20;
 
-/// Reads settings out of layers.
+/// Reads settings from the merged layers (file, environment and flags), and collects the problems.
 #[derive(Debug, Default)]
 pub(crate) struct ConfigReader {
-    /// Relative paths start here.
+    /// The directory against which relative paths are resolved.
     pub(super) base: PathBuf,
     pub(super) settings: BTreeMap<String, Setting>,
     sections: BTreeMap<String, Origin>,
     /// The keys read so far, in that order.
     pub(super) keys: Vec<Key>,
     known_sections: BTreeSet<String>,
-    /// Sections of which there may be several.
+    /// The names of sections that may occur several times, such as `[[listener]]`.
     repeated: BTreeSet<String>,
     problems: Vec<Problem>,
 }
 
 impl ConfigReader {
-    /// Reads from these layers; relative paths start at `base`.
+    /// Creates a reader of `layers`. Relative paths are resolved against `base`.
     pub(crate) fn new(layers: Layers, base: impl Into<PathBuf>) -> Self {
         let Layers { settings, sections, problems } = layers;
         Self { base: base.into(), settings, sections, problems, ..Self::default() }
     }
 
-    /// The section of this name, written or not.
+    /// Returns a reader for the section at `path`, even if the configuration omits the section.
     pub(crate) fn section(&mut self, path: impl Into<String>) -> Section<'_> {
         let path = path.into();
         self.known_sections.insert(path.clone());
         Section { reader: self, path }
     }
 
-    /// How many `[[name]]` there are; a gap in their numbers is a problem.
+    /// Returns the number of `[[name]]` sections. Reports a problem if their indexes have a gap.
     pub(crate) fn count(&mut self, name: &str) -> usize {
         self.known_sections.insert(name.to_owned());
         self.repeated.insert(name.to_owned());
@@ -76,7 +76,7 @@ impl ConfigReader {
         self.problems.push(Problem::new(origin, text.into()));
     }
 
-    /// All keys, in the order in which they were read, and all problems, with unknown keys among them.
+    /// Returns all keys in the order in which they were read, and the problems found, including unknown keys and sections.
     pub(crate) fn finish(mut self) -> (Vec<Key>, Vec<Problem>) {
         let known = self.keys.iter().map(Key::path).collect();
         self.unknown_keys(&known);
@@ -102,7 +102,7 @@ impl ConfigReader {
                 continue;
             }
             let (section, key) = path.rsplit_once('.').unwrap_or(("", path));
-            // A key of an unknown section is reported once, with its section.
+            // Skip the keys of an unknown section: the section itself is reported, once.
             if self.sections.contains_key(section) && !self.known_sections.contains(section) {
                 continue;
             }
@@ -156,7 +156,7 @@ fn unknown_section(
 ) -> String {
     let names: BTreeSet<&str> = sections.iter().map(|name| name.split('.').next().unwrap_or(name)).collect();
     if section.is_empty() {
-        // A key above all sections: perhaps it belongs to one.
+        // The key was written outside any section. Look for a section that has a key of that name.
         let home = known.iter().find(|known| known.rsplit('.').next() == Some(path));
         return match home.and_then(|known| known.rsplit_once('.')) {
             Some((section, key)) => format!("unknown key {path}; {key} belongs under [{section}]"),

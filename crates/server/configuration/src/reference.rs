@@ -1,4 +1,4 @@
-//! The reference of all keys, as the code that reads them describes them.
+//! Generates the reference of all configuration keys, from the descriptions in the code that reads them.
 
 use std::fmt;
 use std::path::Path;
@@ -9,10 +9,10 @@ use super::reader::ConfigReader;
 
 pub use super::key::{Applies, Key};
 
-/// All keys, in the order of the page.
+/// Returns all configuration keys, in the order in which the reference lists them.
 pub fn keys() -> Vec<Key> {
     let mut layers = Layers::default();
-    // One listener is read for all. A node that joins may leave out `seeds`.
+    // Read a minimal file to collect the keys. One listener is enough, and `join = true` keeps `seeds` from being listed as required.
     layers.file(Path::new(""), "[[listener]]\n[cluster]\njoin = true\n");
     let mut reader = ConfigReader::new(layers, "");
     Config::sections(&mut reader);
@@ -66,7 +66,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_document_is_up_to_date() {
+    fn configuration_reference_in_docs_is_up_to_date() {
         let made = Markdown(&keys()).to_string();
         let path = "../../../docs/configuration.md";
         if std::env::var_os("QUARTET_BLESS").is_some() {

@@ -11,21 +11,21 @@ use super::key::{Applies, Key};
 use super::layers::{Origin, Value, join};
 use super::reader::ConfigReader;
 
-/// A section.
+/// A reader for the keys of one section of the configuration.
 pub(crate) struct Section<'a> {
     pub(super) reader: &'a mut ConfigReader,
     pub(super) path: String,
 }
 
 impl Section<'_> {
-    /// Describes a key: when a change takes effect, and what it is for. The next call reads it.
+    /// Declares a key: `applies` says when a change takes effect, and `text` what the key is for. The returned `KeyReader` reads its value.
     pub(crate) fn key(&mut self, name: &'static str, applies: Applies, text: &'static str) -> KeyReader<'_> {
         let (section, expected) = (self.path.clone(), String::new());
         let key = Key { section, name, text, applies, expected, default: None, required: false, value: None };
         KeyReader { reader: self.reader, key, without_effect: None }
     }
 
-    /// The value of a key that is read later, for a default that depends on it.
+    /// Returns a key's value without declaring the key or reporting faults. Used where a default depends on a key that is read later.
     pub(crate) fn peek<T: Field>(&self, name: &str) -> Option<T> {
         T::read(&self.reader.settings.get(&join(&self.path, name))?.value).ok()
     }
@@ -35,29 +35,29 @@ impl Section<'_> {
 pub(crate) struct KeyReader<'a> {
     reader: &'a mut ConfigReader,
     key: Key,
-    /// Why the key has no effect, if it has none.
+    /// Set by `only_if` when other settings make this key meaningless. The text is the explanation for the user.
     without_effect: Option<&'static str>,
 }
 
 impl KeyReader<'_> {
-    /// The key has an effect only under this condition. Otherwise a written key is a fault, and the text says why.
+    /// Allows the key only if `condition` holds. Otherwise setting the key is reported as a problem, with `why_not` as the explanation.
     pub(crate) fn only_if(mut self, (condition, why_not): (bool, &'static str)) -> Self {
         self.without_effect = self.without_effect.or((!condition).then_some(why_not));
         self
     }
 
-    /// The value, or `default`.
+    /// Returns the key's value, or `default` if it is not set or invalid.
     pub(crate) fn or<T: Field>(self, default: T) -> T {
         self.or_if(default, |_| Ok(()))
     }
 
-    /// The value, or `default`; `rule` says what is wrong with a value of the right kind.
+    /// Returns the key's value, or `default` if it is not set or invalid. `rule` validates the parsed value.
     pub(crate) fn or_if<T: Field>(mut self, default: T, rule: impl FnOnce(&T) -> Result<(), String>) -> T {
         self.key.default = Some(default.toml());
         self.optional_if(rule).unwrap_or(default)
     }
 
-    /// The value; a problem if it is not written. `example` shows what to write.
+    /// Returns the key's value. If it is not set, reports a problem that shows `example` as what to write.
     pub(crate) fn required<T: Field>(self, example: &str) -> Option<T> {
         self.required_if(example, |_| Ok(()))
     }
@@ -77,7 +77,7 @@ impl KeyReader<'_> {
         self.optional_if(rule)
     }
 
-    /// The path of a file. Relative ones start at the configuration file's directory.
+    /// Reads the key as an optional file path. A relative path is resolved against the configuration file's directory.
     pub(crate) fn file(self) -> Option<PathBuf> {
         let base = self.reader.base.clone();
         self.optional::<PathBuf>().map(|path| base.join(path))
@@ -89,7 +89,7 @@ impl KeyReader<'_> {
         self.required::<PathBuf>(example).map(|path| base.join(path))
     }
 
-    /// The value, if it is written.
+    /// Returns the key's value, or `None` if it is not set or invalid.
     pub(crate) fn optional<T: Field>(self) -> Option<T> {
         self.optional_if(|_| Ok(()))
     }
@@ -104,7 +104,7 @@ impl KeyReader<'_> {
         self.read(each, T::EXPECTED, T::read, T::toml, rule)
     }
 
-    /// The number of the name that is written, or `default`: for a choice whose names come from a table.
+    /// Reads a key whose value must be one of `names`. Returns the number paired with the chosen name, or else `default`.
     pub(crate) fn one_of(mut self, names: &[(&str, u64)], default: u64) -> u64 {
         let quoted = |(name, _): &(&str, u64)| format!("{name:?}");
         let toml = |number: &u64| names.iter().find(|name| name.1 == *number).map(quoted).unwrap_or_default();
@@ -142,7 +142,7 @@ impl KeyReader<'_> {
                     }
                     Err(wrong) => {
                         let written = match &setting.value {
-                            // The error names the entry at fault.
+                            // Do not repeat a whole list in the message: the error already names the faulty entry.
                             Value::List(_) => String::new(),
                             value => format!(" = {value}"),
                         };

@@ -30,7 +30,7 @@ impl Field for ServerReference {
     }
 }
 
-/// A name without colons, or one in brackets, and perhaps a port.
+/// Whether `reference` is a host with an optional port. A host with colons (IPv6) must be in brackets.
 fn is_reference(reference: &str) -> bool {
     let (name, port) = match reference.strip_prefix('[').and_then(|rest| rest.split_once(']')) {
         Some((name, "")) => (name, None),
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_a_reference() {
+    fn server_reference_accepts_only_space_separated_hosts_with_optional_ports() {
         let read = |text: &str| ServerReference::read(&Value::Text(text.to_owned()));
         for good in
             ["a", "a.example:1883", "10.0.0.1:1", "[fe80::9610:3eff:fe1c]:1883", "[::1]", "a b:1883 c"]

@@ -1,7 +1,7 @@
 //! `[settings]`: the replicated settings that a cluster is formed with, and their form in `quartet settings`.
 //!
-//! The section counts once, when the cluster is formed. After that the settings in force are those in the log, the same on every node.
-//! `quartet settings` reads and changes them by the same code, so keys, units and rules are the same.
+//! The `[settings]` section is used only once, when the cluster is formed. After that the settings in force are those in the Raft log, the
+//! same on every node. `quartet settings` reads and changes them with this module too, so keys, units and rules match those of the file.
 
 use quartet_broker::{Capability, SETTINGS, Setting, SettingKind, Settings, WhenQueueFull, release_with};
 use quartet_units::{ByteSize, Span};
@@ -18,23 +18,23 @@ use super::section::KeyReader;
 /// The section's name.
 const SECTION: &str = "settings";
 
-/// Stands for the default in place of a value.
+/// The value in `KEY=VALUE` that resets a setting to its default.
 const DEFAULT: &str = "default";
 
-/// The expiry of what lasts for ever.
+/// The value of an expiry setting that turns expiry off.
 const NEVER: &str = "never";
 
-/// The keys, with the values that these settings have. A value that means "for ever" is not written.
+/// Returns the keys of `[settings]` with their values in `settings`. An expiry of "never" is returned as a key without a value.
 pub fn keys(settings: &Settings) -> Vec<Key> {
     let mut reader = ConfigReader::default();
     read_over(&mut reader, settings);
     reader.finish().0
 }
 
-/// Changes `settings` by `KEY=VALUE`; the value `default` stands for the default.
+/// Returns `settings` with the `KEY=VALUE` assignments applied. The value `default` resets a setting to its default.
 ///
 /// # Errors
-/// All faults, as the configuration would have them.
+/// Lists all invalid assignments, in the same words as for a configuration file.
 pub fn changed(settings: &Settings, assignments: &[String]) -> Result<Settings, Error> {
     let mut layers = Layers::default();
     let written = |key: Key| (key.name, Some(key.value.map_or(NEVER.to_owned(), |(toml, _)| toml)));
@@ -49,7 +49,7 @@ pub fn changed(settings: &Settings, assignments: &[String]) -> Result<Settings, 
     }
     for (name, toml) in kept {
         if let Some(toml) = toml {
-            // Flags have no quotes.
+            // The current value is passed in the form of a `--set` flag, so strip its TOML quotes.
             layers.flag(&format!("{SECTION}.{name}={}", toml.trim_matches('"')));
         }
     }
@@ -62,15 +62,16 @@ pub fn changed(settings: &Settings, assignments: &[String]) -> Result<Settings, 
     if problems.is_empty() {
         return Ok(settings);
     }
-    // The origin would be a flag that nobody wrote.
+    // Drop each problem's origin: it would name a `--set` flag that the user never wrote.
     let problems = problems.into_iter().map(|problem| Problem::new(Origin::Default, problem.text));
     Err(Error::Wrong(problems.collect()))
 }
 
-/// Refuses a setting that differs from its old value before its cluster version is in force.
+/// Checks that `cluster_version` supports `settings`. A setting that a later version introduced must keep the value that older clusters
+/// imply.
 ///
 /// # Errors
-/// The setting, and the release that it needs.
+/// Names the unsupported setting, and the release that it needs.
 pub fn check_known(settings: &Settings, cluster_version: u16) -> Result<(), String> {
     let (key, since) = match (
         settings.changed().find(|(setting, _)| setting.since > cluster_version),
@@ -91,22 +92,22 @@ pub fn check_known(settings: &Settings, cluster_version: u16) -> Result<(), Stri
     ))
 }
 
-/// Reads the section. Keys that are not written have the values of `defaults`.
+/// Reads the `[settings]` section. Keys that are not set get their values from `defaults`.
 pub(super) fn read_over(reader: &mut ConfigReader, defaults: &Settings) -> Settings {
     let mut section = reader.section(SECTION);
     let mut settings = defaults.clone();
     for setting in SETTINGS {
         let value = read(section.key(setting.key, Formation, setting.text), setting, (setting.get)(defaults));
-        // Always fits: it was read with the type of the field.
+        // The value always fits the field, because it was parsed with the field's type.
         (setting.set)(&mut settings, value);
     }
     settings
 }
 
-/// The value of one setting as a number.
+/// Reads one setting according to its kind, and returns its value as a number.
 fn read(key: KeyReader<'_>, setting: &Setting, default: u64) -> u64 {
     let may_be_zero = setting.kind == SettingKind::Count;
-    // What new clusters do not limit.
+    // A limit accepts the value "unlimited" only if that is its default in new clusters.
     let may_be_unlimited = (setting.get)(&Settings::of_new_clusters()) == setting.max;
     match setting.kind {
         SettingKind::CountAboveZero if may_be_unlimited && setting.max == u64::from(u32::MAX) => {
@@ -153,7 +154,7 @@ fn some_bytes(size: &ByteSize) -> Result<(), String> {
     }
 }
 
-/// A share.
+/// A percentage, from 0 to 100.
 struct Percent(u64);
 
 impl Field for Percent {
@@ -192,7 +193,7 @@ impl Field for Expiry {
     }
 }
 
-/// Whole seconds; the largest number means "never".
+/// Reads a session expiry in whole seconds. `u32::MAX` means "never".
 fn session_expiry(key: KeyReader<'_>, default: u32) -> u32 {
     let seconds = |expiry: &Expiry| match expiry {
         Expiry::After(span) => u32::try_from(span.0.as_secs()).ok(),
@@ -220,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_is_named_changes() {
+    fn assignments_change_only_the_settings_they_name() {
         let before =
             Settings { maximum_inflight: 7, maximum_session_expiry: 60, ..Settings::of_new_clusters() };
         let after = change(&before, &["maximum_queued_bytes=3 MiB", "maximum_sessions = 5"]);
@@ -232,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn a_default_can_be_asked_for() {
+    fn assigning_default_resets_a_setting() {
         let before =
             Settings { maximum_session_expiry: 60, maximum_inflight: 7, ..Settings::of_new_clusters() };
         let after = change(&before, &["maximum_session_expiry=default", "maximum_inflight=default"]);
@@ -257,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fault_is_said_as_the_configuration_says_it() {
+    fn invalid_assignment_gets_the_same_error_message_as_in_a_config_file() {
         let fault = |text| change(&Settings::of_new_clusters(), &[text]).expect_err("refused");
         assert!(fault("maximum_session=5").contains("did you mean maximum_sessions?"));
         assert!(fault("maximum_session=default").contains("did you mean maximum_sessions?"));
@@ -273,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn a_setting_waits_for_its_cluster_version() {
+    fn setting_is_rejected_until_the_cluster_version_supports_it() {
         let wanted = change(&Settings::default(), &["maximum_sessions=5", "events=true"]).expect("valid");
         let refused = check_known(&wanted, 2).expect_err("too early");
         assert!(refused.starts_with("not all nodes know events yet: it needs 0.3.0"), "{refused}");

@@ -14,11 +14,11 @@ pub struct Config {
     pub disk_reserve: ByteSize,
 }
 
-/// With less between two checkpoints, a node would do nothing but write them.
+/// The minimum `checkpoint_after`. With fewer bytes of log between checkpoints, a node would do nothing but write checkpoints.
 const MINIMUM_CHECKPOINT: ByteSize = ByteSize::kib(64);
 
 impl Config {
-    /// Reads the section.
+    /// Reads the `[storage]` section.
     #[rustfmt::skip]
     pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let mut section = reader.section("storage");

@@ -1,4 +1,4 @@
-//! The likely cause of a line that is not TOML. The parser only says what it expected.
+//! Guesses why a line is not valid TOML, because the parser only says which token it expected.
 
 use toml::de::DeTable;
 
@@ -20,7 +20,7 @@ const MOSQUITTO_OPTIONS: [&str; 14] = [
     "port",
 ];
 
-/// Whether a text has options of Mosquitto, and no section.
+/// Whether `text` looks like a `mosquitto.conf`: it has a Mosquitto option, and no TOML section header.
 pub(super) fn is_mosquitto_conf(text: &str) -> bool {
     text.lines().any(is_mosquitto_option) && !text.lines().any(|line| line.trim_start().starts_with('['))
 }
@@ -34,7 +34,7 @@ fn is_mosquitto_option(line: &str) -> bool {
 /// What is probably wrong with a line that the parser refuses, and what to write.
 pub fn likely_cause(line: &str) -> Option<String> {
     let line = line.trim();
-    // Then the fault depends on other lines, as with a key that is there twice.
+    // If the line is valid on its own, the fault depends on other lines, as with a duplicate key.
     if DeTable::parse(line).is_ok() {
         return None;
     }

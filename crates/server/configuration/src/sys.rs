@@ -12,7 +12,7 @@ pub(crate) struct Config {
 }
 
 impl Config {
-    /// Reads the section.
+    /// Reads the `[sys]` section.
     #[rustfmt::skip]
     pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let interval = reader.section("sys").key("interval", Restart,
@@ -26,8 +26,8 @@ impl Config {
     }
 }
 
-/// The shortest interval, in milliseconds. More reports would fill the log faster than anybody reads them.
+/// The shortest `sys.interval`, in milliseconds. More frequent reports would fill the Raft log faster than anybody reads them.
 const MINIMUM: u128 = 1_000;
 
-/// The longest interval, in milliseconds. `$SYS` has averages over minutes, which need newer counts.
+/// The longest `sys.interval`, in milliseconds. `$SYS` has averages over minutes, which need recent counts.
 const MAXIMUM: u128 = 3_600_000;
