@@ -33,7 +33,8 @@ pub fn open_consistently<T, E>(
     })
 }
 
-/// The name and the length of the manifest. It only grows, or a new one replaces it. `None` if there is none.
+/// Returns the name and length of RocksDB's current manifest, or `None` if there is none. They reveal any change, because a manifest only
+/// grows or is replaced.
 pub(crate) fn manifest(database: &Path) -> Option<(String, u64)> {
     let name = fs::read_to_string(database.join("CURRENT")).ok()?;
     let length = fs::metadata(database.join(name.trim_end())).ok()?.len();

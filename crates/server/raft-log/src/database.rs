@@ -20,20 +20,22 @@ use crate::payloads::PayloadFiles;
 use crate::type_config::{Entry, EntryPayload};
 use crate::{Batch, codec, max_open_files, open_past_torn_manifest};
 
-/// Memtables of each family before writes have to wait: one that is flushed, and one that is filled. Every flush includes both families,
-/// so `meta` needs as many as `log`.
+/// The number of memtables that each column family may have before writes must wait: one being flushed and one being filled. Every flush
+/// includes both families, so `meta` needs as many as `log`.
 const WRITE_BUFFERS: i32 = 2;
-/// Old write-ahead log files that are overwritten. A sync of a file that does not grow needs no update of the file system's journal,
-/// which saves a third of its time. One file is enough, since each flush releases one. RocksDB's own crash test does not cover this
-/// option, but `tests/raft-log/recycled.rs` does.
+/// The number of old write-ahead log files that RocksDB keeps for reuse. Syncing a file that does not grow needs no update of the file
+/// system's journal, which saves a third of the sync time. One file is enough, since each flush releases one. RocksDB's own crash test does
+/// not cover this option, but `tests/raft-log/recycled.rs` does.
 const RECYCLED_WALS: usize = 1;
 /// Memtable size for a database that is hardly written.
 const FEW_BYTES: usize = 1 << 20;
-/// The cache holds little more than indexes: entries on disk are read once.
+/// The size of the block cache. It needs to hold little more than indexes, because entries on disk are read only once.
 const CACHE_BYTES: usize = 2 << 20;
-/// Files at level 0 that start a compaction. It removes purged entries, and most of those in so many files are purged by then.
+/// The number of level-0 files that triggers a compaction. Compaction removes purged entries, and by the time this many files exist, most
+/// of their entries are purged.
 const LEVEL0_FILES: i32 = 8;
-/// With more files, compaction is behind. RocksDB slows down writes from 20 files on.
+/// From this number of level-0 files on, compaction is lagging, and `flush_from` starts no flush. RocksDB slows down writes from 20 files
+/// on.
 const MOST_LEVEL0_FILES: u64 = 14;
 /// The number of RocksDB's own diagnostic log files, each of at most [`INFO_LOG_BYTES`].
 const INFO_LOGS: usize = 4;
@@ -42,24 +44,24 @@ const INFO_LOG_BYTES: usize = 4 << 20;
 pub(crate) struct Database {
     db: DB,
     dir: PathBuf,
-    /// The files that large entries refer to.
+    /// The files outside RocksDB that hold the payloads of large entries.
     pub(crate) payloads: RwLock<PayloadFiles>,
-    /// See [`Config`](crate::Config::memtable_bytes).
+    /// The memtable size in bytes; see [`Config`](crate::Config::memtable_bytes).
     memtable_bytes: usize,
-    /// Owns RocksDB's statistics.
+    /// Kept so that tests can read RocksDB's statistics.
     #[cfg(test)]
     options: Options,
 }
 
 fn options() -> Options {
-    // Without preallocation an idle node does not use the disk space of a whole memtable. Syncs are as fast.
+    // Turn off preallocation, so that an idle node does not use the disk space of a whole memtable. Syncs are no slower without it.
     let options = Options::default().get_options_from_string("allow_fallocate=false");
     let mut options = options.expect("RocksDB knows its own option");
     options.set_recycle_log_file_num(RECYCLED_WALS);
     // `meta` changes with every write but never fills a memtable. If it were flushed alone, its few values would keep all write-ahead
     // log files in use, and none could be recycled.
     options.set_atomic_flush(true);
-    // A torn end is dropped. The durable mark detects if synced writes are lost.
+    // Recovery drops a partly written end of the write-ahead log. If that loses synced writes, the durable mark (see `mark.rs`) detects it.
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_max_open_files(max_open_files());
     options.set_max_background_jobs(2);
@@ -78,7 +80,7 @@ pub fn bounded_tables(bytes: usize) -> BlockBasedOptions {
     let mut tables = BlockBasedOptions::default();
     tables.set_block_cache(&Cache::new_lru_cache(bytes));
     tables.set_cache_index_and_filter_blocks(true);
-    // In parts, so that one read does not load the whole index of a file.
+    // Partition the index, so that one read does not load the whole index of a file.
     tables.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
     tables
 }
@@ -87,7 +89,7 @@ fn families(memtable_bytes: usize) -> [ColumnFamilyDescriptor; 2] {
     let tables = bounded_tables(CACHE_BYTES);
     let mut log = Options::default();
     log.set_block_based_table_factory(&tables);
-    // Payloads are small or already compressed, and old entries are rarely read.
+    // No compression: payloads are small or already compressed, and old entries are rarely read.
     log.set_compression_type(DBCompressionType::None);
     log.set_write_buffer_size(memtable_bytes);
     log.set_max_write_buffer_number(WRITE_BUFFERS);
@@ -98,7 +100,7 @@ fn families(memtable_bytes: usize) -> [ColumnFamilyDescriptor; 2] {
     [ColumnFamilyDescriptor::new(LOG, log), ColumnFamilyDescriptor::new(META, meta)]
 }
 
-/// All files are opened at once, so that they can still be read after another process has deleted them.
+/// Opens the database read-only. All its files are opened at once, so that they can still be read after another process has deleted them.
 fn open_for_reading(path: &Path) -> Result<DB, rocksdb::Error> {
     let mut options = options();
     options.set_max_open_files(-1);
@@ -134,7 +136,8 @@ impl Database {
         Self::read_from(open_for_reading(path), dir)
     }
 
-    /// Opens an existing database for the holder of the directory's lock, who may cut off the torn end of a MANIFEST.
+    /// Opens an existing database for reading. The caller must hold the directory's lock, because a partly written end of the MANIFEST may
+    /// be cut off.
     pub(crate) fn open_locked(path: &Path, dir: &Path) -> Result<Self, Error> {
         Self::read_from(open_past_torn_manifest(path, || open_for_reading(path)), dir)
     }
@@ -168,14 +171,14 @@ impl Database {
         self.db.cf_handle(name).expect("both families are opened with the database")
     }
 
-    /// One value, as stored.
+    /// Reads the raw bytes stored under `key`.
     pub(crate) fn get(&self, key: Key) -> Result<Option<Vec<u8>>, Error> {
         self.db
             .get_cf(self.family(key.family()), key.bytes())
             .map_err(|e| explain(&self.dir, "reading a value", &e))
     }
 
-    /// One decoded value. A value that cannot be decoded is damaged.
+    /// Reads and decodes the value of `key`. A decoding failure is reported as `Error::Damaged`.
     pub(crate) fn read<T>(
         &self,
         key: Key,
@@ -207,7 +210,7 @@ impl Database {
             said.and_then(|number| number.parse::<u64>().ok())
         };
         let is_due = number(properties::CUR_SIZE_ACTIVE_MEM_TABLE).is_some_and(|bytes| bytes >= least as u64);
-        // Otherwise RocksDB would wait for earlier flushes and compactions, and delay every commit.
+        // Flush only if no flush is running and compaction keeps up. Otherwise RocksDB would wait for them, and delay every commit.
         let is_free = number(properties::NUM_IMMUTABLE_MEM_TABLE) == Some(0)
             && number(&properties::num_files_at_level(0)).is_some_and(|files| files < MOST_LEVEL0_FILES);
         if is_due && is_free {
@@ -215,7 +218,8 @@ impl Database {
         }
     }
 
-    /// Removes the entries below `first` from the table files, if they take `least` bytes there. Blocks.
+    /// Compacts the purged entries below index `first` out of the table files, if they take at least `least` bytes there. Blocks the
+    /// thread.
     pub(crate) fn compact_below(&self, first: u64, least: u64) {
         let (log, [from, to]) = (self.family(LOG), [0, first].map(|index| Key::Entry(index).bytes()));
         if self
@@ -225,7 +229,7 @@ impl Database {
             .sum::<u64>()
             >= least
         {
-            // The last purge may still be in the memtable.
+            // Flush first, because the last purge may still be in the memtable.
             self.flush(true);
             self.db.compact_range_cf(log, Some(from), Some(to));
         }
@@ -258,18 +262,18 @@ impl Database {
         Ok(())
     }
 
-    /// The entries from index `start` up to `end`, exclusive. They are read later, but from the current state.
+    /// Iterates over the entries in `start..end`. They are read lazily, but from the state of the database at the time of this call.
     pub(crate) fn entries(&self, start: u64, end: u64) -> Entries<'_> {
         let mut read = ReadOptions::default();
         read.set_iterate_upper_bound(Key::Entry(end).bytes());
-        // Entries on disk are old and are read once.
+        // Bypass the block cache: entries on disk are old and are read only once.
         read.fill_cache(false);
         let mut cursor = self.db.raw_iterator_cf_opt(self.family(LOG), read);
         cursor.seek(Key::Entry(start).bytes());
         Entries { database: self, payloads: self.payloads.read().clone(), cursor, next: start, end }
     }
 
-    /// The indexes and stored sizes of the entries up to `last`, descending. They end at one that cannot be read.
+    /// Iterates backwards from entry `last`, yielding each entry's index and stored size in bytes. Stops at the first unreadable entry.
     pub(crate) fn sizes_back_from(&self, last: u64) -> impl Iterator<Item = (u64, u64)> {
         let mut read = ReadOptions::default();
         read.fill_cache(false);
@@ -305,7 +309,7 @@ impl Database {
         Ok(cursor.key().and_then(Key::entry_index))
     }
 
-    /// A cursor over a family without a position.
+    /// Creates a raw iterator over a column family. The caller must seek before reading.
     pub(crate) fn cursor(&self, family: &str, read: ReadOptions) -> rocksdb::DBRawIterator<'_> {
         self.db.raw_iterator_cf_opt(self.family(family), read)
     }
@@ -389,7 +393,7 @@ impl Iterator for Entries<'_> {
 fn explain(dir: &Path, doing: &'static str, error: &rocksdb::Error) -> Error {
     let dir = dir.to_owned();
     let why = error.to_string();
-    // Only the message of the operating system is available through RocksDB's C interface.
+    // Match on the text, because RocksDB's C interface exposes only the operating system's message.
     if why.contains("No space left on device") || why.contains("Disk quota exceeded") {
         return Error::DiskFull { dir, doing };
     }
@@ -397,7 +401,7 @@ fn explain(dir: &Path, doing: &'static str, error: &rocksdb::Error) -> Error {
     if why.contains("LOCK: Resource temporarily unavailable") {
         return Error::Locked { dir };
     }
-    // The manifest that CURRENT names, or a file that the manifest names.
+    // The missing file is the manifest that CURRENT names, or a file that the manifest names.
     if why.contains("No such file or directory") {
         return Error::Damaged { dir, why };
     }

@@ -30,14 +30,14 @@ const LOCK: &str = "lock";
 const MARK: &str = "durable.mark";
 const DATABASE: &str = "rocksdb";
 const UNFINISHED: &str = "rocksdb.unfinished";
-/// File systems create this directory.
+/// File systems create this directory themselves, so it is tolerated in a data directory.
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// Formats `dir` as the data directory of the node `identity`: an empty log, no vote, boot 0. Creates the directory if needed. Durable
 /// when this returns.
 ///
 /// # Errors
-/// [`Error::AlreadyFormatted`] the second time; [`Error::Foreign`] if the directory contains other files; [`Error::Locked`],
+/// [`Error::AlreadyFormatted`] if the directory was formatted before; [`Error::Foreign`] if it contains other files; [`Error::Locked`],
 /// [`Error::DiskFull`], [`Error::Io`].
 pub fn format(dir: &Path, identity: &Identity) -> Result<(), Error> {
     let io = |e: io::Error| explain(dir, "formatting it", &e);
@@ -74,7 +74,7 @@ pub fn format(dir: &Path, identity: &Identity) -> Result<(), Error> {
     sync_directory(parent.unwrap_or(Path::new("."))).map_err(io)
 }
 
-/// A directory that was checked and locked. All that was synced in it is still unchanged.
+/// A data directory that has been locked and checked. The check has changed none of its synced data.
 pub(crate) struct CheckedDirectory {
     pub(crate) dir: PathBuf,
     pub(crate) lock: File,
@@ -115,7 +115,7 @@ pub(crate) fn check(dir: &Path, cluster_id: Option<u128>) -> Result<CheckedDirec
 pub(crate) struct ReadOnlyDirectory {
     pub(crate) database: Database,
     pub(crate) identity: Identity,
-    /// The last synced write before the database was opened; `None` if the mark cannot be read.
+    /// The number of the last synced write, read from `durable.mark` before the database was opened; `None` if that file cannot be read.
     pub(crate) durable: Option<u64>,
 }
 
@@ -124,9 +124,10 @@ pub(crate) fn open_read_only(dir: &Path) -> Result<ReadOnlyDirectory, Error> {
     is_formatted(dir)?;
     let path = dir.join(DATABASE);
     let opened = open_consistently(&path, || {
-        // Read the mark first: writes that follow only add to the database.
+        // Read the durable mark before the database, so that concurrent writes cannot put the mark ahead of the database.
         let durable = DurableMark::read(&dir.join(MARK)).ok().flatten();
-        // Before and after: meanwhile the node may delete a file that this view needs, and add one.
+        // Open the payload files both before and after the database: meanwhile the running node may delete or add a file that this view
+        // needs.
         let mut payloads = PayloadFiles::default();
         payloads.hold_open(dir);
         let database = Database::open_read_only(&path, dir)?;
@@ -204,7 +205,7 @@ pub(crate) fn sync_directory(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// Translates an error of the operating system.
+/// Converts an I/O error into this crate's `Error`. `doing` names the operation that failed.
 pub(crate) fn explain(dir: &Path, doing: &'static str, error: &io::Error) -> Error {
     let dir = dir.to_owned();
     if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) {

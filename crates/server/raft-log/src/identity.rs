@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-/// The identity in a data directory.
+/// The cluster and the node that a data directory belongs to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The id of the cluster, a random number.
     pub cluster_id: u128,
     /// The Raft id of this node. It is never given to another node.
     pub node_id: u64,
-    /// The name for people. It does not identify the node.
+    /// The node's display name. Only `node_id` identifies the node.
     pub name: String,
 }
 

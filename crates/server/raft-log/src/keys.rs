@@ -24,12 +24,12 @@ pub(crate) const LOG: &str = "log";
 /// Column family of all other values: few, small and often overwritten.
 pub(crate) const META: &str = "meta";
 
-/// The version of a new directory and its keys.
+/// The format version of a newly formatted directory and its keys.
 pub(crate) const FORMAT: u32 = 1;
-/// The directory's version once it has a payload file, so that 0.3.0 refuses it.
+/// The directory's format version once it has a payload file, so that release 0.3.0 refuses to open it.
 pub(crate) const FORMAT_WITH_PAYLOADS: u32 = 2;
 
-/// The name of a stored value; see the table above.
+/// A key in the log's database. The table in the module header lists the bytes and the value of each.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Key {
     Entry(u64),
@@ -83,22 +83,22 @@ impl Key {
         }
     }
 
-    /// The index in a key of the `log` family, or `None` if it is not one.
+    /// Parses a key of the `log` column family into its entry index. `None` if the key has the wrong length.
     pub(crate) fn entry_index(key: &[u8]) -> Option<u64> {
         key.try_into().ok().map(u64::from_be_bytes)
     }
 
-    /// The number of the write in a key of the `meta` family, or `None` for other keys.
+    /// Parses a `Key::Chained` and returns its write number, or `None` for other keys.
     pub(crate) fn chained(key: &[u8]) -> Option<u64> {
         key.strip_prefix(b"N")?.try_into().ok().map(u64::from_be_bytes)
     }
 
-    /// The number of the file in a key of the `meta` family, or `None` for other keys.
+    /// Parses a `Key::PayloadFile` and returns its file number, or `None` for other keys.
     pub(crate) fn payload_file(key: &[u8]) -> Option<u64> {
         key.strip_prefix(b"L")?.try_into().ok().map(u64::from_be_bytes)
     }
 
-    /// The poisoned command in a key of the `meta` family, or `None` for other keys.
+    /// Parses a `Key::Poisoned`, which identifies a command that panicked. `None` for other keys.
     pub(crate) fn poisoned(key: &[u8]) -> Option<Poisoned> {
         let (index, position) = key.strip_prefix(b"X")?.split_first_chunk::<8>()?;
         Some(Poisoned {
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn keys_read_back() {
+    fn key_parsers_decode_their_own_keys_and_reject_others() {
         let poisoned = Poisoned { index: 1 << 33, position: 70_000 };
         assert_eq!(Key::poisoned(&Key::Poisoned(poisoned).bytes()), Some(poisoned));
         assert_eq!(Key::poisoned(&Key::Purged.bytes()), None);

@@ -30,12 +30,12 @@ use crate::tail::{ExpectedIndex, Tail, cost};
 use crate::type_config::{Entry, IOFlushed, LogId, TypeConfig, Vote};
 use crate::writer::Writer;
 
-/// Number of slots for small values of the replica crate.
+/// The number of slots: small numbered values that the `replica` crate stores beside the log.
 pub const SLOTS: u8 = 16;
 /// Maximum length of a slot's value in bytes. Slots are for marks and settings, not for data.
 pub const SLOT_BYTES: usize = 64 << 10;
 
-/// Fewer bytes of purged entries are not worth a compaction, which also rewrites entries that stay.
+/// The minimum bytes of purged entries that justify a compaction, which also rewrites entries that stay.
 const WORTH_FREEING: u64 = 16 << 20;
 
 /// Opens a formatted directory: checks it, replays RocksDB's write-ahead log, and starts the writer thread. Blocks, so do not call it in
@@ -97,7 +97,7 @@ pub(crate) fn assemble(
     Ok(OpenedLog { identity: checked.identity, log })
 }
 
-/// The poisoned commands in a database, in order.
+/// Reads the commands that are recorded as poisoned (they panic when applied), in log order.
 pub(crate) fn poisoned_in(database: &Database) -> Result<Vec<Poisoned>, Error> {
     let first = Poisoned { index: 0, position: 0 };
     let mut poisoned = Vec::new();
@@ -124,9 +124,9 @@ fn find_tail(database: &Database, capacity: usize) -> Result<Tail, Error> {
     }
 }
 
-/// An opened directory.
+/// The result of opening a data directory: the node's identity and its log.
 pub struct OpenedLog {
-    /// The node that it belongs to.
+    /// The node that the directory belongs to.
     pub identity: Identity,
     /// The node's Raft log.
     pub log: RaftLog,
@@ -134,8 +134,8 @@ pub struct OpenedLog {
 
 /// The Raft log, the vote and the commit position of this node, and the other values in its directory.
 ///
-/// A handle that is cheap to clone. Only Raft writes to the log (with `&mut self`). Other handles are for boots, poisoned commands and
-/// metrics.
+/// A handle that is cheap to clone. Only Raft writes to the log (with `&mut self`). Other clones access the boot counter, the list of
+/// commands that panicked, and metrics.
 #[derive(Clone)]
 pub struct RaftLog {
     // Dropped before `shared`: the writer must end before the database is closed.
@@ -144,21 +144,21 @@ pub struct RaftLog {
 }
 
 struct Handle {
-    /// `None` only during the drop.
+    /// The queue of requests to the writer thread. `None` only during the drop.
     queue: Option<Queue>,
     thread: Option<JoinHandle<()>>,
     identity: Identity,
     boot: tokio::sync::Mutex<u64>,
-    /// Locked while a poisoned command is added.
+    /// Serializes calls of `add_poisoned`, which reads the list of panicking commands before adding to it.
     poisoning: tokio::sync::Mutex<()>,
 }
 
 impl Drop for Handle {
     fn drop(&mut self) {
-        // The writer ends after it has written all queued requests.
+        // Dropping the queue makes the writer thread exit once it has written all queued requests.
         self.queue = None;
         if let Some(thread) = self.thread.take() {
-            // A panic was reported when it happened.
+            // Ignore a panic of the writer thread: it was reported when it happened.
             thread.join().ok();
         }
     }
@@ -177,13 +177,14 @@ impl RaftLog {
         self.shared.database.dir()
     }
 
-    /// `Some` once the log has failed, permanently. The process must then report the error and stop.
+    /// Returns a watch whose value becomes `Some`, permanently, when the log fails. The process must then report the error and stop.
     #[must_use]
     pub fn failed(&self) -> watch::Receiver<Option<Error>> {
         self.shared.failed.subscribe()
     }
 
-    /// From now on, until the log is closed, large payloads go into files. After the first of them, 0.3.0 cannot open this log.
+    /// Stores large payloads in files outside RocksDB from now until the log is closed. Once such a file exists, release 0.3.0 cannot open
+    /// this log.
     pub fn use_payload_files(&self) {
         self.shared.uses_payload_files.store(true, Ordering::Relaxed);
     }
@@ -195,14 +196,14 @@ impl RaftLog {
         self.shared.counters.read(u64::try_from(tail).unwrap_or(u64::MAX))
     }
 
-    /// Gives back the disk of the purged entries below `first`, if that is much. Under load RocksDB does so by itself, but not once
-    /// little is written. Blocks.
+    /// Frees the disk space of the purged entries below index `first`, if it is at least `WORTH_FREEING` bytes. RocksDB does this by itself
+    /// under load, but not when little is written. Blocks the thread.
     pub fn free_purged(&self, first: u64) {
         self.shared.database.compact_below(first, WORTH_FREEING);
     }
 
-    /// Measures the log back from the entry `last`, until it has passed `most` bytes. Returns about one entry for each MiB, descending, with
-    /// the bytes that follow it up to `last`. Blocks.
+    /// Walks the log backwards from entry `last` until it has covered `most` bytes. Returns about one sample per MiB, newest first: an
+    /// entry's index, and the bytes of the entries after it up to `last`. Blocks the thread.
     #[must_use]
     pub fn measure_back_from(&self, last: u64, most: u64) -> Vec<(u64, u64)> {
         let (mut marks, mut behind) = (Vec::new(), 0);
@@ -224,21 +225,22 @@ impl RaftLog {
         self.shared.tail.read().last().is_none() && self.shared.vote.read().is_none()
     }
 
-    /// From when to when Raft waited for its last vote to be on disk, if it has voted since the log was opened.
+    /// The time span during which Raft waited for its last vote to be synced. `None` if no vote was saved since the log was opened.
     #[must_use]
     pub fn last_vote_sync(&self) -> Option<Range<Instant>> {
         self.shared.vote_sync.lock().clone()
     }
 
-    /// The number of the last boot; 0 if there was none.
+    /// The number of the last boot (a run of this node); 0 if there was none.
     pub async fn boot(&self) -> u64 {
         *self.handle.boot.lock().await
     }
 
-    /// Starts the next boot: a number higher than all before in this directory. It is on disk when this returns.
+    /// Allocates the number for the next boot (a run of this node), higher than all before in this directory. The number is on disk when
+    /// this returns.
     ///
     /// # Errors
-    /// The error of a failed log. The number must not be used then.
+    /// Fails if the log has failed. The new boot number must then not be used.
     pub async fn next_boot(&self) -> Result<u64, Error> {
         let mut boot = self.handle.boot.lock().await;
         let next = *boot + 1;
@@ -250,15 +252,16 @@ impl RaftLog {
     /// The commands that are skipped because they panic, in log order.
     ///
     /// # Errors
-    /// [`Error::Damaged`], [`Error::Io`].
+    /// [`Error::Damaged`] or [`Error::Io`] if the database cannot be read.
     pub fn poisoned(&self) -> Result<Vec<Poisoned>, Error> {
         poisoned_in(&self.shared.database)
     }
 
-    /// Adds a command to this list. It is on disk when this returns. Adding it twice is harmless.
+    /// Records a command as poisoned: it panics when applied, and is to be skipped. The record is on disk when this returns. Adding it
+    /// twice is harmless.
     ///
     /// # Errors
-    /// [`Error::TooManyPoisoned`], and those of a failed log.
+    /// [`Error::TooManyPoisoned`] if the list is full, or the error with which the log has failed.
     pub async fn add_poisoned(&self, poisoned: Poisoned) -> Result<(), Error> {
         let _alone = self.handle.poisoning.lock().await;
         let known = self.poisoned()?;
@@ -274,16 +277,16 @@ impl RaftLog {
     /// The value of a slot, or `None` if it was never written.
     ///
     /// # Errors
-    /// [`Error::Slot`], [`Error::Damaged`], [`Error::Io`].
+    /// [`Error::Slot`] if the slot number is out of range; [`Error::Damaged`] or [`Error::Io`] if the database cannot be read.
     pub fn slot(&self, slot: u8) -> Result<Option<Vec<u8>>, Error> {
         check_slot(slot, 0)?;
         self.shared.database.get(Key::Slot(slot))
     }
 
-    /// Writes a slot. It is on disk when this returns. The caller adds a format version.
+    /// Stores `value` in a slot. It is on disk when this returns. The caller must include its own format version in `value`.
     ///
     /// # Errors
-    /// [`Error::Slot`], and those of a failed log.
+    /// [`Error::Slot`] if the slot number or the value is too large, or the error with which the log has failed.
     pub async fn save_slot(&self, slot: u8, value: &[u8]) -> Result<(), Error> {
         check_slot(slot, value.len())?;
         self.put(Key::Slot(slot), value.to_owned()).await

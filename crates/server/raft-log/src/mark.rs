@@ -5,7 +5,8 @@
 //! in the *middle* looks the same, and would silently remove synced entries and votes after it. A node that forgets a vote may vote twice
 //! in a term, and one that forgets entries may lose a committed message.
 //!
-//! The number of the last write distinguishes both cases. It is stored in the log, and after the sync also in a small separate file:
+//! The number of the last write tells a lost unsynced end from lost synced data. The number is stored in the log, and after the sync also
+//! in a small separate file:
 //!
 //! ```text
 //!   write n ──► sync ──► mark := n ──► callbacks          opening:  log ends at ≥ mark   only unsynced data lost, fine
@@ -16,7 +17,7 @@
 //! seconds of the kernel's write-back, but never newer. So damage to the writes of these seconds is not detected. After a killed process
 //! it is exact.
 //!
-//! There are two slots in different sectors, written in turn, so that one is intact if the other is damaged.
+//! The mark's file has two slots in different sectors, written in turn, so that one is intact if the other is damaged.
 
 use std::fs::{File, OpenOptions};
 use std::io;
@@ -25,7 +26,7 @@ use std::path::Path;
 
 use crate::codec::{decode_number, encode_number};
 
-/// Positions of the two slots. No disk has larger sectors.
+/// The file offsets of the mark's two slots. They are in different sectors, because no disk has sectors above 4096 bytes.
 const SLOT_AT: [u64; 2] = [0, 4096];
 const SLOT_LEN: usize = 13;
 

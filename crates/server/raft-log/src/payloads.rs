@@ -8,7 +8,7 @@
 //!   RocksDB: purge, and delete the file's key ─► the last reader ends ─► the file is reused or deleted
 //! ```
 //!
-//! Each start begins a new file. A file without a key is left from a crash, and is deleted at the start.
+//! Each start of the node begins a new payload file. A file without a key in RocksDB is left over from a crash, and is deleted at startup.
 
 mod spares;
 mod writer;
@@ -29,14 +29,15 @@ pub(crate) use writer::PayloadWriter;
 /// The directory of payload files, inside the log's directory. The name of a file is its number.
 pub(crate) const PAYLOADS: &str = "payloads";
 
-/// The files at one moment. They can be read for as long as this exists.
+/// A snapshot of the set of payload files. The files stay readable for as long as the snapshot exists.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PayloadFiles(Arc<BTreeMap<u64, Arc<PayloadFile>>>);
 
 #[derive(Debug)]
 struct PayloadFile {
     path: PathBuf,
-    /// Held and locked by a reader in another process, since the node may delete or reuse the file.
+    /// `Some` in a process that only reads the log. It keeps the file open and locked, because the running node may delete or reuse the
+    /// file.
     open: Option<File>,
     is_purged: AtomicBool,
 }
@@ -55,13 +56,14 @@ impl Drop for PayloadFile {
 }
 
 impl PayloadFiles {
-    /// Opens the files of a log that another process may write, and adds them. One that is gone meanwhile is left out.
+    /// Opens the payload files of a log that another process may be writing, and adds them to this set. Skips files that are deleted
+    /// meanwhile.
     pub(crate) fn hold_open(&mut self, dir: &Path) {
         for (number, path) in list(dir).unwrap_or_default() {
             if !self.0.contains_key(&number)
                 && let Ok(file) = File::open(&path)
             {
-                // Where locks do not work, no file is reused.
+                // A failure to lock is harmless: on a file system without locks, the node reuses no file.
                 file.lock_shared().ok();
                 if path.exists() {
                     self.add(number, path, Some(file));
@@ -75,7 +77,7 @@ impl PayloadFiles {
             .insert(number, Arc::new(PayloadFile { path, open, is_purged: AtomicBool::new(false) }));
     }
 
-    /// Takes a file out. It is deleted when its last holder is dropped.
+    /// Removes a file from this set. The file is deleted from disk when its last reference is dropped.
     fn purge(&mut self, number: u64) -> Option<Arc<PayloadFile>> {
         Arc::make_mut(&mut self.0)
             .remove(&number)
@@ -101,7 +103,7 @@ impl PayloadFiles {
     }
 }
 
-/// The files in the log's directory `dir`, by their numbers.
+/// Lists the paths of the payload files in the log's directory `dir`, keyed by file number.
 fn list(dir: &Path) -> io::Result<BTreeMap<u64, PathBuf>> {
     let mut found = BTreeMap::new();
     let entries = match fs::read_dir(dir.join(PAYLOADS)) {

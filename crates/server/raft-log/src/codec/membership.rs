@@ -19,7 +19,7 @@ use crate::MemberRecord;
 use crate::error::Error;
 use crate::type_config::{Membership, StoredMembership};
 
-/// Writes one value to the end of `out`.
+/// Appends the encoded membership to `out`.
 pub fn encode_membership(membership: &Membership, out: &mut Vec<u8>) {
     seal(out, |out| put_membership(membership, out));
 }
@@ -27,7 +27,7 @@ pub fn encode_membership(membership: &Membership, out: &mut Vec<u8>) {
 /// The inverse of [`encode_membership`].
 ///
 /// # Errors
-/// [`Error::Malformed`], also if a voter is not a member.
+/// [`Error::Malformed`] if the bytes are damaged, or if a voter is not in the list of members.
 pub fn decode_membership(value: &[u8]) -> Result<Membership, Error> {
     let mut reader = RecordReader::new("membership", unseal("membership", value)?);
     let membership = membership(&mut reader)?;
@@ -35,7 +35,7 @@ pub fn decode_membership(value: &[u8]) -> Result<Membership, Error> {
     Ok(membership)
 }
 
-/// Writes one value to the end of `out`.
+/// Appends the encoded membership, with the log id of its entry, to `out`.
 pub fn encode_stored_membership(stored: &StoredMembership, out: &mut Vec<u8>) {
     seal(out, |out| {
         out.push(u8::from(stored.log_id().is_some()));
@@ -49,7 +49,7 @@ pub fn encode_stored_membership(stored: &StoredMembership, out: &mut Vec<u8>) {
 /// The inverse of [`encode_stored_membership`].
 ///
 /// # Errors
-/// [`Error::Malformed`], also if a voter is not a member.
+/// [`Error::Malformed`] if the bytes are damaged, or if a voter is not in the list of members.
 pub fn decode_stored_membership(value: &[u8]) -> Result<StoredMembership, Error> {
     let mut reader = RecordReader::new("stored membership", unseal("stored membership", value)?);
     let log_id = match reader.u8()? {
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn decodes_what_it_encodes() {
+    fn membership_round_trips_with_and_without_log_id() {
         for membership in [Membership::default(), sample()] {
             let mut out = Vec::new();
             encode_membership(&membership, &mut out);
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_a_voter_that_is_no_member() {
+    fn decoding_rejects_a_voter_missing_from_the_member_list() {
         let mut out = Vec::new();
         seal(&mut out, |out| {
             put_count(1, out);

@@ -1,4 +1,5 @@
-//! The encoding of what a member has from cluster version 5 on.
+//! The encoding of the multi-site data that exists from cluster version 5 on: a member's placement (its site and role), and a cluster's
+//! lineage with its predecessors (the clusters that it was promoted from).
 //!
 //! ```text
 //!   placement    = site marks(1) count(4) predecessor*        marks: 1 witness, 2 standby, 4 preferred, 8 grouped, 16 was a learner
@@ -12,10 +13,10 @@ use super::reader::{RecordReader, put_count, put_string};
 use super::{seal, unseal};
 use crate::{Error, MemberRecord, Placement, Predecessor};
 
-/// Bytes of a predecessor without a site.
+/// The minimum encoded length of a `Predecessor` in bytes: the length with an empty site name.
 const SHORTEST_PREDECESSOR: usize = 44;
 
-/// Writes one value to the end of `out`.
+/// Appends the encoded `Predecessor` to `out`.
 pub fn encode_predecessor(predecessor: &Predecessor, out: &mut Vec<u8>) {
     seal(out, |out| put_predecessor(predecessor, out));
 }
@@ -23,14 +24,14 @@ pub fn encode_predecessor(predecessor: &Predecessor, out: &mut Vec<u8>) {
 /// The inverse of [`encode_predecessor`].
 ///
 /// # Errors
-/// [`Error::Malformed`].
+/// [`Error::Malformed`] if the bytes are not a valid encoding.
 pub fn decode_predecessor(value: &[u8]) -> Result<Predecessor, Error> {
     let mut reader = RecordReader::new("predecessor", unseal("predecessor", value)?);
     let predecessor = predecessor(&mut reader)?;
     reader.end().map(|()| predecessor)
 }
 
-/// The bytes of a lineage.
+/// Encodes a `Lineage`: a cluster's id, its rank, and the clusters that it was promoted from.
 #[must_use]
 pub fn encode_lineage(Lineage { cluster_id, standing, predecessors }: &Lineage) -> Vec<u8> {
     let mut out = Vec::new();
@@ -46,7 +47,7 @@ pub fn encode_lineage(Lineage { cluster_id, standing, predecessors }: &Lineage) 
 /// The inverse of [`encode_lineage`].
 ///
 /// # Errors
-/// [`Error::Malformed`].
+/// [`Error::Malformed`] if the bytes are not a valid encoding.
 pub fn decode_lineage(value: &[u8]) -> Result<Lineage, Error> {
     let mut reader = RecordReader::new("lineage", unseal("lineage", value)?);
     let (cluster_id, rank, inherited) = (reader.u128()?, reader.u64()?, reader.u64()?);
@@ -60,7 +61,8 @@ pub fn decode_lineage(value: &[u8]) -> Result<Lineage, Error> {
     reader.end().map(|()| lineage)
 }
 
-/// Empty for a member that an older release can read.
+/// Encodes a member's placement and predecessors. Returns no bytes if both have their defaults, so that an older release can still read the
+/// member.
 pub(super) fn placement_bytes(MemberRecord { placement, predecessors, .. }: &MemberRecord) -> Vec<u8> {
     let mut out = Vec::new();
     if *placement != Placement::default() || !predecessors.is_empty() {
@@ -122,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bytes_never_change() {
+    fn placement_encoding_matches_the_pinned_bytes() {
         assert!(placement_bytes(&MemberRecord::default()).is_empty());
         let member = MemberRecord {
             placement: Placement {

@@ -9,7 +9,7 @@ pub(super) struct RecordReader<'a> {
 }
 
 impl<'a> RecordReader<'a> {
-    /// `what` names the value in errors.
+    /// Creates a reader over the bytes `rest`. `what` names the decoded value in error messages.
     pub(super) fn new(what: &'static str, rest: &'a [u8]) -> Self {
         Self { what, rest }
     }
@@ -40,7 +40,7 @@ impl<'a> RecordReader<'a> {
         self.array().map(u128::from_be_bytes)
     }
 
-    /// Reads a number of items with at least `least` bytes each. Refuses it if so many cannot follow.
+    /// Reads the length of a list whose items take at least `least` bytes each. Fails if the remaining bytes cannot hold that many items.
     pub(super) fn count(&mut self, least: usize) -> Result<usize, Error> {
         let count = usize::try_from(self.u32()?).map_err(|_| self.malformed("count too large"))?;
         if count > self.rest.len() / least {

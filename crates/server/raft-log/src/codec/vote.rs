@@ -5,7 +5,7 @@ use super::{seal, unseal};
 use crate::error::Error;
 use crate::type_config::Vote;
 
-/// Writes one value to the end of `out`, 22 bytes.
+/// Appends the encoded vote (22 bytes) to `out`.
 pub fn encode_vote(vote: &Vote, out: &mut Vec<u8>) {
     seal(out, |out| {
         out.extend_from_slice(&vote.leader_id.term.to_be_bytes());
@@ -17,7 +17,7 @@ pub fn encode_vote(vote: &Vote, out: &mut Vec<u8>) {
 /// The inverse of [`encode_vote`].
 ///
 /// # Errors
-/// [`Error::Malformed`].
+/// [`Error::Malformed`] if the bytes are not a valid encoding.
 pub fn decode_vote(value: &[u8]) -> Result<Vote, Error> {
     let mut reader = RecordReader::new("vote", unseal("vote", value)?);
     let term = reader.u64()?;
@@ -36,7 +36,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn decodes_what_it_encodes() {
+    fn vote_round_trips_through_its_encoding() {
         for vote in [Vote::new(7, u64::MAX), Vote::new_committed(u64::MAX, 0)] {
             let mut out = Vec::new();
             encode_vote(&vote, &mut out);
@@ -46,7 +46,7 @@ mod tests {
 
     /// These bytes are on disk: changing them needs a new version.
     #[test]
-    fn the_layout_is_pinned() {
+    fn vote_encoding_matches_the_pinned_bytes() {
         let mut out = Vec::new();
         encode_vote(&Vote::new_committed(5, 3), &mut out);
         let (body, checksum) = out.split_at(18);

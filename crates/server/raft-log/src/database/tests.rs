@@ -1,4 +1,4 @@
-//! Tests of the options, with RocksDB's own counters.
+//! Tests of the database's RocksDB options, checked with RocksDB's own counters.
 
 use std::sync::Arc;
 use std::thread;
@@ -31,7 +31,7 @@ fn every_write_is_synced() {
     }
 }
 
-/// A flush includes the memtables of both families, so both need a spare one.
+/// A flush includes both column families, so each needs a spare memtable to accept writes meanwhile.
 #[test]
 fn writes_continue_during_a_slow_flush() {
     const MEMTABLE: usize = 8 << 20;
@@ -41,7 +41,7 @@ fn writes_continue_during_a_slow_flush() {
     let path = dir.path().join("rocksdb");
     drop(Database::create(&path, dir.path()).unwrap());
     let mut options = options();
-    // One memtable takes eight seconds.
+    // At this rate limit, flushing one memtable takes eight seconds.
     options.set_ratelimiter(1 << 20, 100_000, 10);
     let database = Database::open_with(options, &path, dir.path(), MEMTABLE).unwrap();
     // Fill all memtables except for an eighth of the last one.
@@ -59,7 +59,8 @@ fn writes_continue_during_a_slow_flush() {
     assert_eq!(flushing, Ok(Some(buffers - 1)), "the flush is not slow enough to show anything");
 }
 
-/// Bytes written to disk for each byte of entries. `kept` bytes remain after each purge, and the same amount follows until the next one.
+/// Measures write amplification: bytes written to disk for each byte of entries. Each purge leaves `kept` bytes, and another `kept` bytes
+/// are appended before the next purge.
 async fn written_for_each_byte(kept: usize, memtable_bytes: usize) -> f64 {
     const BYTES: usize = 256 << 10;
     let dir = tempfile::tempdir().unwrap();
@@ -91,8 +92,8 @@ async fn written_for_each_byte(kept: usize, memtable_bytes: usize) -> f64 {
     ratio
 }
 
-/// With a memtable of twice the largest log, more than half of the entries are written twice only if the memtable is flushed too
-/// early.
+/// If the memtable is twice the log's maximum size, at most about half of the entries should be rewritten into table files. More would mean
+/// that the memtable is flushed too early.
 #[tokio::test]
 #[expect(clippy::print_stdout, reason = "the figures, with --nocapture")]
 async fn most_entries_are_purged_before_they_are_written_twice() {
