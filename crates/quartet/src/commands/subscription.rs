@@ -1,4 +1,4 @@
-//! `quartet subscription …`.
+//! `quartet subscription …`: subcommands that inspect the clients' subscriptions.
 
 mod list;
 

@@ -17,10 +17,11 @@ pub(crate) use escape::{escaped, escaped_name};
 /// Spaces between two columns.
 const GAP: usize = 2;
 
-/// Columns are dropped before a cell of this width is broken: that of a UUID, which many clients have as their id.
+/// Optional columns are dropped before any cell up to this width is wrapped. 36 characters fit a UUID, a common client id.
 const UNBROKEN: usize = 36;
 
-/// In a pipe, a wider cell moves only the rest of its own row. An id may have 65,535 bytes, and all other rows would be padded to it.
+/// Maximum column width in piped output; a wider cell shifts only the rest of its own row. Otherwise one client id of 65,535 bytes would
+/// pad every row to that width.
 const WIDEST_ALIGNED: usize = 100;
 
 /// The alignment of a column.
@@ -50,18 +51,18 @@ impl Cell {
     }
 }
 
-/// A table. `Display` ends every row with a line end.
+/// A text table with column headings. Its `Display` output ends every row with a newline.
 #[derive(Clone, Debug)]
 pub(crate) struct Table {
     aligns: Vec<Align>,
-    /// The first has the headings.
+    /// All rows, starting with the row of headings.
     rows: Vec<Vec<Cell>>,
     dispensable: &'static [&'static str],
     legend: &'static [(&'static str, &'static str)],
 }
 
 impl Table {
-    /// A table with these columns.
+    /// Creates an empty table from the heading and alignment of each column.
     pub(crate) fn new(columns: &[(&str, Align)]) -> Self {
         let heading = columns.iter().map(|(name, _)| Cell::styled(name, FAINT)).collect();
         Self {
@@ -72,7 +73,7 @@ impl Table {
         }
     }
 
-    /// Names the columns that a narrow terminal does without, the least important first.
+    /// Sets the columns that may be omitted in a narrow terminal, least important first.
     pub(crate) fn dropping(self, dispensable: &'static [&'static str]) -> Self {
         Self { dispensable, ..self }
     }
@@ -92,7 +93,8 @@ impl Table {
         self.rows.push(cells);
     }
 
-    /// The index and width of each column that is shown in `room` columns of a terminal, and the headings of the others.
+    /// Fits the table into a terminal that is `room` characters wide. Returns the index and width of each shown column, and the headings of
+    /// the dropped columns.
     fn layout(&self, room: usize) -> (Vec<(usize, usize)>, &[&str]) {
         let width = |column: usize| self.rows.iter().filter_map(|row| row.get(column)).map(Cell::width).max();
         let mut shown: Vec<_> =
@@ -112,7 +114,7 @@ impl Table {
         )
     }
 
-    /// The index and width of each column in a pipe.
+    /// Returns the index and width of each column for output to a pipe or a file.
     fn piped_layout(&self) -> Vec<(usize, usize)> {
         let width = |column: usize| {
             let widths = self.rows.iter().filter_map(|row| row.get(column)).map(Cell::width);
@@ -177,7 +179,7 @@ impl Display for Table {
     }
 }
 
-/// One line for each fact, behind its name.
+/// Formats name-value pairs, one per line, with the values aligned.
 pub(crate) fn facts(facts: &[(&str, String)]) -> String {
     let width = facts.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
     facts.iter().map(|(name, fact)| format!("{name:<width$}  {}\n", escaped(fact))).collect()
@@ -194,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_cell_does_not_widen_the_other_rows_of_a_pipe() {
+    fn long_cell_does_not_widen_other_rows_in_piped_output() {
         let (mut table, long) =
             (Table::new(&[("id", Align::Left), ("n", Align::Right)]), "long ".repeat(999) + "id");
         table.row(vec![Cell::plain(&long), Cell::plain(1)]);

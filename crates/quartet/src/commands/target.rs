@@ -52,24 +52,24 @@ struct ClusterLocation {
 }
 
 impl Target {
-    /// The local cluster in this directory.
+    /// Targets the `quartet dev` cluster in `dir`.
     pub(super) fn local(dir: PathBuf) -> Self {
         Self { location: ClusterLocation { dir: Some(dir), ..ClusterLocation::default() }, ..Self::default() }
     }
 
-    /// All members, with their answers.
+    /// Asks every member of the cluster for its status, and returns the members with their answers.
     pub(super) async fn members(&self) -> anyhow::Result<Vec<Member>> {
         Ok(members::ask(&self.addresses()?).await)
     }
 
-    /// The member that has applied most, of those that answer.
+    /// Returns the reachable member with the highest applied log index.
     pub(super) async fn newest(&self) -> anyhow::Result<Member> {
         members::newest_of(&self.members().await?)
             .cloned()
             .map_err(|error| anyhow!("{error}; {}", self.advice()))
     }
 
-    /// Has a member carry out an operation: the one that has applied most, of those that serve if any does.
+    /// Sends `request` to the most up-to-date member, preferring members that serve clients.
     pub(super) async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
         let member = self.serving().await?;
         member.address.ask(request).await.map_err(|error| match error {
@@ -78,7 +78,7 @@ impl Target {
         })
     }
 
-    /// The member that has applied most, of those that serve if any does. One that is cut off may have applied as much.
+    /// Returns the most up-to-date member, preferring members that serve clients: a partitioned member may have the same applied index.
     pub(super) async fn serving(&self) -> anyhow::Result<Member> {
         self.serving_among(self.members().await?)
     }
@@ -90,7 +90,7 @@ impl Target {
         members::newest_of(&members).cloned().map_err(|error| anyhow!("{error}; {}", self.advice()))
     }
 
-    /// One node: the member with this name, or the only node whose address is given.
+    /// Returns the name and address of the member called `node`. If `node` is `None`, the flags must identify exactly one node.
     pub(super) async fn one(&self, node: Option<&str>) -> anyhow::Result<(String, Address)> {
         let addresses = self.addresses()?;
         match (node, addresses.as_slice()) {
@@ -140,10 +140,10 @@ impl Target {
         files.iter().map(|file| self.configured(file, Overrides::default())).collect()
     }
 
-    /// Whether nothing names a cluster, and `quartet dev` has made one here. It counts even if it is stopped: a command that is meant for
-    /// it must not reach the installed node instead.
+    /// Whether the command defaults to the `quartet dev` cluster in the current directory, because no flag or variable names another. This
+    /// applies even if that cluster is stopped: a command meant for it must not reach the installed node instead.
     fn is_local_by_default(&self) -> bool {
-        // A start that found its port taken leaves a directory without nodes.
+        // Ignore a directory without nodes, which `quartet dev` leaves behind if its port was taken.
         let dir = Path::new(directory::DEFAULT);
         let is_empty = || ClusterDirectory::new(dir).configurations().is_ok_and(|files| files.is_empty());
         matches!(self.location, ClusterLocation { dir: None, address: None, config: None })
@@ -152,7 +152,7 @@ impl Target {
             && !is_empty()
     }
 
-    /// What to do if no node answers.
+    /// Returns the advice to print if no node answers.
     pub(super) fn advice(&self) -> String {
         let ClusterLocation { dir, address, config } = &self.location;
         if address.is_some() {
@@ -177,14 +177,14 @@ impl Target {
         }
     }
 
-    /// A line about the certificate of the flags, if it ends soon.
+    /// Returns a notice to print if the `--certificate` file expires soon.
     pub(super) fn own_end(&self) -> Option<String> {
         let path = self.certificate.as_ref()?;
         let validity = tls::ends::near_end(path, x509_parser::time::ASN1Time::now())?;
         Some(format!("notice: your certificate {} is {validity}; see quartet cert renew", path.display()))
     }
 
-    /// The three files, if they are given.
+    /// Builds the TLS configuration from `--certificate`, `--key` and `--authority`. `None` if none of them is given.
     fn tls(&self) -> anyhow::Result<Option<tls::Config>> {
         let file = |flag: &str, path: &Path| tls::PemFile { setting: flag.to_owned(), path: path.to_owned() };
         match (&self.certificate, &self.key, &self.authority) {
@@ -206,8 +206,8 @@ impl Target {
         }
     }
 
-    /// The node with this configuration. If it uses TLS, the command logs in with the certificate of the flags, or else with the node's
-    /// own. `over` has the environment of a node beside which this command runs; the nodes of `quartet dev` have none.
+    /// Returns the name and address of the node that `file` configures. With TLS, the command logs in with `--certificate`, or else with
+    /// the node's own certificate. `over` holds the environment's overrides of the configuration, and is empty for nodes of `quartet dev`.
     fn configured(&self, file: &Path, over: Overrides) -> anyhow::Result<(Option<String>, Address)> {
         let config = Config::load(file, over)?;
         let address = match (&config.cluster.certificates, self.tls()?) {

@@ -1,4 +1,4 @@
-//! `quartet tenant …`.
+//! `quartet tenant …`: subcommands that add, inspect, change and remove tenants.
 
 mod describe;
 
@@ -171,7 +171,7 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
     print(&format!("the tenant {} is {what}", changed.tenant.name))
 }
 
-/// The node answers only after the removal, which goes on if the node fails meanwhile.
+/// Removes a tenant and waits for the result. If the asked node fails before it answers, a removal that has begun still continues.
 async fn remove(target: &Target, name: &str, force: bool) -> anyhow::Result<RemovedTenant> {
     let member = target.serving().await?;
     match member.address.ask(RemoveTenant { name: name.to_owned(), force }).await {

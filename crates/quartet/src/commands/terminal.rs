@@ -1,10 +1,10 @@
-//! The width of the terminal, and text in lines of a given width.
+//! Detects the width of the terminal, and wraps text to a given width.
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-/// The columns of standard output; `None` for a pipe or a file.
+/// Returns the terminal's width in characters, or `None` if standard output is a pipe or a file.
 pub(super) fn width() -> Option<usize> {
-    // Unit tests compare text, at whatever terminal they run.
+    // Ignore the terminal in unit tests, so that their output does not depend on its width.
     let (width, _) = terminal_size::terminal_size_of(std::io::stdout()).filter(|_| !cfg!(test))?;
     Some(width.0.into())
 }
@@ -30,7 +30,7 @@ pub(super) fn wrap(mut text: &str, width: usize) -> Vec<&str> {
     lines
 }
 
-/// Puts words on lines without breaking any. The first line may have `first` columns, the others `others`.
+/// Joins words into lines without breaking any word. `first` is the maximum width of the first line, and `others` that of later lines.
 pub(super) fn fill(
     words: impl IntoIterator<Item = impl AsRef<str>>,
     first: usize,

@@ -1,4 +1,4 @@
-//! `quartet token …`.
+//! `quartet token …`: subcommands that manage the access tokens of the HTTP API and the console.
 
 use std::io::Write;
 use std::process::ExitCode;

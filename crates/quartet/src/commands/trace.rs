@@ -1,4 +1,4 @@
-//! `quartet trace`.
+//! `quartet trace`: prints the packets of one client live, whichever node it is connected to.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -58,7 +58,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let mut lines = select_all(streams);
     let print = async {
         while let Some((node, line)) = lines.next().await {
-            // The stream of a node ends with it. The others go on.
+            // A node's trace stream fails when that node stops. Keep reading the streams of the other nodes.
             let Ok(line) = line else { continue };
             let mut out = anstream::stdout().lock();
             if line.left_out > 0 {

@@ -1,4 +1,4 @@
-//! `quartet user …`: the users of the cluster.
+//! `quartet user …`: subcommands that manage the users of the cluster.
 
 mod change;
 mod file;

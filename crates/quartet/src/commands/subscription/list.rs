@@ -1,4 +1,4 @@
-//! `quartet subscription list`.
+//! `quartet subscription list`: lists all subscriptions, or those that match a topic.
 
 use std::process::ExitCode;
 

@@ -1,21 +1,22 @@
-//! Writes out the characters of users' text that a terminal would obey or not show. The console does the same (`words.js`).
+//! Escapes control characters and invisible characters in user-supplied text, for printing to a terminal. The web console does the same in
+//! `words.js`.
 
-/// Text in which characters that are invisible, or that change how their neighbours are shown, are escaped.
+/// Escapes the characters that are invisible, or that change how neighbouring characters are displayed.
 pub(crate) fn escaped(text: &str) -> String {
     with_escapes(text, |_, letter| is_hidden(letter))
 }
 
-/// Escapes an id or a topic, so that it can also be told from one that looks alike.
+/// Escapes an id or a topic more strictly than `escaped`, so that names that look alike can be told apart.
 pub(crate) fn escaped_name(name: &str) -> String {
     let inner = name.len() - name.trim_start_matches(' ').len()..name.trim_end_matches(' ').len();
     with_escapes(name, |at, letter| match letter {
         ' ' => !inner.contains(&at),
         '\\' => name[at..].starts_with("\\u{"),
-        // Accents that are written apart from their letter.
+        // Combining accents.
         '\u{300}'..='\u{36f}' => true,
-        // Selectors of variants.
+        // Unicode variation selectors.
         '\u{180b}'..='\u{180f}' | '\u{fe00}'..='\u{fe0f}' | '\u{e0100}'..='\u{e01ef}' => true,
-        // Letters without ink.
+        // Characters that render as blanks, such as the Hangul fillers.
         '\u{115f}' | '\u{1160}' | '\u{17b4}' | '\u{17b5}' | '\u{2800}' | '\u{3164}' | '\u{ffa0}' => true,
         _ => letter.is_whitespace() || is_hidden(letter),
     })
@@ -37,7 +38,7 @@ fn is_hidden(letter: char) -> bool {
     if letter.is_ascii() || letter.is_whitespace() {
         return letter.is_control() || matches!(letter, '\u{2028}' | '\u{2029}');
     }
-    // The standard library knows what cannot be printed. It would also escape a mark that comes first.
+    // `escape_debug` expands unprintable characters. Prepend `a`, because it would also escape a combining mark at the start of a string.
     String::from_iter(['a', letter]).escape_debug().count() > 2
 }
 
@@ -46,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_look_alike_differ() {
+    fn look_alike_characters_in_names_are_escaped() {
         for (name, shown) in [
             ("  a b ", r"\u{20}\u{20}a b\u{20}"),
             (" ", r"\u{20}"),
@@ -64,7 +65,7 @@ mod tests {
     }
 
     #[test]
-    fn text_keeps_its_spaces_and_cannot_turn_the_line() {
+    fn text_keeps_spaces_but_escapes_control_and_bidi_characters() {
         assert_eq!(escaped(" a\u{3000}e\u{301} "), " a\u{3000}e\u{301} ");
         assert_eq!(escaped("\t\u{85}\u{2028}\u{202e}\u{2066}"), r"\t\u{85}\u{2028}\u{202e}\u{2066}");
     }

@@ -1,4 +1,4 @@
-//! Tenants as text.
+//! Formats tenants and their quota usage for the output of `quartet tenant`.
 
 use quartet_admin::tenants::{QuotaUse, RemovedTenant, Tenant, Tenants};
 use quartet_units::{grouped, words};

@@ -1,4 +1,4 @@
-//! `quartet user add`, `change`, `passwd`, `disable`, `enable` and `remove`.
+//! The subcommands that modify a single user: `quartet user add`, `change`, `passwd`, `disable`, `enable` and `remove`.
 
 use std::io::Write;
 

@@ -1,4 +1,4 @@
-//! Reads the users of an import: lines of JSON, a table with headings, or the lines of a password file.
+//! Parses the input file of `quartet user import`: JSON lines, a CSV table with headings, or a password file.
 
 use super::table::{COLUMNS, UserTable, column};
 
@@ -10,23 +10,24 @@ use quartet_operators::admin::user_fields;
 use quartet_units::grouped;
 use serde_json::value::RawValue;
 
-/// Most faults that are reported at once.
+/// Maximum number of errors reported for one file.
 const MOST_FAULTS: usize = 20;
 
-/// A line's number, with its user or what is wrong.
+/// A line number, and either the user parsed from that line or an error message.
 pub(super) type Line = (usize, Result<UserFields, String>);
 
-/// A line's number, and what is wrong there. It repeats no secret.
+/// A line number and an error message. The message never quotes a secret.
 pub(super) type Fault = (usize, String);
 
-/// The most users of a file. Checking so many takes about 300 MB.
+/// Maximum number of users in a file. Validating that many takes about 300 MB of memory.
 const MOST_USERS: usize = 2_000_000;
 
-/// A file whose form is known. It is read twice, to check and to send, so that its users are never all in memory.
+/// An import file whose format has been detected. It is parsed twice, to validate and then to send, so that the parsed users are never all
+/// in memory.
 pub(super) struct UserFile<'a> {
     text: &'a str,
     table: Option<UserTable<'a>>,
-    /// Whether the file's passwords are random secrets.
+    /// Whether the file's passwords are random secrets (`--generated`), which need no slow hash.
     are_generated: bool,
 }
 
@@ -70,7 +71,7 @@ impl<'a> UserFile<'a> {
         self.table.as_ref().map_or(&[], |table| &table.passed_over)
     }
 
-    /// The names of all users, sorted; or the first faults.
+    /// Validates the whole file. Returns the sorted user names, or the first errors (at most `MOST_FAULTS`).
     pub(super) fn check(&self) -> Result<Vec<String>, Vec<Fault>> {
         let (mut names, mut client_ids) = (HashMap::new(), HashMap::new());
         let mut check = |number, user: UserFields| {
@@ -141,7 +142,7 @@ fn of_json_list(text: &str) -> Box<dyn Iterator<Item = Line> + '_> {
 }
 
 fn of_json(line: &str) -> Result<UserFields, String> {
-    // The library would take a list for the fields in their order.
+    // Require an object, because serde would also accept an array of the field values in order.
     if !line.trim_start().starts_with('{') {
         return Err("it is no user in JSON; `quartet user export` shows the form".to_owned());
     }
@@ -149,7 +150,7 @@ fn of_json(line: &str) -> Result<UserFields, String> {
         Some(name) => {
             format!("unknown field `{}`; `quartet user export` shows the form", name.escape_debug())
         }
-        // The library's text may quote a password.
+        // Do not include serde's error message, which may quote a password.
         None => format!(
             "it is no user in JSON, at column {}; `quartet user export` shows the form",
             error.column()
@@ -162,7 +163,7 @@ fn unknown_field(line: &str) -> Option<String> {
     fields.into_iter().map(|(name, _)| name).find(|name| !UserFields::has(name))
 }
 
-/// `name`, `name:password` or `name:hash`.
+/// Parses a line of a password file: `name`, `name:password` or `name:hash`.
 fn of_line(line: &str) -> Result<UserFields, String> {
     let (name, secret) = line.split_once(':').map_or((line, None), |(name, secret)| (name, Some(secret)));
     if name.contains([',', ';', '\t']) || name.starts_with(['"', '<', '{', '[', '|']) {
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn each_form_gives_the_same_users() {
+    fn every_file_format_parses_to_the_same_users() {
         let expected = r#"[{"name":"ann","password":"a:b, c"},{"name":"press-7"}]"#;
         for text in [
             "# users\nann:a:b, c\n\n press-7 \n",
@@ -228,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_have_their_line_and_no_secret() {
+    fn errors_report_the_line_number_and_never_quote_a_secret() {
         for (text, line, said) in [
             ("ann,hunter2\n", 1, "headings"),
             ("name,password,note\na,x,\"Hall 2\nb,hunter2,Hall 3\n", 2, "quotation mark"),
@@ -258,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn local_dates_are_read_where_the_column_leaves_no_doubt() {
+    fn local_date_formats_are_accepted_if_the_column_is_unambiguous() {
         for cells in [
             "01.02.2031",
             "2031/02/01",
@@ -275,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_lines_are_refused_unread() {
+    fn file_with_too_many_lines_is_rejected_before_parsing() {
         assert!(UserFile::open(&"a\n".repeat(MOST_USERS + 2), false, &[]).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! The flags that several commands for users have.
+//! Flags shared by several `quartet user` subcommands.
 
 use std::io::Read;
 
@@ -9,7 +9,7 @@ use quartet_text_file as text_file;
 
 use crate::commands::passwd::prompt;
 
-/// Most bytes that are read for a password: more than a node takes, so that it says why.
+/// Maximum bytes read for a password. This exceeds the node's limit, so that the node rejects an overlong password with an explanation.
 const LONGEST: u64 = 8192;
 
 /// Where a password comes from. Without one the node generates a secret.

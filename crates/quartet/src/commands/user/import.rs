@@ -1,4 +1,4 @@
-//! `quartet user import`.
+//! `quartet user import`: adds or changes many users from a file, in batches.
 
 use std::collections::HashSet;
 use std::iter::Peekable;
@@ -26,10 +26,11 @@ use crate::commands::style::WARNING;
 use crate::commands::target::Target;
 use crate::commands::tenant::has_tenants;
 
-/// The largest file in bytes: two million users with long notes. It is checked whole before anything is sent.
+/// Maximum size of an import file in bytes, enough for two million users with long notes. The whole file is validated before anything is
+/// sent.
 const LARGEST: u64 = 1 << 30;
 
-/// Bytes of names and notes in one request, so that its entry stays small.
+/// Maximum bytes of user data (names, notes and so on) in one request, to keep its log entry small.
 const BATCH_BYTES: usize = 512 << 10;
 
 /// Add or change many users from a file
@@ -111,13 +112,13 @@ pub(super) async fn run(arguments: Arguments) -> anyhow::Result<()> {
     }
 }
 
-/// Returns the number of new users.
+/// Sends the file's users to the cluster in batches. Returns how many of them are new.
 async fn import(arguments: &Arguments, file: &UserFile<'_>, names: Vec<String>) -> anyhow::Result<u64> {
     let mut member = AnyMember::of(&arguments.target).await?;
     let mut secrets = arguments.secrets.as_deref().map(SecretsFile::open).transpose()?;
     let (mut progress, mut added, mut without_secret) = (Progress::new(names.len()), 0, 0);
     let with_secret = with_secret(member.current(), names).await?;
-    // Releases before 0.6.0 passed over a column of this name.
+    // Read the `tenant` column only if the cluster has tenants, because releases before 0.6.0 ignored that column.
     let reads_tenants = has_tenants(member.current()).await?;
     if !reads_tenants && file.users().any(|user| user.tenant.is_some()) {
         warn(
@@ -159,7 +160,8 @@ fn warn(text: &str) -> std::io::Result<()> {
     writeln!(anstream::stderr(), "{WARNING}{text}{WARNING:#}")
 }
 
-/// The users among the sorted `names` that have a secret in the cluster. Pages without any of them are skipped.
+/// Returns those of the sorted `names` that already have a secret in the cluster. Skips the parts of the cluster's user list that contain
+/// none of the names.
 async fn with_secret(member: &Member, names: Vec<String>) -> anyhow::Result<HashSet<String>> {
     let (mut found, mut from) = (HashSet::new(), String::new());
     while let Some(mut before) = names.get(names.partition_point(|name| *name <= from)).cloned() {
@@ -188,7 +190,7 @@ fn with_flags(mut user: UserFields, arguments: &Arguments) -> UserFields {
 
 fn next_batch(users: &mut Peekable<impl Iterator<Item = UserFields>>) -> Vec<UserFields> {
     let (mut bytes, mut slow) = (0, 0);
-    // One user alone always fits.
+    // A single user is always within these limits, so a batch is never empty.
     let mut fits = |user: &UserFields| {
         let lists = user.groups.iter().chain(&user.client_ids).flatten();
         bytes += user.name.len()
@@ -199,8 +201,8 @@ fn next_batch(users: &mut Peekable<impl Iterator<Item = UserFields>>) -> Vec<Use
     std::iter::from_fn(|| users.next_if(&mut fits)).take(MAX_EDITS).collect()
 }
 
-/// Gives the users that have no secret yet what the node stores. Returns those whose secret is generated. The others keep their passwords,
-/// which only the node can compare with the present ones.
+/// For each user that has no secret in the cluster yet, hashes its password or generates a secret. Returns the names that got a generated
+/// secret. Other users' passwords are sent unhashed, because only the node can compare them with the current ones.
 fn prepare(
     batch: &mut [UserFields],
     with_secret: &HashSet<String>,
@@ -209,7 +211,7 @@ fn prepare(
     let (mut generated, mut slow) = (HashSet::new(), Vec::new());
     for user in batch {
         let says_nothing = user.secret.is_none() && user.hash.is_none() && !user.no_secret;
-        // A node of 0.4.0 would end a secret that is to be kept.
+        // Do not send `no_secret` together with `keep_secret`: a 0.4.0 node would revoke the secret.
         user.no_secret &= !user.keep_secret;
         if with_secret.contains(&user.name) {
             continue;
@@ -225,7 +227,7 @@ fn prepare(
     hash_passwords(slow).map(|()| generated)
 }
 
-/// On all cores of this machine, so that the node has less to do.
+/// Replaces the users' passwords with hashes, using all cores of this machine to spare the node that work.
 fn hash_passwords(mut slow: Vec<&mut UserFields>) -> anyhow::Result<()> {
     let share = slow.len().div_ceil(std::thread::available_parallelism().map_or(1, NonZeroUsize::get)).max(1);
     let hash = |user: &mut &mut UserFields| {
@@ -245,7 +247,7 @@ fn hash_passwords(mut slow: Vec<&mut UserFields>) -> anyhow::Result<()> {
     })
 }
 
-/// One line on a terminal that is overwritten; elsewhere a line now and then.
+/// Reports the import's progress: on a terminal as one line that is overwritten, otherwise as a new line every few seconds.
 struct Progress {
     done: usize,
     all: usize,
@@ -275,7 +277,7 @@ impl Progress {
             let line =
                 format!("{done} of {all} users, about {} left", words::span(left.ceil() as u64 * 1000));
             if self.spinner.is_hidden() {
-                // A closed standard error needs no progress.
+                // Ignore write errors: a closed standard error must not stop the import.
                 writeln!(std::io::stderr(), "{line}").ok();
             } else {
                 self.spinner.set_message(line);

@@ -1,4 +1,4 @@
-//! `quartet user list`, `show` and `export`.
+//! The read-only user subcommands: `quartet user list`, `show` and `export`.
 
 use std::io::{BufWriter, Write};
 
@@ -131,7 +131,7 @@ impl Export {
 
     async fn print_table(self) -> anyhow::Result<()> {
         let (pages, mut out) = (self.selection.pages().await?, csv::Writer::from_writer(std::io::stdout()));
-        // The last column is there only in a cluster that has tenants.
+        // Write the last column, `tenant`, only if the cluster has tenants.
         let width = 8 + usize::from(has_tenants(&self.selection.target.newest().await?).await?);
         // Without the byte order mark, Excel does not read UTF-8.
         out.write_record(
@@ -181,7 +181,7 @@ fn cells(user: User) -> anyhow::Result<[String; 9]> {
 
 fn fields(user: User) -> UserFields {
     UserFields {
-        // An import neither generates a secret for it, nor ends one that it has got since.
+        // If the user has no secret, importing this line must neither generate one nor revoke one that was added after the export.
         no_secret: user.secrets.is_empty(),
         keep_secret: user.secrets.is_empty(),
         name: user.name,

@@ -1,4 +1,4 @@
-//! Reads dates as spreadsheets write them, where only one reading is possible.
+//! Parses dates in the local formats that spreadsheets write, and rejects ambiguous ones.
 
 use jiff::civil::DateTime;
 
@@ -18,7 +18,7 @@ const PLAIN: [&str; 10] = [
 ];
 const TIMES: [&str; 5] = ["", " %H:%M", " %H:%M:%S", " %I:%M %p", " %I:%M:%S %p"];
 
-/// What the dates of a column show: one with a day above 12 has only one order.
+/// Whether a column's dates put the day or the month first, as inferred from dates with a day above 12.
 #[derive(Clone, Copy, Default)]
 pub(super) struct DateOrder {
     has_day_first: bool,
@@ -28,7 +28,7 @@ pub(super) struct DateOrder {
 fn parse(text: &str, dates: &[&str]) -> Option<DateTime> {
     let times = if text.contains(':') { &TIMES[1..] } else { &TIMES[..1] };
     let formats = dates.iter().flat_map(|date| times.iter().map(move |time| format!("{date}{time}")));
-    // A year of two digits could be a day.
+    // Accept only years from 1970 on, because a two-digit "year" could really be a day.
     formats
         .filter_map(|format| DateTime::strptime(format, text).ok())
         .find(|date| (1970..).contains(&date.year()))
@@ -41,7 +41,7 @@ impl DateOrder {
         self.has_month_first |= month && !day;
     }
 
-    /// A date in ISO 8601. Any other text stays as it is.
+    /// Converts a recognized date to ISO 8601, and returns other text unchanged. Fails for an ambiguous date or a short bare number.
     pub(super) fn read(self, text: &str) -> Result<String, String> {
         if text.len() < 8 && text.parse::<f64>().is_ok() {
             return Err(format!(

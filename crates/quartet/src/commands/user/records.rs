@@ -1,9 +1,10 @@
-//! Splits a table into rows and cells (RFC 4180). The crate `csv` accepts any quoting, so one missing mark would swallow later rows.
+//! Splits CSV text into rows and cells (RFC 4180). The `csv` crate is not used because it accepts malformed quoting, so one missing
+//! quotation mark would swallow later rows.
 
 const OPEN_QUOTE: &str =
     "a cell begins with a quotation mark and does not end with one; close it, and double the marks inside it";
 
-/// The rows of a text, each with the number of its first line. They end after a fault.
+/// An iterator over CSV rows, each with the number of its first line. It stops after the first error.
 #[derive(Clone)]
 pub(super) struct Records<'a> {
     rest: &'a str,
@@ -42,7 +43,7 @@ impl Iterator for Records<'_> {
     type Item = (usize, Result<Vec<String>, String>);
 
     fn next(&mut self) -> Option<Self::Item> {
-        /// Most cells in a row, as in spreadsheets. Each cell costs memory, even an empty one.
+        /// Maximum cells in a row, the same limit as in spreadsheets. It bounds memory, which even empty cells use.
         const MOST_CELLS: usize = 16_384;
         if self.rest.is_empty() {
             return None;
@@ -66,7 +67,7 @@ impl Iterator for Records<'_> {
     }
 }
 
-/// Spreadsheets take a cell that begins so for a formula.
+/// Whether a spreadsheet would treat `text`, without its leading apostrophes, as a formula.
 fn is_formula(text: &str) -> bool {
     text.trim_start_matches('\'').starts_with(['=', '+', '-', '@', '\t', '\r'])
 }

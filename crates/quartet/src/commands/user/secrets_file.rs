@@ -1,6 +1,8 @@
-//! The file of `--secrets`, for `user import` and `apply`. A secret is on disk before the cluster gets it, so an interruption loses none.
+//! The `--secrets` file, to which `quartet user import` and `quartet apply` write generated secrets. Each secret is on disk before the
+//! cluster gets it, so an interruption loses none.
 //!
-//! `FILE.unfinished` stands beside it until the import is complete. Then the same command goes on, with the secrets that are there.
+//! A marker file, `FILE.unfinished`, exists until the import is complete. While it exists, running the command again resumes the import and
+//! reuses the secrets already written.
 
 use std::collections::HashMap;
 use std::fs::{self, File};
@@ -14,7 +16,7 @@ use crate::new_file::{self, PRIVATE};
 
 #[derive(Default)]
 pub(crate) struct SecretsFile {
-    /// With its mark. `None` is standard output.
+    /// The open secrets file and the path of its `.unfinished` marker. `None` means standard output.
     file: Option<(File, PathBuf)>,
     /// The secrets that an interrupted import has written.
     earlier: HashMap<String, String>,
@@ -45,7 +47,7 @@ impl SecretsFile {
             }
             (file, String::new())
         };
-        // The secret of a line without its end was never sent.
+        // Discard an incomplete last line: its secret was never sent to the cluster.
         text.truncate(text.rfind('\n').map_or(0, |end| end + 1));
         file.set_len(text.len() as u64)?;
         let earlier = text
@@ -55,7 +57,8 @@ impl SecretsFile {
         Ok(Self { file: Some((file, mark)), earlier: earlier.collect(), unwritten: String::new() })
     }
 
-    /// The secret for a user that has none. Call [`sync`](Self::sync) before it is sent.
+    /// Returns the secret that an interrupted import wrote for this user, or generates one. Call [`sync`](Self::sync) before sending it to
+    /// the cluster.
     pub(crate) fn secret_for(&mut self, name: &str) -> String {
         self.earlier.remove(name).unwrap_or_else(|| {
             let secret = secret::generate();
@@ -70,14 +73,14 @@ impl SecretsFile {
             Some((file, _)) => file.write_all(text.as_bytes()).and_then(|()| file.sync_data()),
             None => io::stdout().write_all(text.as_bytes()),
         };
-        // Not as a cause: `main` would take a closed pipe for success.
+        // Flatten the I/O error into text: if it stayed a cause, `main` would treat a broken pipe as success.
         written.map_err(|error| {
             anyhow::anyhow!("the secrets cannot be written: {error}; fix that, and run the command again")
         })
     }
 
     pub(crate) fn finish(self) -> io::Result<()> {
-        // Another run with the same file may have ended first.
+        // A missing marker is no error: another run with the same file may have finished first and removed it.
         self.file.map_or(Ok(()), |(_, mark)| {
             fs::remove_file(&mark).or_else(|error| if mark.exists() { Err(error) } else { Ok(()) })
         })
@@ -95,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_an_unfinished_file_is_continued() -> anyhow::Result<()> {
+    fn existing_secrets_file_is_reused_only_if_marked_unfinished() -> anyhow::Result<()> {
         let directory = tempfile::tempdir()?;
         let path = directory.path().join("secrets");
         let mut first = SecretsFile::open(&path)?;
