@@ -1,4 +1,4 @@
-//! `quartet dev`: a cluster on one machine. Each node is a process, and one balanced port leads to all of them.
+//! `quartet dev`: runs a cluster on one machine. Each node is a process, and a load balancer offers one port for all of them.
 //!
 //! ```text
 //!   clients ──► PORT  balancer ──► PORT+1  node-1 ─┐
@@ -7,8 +7,8 @@
 //! ```
 //! MQTT over WebSocket has the same ports plus 6200. The probes and metrics of each node are 8000 above its MQTT port.
 //!
-//! Nodes are started as `quartet server` with a configuration file that people can use too. So a node that was killed can be started again
-//! from another terminal. It then belongs to that terminal, and is only watched here. This is for trying things out, not for production.
+//! Each node runs as `quartet server` with an ordinary configuration file, so a killed node can be restarted by hand from another terminal.
+//! `quartet dev` then monitors that node, but is not its parent process. This is for trying things out, not for production.
 
 mod banner;
 pub(crate) mod directory;
@@ -93,7 +93,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let plan = ClusterPlan::settle(nodes, arguments.port, before, &arguments.dir)?
         .with_sites(arguments.sites, before.is_none())?;
     if before.is_none() {
-        // Checked before the files are written that bind the directory to these ports.
+        // Check that the ports are free before writing the files that tie this directory to them.
         plan.claim_all(&|| plan.other_ports(false))?;
     }
     directory.prepare(plan)?;
@@ -110,7 +110,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
         serving.spawn(Arc::clone(&balancer).run(listener));
         balancers.push(balancer);
     }
-    // A cluster from before this port must still start if something else has it.
+    // The console's balancer is optional: a cluster created before that port was introduced must still start if the port is taken.
     let console = TcpListener::bind(plan.console()).await.ok().map(|listener| {
         let consoles = nodes.iter().filter(|node| node.tokens.is_some()).filter_map(|node| node.http);
         serving.spawn(Arc::new(Balancer::new(consoles)).run(listener));
@@ -124,11 +124,11 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The balancer's listeners, and the nodes behind each. All ports are checked first, since one line here is easier to read than the logs of
-/// three nodes.
+/// Binds the balancers' ports, and returns each listener with the node addresses that it forwards to. Also checks that the nodes' ports are
+/// free, because one error here is easier to read than the logs of three nodes.
 fn claim_ports(plan: ClusterPlan, nodes: &[DevNode]) -> anyhow::Result<Vec<(TcpListener, Vec<SocketAddr>)>> {
     let advice = || plan.other_ports(true);
-    // A witness is the last node, so the others keep their places at the balancer.
+    // Skip the witness, which serves no clients. It is the last node, so the other nodes keep their indexes in the balancer.
     let brokers = || nodes.iter().filter(|node| !node.is_witness);
     let plain = plan::claim(plan.balancer(), "the balancer", &advice)?;
     let mut listeners = vec![(plain, brokers().map(|node| node.listener).collect())];

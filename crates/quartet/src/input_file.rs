@@ -1,4 +1,4 @@
-//! A text that a command gets in a file, or with `-` on standard input.
+//! Reads a command's input from a file, or from standard input if the path is `-`.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use anyhow::{Context, anyhow, ensure};
 use quartet_text_file as text_file;
 use quartet_units::words;
 
-/// Reads at most `largest` bytes.
+/// Reads the text at `path`, or standard input for `-`. Fails if the input exceeds `largest` bytes.
 pub(crate) fn read(path: &Path, largest: u64) -> anyhow::Result<String> {
     let text = match path == Path::new("-") {
         true => {

@@ -1,9 +1,8 @@
 //! `quartet`: one program for the server, for a local cluster, and for the tools that inspect and change clusters.
 //!
-//! `commands` has a file for each command. Beside it is what several commands use: `dev` runs a local cluster behind a `balancer`,
-//! `certificate` makes and describes certificates, `cluster_file` reads and writes the file of `quartet apply`,
-//! `system` has what differs between Linux and macOS.
-//! The server itself is the crate `quartet-node`.
+//! `commands` has a file for each command. The other modules are shared by several commands: `dev` runs a local cluster behind a
+//! `balancer`, `certificate` creates and describes certificates, `cluster_file` reads and writes the file of `quartet apply`, and `system`
+//! holds the code that differs between Linux and macOS. The server itself is the crate `quartet-node`.
 
 mod balancer;
 mod build_kind;
@@ -28,7 +27,7 @@ fn main() -> ExitCode {
     if let Some(usage) = error.downcast_ref::<clap::Error>() {
         usage.exit();
     }
-    // The reader of our output has ended, as in `quartet sub … | head -1`.
+    // A broken pipe is not a failure: the process reading our output has exited, as in `quartet sub … | head -1`.
     if error.downcast_ref::<std::io::Error>().is_some_and(|error| error.kind() == ErrorKind::BrokenPipe) {
         return ExitCode::SUCCESS;
     }
@@ -42,7 +41,7 @@ fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-/// The error and its causes. A cause that the message quotes already is left out.
+/// Formats an error followed by its causes, omitting any cause that the text already contains.
 fn with_causes(error: &anyhow::Error) -> String {
     error.chain().skip(1).fold(error.to_string(), |text, cause| {
         let cause = cause.to_string();
@@ -55,7 +54,7 @@ mod tests {
     use anyhow::{Context, anyhow};
 
     #[test]
-    fn a_cause_is_printed_once() {
+    fn cause_already_quoted_in_an_error_is_not_repeated() {
         let error =
             Err::<(), _>(anyhow!("disk full")).context("log: disk full").context("node-1").expect_err("one");
         assert_eq!(super::with_causes(&error), "node-1: log: disk full");

@@ -1,11 +1,11 @@
-//! Makes files that do not exist yet. A file has its mode from the start, and no link that somebody has put in its place is followed.
+//! Creates new files safely: a file gets its permissions at creation, and a symbolic link at its path is never followed.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
-/// The mode of secrets and messages, which only their owner may read.
+/// Permissions for files with secrets or messages: only the owner may read and write them.
 pub(crate) const PRIVATE: u32 = 0o600;
 
 /// Opens a new file for writing.
@@ -20,7 +20,7 @@ pub(crate) fn write(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Writes a file completely or not at all, in place of any that has its name.
+/// Writes a file atomically, replacing any existing file at `path`.
 pub(crate) fn replace(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let unfinished = path.with_extension("unfinished");
     match fs::remove_file(&unfinished) {

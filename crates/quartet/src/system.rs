@@ -1,6 +1,6 @@
-//! What differs between Linux and macOS.
+//! Code that differs between Linux and macOS.
 //!
-//! A branch is behind `#[cfg]` only if it does not compile on the other system. `scripts/check-mac.sh` compiles those for macOS.
+//! Code uses `#[cfg]` only where it would not compile on the other system. `scripts/check-mac.sh` checks that the macOS variants compile.
 
 pub(crate) mod port_holder;
 
@@ -13,12 +13,12 @@ use quartet_edge::system::sysctl;
 
 const IS_LINUX: bool = cfg!(target_os = "linux");
 
-/// Other systems keep their own allocator. `Cargo.toml` says why.
+/// mimalloc is the allocator on Linux only; `Cargo.toml` explains why other systems keep their default.
 #[cfg(target_os = "linux")]
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Why no node should serve real clients on this system, and what to do. `None` on Linux.
+/// A warning that this operating system is unfit for production, and the remedy. `None` on Linux.
 pub(crate) const CAVEAT: Option<(&str, &str)> = match IS_LINUX {
     true => None,
     false => Some((
@@ -36,7 +36,7 @@ pub(crate) fn set_groups(user: Option<(&CStr, Gid)>) -> anyhow::Result<()> {
     }
 }
 
-/// Fails: with the groups of root, checks would pass that the user fails.
+/// Always fails outside Linux. If the process kept root's groups, permission checks would pass that fail for the real user.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn set_groups(_user: Option<(&CStr, Gid)>) -> anyhow::Result<()> {
     anyhow::bail!("Quartet can change its groups only on Linux")
@@ -62,7 +62,7 @@ fn kernel_setting(on_linux: &str, on_macos: &str) -> Option<String> {
     Some(text.trim().to_owned())
 }
 
-/// The file of this program. Linux still finds it after an upgrade has replaced it.
+/// Returns a path to the running executable. On Linux, the path works even after an upgrade has replaced the file.
 pub(crate) fn this_program() -> io::Result<PathBuf> {
     match env::current_exe() {
         Ok(path) if path.exists() => Ok(path),

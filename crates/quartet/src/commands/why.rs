@@ -1,4 +1,4 @@
-//! `quartet why`.
+//! `quartet why`: explains why a client is not connected, or does not get a message.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -12,7 +12,7 @@ use super::table::escaped;
 use super::target::Target;
 use super::terminal;
 
-/// Columns before the sentences.
+/// Width in characters of the label ("fine", "note" or "problem") in front of each finding.
 const INDENT: usize = 9;
 
 /// Explain why a client is not connected, or does not get a message

@@ -67,7 +67,7 @@ fn text(
         let site = if node.site.is_empty() { String::new() } else { format!("  site {}", node.site) };
         writeln!(text, "  {:<8}  {listener}  {FAINT}gRPC {}{http}{FAINT:#}{site}", node.name, node.cluster)?;
     }
-    // The last node, since the first one is often the leader.
+    // The example commands kill the last node, because the first one is often the leader.
     let last = format!("{dir}/node-{}", plan.nodes);
     writeln!(text, "\n  in another terminal:")?;
     for (about, line) in [
@@ -100,7 +100,8 @@ fn text(
     Ok(text)
 }
 
-/// The address of the console, at the balancer if there is one. It signs in with the token that `quartet dev` has made; other tokens are not printed.
+/// Returns the console's URL, through the balancer if there is one. The URL includes the login token that `quartet dev` generated, but
+/// never any other token.
 fn console(node: &DevNode, balanced: Option<SocketAddr>) -> Option<String> {
     let tokens = std::fs::read_to_string(node.tokens.as_ref()?).unwrap_or_default();
     let token = tokens.lines().find_map(|line| line.strip_prefix("dev ")?.split_whitespace().next());

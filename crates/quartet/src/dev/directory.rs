@@ -23,10 +23,10 @@ use anyhow::{Context, bail};
 use super::plan::ClusterPlan;
 use crate::new_file::{self, PRIVATE};
 
-/// The default directory, in plain sight and easy to remove.
+/// The default directory of a local cluster. It is in the working directory, so that it is easy to find and remove.
 pub(crate) const DEFAULT: &str = "quartet-dev";
 
-/// A log longer than this is renamed at the next start, in bytes.
+/// Size in bytes above which a node's log file is renamed to `log.old` at the next start.
 const LONGEST_LOG: u64 = 64 << 20;
 
 /// The mode of files without secrets, before the umask.
@@ -56,7 +56,7 @@ impl ClusterDirectory {
         self.node(number).join("log")
     }
 
-    /// The configuration files of all nodes, by number.
+    /// Returns the paths of all nodes' configuration files, sorted by node number.
     pub(crate) fn configurations(&self) -> io::Result<Vec<PathBuf>> {
         let mut numbers: Vec<u16> = Vec::new();
         for entry in fs::read_dir(&self.root)? {
@@ -70,7 +70,7 @@ impl ClusterDirectory {
         Ok(files.filter(|file| file.exists()).collect())
     }
 
-    /// Keeps a second `quartet dev` out until the returned file is dropped.
+    /// Locks the directory against a second `quartet dev` until the returned file is dropped.
     pub(crate) fn lock(&self) -> anyhow::Result<File> {
         let root = self.root.display();
         fs::create_dir_all(&self.root).with_context(|| {
@@ -97,7 +97,7 @@ impl ClusterDirectory {
         }
     }
 
-    /// The plan with which the directory was made, if there is one.
+    /// Reads the cluster's size, port and site layout from `dev.toml`. `None` if that file does not exist yet.
     pub(crate) fn plan(&self) -> anyhow::Result<Option<ClusterPlan>> {
         let path = self.root.join("dev.toml");
         let text = match fs::read_to_string(&path) {
@@ -155,7 +155,7 @@ impl ClusterDirectory {
     }
 }
 
-/// Bytes at the end of a log in which the last line is looked for.
+/// Number of bytes read from the end of a log file to find its last line.
 const LOG_END: u64 = 4096;
 
 fn read_end(path: &Path) -> io::Result<String> {
@@ -250,7 +250,7 @@ mod tests {
     const PLAN: ClusterPlan = ClusterPlan { nodes: 3, port: 1883, sites: None };
 
     #[test]
-    fn new_configurations_are_valid() {
+    fn generated_node_configurations_load_and_have_the_planned_ports() {
         let root = tempfile::tempdir().expect("a directory");
         let directory = ClusterDirectory::new(root.path());
         assert_eq!(directory.plan().expect("none yet"), None);
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn an_edited_configuration_stays() {
+    fn edited_configuration_is_not_overwritten() {
         let root = tempfile::tempdir().expect("a directory");
         let directory = ClusterDirectory::new(root.path());
         directory.prepare(PLAN).expect("made");
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_has_one_quartet_dev_at_a_time() {
+    fn directory_can_be_locked_by_only_one_quartet_dev_at_a_time() {
         let root = tempfile::tempdir().expect("a directory");
         let held = ClusterDirectory::new(root.path()).lock().expect("free");
         let said = ClusterDirectory::new(root.path()).lock().expect_err("held").to_string();
@@ -293,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_log_line_is_found() {
+    fn last_log_line_is_the_last_non_empty_line() {
         let root = tempfile::tempdir().expect("a directory");
         let directory = ClusterDirectory::new(root.path());
         directory.prepare(PLAN).expect("made");

@@ -1,4 +1,4 @@
-//! The number of nodes, and their ports.
+//! The size of a `quartet dev` cluster and its ports, which are all derived from one base port.
 //!
 //! ```text
 //!   PORT            balancer                     PORT + 6200       the same for WebSocket: 8083 beside 1883
@@ -18,30 +18,31 @@ use crate::system::{self, port_holder};
 
 /// Default number of nodes.
 const DEFAULT_NODES: u16 = 3;
-/// Default port: that of MQTT.
+/// Default base port: the standard MQTT port.
 const DEFAULT_PORT: u16 = 1883;
-/// Ports to suggest instead. Several, since an installed node or another local cluster may be in the way too.
+/// Base ports to suggest when a port is taken. There are several, because an installed node or another local cluster may use some of them.
 const SUGGESTED_PORTS: [u16; 4] = [2883, 3883, 4883, 5883];
-/// Limit of nodes. Each is a process with threads, a log and its fsyncs on one disk.
+/// Maximum number of nodes. It is low because each node is a process with its own threads and log, and all fsync to one disk.
 const MAXIMUM_NODES: u16 = 9;
 /// Distance from a node's MQTT port to its gRPC port.
 const CLUSTER_OFFSET: u16 = 1000;
-/// Distance from an MQTT port to the one for MQTT over WebSocket. Many people look for it at 8083.
+/// Offset from an MQTT port to its WebSocket port. It maps 1883 to the customary 8083.
 const WEBSOCKET_OFFSET: u16 = 6200;
-/// Distance from a node's MQTT port to the one for probes and metrics: 9884 beside 1884.
+/// Offset from a node's MQTT port to its HTTP port for probes and metrics: 1884 maps to 9884.
 const HTTP_OFFSET: u16 = 8000;
 
 /// Size and ports of a local cluster. They never change for a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ClusterPlan {
     pub(crate) nodes: u16,
-    /// Port of the balancer, from which all others follow.
+    /// The balancer's MQTT port, from which all other ports are derived.
     pub(crate) port: u16,
     pub(crate) sites: Option<SiteLayout>,
 }
 
 impl ClusterPlan {
-    /// The plan that was requested, that of the directory, or the default, in this order. The first two must agree.
+    /// Chooses the size and port. An existing cluster keeps its plan (`before`), and conflicting flags are an error. A new cluster uses the
+    /// flags, or else the defaults.
     pub(crate) fn settle(
         nodes: Option<u16>,
         port: Option<u16>,
@@ -82,7 +83,7 @@ impl ClusterPlan {
         Ok(plan)
     }
 
-    /// This plan with the sites that were requested, if any.
+    /// Applies `--sites` to this plan. Fails if the layout differs from the existing cluster's, or does not fit the number of nodes.
     pub(crate) fn with_sites(self, sites: Option<SiteLayout>, is_new: bool) -> anyhow::Result<Self> {
         match sites.map(SiteLayout::sizes) {
             None => Ok(self),
@@ -94,7 +95,7 @@ impl ClusterPlan {
         }
     }
 
-    /// Checks that all ports are free. The error names the process that has one.
+    /// Checks that all ports of the plan are free. The error names the process that holds a taken port.
     pub(crate) fn claim_all(self, otherwise: &dyn Fn() -> String) -> anyhow::Result<()> {
         drop(claim(self.balancer(), "the balancer", otherwise)?);
         drop(claim(self.websocket_balancer(), "the balancer, WebSocket", otherwise)?);
@@ -106,12 +107,13 @@ impl ClusterPlan {
         Ok(())
     }
 
-    /// Advice for a port that is taken: a command with ports that are free now. `keeps_ports`: the directory has a cluster already.
+    /// Returns the advice to print when a port is taken, suggesting a base port that is free now. `keeps_ports` means that the directory
+    /// already has a cluster, whose ports cannot change.
     pub(crate) fn other_ports(self, keeps_ports: bool) -> String {
         let mut ports = SUGGESTED_PORTS.into_iter().filter(|port| *port != self.port);
         let port = ports.find(|&port| Self { port, ..self }.claim_all(&String::new).is_ok());
         let port = port.map_or_else(|| "PORT".to_owned(), |port| port.to_string());
-        // make sets this variable for the programs that it runs.
+        // `MAKELEVEL` is set when this program runs under `make`; then suggest a `make` command.
         match (std::env::var_os("MAKELEVEL").is_some(), keeps_ports) {
             (true, false) => format!("choose another --port: make run PORT={port}"),
             (true, true) => {
@@ -122,8 +124,8 @@ impl ClusterPlan {
         }
     }
 
-    /// The first port that the system uses for outgoing connections, if our ports reach that far. While a node is down, connections of its
-    /// peers may take its port.
+    /// Returns the start of the system's ephemeral port range, if the plan's ports reach into it. While a node is down, an outgoing
+    /// connection of a peer could then take its port.
     pub(crate) fn overlaps_outgoing(self) -> Option<u16> {
         let first = system::first_outgoing_port()?;
         (self.http(self.nodes).port() >= first).then_some(first)
@@ -149,7 +151,7 @@ impl ClusterPlan {
         loopback(self.port + CLUSTER_OFFSET + number)
     }
 
-    /// The port in front of the consoles of all nodes.
+    /// The address of the balancer for the nodes' web consoles.
     pub(crate) fn console(self) -> SocketAddr {
         self.http(0)
     }
@@ -177,7 +179,7 @@ pub(crate) fn check_node(
     Ok(())
 }
 
-/// Listens on `address`. The error names the process that has the port, and `otherwise` is more advice.
+/// Binds a listener to `address`. If the port is taken, the error names the process that holds it, followed by the advice from `otherwise`.
 pub(crate) fn claim(
     address: SocketAddr,
     purpose: &str,
@@ -215,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn ports_follow_from_one() {
+    fn all_ports_are_derived_from_the_base_port() {
         let plan = settle(None, None, None).expect("the usual");
         assert_eq!(plan, ClusterPlan { nodes: 3, port: 1883, sites: None });
         assert_eq!(plan.balancer().to_string(), "127.0.0.1:1883");
@@ -230,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn impossible_plans_are_refused() {
+    fn out_of_range_port_or_node_count_is_rejected() {
         assert_eq!(
             settle(Some(5), Some(57531), None).expect_err("too high"),
             "--port 57531: the nodes use the ports up to PORT+8005, so PORT is 1 to 57530"
@@ -243,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_directory_keeps_its_size_and_ports() {
+    fn existing_cluster_rejects_a_different_node_count_or_port() {
         let before = ClusterPlan { nodes: 5, port: 4000, sites: None };
         assert_eq!(settle(None, None, Some(before)), Ok(before));
         assert_eq!(settle(Some(5), Some(4000), Some(before)), Ok(before));

@@ -26,7 +26,7 @@ use crate::balancer::{Balancer, BalancerCounts};
 /// Pause between two checks of the nodes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// How long a node may take to answer. The balancer tries a node last that does not.
+/// Timeout for a node's answer to a status check. The balancer tries unresponsive nodes last.
 const ANSWER: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
@@ -44,7 +44,7 @@ pub(crate) struct DevNode {
     pub(crate) cluster: SocketAddr,
     /// The node's address for probes and metrics, if it has one.
     pub(crate) http: Option<SocketAddr>,
-    /// The node's file of tokens, if it has a console.
+    /// The file with the node's API tokens, if the node serves the web console.
     pub(crate) tokens: Option<PathBuf>,
     /// The gRPC address, with the certificate to log in with.
     admin_address: Address,
@@ -52,7 +52,7 @@ pub(crate) struct DevNode {
     log: PathBuf,
     directory: ClusterDirectory,
     child: Option<ServerProcess>,
-    /// When its process ended.
+    /// When the node's process exited; `None` until it has, and after the supervisor restarts it.
     down_since: Option<Instant>,
     /// Whether the node has answered since its start.
     answered: bool,
@@ -96,7 +96,7 @@ impl DevNode {
         Ok(())
     }
 
-    /// Waits until the node's process has exited, and notes how. Without a process it waits for ever.
+    /// Waits until the node's process exits, and records the exit status. Never returns if the node has no child process.
     async fn exit(&mut self) {
         let Some(child) = &mut self.child else { return std::future::pending().await };
         let status = child.exit().await;
@@ -110,7 +110,7 @@ impl DevNode {
         self.view = NodeView::Down { how };
     }
 
-    /// Handles the answer of the node to a check, or its absence.
+    /// Updates the node's state from the result of a status check.
     fn handle_answer(&mut self, answer: &Result<Node, Error>) {
         match answer {
             Ok(status) => {
@@ -150,7 +150,7 @@ pub(crate) struct Supervisor {
     started: Instant,
 }
 
-/// The answers of the nodes to one check, in their order.
+/// The results of one round of status checks, in node order.
 type Answers = Vec<Result<Node, Error>>;
 
 impl Supervisor {
@@ -229,7 +229,8 @@ impl Supervisor {
         Ok(())
     }
 
-    /// The health in one sentence. It is empty until all nodes have served for the first time, since it would only alarm people before.
+    /// Returns the cluster's health as one sentence. It is empty until all nodes have served for the first time, to avoid false alarms
+    /// during start-up.
     fn health(&self, members: &[Member]) -> String {
         let starting = self.nodes.iter().any(|node| node.view == NodeView::Starting);
         if self.scene.health.is_empty() && (starting || members.iter().any(|member| member.fault().is_some()))
@@ -243,13 +244,13 @@ impl Supervisor {
         let mut out = anstream::stdout().lock();
         let seconds = self.started.elapsed().as_secs_f32();
         match writeln!(out, "{seconds:8.1} s  {line}").and_then(|()| out.flush()) {
-            // The nodes need their supervisor even if nobody reads its output.
+            // Ignore a closed pipe: the nodes must stay supervised even if nobody reads the output.
             Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => Ok(()),
             other => other.map_err(Into::into),
         }
     }
 
-    /// Stops all nodes of this cluster, also those started by hand: in order, or by force if that takes too long.
+    /// Stops all nodes, including those started by hand: with SIGTERM, and with SIGKILL after `STOP_TIMEOUT`.
     async fn stop(&mut self) -> anyhow::Result<()> {
         let processes = join_all(self.nodes.iter().map(async |node| {
             let child = node.child.as_ref().map(|child| child.pid());
@@ -269,7 +270,8 @@ impl Supervisor {
         }
         let gone = async {
             while all.iter().any(|pid| send_signal(*pid, None)) {
-                // An ended process exists until its parent has read its exit code. Nodes that were started by hand are polled.
+                // Reap exited children, which would otherwise still exist as zombies. The timeout polls for nodes that were started by
+                // hand.
                 let _exited = timeout(Duration::from_millis(20), self.next_exit()).await;
             }
         };
@@ -298,7 +300,7 @@ async fn ask_all(nodes: &[Address]) -> Answers {
     join_all(nodes.iter().map(|node| node.ask_within(GetNode {}, ANSWER))).await
 }
 
-/// The leader of the highest term. A former leader may not know of its successor yet.
+/// Returns the name and term of the leader. The highest term wins, because a deposed leader may still claim to lead.
 fn leader(answers: &Answers) -> Option<(String, u64)> {
     let leading = answers.iter().flatten().filter(|status| status.role() == Role::Leader);
     leading.max_by_key(|status| status.term).map(|status| (status.name.clone(), status.term))

@@ -19,14 +19,14 @@ pub(crate) enum NodeView {
     },
     /// The node answers, but does not serve clients.
     Unready {
-        /// The reason, in words.
+        /// The reason that the node gives for not serving.
         why: String,
     },
     /// The node's process exists, but does not answer.
     Silent,
     /// The node has no process, as far as we know.
     Down {
-        /// How its process ended.
+        /// A description of how the node's process ended.
         how: String,
     },
 }
@@ -34,7 +34,7 @@ pub(crate) enum NodeView {
 /// The state of the cluster, as the supervisor sees it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ClusterView {
-    /// Name and state of each node, by number.
+    /// Name and state of each node, ordered by node number.
     pub(crate) nodes: Vec<(String, NodeView)>,
     /// Name and term of the leader, if there is one.
     pub(crate) leader: Option<(String, u64)>,
@@ -53,7 +53,7 @@ impl ClusterView {
             }
             lines.extend(line(name, was, view));
         }
-        // A missing leader is part of the health.
+        // Report only a new leader. The health sentence covers the lack of a leader.
         if let Some((name, term)) = self.leader.as_ref().filter(|_| self.leader != before.leader) {
             lines.push(format!("{name} leads (term {term}); the term counts elections"));
         }
@@ -73,7 +73,7 @@ fn line(name: &str, was: Option<&NodeView>, view: &NodeView) -> Option<String> {
             Some(format!("{name} serves (pid {pid}, started by hand)"))
         }
         NodeView::Serving { by_hand: None } => Some(format!("{name} serves")),
-        // Only a node that has served before is worth a line: others are still starting.
+        // Report this only for a node that has served before. Other nodes are still starting.
         NodeView::Unready { why } => matches!(was, Some(NodeView::Serving { .. } | NodeView::Silent))
             .then(|| format!("{name} does not serve: {why}")),
         NodeView::Silent => Some(format!("{name} does not answer, but its process exists (stopped?)")),
@@ -98,7 +98,7 @@ mod tests {
     const SERVING: NodeView = NodeView::Serving { by_hand: None };
 
     #[test]
-    fn a_start_is_reported_in_order() {
+    fn startup_reports_serving_nodes_then_the_leader_then_health() {
         let starting = cluster(&[NodeView::Starting, NodeView::Starting], None, "");
         assert_eq!(starting.changes(&ClusterView::default()), Vec::<String>::new());
         let unready = NodeView::Unready { why: "no leader is heard".into() };

@@ -1,4 +1,4 @@
-//! Asks a node to carry out an operation, within the time that its row allows.
+//! The admin client: sends an operation to a node, with the timeout that the table of operations specifies.
 
 use std::error::Error as Cause;
 use std::sync::Arc;
@@ -21,24 +21,25 @@ use crate::grpc::{FROM_NODE, LOGIN_NAME, SERVICE, Unchanged, with_header};
 use crate::row::{Parts, Row};
 use crate::table::Operation;
 
-/// Who runs this command, for the audit trail. Containers and cron set no `USER`.
+/// The login name of the user who runs this command, for the audit trail. It is not taken from `USER`, which containers and cron do not
+/// set.
 static OWN_LOGIN: LazyLock<Option<String>> = LazyLock::new(|| {
     std::env::var("SUDO_USER").ok().or_else(|| Some(User::from_uid(Uid::current()).ok()??.name))
 });
 
-/// Largest answer that is read, in bytes. A node cuts a session with very many subscriptions and handshakes below that.
+/// Maximum size of an answer, in bytes. Nodes truncate a session's lists of subscriptions and handshakes to stay below it.
 const MAXIMUM_ANSWER: usize = 16 << 20;
 
-/// Why a node gave no answer. The texts follow the node's name: "node-2 …".
+/// Why a request to a node failed. Each message is worded to follow the node's name, as in "node-2 does not lead".
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// Nothing listens there.
+    /// Nothing listens on the node's address.
     #[error("does not answer on {0}: connection refused (is its process running?)")]
     Refused(String),
     /// The node listens, but does not answer in time.
     #[error("does not answer on {0} within {1:?} (stopped, or too busy?)")]
     Silent(String, Duration),
-    /// Something else listens there, or another version of us.
+    /// Another program, or an incompatible version of Quartet, listens on the address.
     #[error("does not answer on {0} as a quartet node does: {1}")]
     Foreign(String, String),
     /// The node requires TLS, and the request was sent without it.
@@ -47,7 +48,7 @@ pub enum Error {
          makes one), or take a node's with --config FILE"
     )]
     Tls(String),
-    /// The request came with TLS, and it speaks none.
+    /// The request was sent with TLS, but the node does not use TLS.
     #[error("speaks no TLS on {0}: ask it without --certificate, --key and --authority")]
     NoTls(String),
     /// The node's certificate was refused.
@@ -78,7 +79,7 @@ pub enum Error {
     /// The node at a member's address belongs to another cluster.
     #[error("belongs to another cluster, {0}: clients that reach both lose messages or get them twice")]
     OtherCluster(String),
-    /// The address is wrong.
+    /// The address is not a valid `host:port`.
     #[error("cannot be asked: {0:?} is no host:port")]
     Address(String),
 }
@@ -88,7 +89,7 @@ pub trait Dial: Send + Sync {
     /// Opens a connection.
     fn connect(&self, endpoint: Endpoint) -> BoxFuture<'static, Result<Channel, transport::Error>>;
 
-    /// The error for a connection to `address` that failed in TLS, or in the check of the node's certificate.
+    /// Converts a failed TLS handshake with `address`, or a failed check of the node's certificate, into an `Error`.
     fn explain(&self, address: &str, cause: &(dyn Cause + 'static)) -> Error;
 }
 
@@ -103,7 +104,7 @@ pub struct Address {
 }
 
 impl Address {
-    /// A node that speaks plain TCP.
+    /// Creates the address of a node that is reached without TLS.
     pub fn plain(at: impl Into<String>) -> Self {
         Self {
             at: at.into(),
@@ -119,19 +120,19 @@ impl Address {
         Self { tls: Some(Arc::new(dial)), ..self }
     }
 
-    /// Returns this address for requests from another node. A forwarded request is already in the audit trail.
+    /// Marks requests to this address as sent by another node. Such forwarded requests are already in the audit trail.
     #[must_use]
     pub fn for_node(self) -> Self {
         Self { is_for_node: true, ..self }
     }
 
-    /// Returns this address with at least so much time for each answer.
+    /// Returns this address with a minimum timeout, which overrides any shorter timeout of an operation.
     #[must_use]
     pub fn with_least_timeout(self, least_timeout: Duration) -> Self {
         Self { least_timeout, ..self }
     }
 
-    /// Another node of the same cluster, with the same certificate.
+    /// Returns the address of another node of the same cluster, at `at`, reusing this client certificate.
     pub fn beside(&self, at: String) -> Self {
         Self { at, ..self.clone() }
     }
@@ -141,10 +142,10 @@ impl Address {
         Self { cluster_id: cluster_id.to_owned(), ..self.clone() }
     }
 
-    /// Has the node carry out an operation.
+    /// Sends an operation to the node, and returns its answer.
     ///
     /// # Errors
-    /// Why there is no answer.
+    /// Fails if the node is unreachable, times out, or rejects the request.
     pub async fn ask<O: Operation>(&self, request: O) -> Result<O::Answer, Error> {
         self.ask_within(request, O::row().about.within.max(self.least_timeout)).await
     }
@@ -152,7 +153,7 @@ impl Address {
     /// Like `ask`, with a given timeout. For a streamed answer, the timeout applies only until the stream begins.
     ///
     /// # Errors
-    /// Why there is no answer.
+    /// Fails if the node is unreachable, times out, or rejects the request.
     pub async fn ask_within<O: Operation>(&self, request: O, within: Duration) -> Result<O::Answer, Error> {
         let Row { about, wire, .. } = O::row();
         let message = with_header(&self.cluster_id, &(wire.write_request)(&request));
@@ -162,7 +163,7 @@ impl Address {
             answer.await.map_err(|status| self.refusal(&status, wire.is_json, within))
         };
         match tokio::time::timeout(within, answer).await {
-            // An error of HTTP/2 does not say that the answer was TLS.
+            // A plain request to a TLS port fails with an unspecific HTTP/2 error, so probe whether the node requires TLS.
             Ok(Err(Error::Refused(_) | Error::Foreign(..)))
                 if self.tls.is_none() && speaks_tls(&self.at, within).await =>
             {
@@ -193,7 +194,7 @@ impl Address {
         channel.map_err(|error| self.unreachable(within, &error))
     }
 
-    /// The error of a connection that failed. Its cause is an `io::Error` under two layers of transport.
+    /// Classifies a failed connection attempt by its underlying `io::Error`, which two layers of transport errors wrap.
     fn unreachable(&self, within: Duration, error: &(dyn Cause + 'static)) -> Error {
         let (at, io) = (self.at.clone(), error.downcast_ref::<io::Error>());
         match (
@@ -213,14 +214,14 @@ impl Address {
         let (at, why) = (self.at.clone(), status.message().to_owned());
         match status.code() {
             Code::DeadlineExceeded | Code::Cancelled => Error::Silent(at, within),
-            // The node itself says so, of another one.
+            // Without a source, the status is not a transport error: the node itself reports that another node is unavailable.
             Code::Unavailable if is_json && status.source().is_none() => Error::Unfinished(why),
             Code::Unavailable => Error::Refused(at),
             Code::Aborted => Error::NotLeader,
             Code::NotFound => Error::Absent(why),
             Code::InvalidArgument | Code::FailedPrecondition | Code::PermissionDenied => Error::Declined(why),
             Code::OutOfRange | Code::ResourceExhausted if is_json => Error::Declined(why),
-            // With a message, a protobuf call was refused for its version.
+            // The node does not know the operation. For a protobuf call, a status with a message means a version mismatch instead.
             Code::Unimplemented if is_json || status.message().is_empty() => Error::Older,
             _ => Error::Foreign(at, why),
         }
@@ -249,10 +250,10 @@ impl fmt::Debug for Address {
 /// The first bytes of an HTTP/2 connection (RFC 9113, 3.4).
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
-/// The first byte of an alert, which is the answer of TLS to other protocols (RFC 8446, 5.1).
+/// The first byte of a TLS alert record, which a TLS server sends in response to other protocols (RFC 8446, 5.1).
 const ALERT: u8 = 0x15;
 
-/// Whether the server there speaks TLS.
+/// Whether the server at `address` uses TLS, detected by its alert in response to plain HTTP/2.
 async fn speaks_tls(address: &str, within: Duration) -> bool {
     let ask = async {
         let mut socket = TcpStream::connect(address).await?;

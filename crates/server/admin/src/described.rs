@@ -1,4 +1,5 @@
-//! Descriptions of the JSON that the crate `link` reads and writes. Here it passes as text (`Embedded`).
+//! Types that only provide schemas for the JSON that the crate `link` reads and writes. This crate passes that JSON on as text
+//! (`Embedded`).
 
 #![expect(dead_code, reason = "only their schemas are used")]
 
@@ -119,7 +120,8 @@ mod tests {
     use super::*;
     use crate::openapi::Shape;
 
-    /// The error for an unknown field lists the known ones.
+    /// Asserts that the schema of `Described` has exactly the fields that `Read` deserializes, as listed in serde's error for an unknown
+    /// field.
     fn assert_describes<Described: JsonSchema, Read: DeserializeOwned>() {
         let error = serde_json::from_str::<Read>(r#"{"?":0}"#).err().expect("refused").to_string();
         let mut read = Vec::from_iter(error.split('`').skip(3).step_by(2));
@@ -129,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn they_have_the_fields_that_are_read() {
+    fn schemas_have_exactly_the_fields_of_the_types_they_describe() {
         assert_describes::<LinkDefinition, quartet_link::LinkDefinition>();
         assert_describes::<Message, MessageJson>();
         assert_describes::<Properties, PropertiesJson>();

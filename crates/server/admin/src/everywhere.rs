@@ -1,4 +1,4 @@
-//! Requests that need several nodes, each with its name and address. A node makes them for HTTP. Commands make them by themselves.
+//! Admin requests that involve several nodes. A node runs them on behalf of HTTP clients, and the command-line tool runs them directly.
 
 use futures::future::join_all;
 
@@ -6,7 +6,7 @@ use crate::client::{Address, Error};
 use crate::links::{Link, LinkState, LinksHere};
 use crate::sessions::{Connections, ConnectionsHere, Kick, KickHere, page_size};
 
-/// A page of the connections of all nodes.
+/// Asks all nodes for their connections, and merges the answers into one page, sorted by client id.
 pub async fn connections(nodes: &[(String, Address)], mut request: ConnectionsHere) -> Connections {
     request.address.make_ascii_lowercase();
     let asked: Vec<_> = nodes.iter().map(|(_, address)| address.ask(request.clone())).collect();
@@ -24,7 +24,8 @@ pub async fn connections(nodes: &[(String, Address)], mut request: ConnectionsHe
     page
 }
 
-/// Completes links that run elsewhere with what their nodes know. Those of a node that does not answer stay as they are.
+/// Fills in the state of each link (a bridge to another system) that runs on another node, by asking that node. A link is left unchanged if
+/// its node does not answer.
 pub async fn links(nodes: &[(String, Address)], mut links: Vec<Link>) -> Vec<Link> {
     let is_unknown = |link: &Link| link.state() == LinkState::Unknown;
     let runners =
@@ -41,11 +42,11 @@ pub async fn links(nodes: &[(String, Address)], mut links: Vec<Link>) -> Vec<Lin
     links
 }
 
-/// Asks the node that each answer names, until one has closed the connection or no node has it. The client may connect to another node in
-/// the meantime, so at most as many nodes are asked as there are. The last answer then names the next node.
+/// Closes a client's connection, following each answer to the node that it names until the connection is closed or gone. The client may
+/// keep reconnecting elsewhere, so at most `nodes.len()` requests are made; the returned answer then names the next node to ask.
 ///
 /// # Errors
-/// The error of the node that was asked last.
+/// Fails as soon as a request to a node fails.
 pub async fn kick(nodes: &[(String, Address)], client_id: &str, mut answer: Kick) -> Result<Kick, Error> {
     for _ in nodes {
         let next = nodes.iter().find(|(name, _)| name == answer.node());

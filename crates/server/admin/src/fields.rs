@@ -8,17 +8,17 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::{Value, json};
 
-/// The name that JSON has for a value of an enumeration.
+/// Returns the name of an enum value as it is serialized in JSON.
 pub fn name_of(value: impl Serialize) -> String {
     json!(value).as_str().unwrap_or_default().to_owned()
 }
 
-/// For counts that are left out unless there is something to count.
+/// A `skip_serializing_if` predicate that omits a count of zero.
 pub(crate) fn is_zero(count: &u64) -> bool {
     *count == 0
 }
 
-/// A number needs no quotes.
+/// Deserializes any JSON value as an optional string, so that users can write a number without quotes.
 pub(crate) fn text<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
     Ok(Option::<Value>::deserialize(from)?.map(|value| match value {
         Value::String(text) => text,
@@ -26,7 +26,7 @@ pub(crate) fn text<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>,
     }))
 }
 
-/// The number of an enumeration `E`, as its name. A number of a newer release is `E`'s first value.
+/// Serializes the protobuf number of an enum `E` as the variant's name. An unknown number, from a newer release, becomes the first variant.
 pub(crate) struct Named<E>(PhantomData<E>);
 
 impl<E: TryFrom<i32> + Into<i32> + Default + Serialize + DeserializeOwned> Named<E> {
@@ -39,7 +39,7 @@ impl<E: TryFrom<i32> + Into<i32> + Default + Serialize + DeserializeOwned> Named
     }
 }
 
-/// A string that holds JSON which `T` describes, as that JSON.
+/// Serializes a string that contains JSON as that JSON value, not as a quoted string. `T` provides the schema.
 pub(crate) struct Embedded<T>(PhantomData<T>);
 
 impl<T> Embedded<T> {

@@ -1,4 +1,4 @@
-//! Reads users from a table with headings. What could be read in two ways is a fault.
+//! Parses users from a CSV table with headings. Ambiguous input is an error.
 
 use quartet_admin::users::UserFields;
 
@@ -21,19 +21,20 @@ pub(super) const COLUMNS: [&str; 12] = [
     "tenant",
 ];
 
-/// A further column with a word that begins so may say who gets in. It is not passed over unasked.
+/// Word prefixes that suggest a column affects who may log in. An unknown column with such a heading is an error, unless `--ignore-column`
+/// names it.
 const OF_ACCESS: [&str; 18] = [
     "pass", "pw", "secret", "hash", "salt", "token", "group", "role", "enabl", "disabl", "activ", "inactiv",
     "status", "lock", "block", "expir", "valid", "until",
 ];
 
-/// The headings are among so many lines that are neither empty nor comments.
+/// Number of lines at the top of the file that are searched for the headings, not counting empty lines and comments.
 const FIRST_LINES: usize = 10;
 
 pub(super) struct UserTable<'a> {
-    /// `None` for those that are passed over.
+    /// The user field that each column holds, or `None` for an ignored column.
     columns: Vec<Option<&'static str>>,
-    /// The headings of those.
+    /// The headings of the unknown columns that are ignored without `--ignore-column`.
     pub(super) passed_over: Vec<String>,
     separator: char,
     rows: Records<'a>,
@@ -44,7 +45,7 @@ fn plain(heading: &str) -> String {
     heading.to_lowercase().chars().filter(|letter| letter.is_alphanumeric()).collect()
 }
 
-/// The column of a heading, however its words are joined.
+/// Maps a heading to its name in `COLUMNS`, ignoring case, spaces, hyphens and underscores.
 pub(super) fn column(heading: &str) -> Option<&'static str> {
     match heading.trim().to_lowercase().replace([' ', '\u{a0}', '-', '_'], "").as_str() {
         "user" | "username" => Some("name"),
@@ -67,13 +68,13 @@ fn filled(cells: &[String]) -> usize {
     cells.iter().filter(|cell| !cell.trim().is_empty()).count()
 }
 
-/// The number of cells that are headings; 0 without that of the names.
+/// Counts the cells that are known headings. Returns 0 if the `name` heading is missing.
 fn headings(cells: &[String]) -> usize {
     let known = Vec::from_iter(cells.iter().filter_map(|cell| column(cell)));
     if known.contains(&"name") { known.len() } else { 0 }
 }
 
-/// The line of the headings, their separator, and the headings.
+/// Finds the row of headings. Returns its line number, its separator and its cells, or `None` if the text has no such row.
 fn find_headings(text: &str) -> Result<Option<(usize, char, Vec<String>)>, Fault> {
     let is_comment =
         |line: &str| line.strip_prefix('#').is_some_and(|rest| !rest.starts_with([',', ';', '\t']));
@@ -90,7 +91,7 @@ fn find_headings(text: &str) -> Result<Option<(usize, char, Vec<String>)>, Fault
         let Some((separator, found)) = readings.into_iter().max_by_key(|(_, cells)| headings(cells)) else {
             continue;
         };
-        // Further down, that is a line of a list or of a password file.
+        // After the first line, a single cell or a line with `:` is an entry of a name list or a password file, not a row of headings.
         if headings(&found) == 0 || place > 0 && (found.len() == 1 || line.contains(':')) {
             continue;
         }
@@ -111,7 +112,7 @@ fn find_headings(text: &str) -> Result<Option<(usize, char, Vec<String>)>, Fault
 }
 
 impl<'a> UserTable<'a> {
-    /// `None` if the text has no headings. The columns in `ignored` are passed over, whatever their names.
+    /// Parses the table's headings, or returns `None` if the text has none. The columns named in `ignored` are skipped, even known ones.
     pub(super) fn open(text: &'a str, ignored: &[String]) -> Result<Option<Self>, Fault> {
         let Some((line, separator, mut found)) = find_headings(text)? else { return Ok(None) };
         while found.pop_if(|heading| heading.trim().is_empty()).is_some() {}
@@ -156,7 +157,7 @@ impl<'a> UserTable<'a> {
         })
     }
 
-    /// `None` for an empty row and a comment.
+    /// Parses one row into a user. Returns `None` for an empty row or a comment.
     fn user(&self, cells: &[String], follows_gap: bool) -> Result<Option<UserFields>, String> {
         let is_row = |line: &str| line.matches(self.separator).count() + 1 >= self.columns.len();
         if cells.iter().any(|cell| cell.lines().skip(1).any(is_row)) {
@@ -200,7 +201,7 @@ impl<'a> UserTable<'a> {
     }
 }
 
-/// An empty cell is an empty value, except for secrets, flags and the tenant, which stay as they are.
+/// Sets the user field `column` from a cell. An empty cell clears the field, except that secrets, flags and the tenant stay unchanged.
 fn set(user: &mut UserFields, column: &str, raw: &str, dates: DateOrder) -> Result<(), String> {
     let cell = unguarded(raw);
     let (trimmed, filled) = (cell.trim(), |text: &str| (!text.is_empty()).then(|| text.to_owned()));
