@@ -1,4 +1,4 @@
-//! A client's connection of HTTP/1. The caller bounds every wait.
+//! The client side of an HTTP/1 connection. Nothing here has a timeout, so the caller must set one.
 
 use std::error::Error;
 
@@ -11,7 +11,7 @@ use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Most bytes that are read of an answer. The longest that a caller needs is a client's list of topics.
+/// The maximum size of a response body, in bytes. The longest body that a caller needs is the list of an MQTT client's topics.
 const LONGEST_ANSWER: usize = 64 << 10;
 
 /// A connection, which closes when it is dropped. Keep it until the body of an answer is read.
@@ -22,7 +22,7 @@ pub struct HttpConnection {
 }
 
 impl HttpConnection {
-    /// Speaks HTTP on this socket.
+    /// Starts an HTTP/1 client on an open socket, with a background task that drives the connection.
     pub async fn new(socket: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> hyper::Result<Self> {
         let (sender, connection) = http1::handshake(TokioIo::new(socket)).await?;
         Ok(Self { sender, _task: AbortOnDropHandle::new(tokio::spawn(connection)) })
@@ -39,7 +39,7 @@ impl HttpConnection {
     }
 }
 
-/// Reads the body of an answer. One of more than 64 KiB is an error.
+/// Reads the whole body of a response. A body of more than 64 KiB is an error.
 pub async fn read_body(body: Incoming) -> Result<Bytes, Box<dyn Error + Send + Sync>> {
     Ok(Limited::new(body, LONGEST_ANSWER).collect().await?.to_bytes())
 }

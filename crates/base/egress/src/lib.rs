@@ -1,4 +1,5 @@
-//! What all our clients of other servers share. Each caller keeps its own policy: whom it trusts, how long it waits, what an answer means.
+//! Shared code for outgoing TLS, HTTP and WebSocket connections. Each caller decides which CAs it trusts, how long it waits, and what a
+//! response means.
 
 pub mod http;
 mod own_authorities;

@@ -1,5 +1,5 @@
-//! Checks a target's certificate as OpenSSL does, and so as `psql` and Mosquitto's bridge do. They also accept certificates of version 1,
-//! one that is its own CA, and a host that is only the common name.
+//! Checks a server's certificate as OpenSSL does, and therefore as `psql` and Mosquitto's bridge do. Unlike rustls, these programs accept
+//! X.509 version 1, a certificate that is its own CA, and a host name that appears only as the common name.
 
 use openssl::error::ErrorStack;
 use openssl::nid::Nid;
@@ -10,7 +10,7 @@ use rustls::pki_types::CertificateDer;
 
 use crate::tls::Presented;
 
-/// The CAs that an operator has named for a link.
+/// The CAs that an operator has configured for an outgoing connection, in an OpenSSL certificate store.
 pub(crate) struct OwnAuthorities(X509Store);
 
 impl OwnAuthorities {
@@ -21,13 +21,13 @@ impl OwnAuthorities {
         }
         store.set_purpose(X509PurposeId::SSL_SERVER)?;
         let mut rules = openssl::x509::verify::X509VerifyParam::new()?;
-        // As in Debian: no SHA-1, and no RSA below 2,048 bits.
+        // OpenSSL's security level 2, as in Debian: no SHA-1, and no RSA keys below 2,048 bits.
         rules.set_auth_level(2);
         store.set_param(&rules)?;
         Ok(Self(store.build()))
     }
 
-    /// Whether one of them has signed the certificate, and it is valid now.
+    /// Whether the presented certificate chains to one of these CAs and is valid now.
     pub(crate) fn have_signed(&self, presented: &Presented<'_>) -> bool {
         let verify = || {
             let mut between = Stack::new()?;
@@ -42,7 +42,7 @@ impl OwnAuthorities {
     }
 }
 
-/// Whether the certificate has no alternative names of hosts, and the host as its common name.
+/// Whether the certificate's common name matches the host. Always `false` if the certificate has a DNS or IP subject alternative name.
 pub(crate) fn has_common_name(presented: &Presented<'_>) -> bool {
     let Ok(certificate) = X509::from_der(presented.certificate) else { return false };
     let mut alternatives = certificate.subject_alt_names().into_iter().flatten();

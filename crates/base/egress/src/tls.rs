@@ -1,4 +1,4 @@
-//! The client's side of TLS: its cryptography, and checks of a server's certificate that differ from the library's.
+//! The client side of TLS: the crypto provider, and support for certificate checks that differ from those of rustls.
 
 use std::fmt;
 use std::sync::{Arc, LazyLock};
@@ -17,11 +17,11 @@ use rustls::{
 };
 use x509_parser::x509::SubjectPublicKeyInfo;
 
-/// The cryptography of all TLS configurations.
+/// The crypto provider (aws-lc-rs) that all TLS configurations use.
 pub static PROVIDER: LazyLock<Arc<CryptoProvider>> =
     LazyLock::new(|| Arc::new(aws_lc_rs::default_provider()));
 
-/// Begins a client's configuration.
+/// Returns a builder for a TLS client configuration with our crypto provider and these protocol versions.
 pub fn builder(
     versions: &[&'static SupportedProtocolVersion],
 ) -> Result<ConfigBuilder<ClientConfig, WantsVerifier>, Error> {
@@ -38,16 +38,16 @@ pub fn certificates(pem: &[u8]) -> Option<Vec<CertificateDer<'static>>> {
 pub struct Presented<'a> {
     /// The server's own certificate.
     pub certificate: &'a CertificateDer<'a>,
-    /// The certificates between that and a CA.
+    /// The intermediate certificates between the server's certificate and a CA.
     pub between: &'a [CertificateDer<'a>],
-    /// The name by which it was called.
+    /// The host name or address that the client connected to.
     pub host: &'a ServerName<'a>,
     /// The time of the handshake.
     pub now: UnixTime,
 }
 
 impl Presented<'_> {
-    /// All the usual checks, except for the host name.
+    /// Checks that the certificate is valid now and chains to one of `authorities`. Does not check the host name.
     pub fn check_authority(&self, authorities: &RootCertStore) -> Result<(), Error> {
         let (parsed, algorithms) =
             (ParsedCertificate::try_from(self.certificate)?, PROVIDER.signature_verification_algorithms.all);
@@ -103,7 +103,7 @@ impl<F: Fn(&Presented<'_>) -> Result<(), Error> + Send + Sync> ServerCertVerifie
         if ParsedCertificate::try_from(certificate).is_ok() {
             return verify_tls12_signature(message, certificate, signature, algorithms);
         }
-        // rustls reads no certificate of version 1.
+        // rustls cannot parse an X.509 version 1 certificate, so extract the public key and verify the signature directly.
         let key = public_key(certificate)?.subject_public_key.data;
         let mut of_scheme = algorithms
             .mapping

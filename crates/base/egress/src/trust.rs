@@ -1,4 +1,4 @@
-//! Whom a node trusts when it calls a server of its operator: the CAs that the operator names, or else those of the machine.
+//! The CAs that a node trusts on outgoing TLS connections: those that the operator has configured, or else the system's root certificates.
 
 use std::sync::Arc;
 
@@ -14,7 +14,8 @@ use crate::tls;
 #[error("the CA cannot be read: {0}")]
 pub struct UnreadableAuthority(openssl::error::ErrorStack);
 
-/// Checks a server's certificate against these CAs, and with `checks_host` its name too.
+/// Returns a verifier that checks a server's certificate against the `named` CAs, or against the system's CAs if that is `None`. With
+/// `checks_host` it also checks the host name.
 pub fn verifier(
     named: Option<Vec<CertificateDer<'static>>>,
     checks_host: bool,
@@ -30,7 +31,8 @@ pub fn verifier(
         if !checks_host || (own.is_some() && has_common_name(presented)) {
             return Ok(());
         }
-        // A certificate of version 1 has no alternative names.
+        // rustls fails with `Other` on an X.509 version 1 certificate. Such a certificate has no alternative names, so report a name
+        // mismatch.
         presented.check_host().map_err(|error| match error {
             Error::InvalidCertificate(CertificateError::Other(_)) => {
                 CertificateError::NotValidForNameContext {

@@ -1,4 +1,4 @@
-//! Single requests to a server of HTTP or HTTPS, each on a connection of its own. The caller bounds the wait.
+//! An HTTP and HTTPS client that opens a new connection for each request. The caller must set a timeout.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -14,15 +14,15 @@ use tokio_rustls::TlsConnector;
 use crate::http::HttpConnection;
 use crate::{tls, trust};
 
-/// Most bytes of an answer. A set of keys with their certificates has some tens of kilobytes.
+/// The maximum size of a response body, in bytes. A JSON Web Key Set with certificates takes some tens of kilobytes.
 const LONGEST_ANSWER: usize = 1 << 20;
 
-/// Asks servers for JSON.
+/// An HTTP client for services that respond with JSON. Without a TLS connector it supports only `http://`.
 #[derive(Clone)]
 pub struct WebClient(Option<TlsConnector>);
 
 impl WebClient {
-    /// A client for `http://` alone.
+    /// Creates a client without TLS, which supports only `http://` URLs.
     #[must_use]
     pub fn plain() -> Self {
         Self(None)
@@ -37,7 +37,7 @@ impl WebClient {
         Ok(Self(Some(Arc::new(config).into())))
     }
 
-    /// Sends a GET, or a POST with this JSON. Returns the whole answer, or why there is none.
+    /// Sends a POST with `json` as its body, or a GET if `json` is `None`. Returns the response, or a message that says why there is none.
     pub async fn ask(
         &self,
         url: &Uri,
@@ -45,11 +45,11 @@ impl WebClient {
         bearer: Option<&str>,
     ) -> Result<Response<Bytes>, String> {
         let authorization = bearer.map(|token| format!("Bearer {token}"));
-        // These callers need no more than the status of a refusal.
+        // The body of an error response is not read, because callers of `ask` need only its status.
         self.send(url, json.map(|json| ("application/json", json)), authorization, false).await
     }
 
-    /// Posts an encoded form, as OAuth does. A refusal comes with its body too.
+    /// Posts a URL-encoded form, as OAuth requires. Unlike `ask`, this also returns the body of an error response.
     pub async fn post_form(
         &self,
         url: &Uri,
@@ -70,9 +70,9 @@ impl WebClient {
         let request = Request::builder()
             .uri(url.path_and_query().map_or("/", |path| path.as_str()))
             .header(HOST, url.authority().map_or("", |authority| authority.as_str()))
-            // Kubernetes serves its keys only as the second.
+            // Kubernetes serves its signing keys only as `application/jwk-set+json`.
             .header(ACCEPT, "application/json, application/jwk-set+json")
-            // Some firewalls refuse requests without it.
+            // Some firewalls reject requests without a User-Agent header.
             .header(USER_AGENT, concat!("quartet/", env!("CARGO_PKG_VERSION")))
             .header(CONNECTION, "close");
         let request =

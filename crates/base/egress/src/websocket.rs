@@ -12,8 +12,8 @@ use tungstenite::error::ProtocolError;
 use tungstenite::protocol::WebSocketConfig;
 use tungstenite::{ClientRequestBuilder, Error, Message};
 
-/// Size of the read buffer and of the largest message sent, in bytes. It is small because a load has thousands of connections, and
-/// servers limit frames. Packets may span messages [MQTT-6.0.0-2].
+/// The size of the read buffer and of the largest WebSocket message sent, in bytes. It is small because a load test opens thousands of
+/// connections, and because servers limit the frame size. An MQTT packet may span several messages [MQTT-6.0.0-2].
 const CHUNK: usize = 16 * 1024;
 
 /// Upgrades `stream` to a WebSocket for MQTT, whose messages have up to `largest` bytes.
@@ -26,7 +26,7 @@ pub async fn open<S: AsyncRead + AsyncWrite + Unpin>(
     let uri = format!("ws://{address}{path}")
         .parse::<tungstenite::http::Uri>()
         .map_err(|error| Error::HttpFormat(tungstenite::http::Error::from(error)))?;
-    // [MQTT-6.0.0-3]
+    // The client must offer the subprotocol `mqtt` [MQTT-6.0.0-3].
     let request = ClientRequestBuilder::new(uri).with_sub_protocol("mqtt");
     let config = WebSocketConfig::default()
         .read_buffer_size(CHUNK)
@@ -36,11 +36,11 @@ pub async fn open<S: AsyncRead + AsyncWrite + Unpin>(
     Ok(WebSocket { socket, unread: Bytes::new() })
 }
 
-/// The bytes of its binary messages.
+/// A WebSocket used as a byte stream: reads and writes map to the payloads of binary messages.
 #[derive(Debug)]
 pub struct WebSocket<S> {
     socket: WebSocketStream<S>,
-    /// The rest of the last message.
+    /// The bytes of the last received message that the caller has not read yet.
     unread: Bytes,
 }
 
@@ -53,7 +53,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for WebSocket<S> {
         while self.unread.is_empty() {
             match ready!(self.socket.poll_next_unpin(context)) {
                 Some(Ok(Message::Binary(bytes))) => self.unread = bytes,
-                // [MQTT-6.0.0-1]
+                // MQTT packets must arrive in binary messages, so a text message ends the connection [MQTT-6.0.0-1].
                 Some(Ok(Message::Text(_))) => {
                     return Poll::Ready(Err(io::Error::other(
                         "the server sent a text message, and MQTT needs binary ones",
@@ -63,7 +63,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for WebSocket<S> {
                 | Some(
                     Ok(Message::Close(_)) | Err(Error::Protocol(ProtocolError::ResetWithoutClosingHandshake)),
                 ) => break,
-                // The library answers pings.
+                // Ignore pings and pongs. tungstenite answers pings by itself.
                 Some(Ok(_)) => {}
                 Some(Err(error)) => return Poll::Ready(Err(io_error(error))),
             }

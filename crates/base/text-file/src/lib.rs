@@ -1,4 +1,4 @@
-//! Reads all files that people write: configuration, lists, passwords, tokens, keys, certificates.
+//! Reads the text files that people edit by hand: configuration, ACLs, passwords, tokens, keys and certificates.
 //!
 //! ```text
 //!   bytes ─► size limit ─► byte order mark, UTF-16 ─► UTF-8 ─► line ends ─► String, lines end with \n
@@ -6,8 +6,8 @@
 //!                ▼                                     ▼
 //!          TextFileError ◄─────────────────────────────┘
 //! ```
-//! The content stays as it is; only traces of the editor, spreadsheet or system that saved the file are removed. Readers of a format name
-//! the file and the line with [`TextFileError::at`].
+//! Only the encoding, the byte order mark, the line ends and similar traces of the program that saved the file are normalized. Callers use
+//! [`TextFileError::at`] to put the file name and the line number into an error message.
 
 use std::fmt;
 use std::fs::{self, File};
@@ -20,10 +20,10 @@ use quartet_acl::Lookalike;
 /// Why a file cannot be read as text.
 #[derive(Debug)]
 pub struct TextFileError {
-    /// The line, counted from 1; `None`: the whole file.
+    /// The number of the faulty line, counted from 1. `None` if the error concerns the whole file.
     line: Option<usize>,
     wrong: String,
-    /// Why the system could not read it.
+    /// The kind of I/O error, if the operating system could not read the file.
     cause: Option<ErrorKind>,
 }
 
@@ -53,12 +53,12 @@ impl TextFileError {
         Self { line: None, wrong, cause: Some(error.kind()) }
     }
 
-    /// The line, counted from 1; `None`: the whole file.
+    /// Returns the number of the faulty line, counted from 1. `None` if the error concerns the whole file.
     pub fn line(&self) -> Option<usize> {
         self.line
     }
 
-    /// Cause and remedy, without file and line.
+    /// Returns the text that says what is wrong and how to fix it, without the file name and line number.
     pub fn wrong(&self) -> &str {
         &self.wrong
     }
@@ -73,7 +73,7 @@ impl TextFileError {
         self.cause == Some(ErrorKind::PermissionDenied)
     }
 
-    /// The whole message: file, line, cause, remedy.
+    /// Formats the error as `path:line: message`, or as `path: message` if it has no line number.
     pub fn at(&self, path: &Path) -> String {
         match self.line {
             Some(line) => format!("{}:{line}: {}", path.display(), self.wrong),
@@ -96,15 +96,15 @@ impl std::error::Error for TextFileError {}
 /// Reads a text file of at most `most` bytes.
 ///
 /// # Errors
-/// What is wrong with the file.
+/// Fails if the file cannot be read, is too large, or is not text in a supported encoding.
 pub fn read(path: &Path, most: u64) -> Result<String, TextFileError> {
     text(read_bytes(path, most)?)
 }
 
-/// A secret may be text or any other bytes. Text is converted as by [`text`]; other bytes stay as they are.
+/// Normalizes the content of a secret's file. Text is decoded as by [`text`], and binary data is returned unchanged.
 pub fn secret(bytes: Vec<u8>) -> Vec<u8> {
     match text(bytes.clone()) {
-        // Random bytes may look like UTF-16.
+        // Random bytes may look like UTF-16, so text decoded from UTF-16 is used only if it is pure ASCII.
         Ok(text) if text.is_ascii() || str::from_utf8(&bytes).is_ok() => text.into_bytes(),
         _ => bytes,
     }
@@ -140,7 +140,7 @@ fn read_bytes(path: &Path, most: u64) -> Result<Vec<u8>, TextFileError> {
         return Err(TextFileError::whole("it is a directory; name a file in it"));
     }
     let mut bytes = Vec::new();
-    // The size may change during the read, and pipes have none.
+    // Limit the read instead of checking the file size first: the size may change during the read, and a pipe has no size.
     File::open(path).and_then(|file| file.take(most + 1).read_to_end(&mut bytes)).map_err(unreadable)?;
     if u64::try_from(bytes.len()).unwrap_or(u64::MAX) > most {
         return Err(TextFileError::whole(format!(
@@ -153,7 +153,7 @@ fn read_bytes(path: &Path, most: u64) -> Result<Vec<u8>, TextFileError> {
 /// Decodes a text in any supported encoding.
 ///
 /// # Errors
-/// What is wrong with the bytes.
+/// Fails if the bytes are not plain text in UTF-8 or UTF-16.
 pub fn text(bytes: Vec<u8>) -> Result<String, TextFileError> {
     let text = match bytes.as_slice() {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
@@ -219,8 +219,8 @@ fn utf16(bytes: &[u8], unit: impl Fn([u8; 2]) -> u16) -> Result<String, TextFile
     }
 }
 
-/// Detects UTF-16 without a byte order mark where it is certain: UTF-8 text has no NUL bytes, and with swapped bytes less than half of the
-/// characters would be ASCII.
+/// Decodes UTF-16 that has no byte order mark, or returns `None` if the encoding is not certain. The input must contain NUL bytes, which
+/// UTF-8 text lacks, and must decode to more than half ASCII, which rules out the wrong byte order.
 fn unmarked_utf16(bytes: &[u8]) -> Option<String> {
     if !bytes.contains(&0) {
         return None;
@@ -244,7 +244,7 @@ fn line_of(bytes: &[u8], at: usize) -> usize {
     ends.count() + 1
 }
 
-/// Converts `\r\n` (Windows), `\r` (old Macs) and `\r\r\n` (Windows, converted twice).
+/// Converts these line ends to `\n`: `\r\n` (Windows), `\r` (old Macs) and `\r\r\n` (Windows, converted twice).
 fn plain_line_ends(text: &str) -> String {
     if !text.contains('\r') {
         return text.to_owned();
@@ -257,7 +257,7 @@ fn plain_line_ends(text: &str) -> String {
         let behind = rest[at..].trim_start_matches('\r');
         rest = match behind.strip_prefix('\n') {
             Some(behind) => behind,
-            // Empty lines of an old Mac.
+            // No `\n` follows, so each `\r` is a line end of an old Mac. Consume only one, to keep empty lines.
             None => &rest[at + 1..],
         };
     }
@@ -265,7 +265,8 @@ fn plain_line_ends(text: &str) -> String {
     plain
 }
 
-/// The first character of a line that looks like another one, and its byte position: the likely reason why a line cannot be parsed.
+/// Finds the first invisible or typographic character in a line (a no-break space or a curly quote, for example), with its byte offset.
+/// Such a character is the likely reason why the line cannot be parsed.
 pub fn lookalike(line: &str) -> Option<(usize, Lookalike)> {
     line.char_indices().find_map(|(at, character)| Some((at, Lookalike::of(character)?)))
 }

@@ -1,4 +1,4 @@
-//! Files as editors, spreadsheets and other systems save them.
+//! Tests the decoding of files in the encodings and with the line ends that editors, spreadsheets and other systems use.
 
 use std::os::unix::fs::symlink;
 
@@ -11,7 +11,7 @@ fn utf16_of(text: &str, bytes: fn(u16) -> [u8; 2]) -> Vec<u8> {
 }
 
 #[test]
-fn a_text_is_the_same_however_it_was_saved() {
+fn all_supported_encodings_and_line_ends_decode_to_the_same_text() {
     let windows = TEXT.replace('\n', "\r\n");
     let marked = |text: &str| format!("\u{feff}{text}");
     let saved = [
@@ -34,7 +34,7 @@ fn a_text_is_the_same_however_it_was_saved() {
 }
 
 #[test]
-fn errors_name_the_line() {
+fn decoding_errors_report_line_number_and_cause() {
     let cases: [(&[u8], Option<usize>, &str); 9] = [
         (b"ann:1\r\nb\xf6b:2\r\n", Some(2), "Windows-1252"),
         (b"ann:1\rb\xf6b:2\r", Some(2), "byte 0xf6 is not UTF-8"),
@@ -54,7 +54,7 @@ fn errors_name_the_line() {
 }
 
 #[test]
-fn unreadable_files_say_why() {
+fn error_for_unreadable_file_names_path_and_cause() {
     let directory = tempfile::tempdir().expect("a directory");
     let at = |name: &str| directory.path().join(name);
     symlink("nowhere", at("link")).expect("linked");

@@ -1,4 +1,4 @@
-//! Sizes, spans of time and counts as text: `256 KiB`, `10s`, `153,688`. The configuration and every command read them here.
+//! Parses and formats sizes, durations and counts, such as `256 KiB`, `10s` and `153,688`, for the configuration and all commands.
 //!
 //! A size without a unit is in bytes. A span of time needs its unit, since a bare `10` means seconds in one program and milliseconds in
 //! another. Only whole numbers are read: `1.5 MiB` is `1536 KiB`.
@@ -52,7 +52,7 @@ const SIZES: [(&str, u64); 9] = [
     ("B", 1),
 ];
 
-/// The names of each unit, and its milliseconds. The first name is printed.
+/// The units of time: the accepted names of each, and its length in milliseconds. Formatting uses the first name.
 const SPANS: [(&[&str], u64); 5] = [
     (&["d", "day", "days"], 86_400_000),
     (&["h", "hour", "hours"], 3_600_000),
@@ -91,13 +91,13 @@ pub fn parse_span(text: &str) -> Result<Span, String> {
         .ok_or_else(|| "the span does not fit 64 bits of milliseconds".to_owned())
 }
 
-/// Reads a flag that is a span of time. The error also says what to write.
+/// Parses the duration in a command-line flag. The error message says what is wrong and shows the expected syntax.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let remedy = "write a whole number and ms, s, min, h or d, as in 10s";
     parse_span(text).map(|span| span.0).map_err(|wrong| format!("{wrong}; {remedy}"))
 }
 
-/// Reads a flag that counts whole seconds, as MQTT does. Here a number alone is seconds: `90`, `90s`, `2min`.
+/// Parses a command-line flag into whole seconds, the unit of MQTT's intervals. A bare number means seconds here: `90`, `90s`, `2min`.
 pub fn parse_seconds<T: TryFrom<u64>>(text: &str) -> Result<T, String> {
     let span = text.parse().map(Duration::from_secs).or_else(|_| parse_duration(text))?;
     if span.subsec_nanos() != 0 {
@@ -114,7 +114,7 @@ pub fn grouped(number: u64) -> String {
     }
 }
 
-/// The number and its unit. `_` may group digits, as in TOML.
+/// Splits a text such as `256 KiB` into its number and its unit. `_` may group digits, as in TOML.
 fn split(text: &str) -> Result<(u64, &str), String> {
     let text = text.trim();
     let end = text.find(|c: char| !c.is_ascii_digit() && c != '_').unwrap_or(text.len());
@@ -131,7 +131,7 @@ fn split(text: &str) -> Result<(u64, &str), String> {
 }
 
 impl fmt::Display for ByteSize {
-    /// In the largest unit that divides it: `256 KiB`, `1000 B`. It reads back as the same size.
+    /// Formats the size in the largest binary unit that divides it exactly, so that it parses back unchanged: `256 KiB`, `1000 B`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (name, factor) = SIZES
             .iter()
@@ -143,7 +143,7 @@ impl fmt::Display for ByteSize {
 }
 
 impl fmt::Display for Span {
-    /// In the largest unit that divides it: `10 s`, `250 ms`. It reads back as the same span.
+    /// Formats the span in the largest unit that divides it exactly, so that it parses back unchanged: `10 s`, `250 ms`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let milliseconds = u64::try_from(self.0.as_millis()).unwrap_or(u64::MAX);
         let (names, factor) = SPANS
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_sizes_say_what_is_wrong() {
+    fn invalid_size_is_rejected_with_the_reason() {
         for (text, wrong) in [
             ("", "it does not begin with a whole number"),
             ("many", "it does not begin with a whole number"),
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_spans_say_what_is_wrong() {
+    fn invalid_time_span_is_rejected_with_the_reason() {
         for (text, wrong) in [
             ("10", "the unit is missing"),
             ("10 parsecs", "unknown unit \"parsecs\""),
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn times_need_a_number_and_a_unit() {
+    fn duration_needs_a_whole_number_and_a_unit() {
         assert_eq!(parse_duration("10m"), Ok(Duration::from_secs(600)));
         assert_eq!(parse_duration("1500ms"), Ok(Duration::from_millis(1500)));
         assert_eq!(parse_duration("2h"), Ok(Duration::from_secs(7200)));
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn seconds_need_no_unit() {
+    fn parse_seconds_accepts_whole_seconds_with_or_without_unit() {
         for (text, seconds) in [("0", 0), ("+90", 90), ("65535", 65_535), ("2000ms", 2), ("2 min", 120)] {
             assert_eq!(parse_seconds::<u16>(text), Ok(seconds), "{text}");
         }
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn printed_values_read_back() {
+    fn formatted_sizes_and_spans_parse_back_unchanged() {
         for bytes in [0, 1, 1000, 1024, 1536, 256 << 10, 64 << 20, u64::MAX] {
             let printed = ByteSize(bytes).to_string();
             assert_eq!(parse_size(&printed), Ok(ByteSize(bytes)), "{printed}");

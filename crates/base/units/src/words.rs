@@ -1,6 +1,6 @@
-//! Numbers with units, and shortened texts, for people.
+//! Formats durations, sizes and counts, and shortens long texts, for human-readable output.
 
-/// A span in its two largest units: `2 h 5 min`, `12 s`, `340 ms`.
+/// Formats a duration in at most its two largest units: `2 h 5 min`, `12 s`, `340 ms`.
 pub fn span(milliseconds: u64) -> String {
     let units = [("d", 86_400_000), ("h", 3_600_000), ("min", 60_000), ("s", 1000), ("ms", 1)];
     let Some(first) = units.iter().position(|(_, size)| milliseconds >= *size) else {
@@ -16,7 +16,7 @@ pub fn span(milliseconds: u64) -> String {
     }
 }
 
-/// A size in the largest binary unit that keeps it above one, rounded down: `3 MiB`, `512 B`.
+/// Formats a byte count as a whole number of the largest binary unit that fits, rounded down: `3 MiB`, `512 B`.
 pub fn bytes(count: u64) -> String {
     let units = [("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
     match units.iter().find(|(_, size)| count >= *size) {
@@ -43,7 +43,7 @@ pub fn shortened(text: &str, longest: usize) -> Box<str> {
     }
 }
 
-/// "1 message", "2 messages".
+/// Formats a number with the singular noun `one`, adding a plural s where needed: "1 message", "2 messages".
 pub fn count(number: u64, one: &str) -> String {
     if number == 1 { format!("1 {one}") } else { format!("{number} {one}s") }
 }
@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_and_counts() {
+    fn sizes_are_formatted_in_binary_units_and_counts_with_plurals() {
         assert_eq!((bytes(512), bytes(3 << 20)), ("512 B".into(), "3 MiB".into()));
         assert_eq!([0, 3 << 29, 2 << 40, (21 << 19) + 1].map(size), ["0 B", "1.5 GiB", "2 TiB", "10 MiB"]);
         assert_eq!((count(1, "node"), count(0, "node")), ("1 node".into(), "0 nodes".into()));

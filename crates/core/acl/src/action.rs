@@ -9,7 +9,7 @@ pub enum Action {
     Publish,
     /// Receive a message of a topic.
     Receive,
-    /// Subscribe. For a topic it is the same as [`Receive`](Self::Receive).
+    /// Subscribe to a topic. For a single topic, the ACL treats this like [`Receive`](Self::Receive).
     Subscribe,
 }
 

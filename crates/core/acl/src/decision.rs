@@ -1,9 +1,9 @@
-//! The decision of a list, and the line that made it.
+//! The result of an ACL check, and the line of the ACL that decided it.
 
 use core::fmt;
 use core::num::NonZeroU32;
 
-/// The decision of a list.
+/// The result of checking an action against an ACL.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Decision {
     /// Whether the action is allowed.
@@ -19,7 +19,7 @@ pub struct LineNumber(NonZeroU32);
 impl LineNumber {
     pub(crate) const FIRST: Self = Self(NonZeroU32::MIN);
 
-    /// `None` for 0.
+    /// Creates a line number. Returns `None` for 0, because lines are counted from 1.
     pub(crate) fn new(number: u32) -> Option<Self> {
         NonZeroU32::new(number).map(Self)
     }

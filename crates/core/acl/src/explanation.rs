@@ -1,4 +1,4 @@
-//! Decisions and changes of a list, for people.
+//! Describes ACL decisions, and the differences between two ACLs, in human-readable text.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use crate::{AccessList, Decision, Format};
 
 impl AccessList {
-    /// Why the list has decided so. The text follows "allowed" or "denied".
+    /// Explains a decision, in words meant to follow "allowed" or "denied": for example "by line 3: …".
     #[must_use]
     pub fn reason(&self, decision: Decision) -> String {
         match decision.rule {
@@ -18,7 +18,7 @@ impl AccessList {
         }
     }
 
-    /// The rules that `new` adds (a positive count) or removes (a negative one).
+    /// Compares this ACL with `new`. Maps the text of each changed rule to how often it was added (positive) or removed (negative).
     #[must_use]
     pub fn changes_to(&self, new: &Self) -> BTreeMap<String, i64> {
         let mut counts = BTreeMap::new();
@@ -30,8 +30,8 @@ impl AccessList {
     }
 }
 
-/// The rules of a list, as text. They are its own lines in quartet's format. In Mosquitto's format lines depend on each other, so its rules
-/// are written in quartet's format.
+/// Returns the rules of an ACL as one line of text each. An ACL in Quartet's format yields its own lines. In Mosquitto's format a line
+/// depends on earlier lines, so the rules are translated to Quartet's format.
 fn rules(list: &AccessList) -> Vec<String> {
     match list.format() {
         Some(Format::Quartet) => {

@@ -1,6 +1,6 @@
 //! Decides whether a subscription is allowed.
 //!
-//! *A filter is allowed if at least one topic that it matches is allowed.* A few topics are enough to find out:
+//! *A filter is allowed if at least one topic that it matches is allowed.* To find out, it is enough to check a few sample topics:
 //!
 //! - An allowed topic is allowed by a rule or by the default. So it matches both the filter and a rule that allows, or it is any topic of
 //!   the filter. What two filters both match is described by one filter, their overlap.
@@ -11,8 +11,8 @@
 //!   filter  presses/+/#     overlap with  allow presses/%u/state     presses/ann/state       one topic to try
 //!                                   with  allow presses/#            presses/‹fresh›/…       … 0, 1, 2 more levels
 //! ```
-//! The cost is one decision for each overlapping rule. It is bounded by [`MAXIMUM_STEPS`] and by the caller's budget. If that is not
-//! enough, the subscription is granted, which gives no right away: each delivery is checked too.
+//! The search costs one ACL decision for each rule that overlaps the filter. It is bounded by [`MAXIMUM_STEPS`] and by the caller's budget.
+//! If the budget runs out, the subscription is granted. That is safe, because each delivery is checked too.
 
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
@@ -24,16 +24,17 @@ use crate::name_patterns::{LONGEST, Overlap};
 use crate::trie::{Level, NodeIndex, Right, RuleVerdict};
 use crate::{Decision, Subject};
 
-/// Most nodes visited and topics tried for one filter, a few milliseconds at most, since a SUBSCRIBE is part of one log entry.
+/// The maximum number of steps (trie nodes visited and topics tried) to check one filter. This bounds the check to a few milliseconds,
+/// because it runs while a log entry is applied.
 pub(crate) const MAXIMUM_STEPS: usize = 10_000;
 
-/// Bytes of a pattern with its names that cost as much as a step.
+/// Comparing this many bytes of a pattern, after `%u` and `%c` are substituted, counts as one step of the search budget.
 const BYTES_OF_A_STEP: usize = 32;
 
-/// The answer when no steps are left.
+/// The decision when the search budget runs out: the subscription is granted, because each delivery is checked anyway.
 const UNCHECKED: Decision = Decision { allowed: true, rule: None };
 
-/// The levels of a filter; `+` becomes [`Level::Fresh`].
+/// A topic filter split into levels. Each `+` becomes [`Level::Fresh`], a level name that no rule mentions.
 pub(crate) struct Pattern<'a> {
     pub(crate) levels: Vec<Level<'a>>,
     /// Whether the filter ends with `#`.
@@ -59,14 +60,14 @@ impl<'a> Pattern<'a> {
     }
 }
 
-/// A node that overlaps with the filter, its depth, and the topic level that leads to it.
+/// A trie node that overlaps the filter and is still to be visited, with its depth and the topic level that leads to it.
 struct OpenNode<'a> {
     place: NodeIndex,
     depth: usize,
     level: Level<'a>,
 }
 
-/// Continues, or breaks with the decision that allows the filter.
+/// The result of one search step: continue, or stop with the decision that allows the filter.
 type SearchFlow = ControlFlow<Decision>;
 
 struct Search<'a> {
@@ -75,17 +76,18 @@ struct Search<'a> {
     pattern: Pattern<'a>,
     /// The levels of the topic to try.
     topic: Vec<Level<'a>>,
-    /// Levels of the deepest rule.
+    /// The number of topic levels in the deepest rule.
     deepest: usize,
-    /// The steps that trying one topic costs.
+    /// The cost of checking one sample topic, in steps of the search budget.
     steps_of_a_topic: usize,
-    /// The steps that are left.
+    /// The remaining search budget, in steps.
     steps: &'a mut usize,
-    /// The first denial.
+    /// The denial to report if no sample topic is allowed: the first denial by a rule, or else the one by default.
     denied: Option<Decision>,
 }
 
-/// Decides about a filter. Uses up `steps`, and allows the filter when none are left.
+/// Decides whether the client may subscribe to `filter`. Subtracts the work from the budget `steps`, and allows the filter if the budget
+/// runs out.
 pub(crate) fn decide(
     list: &Compiled,
     subject: Subject<'_>,
@@ -116,7 +118,7 @@ pub(crate) fn decide(
     }
 }
 
-/// Uses up steps; allows the filter if there are too few.
+/// Subtracts `cost` from the budget `steps`. If the budget is too small, ends the search and allows the filter.
 fn spend(steps: &mut usize, cost: usize) -> SearchFlow {
     let left = steps.checked_sub(cost);
     *steps = left.unwrap_or(0);
@@ -124,9 +126,10 @@ fn spend(steps: &mut usize, cost: usize) -> SearchFlow {
 }
 
 impl<'a> Search<'a> {
-    /// `allowances` are the overlapping patterns that are not in the trie, with their names.
+    /// Searches for an allowed topic that the filter matches. `allowances` are the allow patterns outside the trie that overlap the filter,
+    /// with `%u` and `%c` substituted.
     fn run(&mut self, allowances: &'a [Vec<u8>]) -> SearchFlow {
-        // The overlap with the default. It also allows most filters at once.
+        // First try a sample topic of the filter itself. This covers `default allow`, and ends the search at once for most filters.
         self.attempt(self.pattern.multi)?;
         for root in self.list.roots(self.subject) {
             self.below(root)?;
@@ -134,7 +137,7 @@ impl<'a> Search<'a> {
         allowances.iter().try_for_each(|allowance| self.along(allowance))
     }
 
-    /// Tries the overlap with one rule that has one.
+    /// Checks sample topics that match both the filter and `rule`. The caller guarantees that the two overlap.
     fn along(&mut self, rule: &'a [u8]) -> SearchFlow {
         self.topic.clear();
         for (depth, level) in rule.split(|byte| *byte == b'/').enumerate() {
@@ -150,14 +153,14 @@ impl<'a> Search<'a> {
         self.attempt(false)
     }
 
-    /// Tries the overlaps with the rules below a root.
+    /// Walks the trie below `root`, and checks sample topics for each allow rule that overlaps the filter.
     fn below(&mut self, root: NodeIndex) -> SearchFlow {
         let mut open = Vec::new();
         self.topic.clear();
         self.ends(root)?;
         self.go_on(root, &mut open);
         while let Some(next) = open.pop() {
-            // Children are visited before siblings of their parent, so the levels up to `depth` are those of the parent.
+            // The walk is depth-first, so the first `depth - 1` levels of `topic` are still the path to this node's parent.
             self.topic.truncate(next.depth - 1);
             self.topic.push(next.level);
             self.ends(next.place)?;
@@ -166,7 +169,7 @@ impl<'a> Search<'a> {
         SearchFlow::Continue(())
     }
 
-    /// Tries the overlaps with the rules that end at the node to which [`topic`](Self::topic) leads.
+    /// Checks sample topics for the allow rules that end at this trie node. [`topic`](Self::topic) holds the path to the node.
     fn ends(&mut self, place: NodeIndex) -> SearchFlow {
         spend(self.steps, 1)?;
         let node = self.list.trie.node(place);
@@ -185,7 +188,7 @@ impl<'a> Search<'a> {
         SearchFlow::Continue(())
     }
 
-    /// Tries the topic; with `goes_on` also with further levels.
+    /// Checks whether the client may receive the current sample topic. With `goes_on`, also checks longer topics below it.
     fn attempt(&mut self, goes_on: bool) -> SearchFlow {
         let depth = self.topic.len();
         if depth == 0 {
@@ -241,7 +244,7 @@ impl<'a> Search<'a> {
                 }
             }
             Level::Fresh => {
-                // More nodes than can be visited are not needed.
+                // Do not queue more children than the search budget can visit.
                 let named = list.trie.named(node).map(|(name, place)| (place, name)).take(MAXIMUM_STEPS + 1);
                 for (place, name) in named.chain(names) {
                     let level = Level::Named(name);

@@ -19,9 +19,9 @@
 //! - *Default*: decides where no rule matches: deny, unless a list in Quartet's format says `default allow`.
 //!
 //! Rules that begin with a wildcard match no topic that begins with `$`, as in subscriptions `[MQTT-4.7.2-1]`. A shared subscription needs
-//! the right to all topics of its filter. In Quartet's format `%u` and `%c` stand for one level, the user name or the client id. A name
-//! that is empty or contains `/`, `+` or `#` matches no such level, and one that begins with `$` does not match the first level. So no
-//! client can choose a name that gives it more than its level. Mosquitto's format puts names in as text (`name_patterns.rs`).
+//! the right to all topics of its filter. In Quartet's format `%u` and `%c` stand for one topic level: the user name or the client id. A
+//! name that is empty or contains `/`, `+` or `#` matches no such level, and a name that begins with `$` does not match the first level. So
+//! no client can gain access to more topics by its choice of name. Mosquitto's format substitutes names as text (`name_patterns.rs`).
 //!
 //! ```
 //! use quartet_acl::{AccessList, Action, Subject};

@@ -26,45 +26,45 @@ use crate::{
 #[derive(Clone, Default)]
 pub struct AccessList(Option<Arc<Compiled>>);
 
-/// A compiled list.
+/// A parsed ACL, with its rules arranged in a trie for fast decisions.
 pub(crate) struct Compiled {
     text: Box<str>,
     format: Format,
     default_allows: bool,
     rules: usize,
     pub(crate) trie: Trie,
-    /// Empty with [`Substitution::WholeLevels`].
+    /// The Mosquitto patterns in which `%u` or `%c` is substituted as text. Empty with [`Substitution::WholeLevels`].
     name_patterns: NamePatterns,
-    /// `None` if no line names a scope.
+    /// The rules that are limited to a scope (one tenant, any tenant or no tenant). `None` if no line names a scope.
     scopes: Option<Box<Scopes>>,
-    /// `None` if both ways decide alike: the list has no pattern of Mosquitto with a name.
+    /// How `%u` and `%c` are substituted. `None` if it makes no difference, because the ACL has no Mosquitto pattern with either.
     substitution: Option<Substitution>,
     everyone: NodeIndex,
     anonymous: Option<NodeIndex>,
-    /// For each user its own rules and those of its groups.
+    /// For each user name, the trie roots of the user's own rules and of the rules of the user's groups.
     users: SortedNames<Box<[NodeIndex]>>,
     clients: SortedNames<NodeIndex>,
-    /// The rules of each group, for users that are in it by the cluster.
+    /// The trie root of each group's rules. Used when membership comes from the cluster's user records, not from a `group` line.
     groups: SortedNames<NodeIndex>,
-    /// The groups of rules that have no `group` line.
+    /// The names of groups that rules refer to, but that no `group` line declares.
     undeclared: Vec<String>,
 }
 
 impl AccessList {
-    /// Reads a typed list in either format, after corrections and checks (see the file `typed_text`). Every release reads the resulting
-    /// [`text`](Self::text) alike.
+    /// Parses a hand-written ACL in either format, after the corrections and checks of the module `typed_text`. Every release parses the
+    /// corrected [`text`](Self::text) in the same way.
     ///
     /// # Errors
-    /// Those of [`parse`](Self::parse), and characters that are probably mistakes.
+    /// Returns the same problems as [`parse`](Self::parse), and also reports characters that are probably typing mistakes.
     pub fn parse_typed(text: &str) -> Result<Self, Vec<Problem>> {
         Self::parse(&typed_text::correct(text)?)
     }
 
-    /// Reads a list in either format, with [`Substitution::Text`]. Every release makes the same rules of a text.
+    /// Parses an ACL in either format, with [`Substitution::Text`]. Every release derives the same rules from the same text.
     ///
     /// # Errors
-    /// All problems, at most [`MAXIMUM_PROBLEMS`](crate::MAXIMUM_PROBLEMS). A text without any rule is an error too, so that a truncated
-    /// file does not allow everything.
+    /// Returns all problems found, up to [`MAXIMUM_PROBLEMS`](crate::MAXIMUM_PROBLEMS). A text without any rule is an error too, so that a
+    /// truncated file does not allow everything.
     pub fn parse(text: &str) -> Result<Self, Vec<Problem>> {
         let parsed = parse::parse(text)?;
         Ok(Self(Some(Arc::new(Compiled::new(text, &parsed, Substitution::Text)))))
@@ -79,15 +79,16 @@ impl AccessList {
         Some(Self(Some(Arc::new(Compiled::new(&list.text, &parsed, substitution)))))
     }
 
-    /// The list with this [`text`](Self::text); none for an empty text.
+    /// Rebuilds an ACL from its stored [`text`](Self::text). An empty text means that there is no ACL.
     ///
     /// # Errors
-    /// The text is not a valid list.
+    /// Fails if the text is not a valid ACL.
     pub fn restore(text: &str) -> Result<Self, Vec<Problem>> {
         if text.is_empty() { Ok(Self::default()) } else { Self::parse(text) }
     }
 
-    /// A list that allows everyone these topics and nothing else, from the claims of a token. `%u` and `%c` may stand for levels.
+    /// Builds an ACL from the topic filters in a token's claims: it allows these filters and denies everything else. `%u` and `%c` may
+    /// stand for levels.
     ///
     /// # Errors
     /// A filter is invalid, or there are too many.
@@ -174,8 +175,8 @@ impl AccessList {
         }
     }
 
-    /// Whether a client may publish to a topic, or receive a message of it. Allocates nothing; costs the topic's levels times the matching
-    /// branches of rules, and one comparison for each pattern with a name inside a level.
+    /// Decides whether a client may publish to a topic, or receive a message on it. Does not allocate. The cost is the number of topic
+    /// levels times the number of matching trie branches, plus one comparison for each pattern with `%u` or `%c` inside a level.
     #[must_use]
     pub fn decide(&self, subject: Subject<'_>, action: Action, topic: &Topic) -> Decision {
         let Some(list) = self.0.as_deref() else {
@@ -191,7 +192,7 @@ impl AccessList {
     /// Whether a client may subscribe: if it may receive at least one topic that the filter matches. Each delivery must be checked too
     /// ([`Action::Receive`]).
     ///
-    /// A shared subscription needs the right to *all* topics of its filter, since its members take messages in place of each other. Its
+    /// A shared subscription needs the right to *all* topics of its filter, because any member may be given any of its messages. Its
     /// deliveries need no further check.
     #[must_use]
     pub fn decide_filter(&self, subject: Subject<'_>, filter: &TopicFilter) -> Decision {
@@ -199,7 +200,8 @@ impl AccessList {
         self.decide_filter_within(subject, filter, &mut steps)
     }
 
-    /// Whether a client may receive *all* topics that the filter matches, as one must that takes messages in place of others.
+    /// Decides whether a client may receive *all* topics that the filter matches. This is required where consumers compete for messages, as
+    /// in a shared subscription.
     #[must_use]
     pub fn decide_whole_filter(&self, subject: Subject<'_>, filter: &TopicFilter) -> Decision {
         match self.0.as_deref() {
@@ -208,8 +210,8 @@ impl AccessList {
         }
     }
 
-    /// [`decide_filter`](Self::decide_filter) for many filters with a common budget: subtracts the cost from `steps`, each about a tenth of
-    /// a microsecond or more. When none are left, filters that are not shared are granted; their deliveries are checked anyway.
+    /// Like [`decide_filter`](Self::decide_filter), but subtracts the work from `steps`, a budget that many filters share. A step takes
+    /// about 0.1 µs or more. Once the budget is spent, non-shared filters are granted, because their deliveries are checked anyway.
     #[must_use]
     pub fn decide_filter_within(
         &self,
@@ -311,13 +313,13 @@ impl Compiled {
         }
     }
 
-    /// The roots of the rules that apply to a client.
+    /// Returns the trie roots of all rule sets that apply to a client.
     pub(crate) fn roots(&self, subject: Subject<'_>) -> impl Iterator<Item = NodeIndex> {
         let scoped = self.scopes(subject).flat_map(move |scope| self.roots_in(scope, subject));
         self.unscoped_roots(subject).chain(scoped)
     }
 
-    /// The patterns that apply to a client, as far as the trie does not decide for them.
+    /// Returns the `%u` and `%c` patterns that apply to a client and that the trie cannot evaluate.
     pub(crate) fn name_patterns(
         &self,
         subject: Subject<'_>,
@@ -340,7 +342,8 @@ impl Compiled {
             "" => (None, self.anonymous),
             user => (find(&self.users, user), None),
         };
-        // Mosquitto's rules for everyone are its patterns.
+        // In Mosquitto's format the rules for everyone are the `pattern` lines. Mosquitto does not apply them to a client with a wildcard
+        // in its name.
         let refused = self.format == Format::Mosquitto && subject.is_refused_by_mosquitto();
         let everyone = (!refused).then_some(self.everyone);
         let client = find(&self.clients, subject.client_id);
@@ -368,7 +371,7 @@ impl Compiled {
         };
         let walk = |found, root| first(found, self.trie.decide(root, subject, right, topic));
         let found = self.unscoped_roots(subject).fold(by_patterns(&self.name_patterns), walk);
-        // Each message passes here, so a list without scopes pays only for this branch.
+        // This runs for every message, so return early if the ACL has no tenant scopes.
         let Some(scopes) = &self.scopes else { return found };
         scopes.of(subject).fold(found, |found, scope| {
             self.roots_in(scope, subject).fold(first(found, by_patterns(&scope.name_patterns)), walk)
@@ -382,7 +385,7 @@ impl Compiled {
         }
     }
 
-    /// Decides about a topic that exists only as levels.
+    /// Decides whether a client may receive a topic that is given as a slice of levels.
     pub(crate) fn receive(&self, subject: Subject<'_>, topic: &[Level<'_>]) -> Decision {
         self.decision(self.verdict(subject, Right::Receive, topic))
     }

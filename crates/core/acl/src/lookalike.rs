@@ -17,7 +17,8 @@ enum Kind {
 }
 
 impl Lookalike {
-    /// Recognises such a character. The typographic apostrophe is not one, since names contain it.
+    /// Returns `Some` if the character is invisible, or a typographic space or quote. The typographic apostrophe is exempt, because real
+    /// names contain it.
     #[must_use]
     pub fn of(character: char) -> Option<Self> {
         let kind = match character {
@@ -71,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn they_are_recognised_within_ordinary_text() {
+    fn invisible_and_typographic_characters_are_flagged_but_ordinary_text_is_not() {
         assert!(
             "press-7 Ölmühle/état 温度 ’s-Hertogenbosch\t\"'".chars().all(|c| Lookalike::of(c).is_none())
         );

@@ -1,15 +1,15 @@
-//! Mosquitto's patterns with `%u` or `%c`, where a name is put in as text.
+//! Matches Mosquitto's `pattern` rules, in which `%u` and `%c` are replaced by the text of the user name and the client id.
 //!
 //! ```text
 //!   pattern read tele/plug_%c/#      client id 7        tele/plug_7/#
 //!   pattern deny site/%u/keys        user name a/b      site/a/b/keys
 //!   pattern read %c/#                client id $aws     $aws/#
 //! ```
-//! The trie has only the usual case: a plain name as a whole level. The others are compared here, one pattern after the other. A comparison
-//! allocates nothing and ends at the first difference.
+//! The rule trie handles only the usual case, in which a plain name fills a whole topic level. For all other cases this module compares the
+//! patterns one by one. A comparison allocates nothing and ends at the first difference.
 //!
-//! Unlike in Mosquitto, no client gets a reserved topic by calling itself `$SYS`. In the scope of a tenant a name opens no `$` topic at
-//! all: below Mosquitto's mount point, denials with a leading wildcard covered these topics, and here they do not.
+//! Unlike in Mosquitto, a client cannot gain access to a reserved topic by naming itself `$SYS`. In a tenant's rules, a name grants access
+//! to no `$` topic at all: below a Mosquitto mount point, deny rules with a leading wildcard covered these topics, and here they do not.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -23,22 +23,23 @@ use crate::{Rule, Scope, Subject};
 /// What `%u` and `%c` stand for in Mosquitto's format. Quartet's format has no such choice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Substitution {
-    /// For a whole level only, and for no name with `/` or with `$` at the start of a topic. Releases before 0.4.0 read a list so.
+    /// `%u` and `%c` stand only for a whole topic level. They match no name that contains `/`, and no name that would put `$` at the start
+    /// of a topic. This is the behaviour of releases before 0.4.0.
     WholeLevels,
-    /// For the name as text, anywhere in a pattern.
+    /// `%u` and `%c` are replaced by the text of the name, anywhere in a pattern.
     Text,
 }
 
-/// The patterns of a list that have a name.
+/// The Mosquitto patterns of an ACL that contain `%u` or `%c`.
 #[derive(Debug, Default)]
 pub(crate) struct NamePatterns {
-    /// Patterns with a name inside a level come first.
+    /// All the patterns. Those in which `%u` or `%c` is only part of a level, as in `plug_%c`, come first.
     all: Box<[NamePattern]>,
-    /// How many have a name inside a level.
+    /// The number of patterns, at the start of `all`, in which `%u` or `%c` is only part of a level.
     inside: usize,
 }
 
-/// One such pattern.
+/// One Mosquitto `pattern` rule that contains `%u` or `%c`.
 #[derive(Debug)]
 pub(crate) struct NamePattern {
     filter: Box<str>,
@@ -46,7 +47,7 @@ pub(crate) struct NamePattern {
     publish: bool,
     receive: bool,
     has_user: bool,
-    /// Whether the pattern's first level has a name.
+    /// Whether the pattern's first level contains `%u` or `%c`.
     begins_with_name: bool,
     /// Whether the pattern is for the clients of tenants only.
     is_for_tenants: bool,
@@ -70,7 +71,7 @@ pub(crate) fn has_name_inside_level(filter: &str) -> bool {
 }
 
 impl NamePatterns {
-    /// Takes patterns with a name, of a list in Mosquitto's format.
+    /// Builds the set from rules in Mosquitto's format that contain `%u` or `%c`.
     pub(crate) fn new(named: Vec<&Rule>) -> Self {
         let (inside, whole): (Vec<_>, Vec<_>) =
             named.into_iter().partition(|rule| has_name_inside_level(&rule.filter));
@@ -81,7 +82,7 @@ impl NamePatterns {
         self.all.is_empty()
     }
 
-    /// The patterns about this right that apply to a client, as far as the trie does not decide for them.
+    /// Returns the patterns for `right` that apply to this client and that the trie cannot evaluate.
     pub(crate) fn of(&self, subject: Subject<'_>, right: Right) -> impl Iterator<Item = &NamePattern> {
         let is_plain = |name: &str| !name.starts_with('$') && !name.contains('/');
         let count = if self.is_empty() || subject.is_refused_by_mosquitto() {
@@ -114,7 +115,8 @@ impl NamePattern {
         }
     }
 
-    /// The bytes of its filter for this client. The names have no wildcards, and a `%` in them is plain text.
+    /// Returns the pattern's filter with this client's names substituted for `%u` and `%c`. The names contain no wildcards, and a `%` in
+    /// them is plain text.
     pub(crate) fn bytes<'a>(&'a self, subject: Subject<'a>) -> impl Iterator<Item = u8> + Clone + 'a {
         let mut rest = self.filter.as_bytes();
         let pieces = iter::from_fn(move || {
@@ -130,8 +132,8 @@ impl NamePattern {
         pieces.flatten().copied()
     }
 
-    /// Compares the pattern with a topic, or with a filter: there [`Level::Fresh`] is a `+`, and `multi` says that a `#` follows the
-    /// levels.
+    /// Returns whether the pattern matches all, part or nothing of `levels`, a topic or a filter. In a filter, [`Level::Fresh`] stands for
+    /// `+`, and `multi` means that `#` follows the levels.
     pub(crate) fn overlap<L: Levels + ?Sized>(
         &self,
         subject: Subject<'_>,
@@ -148,7 +150,7 @@ impl NamePattern {
             return Overlap::Nothing;
         }
         let mut own = self.bytes(subject).peekable();
-        // [MQTT-4.7.2-1]
+        // A topic that begins with `$` matches only a pattern that also begins with `$` [MQTT-4.7.2-1].
         if (own.peek() == Some(&b'$')) != levels.at(0).is_some_and(|(level, _)| level.is_dollar()) {
             return Overlap::Nothing;
         }
@@ -186,6 +188,6 @@ impl NamePattern {
     }
 }
 
-/// Most bytes of a pattern with its names that can still match a topic: the longest topic, and wildcards for empty levels. Long names in
-/// a long pattern would make gigabytes.
+/// The maximum length in bytes at which a pattern, after substitution, can still match a topic: the longest topic, plus wildcards that
+/// match empty levels. Without this bound, long names in a long pattern could expand to gigabytes.
 pub(crate) const LONGEST: usize = 65_535 + quartet_packet::MAX_LEVELS + 2;

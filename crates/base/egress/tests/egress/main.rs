@@ -1,4 +1,4 @@
-//! Requests, certificates and WebSockets, against servers inside the test.
+//! Tests the HTTP client, the certificate checks and the WebSocket client against in-process servers.
 
 use std::sync::Arc;
 
@@ -67,7 +67,7 @@ fn self_signed(common_name: &str, host: Option<&str>) -> Result<(CertificateDer<
 }
 
 #[tokio::test]
-async fn a_request_has_its_path_token_and_json() -> Result<()> {
+async fn post_request_carries_path_bearer_token_and_json_body() -> Result<()> {
     let (url, request) = server(200, "yes", None).await?;
     let response = WebClient::plain().ask(&url, Some("{}".into()), Some("abc")).await.expect("an answer");
     assert_eq!(response.body(), "yes");
@@ -79,7 +79,7 @@ async fn a_request_has_its_path_token_and_json() -> Result<()> {
 }
 
 #[tokio::test]
-async fn only_a_form_gets_the_body_of_a_refusal() -> Result<()> {
+async fn body_of_error_response_is_returned_only_for_form_posts() -> Result<()> {
     let client = WebClient::plain();
     let asked = client.ask(&server(400, "why", None).await?.0, None, None).await.expect("an answer");
     assert_eq!((asked.status().as_u16(), asked.body().len()), (400, 0));
@@ -89,7 +89,7 @@ async fn only_a_form_gets_the_body_of_a_refusal() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_response_has_at_most_one_mebibyte() -> Result<()> {
+async fn response_body_over_one_mebibyte_is_rejected() -> Result<()> {
     for (size, fits) in [(1 << 20, true), ((1 << 20) + 1, false)] {
         let (url, _) = server(200, &"x".repeat(size), None).await?;
         assert_eq!(WebClient::plain().ask(&url, None, None).await.is_ok(), fits, "{size}");
@@ -98,7 +98,7 @@ async fn a_response_has_at_most_one_mebibyte() -> Result<()> {
 }
 
 #[tokio::test]
-async fn https_needs_the_ca_of_the_server() -> Result<()> {
+async fn https_request_succeeds_only_if_client_trusts_the_servers_ca() -> Result<()> {
     let (certificate, acceptor) = self_signed("server", Some("127.0.0.1"))?;
     let trusting = |authority| WebClient::trusting(Some(vec![authority])).expect("a client");
     let ask = async |client: WebClient| {
@@ -113,7 +113,7 @@ async fn https_needs_the_ca_of_the_server() -> Result<()> {
 }
 
 #[test]
-fn the_common_name_counts_only_without_alternative_names() -> Result<()> {
+fn host_may_match_common_name_only_if_certificate_has_no_alternative_names() -> Result<()> {
     for (common_name, alternative, checks_host, is_accepted) in [
         ("other", Some("db"), true, true),
         ("db", None, true, true),
