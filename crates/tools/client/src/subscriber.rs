@@ -1,4 +1,4 @@
-//! Subscribes and hands out messages, over as many connections as that takes.
+//! Subscribes and passes each message to a callback, reconnecting whenever the connection is lost.
 //!
 //! The session outlives a lost connection. The options say whether it also outlives the process; if not, it ends with
 //! the last DISCONNECT. Open handshakes are completed before the client leaves, since the next process does not know
@@ -20,13 +20,15 @@ use super::repeated_failures::{RepeatedFailures, unanswered};
 use super::session_state::{Received, SessionEvent, SessionState};
 use super::{Error, Notify, Options};
 
-/// How long open handshakes may take before the client leaves: enough for an election.
+/// How long the client waits for open handshakes to complete before it disconnects: enough for an election.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Most removals of retained messages in flight: Mosquitto's default limit, which it cannot tell a client before 5.0.
+/// The maximum number of retained-message removals in flight. This is Mosquitto's default in-flight limit, which it cannot announce to
+/// clients before MQTT 5.0.
 const REMOVAL_WINDOW: usize = 20;
 
-/// Most topics that wait for their removal, about 100 MB. Reading cannot pause for them, since the acknowledgements come the same way.
+/// The maximum number of topics queued for removal of their retained message, about 100 MB. The client cannot pause reading instead,
+/// because the acknowledgements of the removals arrive on the same connection.
 const MAXIMUM_REMOVALS: usize = 1_000_000;
 
 /// What to subscribe to, and how.
@@ -52,15 +54,16 @@ pub struct SubscribeOptions {
     pub unsubscribe: Vec<TopicFilter>,
     /// User Properties of UNSUBSCRIBE.
     pub unsubscribe_properties: UserProperties,
-    /// Whether to leave when the broker has answered SUBSCRIBE and UNSUBSCRIBE.
+    /// Whether to disconnect as soon as the broker has answered SUBSCRIBE and UNSUBSCRIBE.
     pub leaves_when_subscribed: bool,
     /// Whether to remove the retained messages that arrive.
     pub removes_retained: bool,
-    /// Messages that match one of these filters are not removed.
+    /// Retained messages that match one of these filters are exempt from `removes_retained`.
     pub spared: Vec<TopicFilter>,
     /// A message to publish once, when the broker has granted the subscription for its response.
     pub request: Option<Publish>,
-    /// Filters to unsubscribe from before the last message is acknowledged. The broker would otherwise hand out one more in its place.
+    /// Filters to unsubscribe from before acknowledging the last wanted message. Otherwise the acknowledgement would make the broker send
+    /// one more message.
     pub leaves_first: Vec<TopicFilter>,
 }
 
@@ -69,15 +72,15 @@ pub struct SubscribeOptions {
 pub enum AfterMessage {
     /// Wait for the next message.
     Continue,
-    /// Stop when no removal is open. More retained messages may arrive until then.
+    /// Stop once all pending removals of retained messages are acknowledged. More retained messages may arrive until then.
     Finish,
     /// Stop receiving, and disconnect.
     Stop,
-    /// The same, and this message is not acknowledged.
+    /// Like `Stop`, but without acknowledging this message.
     Decline,
 }
 
-/// Takes a message.
+/// The callback for each received message. Its result says whether to continue.
 pub type OnMessage<'a> = dyn FnMut(&Publish) -> std::io::Result<AfterMessage> + Send + 'a;
 
 /// Hands messages to `on_message` until that returns `Stop` or `stop` resolves. `notify` gets lines for the person at the
@@ -114,7 +117,7 @@ pub async fn run(
     };
     subscriber.leave().await;
     result?;
-    // An open handshake of a request is no removal: its response shows whether it has arrived.
+    // An unacknowledged request must not be counted as a pending removal. The response shows whether the request has arrived.
     let open = if subscribe.request.is_some() { 0 } else { subscriber.open_removals() };
     match subscriber.not_removed + open {
         0 => subscriber.refusal.map_or(Ok(()), |refusal| Err(Error::Denied(refusal))),
@@ -133,21 +136,21 @@ struct Subscriber<'a> {
     /// The session at the broker has our subscriptions.
     subscribed: bool,
     connected_before: bool,
-    /// No further message is taken.
+    /// Whether the client has stopped accepting messages.
     stopped: bool,
-    /// The client leaves when nothing of its own is open.
+    /// Whether to disconnect as soon as the client's request, removals and UNSUBSCRIBEs are all acknowledged.
     finishing: bool,
     /// The filters that wait for UNSUBACK.
     unsubscribing: BTreeMap<PacketId, TopicFilter>,
-    /// The request, until it is sent.
+    /// The request message to publish after subscribing. `None` once it is sent, or if there is no request.
     request: Option<Publish>,
-    /// Topics whose removal is not sent yet.
+    /// Topics whose retained message is to be removed, and for which the empty PUBLISH has not been sent yet.
     removals: VecDeque<Topic>,
-    /// Most removals in flight on this connection.
+    /// The maximum number of retained-message removals in flight on this connection.
     window: usize,
-    /// How many removals did not fit into `removals`.
+    /// How many retained messages were not removed because the `removals` queue was full.
     not_removed: usize,
-    /// The last removal or UNSUBSCRIBE that the broker refused.
+    /// The error text for the last retained-message removal or UNSUBSCRIBE that the broker rejected.
     refusal: Option<String>,
     connection: Option<LiveConnection>,
     failures: RepeatedFailures,
@@ -193,7 +196,7 @@ impl Subscriber<'_> {
         }
     }
 
-    /// An error if this lost connection and those before it all ended right after SUBSCRIBE.
+    /// Records a lost connection. Returns an error if several connections in a row have ended right after SUBSCRIBE.
     fn check_cut(&mut self, connection: Option<LiveConnection>) -> Result<(), Error> {
         let Some(connection) = connection else { return Ok(()) };
         let answered = connection.is_answered() || self.subscribed;
@@ -201,8 +204,8 @@ impl Subscriber<'_> {
         Err(Error::Cut { address: self.options.address(), times, what: "SUBSCRIBE".to_owned(), hint: "" })
     }
 
-    /// Why the client connects again; an error if that does not help. If the first try finds no listener, the next
-    /// one will not either.
+    /// Returns the reason for reconnecting as text, or an error if reconnecting cannot help. An unreachable broker is an error only if the
+    /// client has never been connected.
     fn retry_reason(&self, loss: ConnectionLoss) -> Result<String, Error> {
         match loss {
             ConnectionLoss::Permanent(error) => Err(error),
@@ -254,7 +257,7 @@ impl Subscriber<'_> {
         Ok(())
     }
 
-    /// SUBSCRIBE and UNSUBSCRIBE, as far as the broker has not answered them.
+    /// Builds the SUBSCRIBE and UNSUBSCRIBE packets that the broker has not answered yet.
     fn requests(&mut self) -> Vec<Packet> {
         let options = self.subscribe;
         let mut packets = Vec::new();
@@ -297,7 +300,7 @@ impl Subscriber<'_> {
 
     #[deny(clippy::wildcard_enum_match_arm)]
     async fn receive(&mut self, packet: Packet) -> Result<(), ConnectionLoss> {
-        // Without an acknowledgement the message stays in the session.
+        // After stopping, ignore new messages. They are not acknowledged, so they stay in the session at the broker.
         if self.stopped && matches!(packet, Packet::Publish(_)) {
             return Ok(());
         }
@@ -358,7 +361,7 @@ impl Subscriber<'_> {
     }
 
     fn plan_removal(&mut self, publish: &Publish) {
-        // With Retain As Published our own removal returns as an empty retained message.
+        // Skip empty payloads: with Retain As Published, our own removal comes back as an empty retained message.
         if self.subscribe.removes_retained
             && publish.retain
             && !publish.payload.is_empty()
@@ -432,7 +435,7 @@ impl Subscriber<'_> {
     }
 }
 
-/// What Quartet means by the refusal of a stream or a work queue.
+/// Explains to the user why Quartet rejected a `$stream` or `$queue` subscription with this reason code.
 fn hint(filter: &TopicFilter, reason: ReasonCode) -> Option<&'static str> {
     match (filter.as_str().split('/').next()?, reason) {
         ("$stream", ReasonCode::ImplementationSpecificError) => {

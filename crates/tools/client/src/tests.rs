@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use super::{Error, Login, Options, publisher, subscriber};
 
-/// Longest wait for anything that must happen.
+/// The timeout for each connection or packet that a test expects.
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// The broker's side of one connection.
@@ -123,7 +123,7 @@ async fn a_qos_2_message_survives_a_lost_connection_at_each_step() {
 }
 
 #[tokio::test]
-async fn a_refused_message_is_an_error() {
+async fn publisher_fails_when_the_broker_rejects_its_message() {
     let (listener, options) = listen().await;
     let publishing = publish(options, b"x");
     let (mut peer, _) = ScriptedBroker::accept(&listener, false).await;
@@ -134,7 +134,7 @@ async fn a_refused_message_is_an_error() {
 }
 
 #[tokio::test]
-async fn an_unreachable_broker_is_an_error_at_once() {
+async fn publisher_fails_without_retrying_when_the_broker_is_unreachable() {
     let (listener, options) = listen().await;
     let address = options.address();
     drop(listener);
@@ -195,11 +195,11 @@ async fn a_subscriber_gets_each_message_once_across_connections() {
 }
 
 #[tokio::test]
-async fn the_error_for_a_tls_port_names_tls() {
+async fn plain_connection_to_a_tls_port_fails_with_an_error_that_mentions_tls() {
     let (listener, options) = listen().await;
     let publishing = publish(options, b"x");
     let (mut stream, _) = timeout(DEADLINE, listener.accept()).await.expect("in time").expect("accepted");
-    // Fatal, unexpected message: the answer to a CONNECT.
+    // The fatal TLS alert "unexpected message", which a TLS port sends in answer to a plain CONNECT.
     stream.write_all(&[0x15, 3, 3, 0, 2, 2, 10]).await.expect("written");
     let error = publishing.await.expect("no panic").expect_err("it cannot go on");
     assert!(error.to_string().contains("speaks TLS"), "{error}");

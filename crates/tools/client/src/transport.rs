@@ -21,9 +21,9 @@ pub use url::{BrokerUrl, DEFAULT_WEBSOCKET_PATH, Proxy, Scheme, UrlError};
 /// How a broker is reached. The default is plain TCP.
 #[derive(Clone, Debug, Default)]
 pub struct Transport {
-    /// TLS, from [`TlsFlags::load`].
+    /// The TLS configuration, from [`TlsFlags::load`]. `None` for no TLS.
     pub tls: Option<Tls>,
-    /// The path of a WebSocket.
+    /// The HTTP path for the WebSocket upgrade. `None` for no WebSocket.
     pub websocket: Option<String>,
     /// The local host name or IP address to connect from.
     pub bind: Option<String>,

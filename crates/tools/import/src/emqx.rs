@@ -7,7 +7,7 @@
 //!                                       └─ remainder ───────────────────────► notes only
 //! ```
 //! A backup has the settings that were made through EMQX's dashboard, API or command line. It lacks `emqx.conf`, `base.hocon` and the
-//! environment. So a setting that is absent is unknown, and opens nothing.
+//! environment. So an absent setting is treated as unknown, and never grants access.
 
 mod acl_file;
 mod archive;
@@ -33,7 +33,7 @@ use crate::installation::{Listener, user};
 use crate::note::Notes;
 use crate::{Installation, Note, Outcome};
 
-/// What a backup becomes.
+/// The contents of an EMQX backup, translated for Quartet.
 #[derive(Debug)]
 pub struct Export {
     /// The users as lines of a password file, if there are any.
@@ -42,11 +42,11 @@ pub struct Export {
     pub access_list: Option<String>,
     /// Whether the backup says that EMQX asked nobody for a password.
     pub anonymous: bool,
-    /// The most messages in a queue, if the backup has a limit.
+    /// The maximum number of queued messages per session, if the backup sets a limit.
     pub longest_queue: Option<u32>,
     /// The retained messages, with the expiry that is left. None is expired or below `$SYS`.
     pub retained: Vec<Message>,
-    /// What became of each part.
+    /// The notes for the import report, which say how each part of the backup was translated.
     pub notes: Vec<Note>,
 }
 
@@ -73,7 +73,7 @@ impl From<Export> for Installation {
             installation.set("settings", "maximum_queued_messages", i64::from(most));
             installation.set("settings", "when_queue_full", "drop-oldest");
         }
-        // A backup lacks most listeners, and whether they had TLS.
+        // A backup omits most listeners and whether they used TLS, so create a single listener on loopback.
         let address = SocketAddr::new(Ipv4Addr::LOCALHOST.into(), 1883);
         installation.listeners.push(Listener { address, keys, is_open: export.anonymous });
         let text =
@@ -130,7 +130,7 @@ impl Error {
 /// Reads a backup, a `.tar.gz`. `now` decides which messages and bans have expired.
 ///
 /// # Errors
-/// It is no backup, cut off, damaged or too large. What has no counterpart is a note, and no error.
+/// Fails if the file is not a backup, or is truncated, damaged or too large. A feature that Quartet lacks produces a note, not an error.
 pub fn read(mut archive: impl Read, now: SystemTime) -> Result<Export, Error> {
     let now =
         i64::try_from(now.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis()).unwrap_or(i64::MAX);

@@ -1,4 +1,4 @@
-//! The handshakes step by step, as packets and events.
+//! Tests of the client's `SessionState`: the reply and the event for each packet of the QoS 1 and QoS 2 handshakes.
 
 use bytes::Bytes;
 use quartet_packet::{SubAck, Topic};
@@ -24,7 +24,7 @@ fn incoming(packet_id: u16, payload: &'static str) -> Packet {
     Packet::Publish(Publish { packet_id: Some(id(packet_id)), ..message(QoS::ExactlyOnce, payload) })
 }
 
-/// Type, identifier and DUP of each packet.
+/// Summarizes packets as text with their type, identifier and DUP flag, such as `PUBLISH 1 dup`.
 fn brief<'a>(packets: impl IntoIterator<Item = &'a Packet>) -> String {
     let one = |packet: &Packet| match packet {
         Packet::Publish(p) => {
@@ -40,7 +40,7 @@ fn brief<'a>(packets: impl IntoIterator<Item = &'a Packet>) -> String {
     packets.into_iter().map(one).collect::<Vec<_>>().join(", ")
 }
 
-/// The reply to a packet, and the reason code if it ended a handshake of ours.
+/// Feeds `packet` to the session. Returns the reply as text, and the reason code if the packet completed an outgoing handshake.
 fn received(session: &mut SessionState, packet: Packet) -> (String, Option<ReasonCode>) {
     let Received { reply, event } = session.receive(packet);
     let reason = event.map(|event| match event {
@@ -51,7 +51,7 @@ fn received(session: &mut SessionState, packet: Packet) -> (String, Option<Reaso
 }
 
 #[test]
-fn a_published_qos_2_message_step_by_step() {
+fn resumed_qos_2_handshake_resends_publish_before_pubrec_and_pubrel_after() {
     let mut session = SessionState::default();
     assert_eq!(publish(&mut session), "PUBLISH 1");
     assert_eq!(brief(&session.resume(true)), "PUBLISH 1 dup");
@@ -88,7 +88,7 @@ fn resumed_packets_keep_their_order() {
 }
 
 #[test]
-fn an_early_pubcomp_acknowledges_nothing() {
+fn pubcomp_before_pubrec_leaves_the_message_in_flight() {
     let mut session = SessionState::default();
     publish(&mut session);
     assert_eq!(received(&mut session, Packet::PubComp(PubComp::new(id(1)))), (String::new(), None));
@@ -96,7 +96,7 @@ fn an_early_pubcomp_acknowledges_nothing() {
 }
 
 #[test]
-fn a_refusal_ends_a_handshake_without_pubrel() {
+fn pubrec_with_an_error_code_ends_the_handshake_without_pubrel() {
     let mut session = SessionState::default();
     publish(&mut session);
     let refusal = Packet::PubRec(PubRec::with_reason(id(1), ReasonCode::QuotaExceeded));
@@ -105,7 +105,7 @@ fn a_refusal_ends_a_handshake_without_pubrel() {
 }
 
 #[test]
-fn a_received_message_is_delivered_once_until_it_is_released() {
+fn repeated_qos_2_publish_is_delivered_once_until_pubrel_frees_its_id() {
     let mut session = SessionState::default();
     let first = session.receive(incoming(9, "x"));
     assert!(matches!(first.event, Some(SessionEvent::Message(_))));
@@ -126,7 +126,7 @@ fn a_received_message_is_delivered_once_until_it_is_released() {
 }
 
 #[test]
-fn another_message_under_an_open_identifier_is_noticed() {
+fn different_payload_under_an_open_packet_id_is_reported_as_id_reuse() {
     let mut session = SessionState::default();
     session.receive(incoming(9, "x"));
     for _ in 0..2 {
@@ -136,7 +136,7 @@ fn another_message_under_an_open_identifier_is_noticed() {
 }
 
 #[test]
-fn without_a_session_at_the_broker_identifiers_are_free() {
+fn packet_ids_are_freed_when_the_broker_has_no_session() {
     let mut session = SessionState::default();
     session.receive(incoming(9, "x"));
     session.resume(false);
@@ -151,7 +151,7 @@ fn without_a_session_at_the_broker_identifiers_are_free() {
 }
 
 #[test]
-fn identifiers_are_the_lowest_or_the_next() {
+fn new_packet_id_is_the_lowest_or_the_next_free_one_as_configured() {
     let mut lowest = SessionState::new(IdentifierOrder::Lowest);
     let mut next = SessionState::new(IdentifierOrder::Next);
     for session in [&mut lowest, &mut next] {
@@ -168,7 +168,7 @@ fn identifiers_are_the_lowest_or_the_next() {
 }
 
 #[test]
-fn only_the_suback_of_the_last_subscribe_counts() {
+fn suback_is_accepted_only_for_the_latest_subscribe() {
     let mut session = SessionState::default();
     let filters = [TopicFilter::try_from("a/#").expect("a filter")];
     assert_eq!(brief(&[session.subscribe(&filters, QoS::ExactlyOnce)]), "SUBSCRIBE 1");

@@ -1,4 +1,4 @@
-//! The bytes of a connection, whatever carries them.
+//! One byte-stream type for all transports: TCP, TLS, WebSocket and Unix socket.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -15,7 +15,7 @@ impl<T: AsyncRead + AsyncWrite + fmt::Debug + Send + Sync + Unpin> Layer for T {
 /// An open byte stream to a broker.
 #[derive(Debug)]
 pub enum Stream {
-    /// Plain TCP. Loads use the socket directly.
+    /// Plain TCP. Load generators use this socket directly.
     Tcp(TcpStream),
     /// TLS, a WebSocket or a Unix socket. It may keep written bytes until it is flushed.
     Layered(Box<dyn Layer>),
@@ -23,7 +23,8 @@ pub enum Stream {
 
 impl Stream {
     pub(crate) fn tcp(socket: TcpStream) -> Self {
-        // Handshakes are small packets that wait for each other. A socket without this option still works.
+        // Disable Nagle's algorithm, because MQTT handshakes are round trips of small packets. A failure is ignored: the socket still
+        // works.
         let _delayed = socket.set_nodelay(true);
         Self::Tcp(socket)
     }
@@ -52,7 +53,8 @@ impl AsyncRead for Stream {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         match self.layer().poll_read(context, buffer) {
-            // Many brokers close without TLS's `close_notify`. MQTT packets have a length, so a cut one is never taken for whole.
+            // Treat a close without TLS's `close_notify` as a normal end, because many brokers omit it. MQTT packets carry their length, so
+            // a truncated packet is never mistaken for a complete one.
             Poll::Ready(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => Poll::Ready(Ok(())),
             other => other,
         }

@@ -15,7 +15,7 @@ use tokio_rustls::TlsConnector;
 use super::verifier::Verifier;
 use super::{OpenError, Stream};
 
-/// The heading of the flags in the help.
+/// The heading under which `--help` lists the TLS flags.
 const HEADING: &str = "TLS (each of these flags turns it on)";
 
 /// The TLS flags of a command, named as those of Mosquitto's clients.
@@ -69,7 +69,7 @@ pub enum TlsVersion {
 #[error("{0}")]
 pub struct TlsError(String);
 
-/// CAs and credentials, ready for any number of connections.
+/// A loaded TLS client configuration, with CAs and credentials, that any number of connections can share.
 #[derive(Clone)]
 pub struct Tls(Arc<ClientConfig>);
 
@@ -79,7 +79,8 @@ impl TlsFlags {
         *self != Self::default()
     }
 
-    /// Reads the files. Without any flag the CAs are those of the system.
+    /// Reads the certificate and key files, and builds the TLS configuration. Without `--cafile` and `--capath`, the system's CAs are
+    /// trusted.
     pub fn load(&self) -> Result<Tls, TlsError> {
         let uses_system = self.tls_use_os_certs || (self.cafile.is_none() && self.capath.is_none());
         let system = if uses_system { rustls_native_certs::load_native_certs().certs } else { Vec::new() };
@@ -108,7 +109,7 @@ impl TlsFlags {
             }
             config.alpn_protocols = vec![protocol.clone().into_bytes()];
         }
-        // The clients of a load stand for separate devices, which cannot resume each other's TLS sessions.
+        // The clients of a load test simulate separate devices, which cannot resume each other's TLS sessions.
         config.resumption = Resumption::disabled();
         Ok(Tls(Arc::new(config)))
     }
@@ -122,7 +123,7 @@ impl TlsFlags {
         if let Some(directory) = &self.capath {
             let entries =
                 fs::read_dir(directory).map_err(|error| file_error("--capath", directory, error))?;
-            // As OpenSSL does: a certificate that merely lies there is not trusted, and a stale link is no error.
+            // Like OpenSSL, trust only files with the hashed names that `openssl rehash` creates, and ignore dangling symbolic links.
             let hashed = entries.flatten().filter(|entry| is_hash_name(&entry.file_name().to_string_lossy()));
             all.extend(hashed.filter_map(|entry| certificates("--capath", &entry.path()).ok()).flatten());
             if all.is_empty() && !self.tls_use_os_certs {
@@ -163,7 +164,7 @@ impl fmt::Debug for Tls {
     }
 }
 
-/// Whether `openssl rehash` makes such names: `1a2b3c4d.0`.
+/// Whether `name` has the form that `openssl rehash` creates, such as `1a2b3c4d.0`.
 fn is_hash_name(name: &str) -> bool {
     name.split_once('.').is_some_and(|(hash, number)| {
         hash.len() == 8 && u32::from_str_radix(hash, 16).is_ok() && number.parse::<u32>().is_ok()
@@ -190,7 +191,7 @@ fn file_error(flag: &str, path: &Path, why: impl fmt::Display) -> TlsError {
     TlsError(format!("{flag} {}: {why}", path.display()))
 }
 
-/// What is wrong and what to do, if the error comes from TLS and not from the network.
+/// Explains a TLS error and its remedy to the user. `None` if the error comes from the network rather than from TLS.
 pub(crate) fn tls_problem(error: &io::Error) -> Option<String> {
     Some(format!("TLS: {}", explain(error.get_ref()?.downcast_ref()?)))
 }
@@ -199,7 +200,7 @@ fn explain(error: &rustls::Error) -> String {
     use rustls::Error::{AlertReceived, InconsistentKeys, InvalidCertificate, InvalidMessage};
     let advice = match error {
         InconsistentKeys(_) => return "it does not belong to --key".to_owned(),
-        // rustls has no variant for this.
+        // rustls has no error variant for an unsupported X.509 version, so check the wrapped webpki error.
         InvalidCertificate(CertificateError::Other(other))
             if matches!(other.0.downcast_ref(), Some(webpki::Error::UnsupportedCertVersion)) =>
         {

@@ -1,6 +1,7 @@
 //! URLs of brokers and proxies.
 //!
-//! The path is kept as it is written, unlike in a general URL: for `-L` it is a topic, in which `#`, `?` and `%` have no other meaning.
+//! Unlike in a general URL, the path is kept as written. With the `-L` option the path is an MQTT topic, so `#`, `?` and `%` do not have
+//! their URL meanings.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,10 +12,10 @@ use quartet_packet::Utf8String;
 use super::{TlsError, TlsFlags, Transport, address};
 use crate::{Login, Password};
 
-/// Where most brokers have their WebSocket.
+/// The HTTP path at which most brokers accept WebSocket connections.
 pub const DEFAULT_WEBSOCKET_PATH: &str = "/mqtt";
 
-/// What carries MQTT.
+/// The scheme of a broker URL: whether MQTT runs over TLS, a WebSocket, both or neither.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scheme {
     /// Whether the scheme has TLS.
@@ -24,7 +25,7 @@ pub struct Scheme {
 }
 
 impl Scheme {
-    /// The usual port.
+    /// The default port of this scheme.
     pub fn default_port(self) -> u16 {
         match (self.websocket, self.tls) {
             (false, false) => 1883,
@@ -52,7 +53,7 @@ pub struct BrokerUrl {
     pub host: String,
     /// The port, or the usual one of the scheme.
     pub port: u16,
-    /// What follows the first slash, if there is one.
+    /// The path after the host and port, without its leading slash. `None` if there is no slash.
     pub path: Option<String>,
 }
 
@@ -70,7 +71,8 @@ pub struct Proxy {
 pub struct UrlError(&'static str);
 
 impl BrokerUrl {
-    /// The transport of the scheme; the path is that of the WebSocket. A TLS flag turns TLS on for any scheme.
+    /// Builds the transport for the URL's scheme, with the URL's path as the WebSocket path. Any TLS flag turns TLS on, whatever the
+    /// scheme.
     pub fn transport(&self, tls: &TlsFlags) -> Result<Transport, TlsError> {
         let path = || self.path.as_ref().map_or(DEFAULT_WEBSOCKET_PATH.to_owned(), |path| format!("/{path}"));
         Ok(Transport {
@@ -155,7 +157,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn schemes_have_their_ports_and_paths_stay_as_written() {
+    fn url_port_defaults_by_scheme_and_path_is_kept_as_written() {
         for (text, shown, path) in [
             ("mqtt://old", "mqtt://old:1883", None),
             ("MQTTS://ann:secret@old/a/#", "mqtts://old:8883", Some("a/#")),
@@ -168,14 +170,14 @@ mod tests {
     }
 
     #[test]
-    fn credentials_are_decoded() {
+    fn url_credentials_are_percent_decoded() {
         let login = "mqtt://a%40b:c:d@%2F@old".parse::<BrokerUrl>().expect("a URL").login;
         assert_eq!(login.user_name.as_deref(), Some("a@b"));
         assert_eq!(login.password.expect("a password").bytes(), "c:d@/");
     }
 
     #[test]
-    fn wrong_urls_are_refused() {
+    fn malformed_broker_urls_are_rejected() {
         for text in [
             "old:1883",
             "http://old",

@@ -13,14 +13,14 @@ use x509_parser::certificate::X509Certificate;
 pub(super) struct Verifier {
     /// The certificates of `--cafile` and `--capath`.
     named: Vec<CertificateDer<'static>>,
-    /// The named certificates and the system's CAs.
+    /// All trusted roots: the certificates in `named`, and the system's CAs if they are used.
     roots: RootCertStore,
     uses_system: bool,
     checks_host: bool,
 }
 
 impl Verifier {
-    /// `None` if there is no usable CA.
+    /// Creates a verifier that trusts the user's (`named`) and the system's certificates. `None` if they include no usable CA.
     pub(super) fn new(
         named: Vec<CertificateDer<'static>>,
         system: Vec<CertificateDer<'static>>,
@@ -33,7 +33,7 @@ impl Verifier {
     }
 
     pub(super) fn check(&self, server: &Presented<'_>) -> Result<(), Error> {
-        // Also a named certificate must be one that the library can read.
+        // rustls must be able to parse the certificate, even if the user trusts it directly through `--cafile` or `--capath`.
         ParsedCertificate::try_from(server.certificate)?;
         if !self.is_named(server.certificate, server.now) {
             server.check_authority(&self.roots)?;
@@ -47,7 +47,7 @@ impl Verifier {
         Ok(())
     }
 
-    /// Whether the user named this very certificate, and it is valid now.
+    /// Whether this exact certificate was given with `--cafile` or `--capath`, and is within its validity period.
     fn is_named(&self, certificate: &CertificateDer<'_>, now: UnixTime) -> bool {
         self.named.iter().any(|named| named == certificate)
             && parse(certificate).is_some_and(|parsed| {
@@ -57,7 +57,8 @@ impl Verifier {
             })
     }
 
-    /// Whether the common name is `host` and counts: only without alternative names (RFC 6125, 6.4.4).
+    /// Whether the certificate's common name is `host` and may be used as the host name. It may only be used if the certificate has no
+    /// alternative names (RFC 6125, 6.4.4).
     fn has_common_name(
         &self,
         certificate: &CertificateDer<'_>,

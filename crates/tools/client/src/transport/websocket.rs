@@ -11,7 +11,7 @@ use crate::connection::LARGEST_PACKET;
 /// Upgrades `stream` to a WebSocket.
 pub(super) async fn open(address: &str, path: &str, stream: Stream) -> Result<Stream, OpenError> {
     let refused = |why: String| {
-        // A query may hold a token.
+        // Leave the query string out of the error, because it may contain a token.
         OpenError::WebSocket { path: path.split('?').next().unwrap_or_default().to_owned(), why }
     };
     let passing = |why: String| OpenError::Io(io::Error::other(refused(why).to_string()));

@@ -3,7 +3,7 @@
 use super::scanner::Scanner;
 use super::term::Term;
 
-/// The terms with their line numbers.
+/// Parses `acl.conf` into Erlang terms, each with its line number.
 pub(super) fn parse(text: &str) -> Result<Vec<(usize, Term)>, String> {
     let mut scanner = Scanner::new(text, &["%"]);
     let mut terms = Vec::new();
@@ -39,7 +39,7 @@ fn term(scanner: &mut Scanner<'_>, depth: usize) -> Result<Term, String> {
     }
 }
 
-/// Adjacent strings are one.
+/// Parses a string. Adjacent string literals are concatenated, as in Erlang.
 fn string(scanner: &mut Scanner<'_>) -> Result<Term, String> {
     let mut text = String::new();
     while scanner.accept("\"") {

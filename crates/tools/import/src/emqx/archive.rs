@@ -14,7 +14,7 @@ pub(super) const META: &str = "META.hocon";
 pub(super) const CONFIG: &str = "cluster.hocon";
 pub(super) const ACL_FILE: &str = "authz/acl.conf";
 pub(super) const USERS: &str = "mnesia/emqx_authn_mnesia";
-/// The table's name today, and in early releases of EMQX 5.
+/// The name of the table of SCRAM users: in current releases, and in early releases of EMQX 5.
 pub(super) const SCRAM_USERS: [&str; 2] =
     ["mnesia/emqx_authn_scram_mnesia", "mnesia/emqx_enhanced_authn_scram_mnesia"];
 pub(super) const RULES: &str = "mnesia/emqx_acl";
@@ -22,22 +22,23 @@ pub(super) const BANS: &str = "mnesia/emqx_banned";
 pub(super) const RETAINED: &str = "mnesia/emqx_retainer_message";
 const ARCHIVE: &str = "the archive";
 
-/// The most unpacked bytes, since all retained messages are held in memory.
+/// The maximum unpacked size of a backup in bytes. It is limited because all retained messages are held in memory.
 const MOST_BYTES: u64 = 2 << 30;
 
-/// The most values that are kept of users, rules and bans: more than a password file and an ACL take.
+/// The maximum total number of Erlang values in the records of users, rules and bans. This is more than a password file and an ACL can
+/// hold.
 const MOST_KEPT: usize = 8 << 20;
 
-/// The most retained messages. Each takes some hundred bytes beside its content.
+/// The maximum number of retained messages. Each uses a few hundred bytes of memory in addition to its content.
 const MOST_RETAINED: usize = 4_000_000;
 
-/// The longest text. A configuration with certificates and schemas has far less.
+/// The maximum size of a text file in the backup, in bytes. Even a configuration with certificates and schemas is far smaller.
 const LONGEST_TEXT: u64 = 16 << 20;
 
-/// The most files: EMQX writes a few dozen, and some for each namespace.
+/// The maximum number of files in a backup. EMQX writes a few dozen, plus a few for each namespace.
 const MOST_FILES: usize = 100_000;
 
-/// The fields of records, by their keys.
+/// A Mnesia table: maps the key of each record to its other fields.
 pub(super) type Table = BTreeMap<Term, Vec<Term>>;
 
 #[derive(Default)]
@@ -45,16 +46,16 @@ pub(super) struct Backup {
     pub(super) version: String,
     pub(super) config: Value,
     pub(super) acl_file: Option<String>,
-    /// Users, rules and bans.
+    /// The Mnesia tables of users, access rules and bans, by their file name in the backup.
     pub(super) tables: BTreeMap<String, Table>,
     pub(super) retained: Option<Retained>,
-    /// The other tables, with the number of their records.
+    /// The name and record count of each table that is not imported.
     pub(super) other_tables: Vec<(String, usize)>,
     pub(super) other_files: Vec<String>,
     kept: usize,
 }
 
-/// `now` is in milliseconds since 1970.
+/// Unpacks and parses a `.tar.gz` backup. `now` is in milliseconds since 1970, and decides which retained messages have expired.
 pub(super) fn read(archive: &mut dyn Read, now: i64) -> Result<Backup, Error> {
     let begin = table::bytes(archive, 2, ARCHIVE)?;
     if begin != [0x1f, 0x8b] {
@@ -68,7 +69,8 @@ pub(super) fn read(archive: &mut dyn Read, now: i64) -> Result<Backup, Error> {
     let mut tar =
         tar::Archive::new(BufReader::new(MultiGzDecoder::new(begin.chain(archive))).take(MOST_BYTES));
     let mut backup = Backup::default();
-    // Raw, since the library reads long names without a limit. The names that matter are short.
+    // Use raw entries, because the `tar` crate would otherwise read long file names without a size limit. All files that matter have short
+    // names.
     for (count, entry) in tar.entries().map_err(damaged)?.raw(true).enumerate() {
         let mut entry = entry.map_err(damaged)?;
         let size = entry.size();
@@ -82,7 +84,7 @@ pub(super) fn read(archive: &mut dyn Read, now: i64) -> Result<Backup, Error> {
             backup.file(name, &mut entry, size, now)?;
         }
     }
-    // The checksum of gzip is behind the end of the tar archive.
+    // Read to the end of the stream to verify the gzip checksum, which comes after the tar archive.
     let mut rest = tar.into_inner();
     io::copy(&mut rest, &mut io::sink()).map_err(damaged)?;
     if rest.limit() == 0 {

@@ -1,6 +1,7 @@
 //! Writes EMQX's password hashes in the forms of a password file (docs/security.md).
 //!
-//! A node refuses a whole file for one faulty line. So a hash beyond the node's limits gives `None` here.
+//! A node rejects a whole password file if one line is invalid. So the functions here return `None` for a hash that exceeds a node's
+//! limits.
 
 use argon2::password_hash::PasswordHasher;
 use argon2::{Argon2, Params};
@@ -10,7 +11,7 @@ use base64::{Engine as _, alphabet};
 use super::Error;
 use super::hocon::Value;
 
-/// The node's limits.
+/// The limits that a Quartet node puts on password hashes: iteration count, key length in bytes, and bcrypt cost.
 const MOST_ITERATIONS: usize = 10_000_000;
 const SHORTEST_KEY: usize = 10;
 const HIGHEST_BCRYPT_COST: u8 = 15;
@@ -19,7 +20,7 @@ const HIGHEST_BCRYPT_COST: u8 = 15;
 pub(super) const MANY_PLAIN: usize = 2000;
 const LITTLE_MEMORY: u32 = 512;
 
-/// The functions with their lengths in bytes: those for one round, and those for PBKDF2 only.
+/// Hash functions with their output lengths in bytes. `DIGESTS` can be used alone or in PBKDF2, `PBKDF2_ONLY` only in PBKDF2.
 const DIGESTS: [(&str, usize); 4] = [("md5", 16), ("sha", 20), ("sha256", 32), ("sha512", 64)];
 const PBKDF2_ONLY: [(&str, usize); 4] = [("md4", 16), ("ripemd160", 20), ("sha224", 28), ("sha384", 48)];
 
@@ -29,7 +30,7 @@ pub(super) enum Secret {
 }
 
 impl Secret {
-    /// The text for the password file.
+    /// Returns the hash to write into the password file. A plain password is hashed with Argon2, with less memory if `many_plain` is set.
     pub(super) fn hashed(&self, many_plain: bool) -> Result<String, Error> {
         let password = match self {
             Self::Hash(text) => return Ok(text.clone()),
@@ -45,7 +46,7 @@ impl Secret {
     }
 }
 
-/// A hash by its `password_hash_algorithm`, with EMQX's defaults.
+/// Converts a stored hash according to the authenticator's `password_hash_algorithm`, using EMQX's defaults for absent settings.
 pub(super) fn configured(algorithm: &Value, hash: &[u8], salt: &[u8]) -> Option<Secret> {
     let name = algorithm.text("name").unwrap_or("sha256");
     match (name, algorithm.text("salt_position").unwrap_or("prefix")) {
@@ -60,7 +61,7 @@ pub(super) fn configured(algorithm: &Value, hash: &[u8], salt: &[u8]) -> Option<
     }
 }
 
-/// A hash by its form, where the algorithm is unknown.
+/// Converts a stored hash whose algorithm is unknown, by inferring the algorithm from the hash's prefix and length.
 pub(super) fn inferred(hash: &[u8], salt: &[u8]) -> Option<Secret> {
     if hash.starts_with(b"$2") {
         return bcrypt(hash);
@@ -92,7 +93,7 @@ fn pbkdf2(algorithm: &Value, hash: &[u8], salt: &[u8]) -> Option<Secret> {
 
 fn bcrypt(hash: &[u8]) -> Option<Secret> {
     let parts: Vec<&str> = str::from_utf8(hash).ok()?.splitn(4, '$').collect();
-    // The three versions are the same algorithm.
+    // The bcrypt versions `2a`, `2b` and `2y` are the same algorithm.
     let ["", "2a" | "2b" | "2y", cost, rest] = parts[..] else { return None };
     let cost = cost.parse().ok().filter(|cost: &u8| (4..=HIGHEST_BCRYPT_COST).contains(cost))?;
     let (salt, key) = rest.split_at_checked(22)?;

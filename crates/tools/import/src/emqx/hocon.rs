@@ -1,5 +1,5 @@
-//! Reads the HOCON that EMQX prints into a backup. It has no includes, substitutions, dotted keys or repeated keys, and has strings in
-//! `"""~ … ~"""`, which are EMQX's own.
+//! Parses the subset of the HOCON configuration format that EMQX writes into a backup. The subset has no includes, substitutions, dotted
+//! keys or repeated keys, but has EMQX's own `"""~ … ~"""` strings.
 
 use super::scanner::Scanner;
 
@@ -29,7 +29,7 @@ impl Value {
         entries.iter().map(|(name, value)| (name.as_str(), value))
     }
 
-    /// The items of a list. EMQX takes a single object for a list too.
+    /// Returns the items of a list. As in EMQX, a single non-empty object counts as a list of one item.
     pub(super) fn items(&self) -> Option<&[Self]> {
         match self {
             Self::List(items) => Some(items),
@@ -86,7 +86,8 @@ fn string(scanner: &mut Scanner<'_>) -> Result<String, String> {
             scanner.rest.find(TRIPLE).ok_or_else(|| scanner.fault("a quotation mark is not closed"))?;
         let text = scanner.take(length);
         scanner.take(TRIPLE.len());
-        // The indentation stays: it means nothing in access rules, and no other long text is used.
+        // The indentation of a multi-line string is not stripped. The import only uses such strings for access rules, where indentation has
+        // no meaning.
         return Ok(text
             .strip_prefix("~\n")
             .map_or(text, |lines| lines.strip_suffix('~').unwrap_or(lines))

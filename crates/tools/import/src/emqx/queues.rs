@@ -1,10 +1,10 @@
-//! The limit of queues that a backup names.
+//! Reads the limit on the length of session queues from an EMQX backup.
 
 use super::Notes;
 use super::archive::{Backup, CONFIG};
 use crate::Outcome;
 
-/// `mqtt.max_mqueue_len`, if it is written and is a limit.
+/// Returns EMQX's queue length limit, `mqtt.max_mqueue_len`, and adds a note on it. `None` if it is absent or not a positive number.
 pub(super) fn longest(backup: &Backup, notes: &mut Notes) -> Option<u32> {
     let written = backup.config.get("mqtt").text("max_mqueue_len")?;
     let most = written.parse::<u32>().ok().filter(|most| *most > 0);

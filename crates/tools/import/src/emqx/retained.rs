@@ -1,4 +1,5 @@
-//! Retained messages. A record has the levels of the topic as its key, then the message, then the time of its expiry or 0.
+//! Reads EMQX's table of retained messages. A record's key is the list of topic levels. Its fields are the message and its expiry time (0
+//! for none).
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use super::table::Record;
 use super::term::Term;
 use crate::Outcome;
 
-/// What was found for each topic.
+/// Maps each topic to its retained message, or to the reason why the message is not imported.
 pub(super) type Retained = BTreeMap<Vec<u8>, Result<Message, LeftOut>>;
 
 pub(super) enum LeftOut {
@@ -23,7 +24,7 @@ pub(super) enum LeftOut {
 /// Adds a record; `None` if its form is unknown. `now` is in milliseconds since 1970.
 pub(super) fn add(retained: &mut Retained, record: &Record, now: i64) -> Option<()> {
     let Term::List(levels) = &record.key else { return None };
-    // An empty level is an atom.
+    // EMQX stores an empty topic level as an Erlang atom rather than a binary.
     let levels = levels.iter().map(|level| level.bytes().or_else(|| level.text().map(Vec::from)));
     let key = levels.collect::<Option<Vec<_>>>()?.join(&b'/');
     if record.fields.is_empty() {
@@ -82,7 +83,7 @@ fn properties(map: &Term) -> Option<PublishProperties> {
     PublishProperties::new(all).ok()
 }
 
-/// The messages in the order of their topics, and notes on the others.
+/// Returns the messages to import, sorted by topic, and adds notes on the messages that are left out.
 pub(super) fn collect(retained: Option<Retained>, notes: &mut Notes) -> Vec<Message> {
     let Some(retained) = retained else {
         let text = "the backup lacks this table; copy them from the running EMQX with `quartet import --from mqtt://HOST`";
