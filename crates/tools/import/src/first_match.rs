@@ -1,11 +1,13 @@
-//! Turns rules of which the first match decides into rules of which a denial wins, with `default deny`.
+//! Translates access rules in which the first match decides into Quartet's model, in which any matching denial wins and the default is to
+//! deny.
 //!
 //! - An allowance is kept, unless an earlier denial covers it.
 //! - A denial is needed only where it overlaps a later allowance, and only if no earlier allowance covers that overlap.
 //!
-//! So every denied action stays denied. An allowed one is lost where a needed denial overlaps an earlier allowance in part. If this hits
-//! single users, a second pass gives the later allowances for everyone to each of these users and to a group of the others. Denials can
-//! then tell them apart, and a user who is in neither gets too little, not too much.
+//! So every denied action stays denied. An allowed action is lost where a needed denial partly overlaps an earlier allowance. If that
+//! affects individual users, a second pass splits each later allowance for everyone: one copy for each affected user, and one for a group
+//! of all other users. A denial can then apply to the group alone. A user who is neither affected nor in the group gets too few rights,
+//! never too many.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,16 +16,17 @@ use quartet_packet::covers;
 
 use super::pattern::{for_subject, overlap};
 
-/// The group of the users who need no exception.
+/// The name of the generated ACL group that holds all users without an individual exception from a deny rule.
 pub(crate) const GROUP: &str = "users";
 
-/// Bounds the time: rules for users are compared with all rules for client ids.
+/// The maximum number of rule comparisons. It bounds the running time, because each rule for a user is compared with all rules for client
+/// ids.
 const MOST_COMPARISONS: usize = 200_000_000;
 
-/// Bounds the memory, at far more than a list can take.
+/// The maximum memory for the entries of a translation, in bytes. This is far more than an ACL can hold.
 const MOST_BYTES: usize = 64 * MAXIMUM_TEXT;
 
-/// The rules are beyond what an ACL takes.
+/// The error for rules that are too many or too large to translate into an ACL.
 pub(crate) struct TooMany;
 
 /// The work and memory that a translation has used.
@@ -48,13 +51,13 @@ impl Budget {
 /// A rule for one subject, action and filter.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Entry {
-    /// The number of the other broker's rule; it gives the order.
+    /// The position of the original rule in the other broker's evaluation order.
     pub(crate) rule: usize,
     pub(crate) allows: bool,
     pub(crate) subject: RuleSubject,
     pub(crate) action: Action,
     pub(crate) filter: String,
-    /// Whether the entry matches only a subscription with this very filter.
+    /// Whether the entry matches only a subscription whose filter is exactly this text, as with EMQX's `eq`.
     pub(crate) verbatim: bool,
 }
 
@@ -63,11 +66,12 @@ pub(crate) struct Translation {
     pub(crate) entries: Vec<Entry>,
     /// The members of [`GROUP`].
     pub(crate) group: Vec<String>,
-    /// Allowing rules that lose something, each with a denying rule that is the cause.
+    /// Maps the number of each allow rule that allows less after translation to the number of a deny rule that causes this.
     pub(crate) losses: BTreeMap<usize, usize>,
-    /// Allowing rules with an entry that is left out, and the denying rules that cover it.
+    /// Pairs of rule numbers (allow, deny) where an entry of the allow rule was dropped because the earlier deny rule covers it.
     pub(crate) covered: BTreeSet<(usize, usize)>,
-    /// The users whom a second pass may help, and the rules to split for them.
+    /// The input of the second pass: the users whose lost rights it may restore, and (`to_split`) the allow rules for everyone that it
+    /// splits per user.
     exceptions: BTreeSet<String>,
     to_split: BTreeSet<usize>,
 }
@@ -83,7 +87,7 @@ pub(crate) fn translate<'a>(
         return Ok(first);
     }
     let group: Vec<String> = users.filter(|name| !first.exceptions.contains(*name)).cloned().collect();
-    // The group must leave room for the rules.
+    // Skip the second pass if the group's member names would take more than half of the maximum ACL size.
     if group.iter().map(|name| name.len() + 3).sum::<usize>() > MAXIMUM_TEXT / 2 {
         return Ok(first);
     }
@@ -103,13 +107,13 @@ pub(crate) fn translate<'a>(
     Ok(Translation { group, ..second })
 }
 
-/// Entries by their subject, so that the rules of different users are never compared.
+/// An index of entries by subject, so that the rules of different users are never compared.
 struct Index<'a> {
-    /// For everyone and for the group.
+    /// The entries whose subject is everyone or the generated user group.
     general: Vec<&'a Entry>,
     users: BTreeMap<&'a str, Vec<&'a Entry>>,
     clients: BTreeMap<&'a str, Vec<&'a Entry>>,
-    /// The users outside of the group.
+    /// The users who are not members of the generated group `GROUP`.
     exceptions: &'a BTreeSet<String>,
 }
 
@@ -126,7 +130,7 @@ impl<'a> Index<'a> {
         }
     }
 
-    /// The entries for the same action that may apply to a client of this entry.
+    /// Returns the indexed entries that have the same action as `entry` and could apply to the same client.
     fn meeting(&self, entry: &Entry, budget: &mut Budget) -> Result<Vec<&'a Entry>, TooMany> {
         let mut found = self.general.clone();
         match &entry.subject {
@@ -208,7 +212,7 @@ impl Entry {
             && covers(&for_subject(&self.filter, &other.subject), &for_subject(&other.filter, &other.subject))
     }
 
-    /// The part of this denial that meets an allowance.
+    /// Narrows this deny entry to the part that overlaps `allowance`. `None` if their filters do not overlap.
     fn within(&self, allowance: &Self) -> Option<Self> {
         let subject = if self.subject == RuleSubject::Everyone { &allowance.subject } else { &self.subject };
         let filter = overlap(&for_subject(&self.filter, subject), &for_subject(&allowance.filter, subject))?;

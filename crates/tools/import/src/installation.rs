@@ -10,38 +10,38 @@ use toml::Value;
 
 use crate::Note;
 
-/// Names of files beside the configuration.
+/// The names of the files that the import writes next to `quartet.toml`.
 const PASSWORDS: &str = "passwords";
 pub(crate) const ACCESS_LIST: &str = "access-list";
 pub(crate) const LINK_SECRETS: &str = "link-secrets";
 
-/// The certificate of the CA of the nodes, beside the configuration. A node's own files have its name.
+/// The file name of the cluster CA's certificate, next to `quartet.toml`. A node's own certificate and key are named after the node.
 pub const CLUSTER_AUTHORITY: &str = "authority.pem";
 
 const PEER_PORT: u16 = 2883;
 const HTTP_PORT: u16 = 9884;
 
-/// The keys of one section, in order.
+/// The keys and values of one section of `quartet.toml`, in order.
 pub(crate) type Keys = Vec<(&'static str, Value)>;
 
-/// What an import makes.
+/// The result of an import: configuration, files, initial cluster state and report notes.
 #[derive(Debug, Default)]
 pub struct Installation {
     pub(crate) listeners: Vec<Listener>,
     pub(crate) sections: BTreeMap<&'static str, Keys>,
     /// The files that each node needs beside its configuration, by their relative paths.
     pub files: BTreeMap<String, Vec<u8>>,
-    /// Certificates and keys that stay where they are renewed. A node has to be able to read them.
+    /// Certificate and key files that are used in place rather than copied, so that renewals take effect. A node must be able to read them.
     pub followed: BTreeSet<PathBuf>,
-    /// Symbolic links to some of them, by their relative paths.
+    /// Symbolic links to create: maps each link's path, relative to the configuration, to a file in `followed`.
     pub symbolic_links: BTreeMap<String, PathBuf>,
-    /// What the cluster begins with.
+    /// The initial state of the new cluster, such as users, sessions and retained messages.
     pub state: ImportedState,
-    /// What became of each line and record.
+    /// The notes for the import report, which say how each configuration line and record was translated.
     pub notes: Vec<Note>,
 }
 
-/// A `[[listener]]`.
+/// One `[[listener]]` section of the generated `quartet.toml`.
 #[derive(Clone, Debug)]
 pub(crate) struct Listener {
     pub(crate) address: SocketAddr,
@@ -55,7 +55,7 @@ pub(crate) struct Listener {
 pub struct Node {
     /// The node's name.
     pub name: String,
-    /// The host name or address of its machine; `None` for a single node in the old broker's place.
+    /// The host name or address of the node's machine. `None` for a single node that replaces the old broker on the same machine.
     pub host: Option<String>,
 }
 
@@ -87,7 +87,8 @@ impl Node {
         }
     }
 
-    /// Where the node listens in place of `old`. An address of the old machine becomes its own; loopback stays loopback.
+    /// Maps the old broker's listener address `old` to this node's. A specific IP address of the old machine is replaced by the node's
+    /// address, and loopback stays loopback.
     fn listens(&self, old: SocketAddr) -> SocketAddr {
         let stays = self.host.is_none() || old.ip().is_loopback() || old.ip().is_unspecified();
         if stays && !self.shares_machine() { old } else { self.own(old.port()) }
@@ -95,7 +96,7 @@ impl Node {
 }
 
 impl Installation {
-    /// Sets a key, and returns it as the report shows it.
+    /// Sets a configuration key, and returns the text `section.key = value` for the import report.
     pub(crate) fn set(
         &mut self,
         section: &'static str,
@@ -109,8 +110,8 @@ impl Installation {
         shown
     }
 
-    /// Makes them the users of the cluster. A password file without users stays for those who add theirs to one. It also has names
-    /// checked where there is no user at all.
+    /// Makes `users` the users of the cluster. Also configures a password file without users, for operators who prefer to add users to a
+    /// file. With that file, logins are checked even if there is no user at all.
     pub(crate) fn set_users(&mut self, users: impl IntoIterator<Item = UserEdit>) {
         self.state.users = users.into_iter().collect();
         let text = "# Imported users are in the cluster: see `quartet user list`. `quartet passwd FILE NAME` adds others here.\n";
@@ -123,7 +124,7 @@ impl Installation {
         self.set("access", "file", ACCESS_LIST)
     }
 
-    /// Whether users or rights were carried over.
+    /// Whether any users or an ACL were imported.
     #[must_use]
     pub fn has_users_or_rights(&self) -> bool {
         !self.state.users.is_empty() || self.files.contains_key(ACCESS_LIST)
@@ -134,7 +135,8 @@ impl Installation {
         self.listeners.iter().map(|listener| listener.address)
     }
 
-    /// The text of `quartet.toml` for `node`, one of `nodes`. With a host it names the files of `quartet cert`.
+    /// Generates `quartet.toml` for `node`, which is one of `nodes`. If the node has a host, the text refers to the certificate files that
+    /// `quartet cert` creates.
     #[must_use]
     pub fn configuration(&self, node: &Node, nodes: &[Node], data_dir: &str) -> String {
         let free = |usual| {
@@ -179,7 +181,7 @@ impl Installation {
     }
 }
 
-/// A user, with its hash as in a password file.
+/// Builds the edit that creates a user. `hash` is the password hash in the format of a password file.
 pub(crate) fn user(name: &str, hash: Option<&str>) -> UserEdit {
     UserEdit {
         name: name.into(),

@@ -3,36 +3,36 @@
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
-/// Who shows a certificate.
+/// Which side of a TLS connection presents a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CertificateHolder {
-    /// A listener.
+    /// The certificate is presented by a listener of the broker.
     Server,
-    /// A device or a link.
+    /// The certificate is presented by a device, or by a link (a bridge to another broker).
     Client,
 }
 
-/// The machine with the old broker's files. Each error is a line that names the file.
+/// Access to the machine that holds the old broker's files. Each error is a one-line message that names the file.
 pub trait Machine {
     /// Whether there is such a file or directory, even if it may not be read.
     fn exists(&self, path: &Path) -> bool;
 
-    /// The bytes of a file that has at most `most`.
+    /// Reads a file of at most `most` bytes.
     ///
     /// # Errors
-    /// It cannot be read, or is larger.
+    /// Fails if the file cannot be read or is larger than `most` bytes.
     fn bytes(&self, path: &Path, most: u64) -> Result<Vec<u8>, String>;
 
-    /// The text in the bytes of the file at `path`, however it was saved.
+    /// Decodes `bytes`, the content of the file at `path`, as text, whichever way an editor saved it.
     ///
     /// # Errors
-    /// They are no text.
+    /// Fails if the bytes are not text.
     fn text(&self, path: &Path, bytes: Vec<u8>) -> Result<String, String>;
 
     /// The files in a directory.
     ///
     /// # Errors
-    /// It cannot be read.
+    /// Fails if the directory cannot be read.
     fn files(&self, directory: &Path) -> Result<Vec<PathBuf>, String>;
 
     /// The addresses of a host name.
@@ -41,12 +41,13 @@ pub trait Machine {
     /// Whether programs can listen on IPv6.
     fn has_ipv6(&self) -> bool;
 
-    /// Why a node's TLS refuses this certificate (DER) whoever signed it, and what to do.
+    /// Checks a DER certificate for a defect that makes a node reject it regardless of its issuer. Returns the defect and its remedy, or
+    /// `None`.
     fn defect(&self, certificate: &[u8], holder: CertificateHolder) -> Option<String>;
 
     /// The machine's host name.
     fn host_name(&self) -> String;
 
-    /// Seconds since 1970.
+    /// The current time in seconds since 1970.
     fn now(&self) -> u64;
 }

@@ -8,8 +8,8 @@
 //!                                     └─ bridges ──────┐
 //!   mosquitto.db ─── database ─────────── state ◄──────┘ ─────────► sessions, retained messages, links
 //! ```
-//! Each line gets one note, and `same` means that no device notices; `defaults` has the notes without a line. What Quartet
-//! cannot guard as Mosquitto did stays closed.
+//! Each configuration line gets one note in the import report. The outcome `same` means that clients see no difference. The `defaults`
+//! module has the notes that belong to no line. Where Quartet cannot restrict access as Mosquitto did, access is denied.
 
 mod access_list;
 mod addresses;
@@ -46,22 +46,25 @@ use lines::{Line, Section};
 use options::{Scope, Sections};
 use plugins::Plugins;
 
-/// Largest password file, ACL or file of certificates, in bytes. Nodes have lower limits, which the check reports.
+/// The maximum size of a password, ACL or certificate file to read, in bytes. Nodes have lower limits, which the configuration check
+/// reports.
 const LARGEST_FILE: u64 = 256 << 20;
 
 /// Where the nodes will run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Placement {
-    /// All beside Mosquitto's files.
+    /// All nodes run on the machine that has Mosquitto's files.
     ThisMachine,
-    /// Some nodes may not have Mosquitto's files.
+    /// Some nodes may run on other machines, without access to Mosquitto's files.
     Elsewhere,
 }
 
-/// Reads the configuration file and all that it names. `database` replaces the one that it names.
+/// Imports Mosquitto's configuration file and all files that it refers to. `database`, if given, overrides the configured persistence
+/// database.
 ///
 /// # Errors
-/// A line with file, cause and remedy: a file cannot be read, or has a line that Mosquitto would refuse.
+/// Fails if a file cannot be read, or has a line that Mosquitto would reject. The error is one line that gives the file, the cause and the
+/// remedy.
 pub fn read(
     file: &Path,
     database: Option<&Path>,
@@ -89,7 +92,7 @@ pub fn read(
     };
     state::translate(&database, &users, &mounts, bridges, &mut import)?;
     let Import { mut installation, mut notes, .. } = import;
-    // They come from several steps, and have one heading.
+    // Several steps add notes on Mosquitto's defaults. Group these notes at the front, so that they appear under one heading.
     notes.0.sort_by_key(|note| note.place != defaults::PLACE);
     let mut all = Notes::default();
     for line in &lines {
@@ -107,22 +110,22 @@ struct Import<'a> {
     directory: &'a Path,
     placement: Placement,
     installation: Installation,
-    /// The beginnings of names that listeners have taken for copies of their files.
+    /// The file-name stems that are already used for copies of listeners' TLS files.
     tls_stems: BTreeSet<String>,
-    /// Notes on what is no line of the configuration.
+    /// Report notes that do not belong to a line of the configuration file.
     notes: Notes,
 }
 
 impl Import<'_> {
-    /// Where a file of the configuration is on this machine. In a container Mosquitto had `/mosquitto/config/passwd`, and outside it
-    /// that file is beside the configuration. So the end of a missing path is looked for there, and in the directories above. The same
-    /// holds for a path of Windows.
+    /// Locates a file that the configuration refers to. The path may not exist on this machine: in a container Mosquitto saw
+    /// `/mosquitto/config/passwd`, but outside it the file is next to the configuration. So the trailing components of a missing path are
+    /// tried in the configuration's directory and its parents. Windows paths are handled the same way.
     fn find(&self, named: &str) -> PathBuf {
         let parts: Vec<_> = named.split(['/', '\\']).filter(|part| !part.is_empty()).collect();
         let named = Path::new(named);
         let ends = (0..parts.len()).map(|skipped| parts[skipped..].iter().collect::<PathBuf>());
         let nearby = ends.flat_map(|end| {
-            // A name alone says too little for a search.
+            // A bare file name could match an unrelated file, so do not look for it in the parent directories.
             let levels = if end.iter().count() > 1 { 3 } else { 1 };
             self.directory.ancestors().take(levels).map(move |above| above.join(&end))
         });
@@ -130,17 +133,17 @@ impl Import<'_> {
         places.find(|place| self.machine.exists(place)).unwrap_or_else(|| self.directory.join(named))
     }
 
-    /// The bytes of the file that a line names.
+    /// Reads the file whose path is the value of this configuration line.
     fn file(&self, line: &Line) -> Result<Vec<u8>, String> {
         self.machine.bytes(&self.find(&line.value), LARGEST_FILE).map_err(|why| line.fault(&why))
     }
 
-    /// The text of the file that a line names.
+    /// Reads, as text, the file whose path is the value of this configuration line.
     fn text(&self, line: &Line) -> Result<String, String> {
         lines::text(&self.find(&line.value), self.file(line)?, self.machine).map_err(|why| line.fault(&why))
     }
 
-    /// Sets the key that a line becomes.
+    /// Sets the Quartet configuration key that corresponds to `line`, and reports the line as imported unchanged.
     fn carry(
         &mut self,
         line: &Line,
@@ -152,7 +155,7 @@ impl Import<'_> {
     }
 }
 
-/// Notes for all lines of a listener or bridge that it is left out, and why.
+/// Reports every line of a listener or bridge section as not imported. `cause` is the line responsible, and `why` is the reason.
 fn leave_out(section: &Section<'_>, cause: &Line, why: &str) {
     let what = match options::scope(cause) {
         Some(Scope::Bridge) => "bridge",

@@ -1,6 +1,6 @@
 //! Reads one access rule of EMQX: `{allow | deny, Who, Action, Topics}`.
 //!
-//! Where an ACL cannot say the same, an allowance becomes narrower and a denial becomes wider.
+//! Where Quartet's ACL cannot express a rule exactly, an allow rule is made narrower and a deny rule is made wider.
 
 use std::collections::BTreeSet;
 
@@ -20,11 +20,11 @@ pub(super) struct Rule {
     pub(super) place: String,
     pub(super) original: String,
     pub(super) allows: bool,
-    /// How its translation differs.
+    /// Remarks for the import report on how the translated rule differs from the original.
     pub(super) remarks: BTreeSet<&'static str>,
     /// Whether the translation denies more than the original rule did.
     pub(super) widened: bool,
-    /// Whose record of the built-in database it is in.
+    /// The user or client whose record in EMQX's built-in database holds the rule, or `Everyone`. The rule applies only to this subject.
     owner: RuleSubject,
     who: Term,
     action: Term,
@@ -55,7 +55,7 @@ impl Rule {
         rule
     }
 
-    /// `None` if the term is no rule.
+    /// Parses an Erlang term as an access rule. `None` if the term is not a rule.
     pub(super) fn read(place: &str, term: &Term, owner: RuleSubject) -> Option<Self> {
         let (verb, rest) =
             term.fields().split_first().filter(|(verb, _)| verb.is("allow") || verb.is("deny"))?;
@@ -73,7 +73,8 @@ impl Rule {
         }
     }
 
-    /// The rule's entries, with `number` as their rule number. Adds to the rule's remarks.
+    /// Expands the rule into one `Entry` per subject, action and filter, each tagged with the rule's `number`. Inexact translations are
+    /// recorded in `remarks`.
     pub(super) fn entries(
         &mut self,
         number: usize,
@@ -117,14 +118,16 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    /// For a part without a counterpart: nothing in an allowance, and `wider` in a denial.
+    /// Handles a part of a rule that an ACL cannot express, and records the remark `why`. Returns `None` for an allow rule, which drops the
+    /// part, and the replacement `wider` for a deny rule.
     fn inexact<T>(&mut self, why: &'static str, wider: T) -> Option<T> {
         self.remarks.insert(why);
         self.widened = !self.allows;
         (!self.allows).then_some(wider)
     }
 
-    /// Where a password proved the client id, it now proves the user name, and anyone may choose that id.
+    /// Turns a client-id subject into a user subject if EMQX tied passwords to client ids. After the import the password authenticates the
+    /// user name instead, and anyone may choose that client id.
     fn proven(&self, subject: RuleSubject) -> RuleSubject {
         match subject {
             RuleSubject::Client(id) if self.users.by_client_id => RuleSubject::User(id),
@@ -172,7 +175,8 @@ impl Reader<'_> {
         Ok(self.inexact(why, RuleSubject::Everyone).into_iter().collect())
     }
 
-    /// The subjects of a name, or of the expressions `^name$` and `^prefix`.
+    /// Translates a condition on the user name or client id into ACL subjects. Understands a literal name, and the regular expressions
+    /// `^name$` and `^prefix`.
     fn named(&mut self, kind: fn(String) -> RuleSubject, name: &Term) -> Result<Vec<RuleSubject>, TooMany> {
         let is_literal = |text: &&str| !text.contains(|c| "\\^$.|?*+()[]{}".contains(c));
         let anchored = name
@@ -197,7 +201,7 @@ impl Reader<'_> {
         }
     }
 
-    /// The clients that are in both lists.
+    /// Intersects two lists of subjects: the result describes the clients that match both lists.
     fn both(&mut self, some: &[RuleSubject], others: &[RuleSubject]) -> Result<Vec<RuleSubject>, TooMany> {
         use RuleSubject::{Client, Everyone, User};
         self.budget.compare(some.len().saturating_mul(others.len()))?;
@@ -237,7 +241,7 @@ impl Reader<'_> {
         actions
     }
 
-    /// The filters of a topic, each with its subject, and whether they are [`Entry::verbatim`].
+    /// Translates one topic of a rule into (subject, filter) pairs. The returned bool says whether they are [`Entry::verbatim`].
     fn filters(
         &mut self,
         subject: &RuleSubject,
@@ -260,7 +264,7 @@ impl Reader<'_> {
         let text = if self.users.by_client_id { text.replace(CLIENT, USER) } else { text.to_owned() };
         let mut subjects = vec![subject.clone()];
         if !self.allows && text.contains(USER) && !matches!(subject, RuleSubject::User(_)) {
-            // `%u` does not match these names.
+            // `%u` does not match user names that contain `/`, `+` or `#`, so deny those users by name.
             subjects.extend(self.imported(|name| !is_plain(name))?);
         } else if *subject == RuleSubject::Everyone
             && text.split('/').any(|level| level != USER && level.contains(USER))
@@ -277,14 +281,14 @@ impl Reader<'_> {
         Ok((filters, false))
     }
 
-    /// Puts in the subject's own name.
+    /// Replaces the `${username}` or `${clientid}` placeholder in `text` with the subject's name.
     fn with_name(&self, text: &str, subject: &RuleSubject) -> String {
         let (placeholder, name) = match subject {
             RuleSubject::User(name) => (USER, name),
             RuleSubject::Client(id) => (CLIENT, id),
             _ => return text.to_owned(),
         };
-        // No topic is longer.
+        // Skip the replacement if the inserted names alone would exceed the maximum topic length.
         let fits = text.matches(placeholder).count().saturating_mul(name.len()) <= usize::from(u16::MAX);
         if fits && (!self.allows || is_plain(name)) {
             text.replace(placeholder, name)

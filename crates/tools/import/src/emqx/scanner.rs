@@ -5,7 +5,7 @@ use super::term::{DEEPEST, MOST_VALUES};
 pub(super) struct Scanner<'a> {
     pub(super) rest: &'a str,
     pub(super) line: usize,
-    /// What a comment begins with.
+    /// The markers that start a line comment.
     comments: &'static [&'static str],
     values: usize,
 }
@@ -15,12 +15,12 @@ impl<'a> Scanner<'a> {
         Self { rest: text, line: 1, comments, values: 0 }
     }
 
-    /// An error with its line. It quotes nothing, since the text has secrets.
+    /// Formats an error message with the current line number. The input is not quoted, because it contains secrets.
     pub(super) fn fault(&self, what: &str) -> String {
         format!("line {}: {what}", self.line)
     }
 
-    /// Counts a value that begins at this depth.
+    /// Counts one more parsed value at nesting level `depth`. Fails if the limit on depth or on the number of values is exceeded.
     pub(super) fn count(&mut self, depth: usize) -> Result<(), String> {
         self.values += 1;
         if depth > DEEPEST {
@@ -40,7 +40,7 @@ impl<'a> Scanner<'a> {
         self.take(self.rest.find(|c| !wanted(c)).unwrap_or(self.rest.len()))
     }
 
-    /// The next character behind spaces and comments.
+    /// Skips whitespace and comments, and returns the next character without consuming it.
     pub(super) fn peek(&mut self) -> Option<char> {
         loop {
             self.take_while(char::is_whitespace);
@@ -51,7 +51,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// Takes the token if it comes next.
+    /// Consumes `token` if it comes next, and returns whether it did.
     pub(super) fn accept(&mut self, token: &str) -> bool {
         let found = self.peek().is_some() && self.rest.starts_with(token);
         if found {
@@ -70,7 +70,7 @@ impl<'a> Scanner<'a> {
         Some(found)
     }
 
-    /// The rest of a string whose opening mark is taken. EMQX writes Erlang's escapes in HOCON too.
+    /// Reads a quoted string whose opening quote `mark` is already consumed. Decodes Erlang's escapes, which EMQX also writes in HOCON.
     pub(super) fn quoted(&mut self, mark: char) -> Result<String, String> {
         let mut text = String::new();
         loop {

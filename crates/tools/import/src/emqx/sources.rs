@@ -1,4 +1,4 @@
-//! Puts all access rules in the order in which EMQX asks them, and writes the ACL with a note for each rule.
+//! Collects all access rules in the order in which EMQX evaluates them, and writes the ACL with a report note for each rule.
 //!
 //! The order is: bans, superusers, each of `authorization.sources`, `no_match`. In the built-in database it is: the rules of the client
 //! id, those of the user, those for all.
@@ -18,11 +18,12 @@ use crate::first_match::{self, Budget, Entry, GROUP, TooMany, Translation};
 const HEAD: &str =
     "# Translated from the rules of EMQX. A denial wins; the order of lines does not matter.\ndefault deny\n";
 
-/// The most lines that a note repeats, and the most names in a line of a group, so that both stay readable.
+/// Limits for readability: the number of ACL lines that one report note quotes, and the number of names on one `group` line of the ACL.
 const SHOWN_LINES: usize = 4;
 const NAMES_IN_A_LINE: usize = 10;
 
-/// The longest name in the database's keys. Each of its rules has a copy; real names are far shorter.
+/// The maximum length in bytes of a user name or client id in EMQX's rule database. It is limited because each rule holds a copy of the
+/// name; real names are far shorter.
 const LONGEST_NAME: usize = 1024;
 
 pub(super) fn translate(backup: &Backup, users: &Users, notes: &mut Notes) -> Result<Option<String>, Error> {
@@ -68,7 +69,7 @@ pub(super) fn translate(backup: &Backup, users: &Users, notes: &mut Notes) -> Re
     })))
 }
 
-/// The rules of all sources, and whether the backup has all of them.
+/// Returns the rules of all authorization sources in order, and whether the backup contains every source's rules.
 fn configured(backup: &Backup, notes: &mut Notes) -> Result<(Vec<Rule>, bool), Error> {
     let Some(sources) = backup.config.get("authorization").get("sources").items() else {
         let text = "the backup lacks them, so only the rules that it has allow anything. If EMQX had its stock rules, add \
@@ -130,7 +131,7 @@ fn database(backup: &Backup) -> Result<Vec<Rule>, Error> {
     let (mut of_clients, mut of_users, mut of_all) = (Vec::new(), Vec::new(), Vec::new());
     for (key, fields) in backup.records(RULES) {
         let (rules, owner) = match key.fields() {
-            // Nobody has an empty name here.
+            // Skip the rules for an empty user name or client id, which no client has in Quartet.
             [_, empty] if empty.text() == Some("") => continue,
             [Term::Integer(2), id] => (&mut of_clients, RuleSubject::Client(name(id)?)),
             [Term::Integer(1), user] => (&mut of_users, RuleSubject::User(name(user)?)),
@@ -174,7 +175,7 @@ fn list(rules: &mut [Rule], users: &Users, notes: &mut Notes) -> Result<String, 
     text.extend(
         lines.iter().flatten().filter(|line| written.insert(*line)).flat_map(|line| [line.as_str(), "\n"]),
     );
-    // Each part is valid, so only the size can be wrong.
+    // Each generated line is valid, so parsing can only fail because the ACL is too large.
     AccessList::parse_typed(&text).map_err(|_| TooMany)?;
     let general = "each delivery is checked too, and a topic that begins with $ is allowed only by a rule that names it";
     notes.add(CONFIG, "authorization", Outcome::Differs, general);
@@ -184,7 +185,7 @@ fn list(rules: &mut [Rule], users: &Users, notes: &mut Notes) -> Result<String, 
     Ok(text)
 }
 
-/// The lines of each rule.
+/// Formats the entries as ACL lines. The result is indexed by the number of the original rule.
 fn lines(entries: &[Entry], rules: usize) -> Vec<Vec<String>> {
     let mut rights = BTreeMap::new();
     for Entry { rule, allows, subject, action, filter, .. } in entries {
@@ -213,7 +214,8 @@ fn lines(entries: &[Entry], rules: usize) -> Vec<Vec<String>> {
     lines
 }
 
-/// Quotes all but plain ASCII: a typed list takes typographic characters only in quotation marks.
+/// Quotes `text` unless it is plain ASCII without spaces, quotes or backslashes. `AccessList::parse_typed` accepts typographic characters
+/// only inside quotation marks.
 fn quoted(text: &str) -> String {
     if text.chars().all(|c| c.is_ascii_graphic() && c != '"' && c != '\\') {
         return text.to_owned();

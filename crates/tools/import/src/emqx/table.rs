@@ -11,21 +11,21 @@ use std::io::Read;
 use super::Error;
 use super::term::Term;
 
-/// From this length on, an item has an MD5. It is not checked: the checksum of gzip covers all bytes.
+/// A log item of at least this many bytes carries an MD5 sum. The sum is not checked, because the gzip checksum covers all bytes.
 const LONG: u64 = 65_528;
 
-/// The longest record: MQTT's largest message, and EMQX's fields around it.
+/// The maximum size of a record in bytes: MQTT's largest message plus the fields that EMQX adds.
 const LONGEST: u64 = 257 << 20;
 
 pub(super) struct Record {
     pub(super) key: Term,
-    /// Empty if the record was deleted while the backup was written.
+    /// The record's fields after the key. Empty if the record was deleted while the backup was written.
     pub(super) fields: Vec<Term>,
-    /// The number of values in it, as a measure of its memory.
+    /// The number of Erlang values in the record, as a measure of its memory use.
     pub(super) values: usize,
 }
 
-/// Calls `each` for the records in a file of this size.
+/// Calls `each` for every record in a table file of `size` bytes. `place` names the file in errors.
 pub(super) fn read(
     file: &mut dyn Read,
     size: u64,
@@ -63,7 +63,7 @@ pub(super) fn read(
     if has_schema { Ok(()) } else { Err(unreadable("it is cut off")) }
 }
 
-/// Reads exactly so many bytes. Memory grows with the bytes that come, and not with the length that is claimed.
+/// Reads exactly `length` bytes. The buffer grows with the bytes actually read, so a false length cannot cause a huge allocation.
 pub(super) fn bytes(file: &mut dyn Read, length: u64, place: &str) -> Result<Vec<u8>, Error> {
     let (mut part, mut bytes) = (file.take(length), Vec::new());
     part.read_to_end(&mut bytes)

@@ -1,11 +1,12 @@
-//! Erlang's values, and their external term format. Depth and number are bounded, whatever lengths the bytes claim.
+//! Erlang values, and a decoder for Erlang's external term format. The nesting depth and the number of values are limited, whatever lengths
+//! the input claims.
 
 use std::fmt;
 
-/// The deepest nesting, which bounds the stack. EMQX's records have less than ten levels.
+/// The maximum nesting depth, which bounds stack use. EMQX's records have fewer than ten levels.
 pub(super) const DEEPEST: usize = 64;
 
-/// The most values in one record or text: 64 MiB of memory, and more rules than an ACL takes.
+/// The maximum number of values in one record or text file. They take 64 MiB of memory, and suffice for more rules than an ACL can hold.
 pub(super) const MOST_VALUES: usize = 2 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,14 +17,14 @@ pub(super) enum Term {
     Binary(Vec<u8>),
     Tuple(Vec<Term>),
     List(Vec<Term>),
-    /// Keys and values in turn.
+    /// A map, stored as alternating keys and values.
     Map(Vec<Term>),
     /// A float, process, port, reference, function or huge integer. None of them is needed.
     Other,
 }
 
 impl Term {
-    /// Decodes all of the bytes, and says how many values they have.
+    /// Decodes one term that must span all of `bytes`. Returns the term and the number of values that it contains.
     pub(super) fn decode(bytes: &[u8]) -> Result<(Self, usize), &'static str> {
         let rest = bytes.strip_prefix(&[131]).ok_or("a record is no Erlang term")?;
         let mut decoder = Decoder { rest, values: 1 };
@@ -58,7 +59,7 @@ impl Term {
         if let [Self::Atom(tag), value] = self.fields() { Some((tag, value)) } else { None }
     }
 
-    /// The value of an atom in a map.
+    /// Looks up the atom `key` in a map. `None` if the key is absent or this term is not a map.
     pub(super) fn get(&self, key: &str) -> Option<&Self> {
         let Self::Map(entries) = self else { return None };
         entries.as_chunks().0.iter().find_map(|[name, value]| name.is(key).then_some(value))
@@ -100,7 +101,7 @@ impl<'a> Decoder<'a> {
         self.rest.split_off(..length).ok_or("a record is cut off")
     }
 
-    /// A number of one to four bytes.
+    /// Reads a big-endian unsigned integer of `width` bytes (one to four).
     fn number(&mut self, width: usize) -> Result<u32, &'static str> {
         Ok(self.take(width)?.iter().fold(0, |number, byte| (number << 8) | u32::from(*byte)))
     }
@@ -109,7 +110,7 @@ impl<'a> Decoder<'a> {
         Ok(usize::try_from(self.number(width)?).unwrap_or(usize::MAX))
     }
 
-    /// Bytes with their length before them.
+    /// Reads a byte string with a length prefix of `width` bytes.
     fn bytes(&mut self, width: usize) -> Result<&'a [u8], &'static str> {
         let length = self.length(width)?;
         self.take(length)
@@ -171,7 +172,7 @@ impl<'a> Decoder<'a> {
             108 => {
                 let count = self.length(4)?.saturating_add(1);
                 let mut items = self.terms(count, depth)?;
-                // The tail is the empty list, or a binary in `iodata`.
+                // Drop the list's tail if it is the usual empty list. In `iodata` the tail can be a binary, which is kept.
                 items.pop_if(|tail| *tail == Term::List(Vec::new()));
                 Term::List(items)
             }
@@ -179,17 +180,17 @@ impl<'a> Decoder<'a> {
                 let count = self.length(4)?.saturating_mul(2);
                 Term::Map(self.terms(count, depth)?)
             }
-            // Floats.
+            // Skip floats, in the binary and the older text encoding.
             70 => self.skip(0, 8, depth)?,
             99 => self.skip(0, 31, depth)?,
-            // Processes and ports.
+            // Skip Erlang process ids and ports.
             88 | 120 => self.skip(1, 12, depth)?,
             89 => self.skip(1, 8, depth)?,
-            // A reference.
+            // Skip an Erlang reference.
             90 => self.length(2).and_then(|words| self.skip(1, 4 + 4 * words, depth))?,
-            // Bits.
+            // Skip a bit string.
             77 => self.length(4).and_then(|bytes| self.skip(0, bytes.saturating_add(1), depth))?,
-            // Functions.
+            // Skip Erlang function values.
             112 => self.length(4).and_then(|bytes| self.skip(0, bytes.saturating_sub(4), depth))?,
             113 => self.skip(3, 0, depth)?,
             _ => return Err("a record has a value of an unknown type"),

@@ -1,4 +1,4 @@
-//! Authenticators, their users, and bans.
+//! Imports the users of EMQX's authenticators, and its bans.
 //!
 //! EMQX has a chain of authenticators for all of MQTT, and may have one for each listener or gateway. The key of a user is
 //! `{Chain, Name}`; users of SCRAM are shared by all chains.
@@ -18,7 +18,7 @@ use crate::Outcome;
 const GLOBAL: &str = "mqtt:global";
 const BUILT_IN: &str = "built_in_database";
 
-/// The largest password file that a node reads.
+/// The size of the largest password file that a node reads, in bytes.
 const LARGEST_FILE: usize = 64 << 20;
 
 #[derive(Default)]
@@ -26,7 +26,7 @@ pub(super) struct Users {
     secrets: BTreeMap<String, Secret>,
     pub(super) superusers: Vec<String>,
     pub(super) banned: BTreeSet<RuleSubject>,
-    /// Whether passwords belonged to client ids. Here the id becomes the user name.
+    /// Whether EMQX tied passwords to client ids rather than user names. Each such client id is imported as a user name.
     pub(super) by_client_id: bool,
     pub(super) anonymous: bool,
 }
@@ -36,11 +36,11 @@ struct Group<'a> {
     table: &'a str,
     chain: &'a str,
     authenticator: Option<&'a Value>,
-    /// Names, and the other fields.
+    /// Each user's name, with the other fields of the user's record.
     records: Vec<(&'a Term, &'a [Term])>,
 }
 
-/// `now` is in milliseconds since 1970.
+/// Extracts the users and bans of a backup. `now` is in milliseconds since 1970, and decides which bans have expired.
 pub(super) fn translate(backup: &Backup, now: i64, notes: &mut Notes) -> Result<Users, Error> {
     let mut users = Users { banned: bans(backup, now, notes)?, ..Users::default() };
     let owners: Vec<_> =
@@ -62,7 +62,8 @@ pub(super) fn translate(backup: &Backup, now: i64, notes: &mut Notes) -> Result<
         notes.add(USERS, format!("more than {MANY_PLAIN} plain passwords"), Outcome::Differs, text);
     }
     if users.secrets.is_empty() && !authenticators.iter().any(|(_, one)| one.is_enabled()) {
-        // In EMQX 6, the security profile in the environment says what an empty chain means.
+        // Only in EMQX 5 does an empty authenticator chain imply anonymous access. In EMQX 6 that depends on the security profile, which is
+        // set in the environment.
         users.anonymous = backup.version.starts_with("5.")
             && backup.config.get("authentication").items().is_some()
             && groups.iter().all(|group| group.authenticator.is_some())
@@ -87,7 +88,7 @@ fn restricts(listener: &Value) -> bool {
         || listener.text("enable_authn") == Some("quick_deny_anonymous")
 }
 
-/// Notes what is lost of an authenticator.
+/// Adds a report note if an authenticator is not imported, or only in part.
 fn report(authenticator: &Value, notes: &mut Notes) {
     let kind = authenticator.text("backend").or(authenticator.text("mechanism")).unwrap_or("unknown");
     let (outcome, text) = match kind {
@@ -107,9 +108,10 @@ fn report(authenticator: &Value, notes: &mut Notes) {
     notes.add(CONFIG, format!("authenticator {kind}"), outcome, text);
 }
 
-/// All groups. The global one is first, since the first user of a name is kept.
+/// Groups the user records by table and authenticator chain. The global chain comes first, because the first user wins if a name occurs
+/// twice.
 fn groups<'a>(backup: &'a Backup, authenticators: &[(&str, &'a Value)]) -> Result<Vec<Group<'a>>, Error> {
-    // By chain; `None` for SCRAM.
+    // The built-in-database authenticators, keyed by chain name. The SCRAM authenticator has the key `None`.
     let mut built_in = BTreeMap::new();
     for (chain, one) in authenticators.iter().filter(|(_, one)| one.text("backend") == Some(BUILT_IN)) {
         built_in.entry((one.text("mechanism") != Some("scram")).then_some(*chain)).or_insert(*one);
@@ -256,7 +258,7 @@ impl Group<'_> {
         self.authenticator?.text(key)
     }
 
-    /// The secret of a user if a node can check it, and whether it is a superuser.
+    /// Reads a user record. Returns the secret (`None` if a node could not verify it) and whether the user is a superuser.
     fn secret(&self, fields: &[Term]) -> Result<(Option<Secret>, bool), Error> {
         use Term::Binary;
         let (secret, superuser) = match (self.table, fields) {
@@ -274,7 +276,7 @@ impl Group<'_> {
     }
 }
 
-/// Whether a node reads this name from a password file as it is.
+/// Whether this user name can be written into a password file and read back unchanged.
 fn fits_a_line(name: &str) -> bool {
     let refused = |(at, c): (usize, char)| {
         c == ':' || c.is_control() || Lookalike::of(c).is_some_and(|found| at == 0 || !found.is_quote())

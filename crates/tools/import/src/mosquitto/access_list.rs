@@ -1,4 +1,4 @@
-//! An `acl_file` becomes the ACL, with the settings under which it works as in Mosquitto.
+//! Translates Mosquitto's `acl_file` into Quartet's ACL, and adds the settings that make it behave as in Mosquitto.
 
 use std::path::Path;
 
@@ -7,14 +7,14 @@ use crate::Outcome;
 
 pub(super) const DENY_ALL: &str = "default deny\n";
 
-/// Carries over the text of the file at `path`. Only Mosquitto 2.1 reads it by a plugin.
+/// Imports `text`, the content of the ACL file at `path`. `is_of_plugin` says that a plugin loaded the file, which implies Mosquitto 2.1.
 pub(super) fn translate(path: &Path, text: &str, is_of_plugin: bool, import: &mut Import<'_>) {
     let copy = copy(path, text, is_of_plugin, import);
     import.installation.set_access_list(copy.into_bytes());
     judge_late(path, import);
 }
 
-/// The text as an ACL.
+/// Returns the text of a Mosquitto ACL file for use in Quartet, with the lines that must not apply commented out.
 pub(super) fn copy(path: &Path, text: &str, is_of_plugin: bool, import: &mut Import<'_>) -> String {
     let mut copy = String::new();
     for (number, line) in (1..).zip(text.lines()) {
@@ -45,7 +45,8 @@ pub(super) fn copy(path: &Path, text: &str, is_of_plugin: bool, import: &mut Imp
     if has_rules { copy } else { DENY_ALL.to_owned() }
 }
 
-/// Mosquitto refuses no client for its will, and filters messages.
+/// Configures Quartet to check the ACL as late as Mosquitto does: a will when it is due rather than at CONNECT, and each delivered message
+/// rather than the SUBSCRIBE.
 pub(super) fn judge_late(path: &Path, import: &mut Import<'_>) {
     for (what, key, value) in [
         ("a will is judged when it is due", "when_will_denied", "drop"),
@@ -56,7 +57,7 @@ pub(super) fn judge_late(path: &Path, import: &mut Import<'_>) {
     }
 }
 
-/// The topic of a rule that begins with this word.
+/// Returns the topic of an ACL line if the line starts with the keyword `word`.
 fn topic<'a>(line: &'a str, word: &str) -> Option<&'a str> {
     let rest = line.trim().strip_prefix(word)?.trim_start();
     Some(rest.split_once(' ').map_or(rest, |(_access, topic)| topic.trim_start()))

@@ -1,4 +1,4 @@
-//! The addresses of a listener.
+//! Determines the socket addresses of a Mosquitto listener.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -6,18 +6,19 @@ use super::Import;
 use super::lines::{Line, Section};
 use crate::Outcome;
 
-/// The port of a listener that names none.
+/// The default port, for a listener that specifies no port.
 pub(super) const PORT: u16 = 1883;
 
 /// Where a listener listens.
 pub(super) struct Addresses {
-    /// At least one.
+    /// The listener's socket addresses. Never empty.
     pub(super) all: Vec<SocketAddr>,
-    /// Whether loopback stands in for a network interface.
+    /// Whether the listener was bound to a network interface by name. Quartet cannot do that, so loopback is used instead.
     pub(super) lacks_interface: bool,
 }
 
-/// `is_local_only`: the configuration names no listener.
+/// Determines the addresses of `listener`. `is_local_only` means that the configuration defines no listener, so Mosquitto listens on
+/// loopback only.
 pub(super) fn of(
     listener: &Section<'_>,
     is_local_only: bool,

@@ -1,4 +1,5 @@
-//! The `topic` lines of a bridge become filters and prefixes. A link has one pair of prefixes, so several pairs make several links.
+//! Translates the `topic` lines of a Mosquitto bridge into the filters and prefixes of links (Quartet's bridges). A link has one pair of
+//! local and remote prefixes, so each distinct pair needs its own link.
 
 use quartet_link::{LinkDefinition, LinkPlan};
 use quartet_packet::is_reserved;
@@ -6,18 +7,18 @@ use quartet_packet::is_reserved;
 use super::lines::{Line, Section};
 use crate::Outcome;
 
-/// One `topic` line.
+/// A parsed `topic` line of a Mosquitto bridge.
 struct BridgeTopic {
     goes_out: bool,
     comes_in: bool,
     qos: u8,
-    /// The filter here, and that at the other broker.
+    /// The local and the remote topic filter.
     filters: [String; 2],
-    /// The prefixes in the same order, as a link has them.
+    /// The local and the remote topic prefix, in the form that a link definition needs.
     prefixes: [Option<String>; 2],
 }
 
-/// A definition for each pair of prefixes. One with incoming topics is the first.
+/// Builds one link definition for each distinct pair of prefixes in the bridge. Definitions with incoming topics come first.
 pub(super) fn definitions(
     section: &Section<'_>,
     name: &str,
@@ -40,7 +41,7 @@ pub(super) fn definitions(
             (&other.local_prefix, &other.remote_prefix) == (&empty.local_prefix, &empty.remote_prefix)
         });
         let mut definition = place.map_or(empty, |place| definitions[place].clone());
-        // QoS 0 would lose what the cluster has acknowledged, and every broker has QoS 1.
+        // Raise a bridge's QoS 0 to QoS 1. QoS 0 could lose messages that the cluster has acknowledged, and every broker supports QoS 1.
         definition.maximum_qos =
             (qos < 2 && (place.is_none() || definition.maximum_qos.is_some())).then_some(1);
         let mut flags = Vec::new();
@@ -94,13 +95,14 @@ impl BridgeTopic {
         let pattern = words.next().unwrap_or_default();
         let mut words = words.take_while(|word| !word.starts_with('#'));
         let direction = words.next().unwrap_or("out").to_ascii_lowercase();
-        // Mosquitto reads any other word in this place as 0.
+        // Mosquitto reads a non-numeric QoS as 0.
         let qos = words.next().and_then(|word| word.parse::<i64>().ok()).unwrap_or(0);
         let [local, remote] = [words.next(), words.next()].map(Option::unwrap_or_default);
         let ("in" | "out" | "both", Ok(qos @ 0..=2)) = (direction.as_str(), u8::try_from(qos)) else {
             return Err(line.fault("write PATTERN, in, out or both, the QoS, and the two prefixes"));
         };
-        // A link's prefixes are whole levels. So where Mosquitto's end inside a level, both get the rest of it.
+        // A link's prefixes must be whole topic levels. If a Mosquitto prefix ends inside a level, append the pattern's first level to both
+        // prefixes.
         let are_whole = !pattern.is_empty()
             && [local, remote].iter().all(|prefix| prefix.is_empty() || prefix.ends_with('/'));
         let rest = if are_whole {

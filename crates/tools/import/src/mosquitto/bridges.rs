@@ -1,4 +1,4 @@
-//! Bridges become links: their names, targets and secrets.
+//! Translates Mosquitto's bridges into Quartet's links: their names, target brokers and secrets.
 
 use std::collections::BTreeSet;
 
@@ -13,20 +13,21 @@ use super::{Import, bridge_topics, defaults, leave_out};
 use crate::Outcome;
 use crate::installation::LINK_SECRETS;
 
-/// Most characters of a link's name that come from the bridge's. The rest is for a number and the kind of a secret.
+/// The maximum number of characters of a bridge's name that are used in a link's name. This leaves space for suffixes: a number, and the
+/// kind of a secret, such as `-password`.
 const LONGEST_NAME: usize = 30;
 
-/// The CAs of the system, which a link uses by default.
+/// The usual paths of the system's CA certificates, which a link trusts by default.
 const SYSTEM_AUTHORITIES: [&str; 3] =
     ["/etc/ssl/certs", "/etc/ssl/certs/", "/etc/ssl/certs/ca-certificates.crt"];
 
-/// A bridge with its links.
+/// A Mosquitto bridge, and the Quartet links that replace it.
 #[derive(Debug)]
 pub(super) struct Bridge<'a> {
     pub(super) connection: &'a Line,
     pub(super) remote_client_id: Option<&'a Line>,
     pub(super) local_client_id: Option<&'a Line>,
-    /// Names and definitions, without a client id. The first continues the bridge's session at the other broker.
+    /// The name and definition of each link, still without a client id. The first link continues the bridge's session at the remote broker.
     pub(super) links: Vec<(String, LinkDefinition)>,
 }
 
@@ -81,7 +82,7 @@ pub(super) fn translate<'a>(
     Ok(bridges)
 }
 
-/// A valid name that no other link has.
+/// Derives a valid, unused link name from `wanted`, and adds it to `taken`.
 fn free_name(wanted: &str, taken: &mut BTreeSet<String>) -> String {
     let words = wanted.split(|letter: char| !letter.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
     let mut stem = words.collect::<Vec<_>>().join("-");
@@ -91,7 +92,7 @@ fn free_name(wanted: &str, taken: &mut BTreeSet<String>) -> String {
     names.find(|name| taken.insert(name.clone())).unwrap_or_default()
 }
 
-/// The definition without its topics and secrets.
+/// Builds the part of a link definition that describes the remote broker. Topics and secrets are added later.
 fn target(section: &Section<'_>, address: &Line) -> Result<LinkDefinition, String> {
     let user = section.any(&["remote_username", "username"]);
     let login = user.map_or_else(String::new, |line| {
@@ -119,7 +120,8 @@ fn target(section: &Section<'_>, address: &Line) -> Result<LinkDefinition, Strin
     })
 }
 
-/// The first link of a bridge says at the other broker whether it is connected.
+/// Translates the bridge's notification options into the state topic of its first link. On that topic of the remote broker, the link
+/// publishes whether it is connected.
 fn add_state_topic(section: &Section<'_>, definition: &mut LinkDefinition) -> Result<(), String> {
     let (switch, local_only) = (section.get("notifications"), section.get("notifications_local_only"));
     let is_on = switch.map(Line::is_true).transpose()? != Some(false);
@@ -148,7 +150,7 @@ fn is_tls(section: &Section<'_>) -> Result<bool, String> {
         .is_some())
 }
 
-/// Gives the links of the bridge `name` its password and its files of TLS.
+/// Adds the password and TLS files of the bridge `name` to its links, as secrets.
 fn add_secrets(
     section: &Section<'_>,
     name: &str,
@@ -186,7 +188,7 @@ fn add_secrets(
     }
     for (kind, path) in &carried {
         import.installation.set("links", "secrets", LINK_SECRETS);
-        // A link names only files in its directory of secrets.
+        // A link can only refer to files in the secrets directory, so a file that stays elsewhere needs a symbolic link there.
         if *path != file(kind) {
             import.installation.symbolic_links.insert(file(kind), path.into());
         }
@@ -210,7 +212,8 @@ fn add_secrets(
     Ok(())
 }
 
-/// Mosquitto takes what follows the last colon for the port, and has one default also with TLS.
+/// Converts a bridge address to `host:port` for a URL. As in Mosquitto, the port follows the last colon, and defaults to 1883 even with
+/// TLS.
 fn host(text: &str) -> String {
     match text.rsplit_once(':') {
         Some((ipv6, port)) if ipv6.contains(':') && !ipv6.starts_with('[') => format!("[{ipv6}]:{port}"),
@@ -219,7 +222,8 @@ fn host(text: &str) -> String {
     }
 }
 
-/// The end of the link's URL. Only MQTT 5.0 prevents an echo, so it is used unless the bridge names another version.
+/// Returns the suffix of the link's URL that selects the MQTT version. MQTT 5.0 is used unless the bridge names another version, because
+/// only 5.0 prevents forwarded messages from being echoed back.
 fn version(section: &Section<'_>, address: &Line) -> Result<&'static str, String> {
     let Some(line) = section.get("bridge_protocol_version") else {
         let text = "the link speaks MQTT 5.0. If that broker lacks it, write `bridge_protocol_version mqttv311` and import again";
