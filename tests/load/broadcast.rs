@@ -1,4 +1,5 @@
-//! A client that sends to many waits for its turns, and another client of its node does not wait for it.
+//! Fairness during broadcasts. A node paces a publisher whose messages have many subscribers, so that its other clients need not wait for
+//! the whole broadcast.
 
 use anyhow::{Result, ensure};
 use futures::{StreamExt, TryStreamExt};
@@ -13,7 +14,7 @@ const DEVICES: usize = 500;
 const NOTICES: u16 = 1000;
 
 #[test]
-fn a_later_message_of_another_client_passes_a_broadcast() -> Result<()> {
+fn later_message_of_another_client_overtakes_a_long_broadcast() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let client =
@@ -44,9 +45,10 @@ fn a_later_message_of_another_client_passes_a_broadcast() -> Result<()> {
 }
 
 #[test]
-fn a_reconnect_at_any_node_waits_for_the_goodbye_behind_broadcasts() -> Result<()> {
+fn reconnect_at_any_node_waits_for_the_old_connections_pending_broadcasts() -> Result<()> {
     story(4 * LIMIT, async {
-        // With slow syncs, their turns take longer than a CONNECT usually waits.
+        // With slow disk syncs, broadcasting this many updates takes longer than a CONNECT usually waits for the old connection's last
+        // commands.
         const UPDATES: usize = 500;
         let environment = vec![("QUARTET_TEST_SYNC_DELAY".to_owned(), "300".to_owned())];
         let plant = Plant::start_with(ClusterOptions { environment, ..ClusterOptions::patient() }).await?;
@@ -74,7 +76,7 @@ fn a_reconnect_at_any_node_waits_for_the_goodbye_behind_broadcasts() -> Result<(
 }
 
 #[test]
-fn the_broadcasts_of_a_link_take_many_entries_and_keep_their_order() -> Result<()> {
+fn broadcasts_from_a_link_are_spread_over_many_log_entries_and_stay_in_order() -> Result<()> {
     story(2 * LIMIT, async {
         let plant = Plant::start().await?;
         add_absent(&plant).await?;

@@ -1,4 +1,4 @@
-//! `quartet chaos` as users run it: against a cluster of its own, and against mosquitto.
+//! Tests of the fault-injection tool `quartet chaos`, run as users run it: against a cluster that it starts itself, and against mosquitto.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -16,7 +16,7 @@ async fn chaos(directory: &Path, arguments: &[&str]) -> Result<Finished> {
 }
 
 #[test]
-fn a_cluster_of_its_own_under_all_faults_is_clean() -> Result<()> {
+fn chaos_run_with_all_faults_finds_no_violation_and_writes_its_report() -> Result<()> {
     story(LIMIT, async {
         let root = tempfile::tempdir()?;
         let arguments = ["--duration", "15s", "--seed", "1", "--scenario", "all", "--dir", "run", "--json"];
@@ -48,7 +48,7 @@ fn tenants_with_equal_ids_and_topics_stay_apart_while_nodes_are_killed() -> Resu
         let report = chaos(root.path(), &Vec::from_iter(line.split(' '))).await?.expect_code(0)?.json()?;
         ensure!(report["clean"] == true && report["faults"][0].is_object(), "{report:#}");
         ensure!(report["verdict"]["delivered"].as_u64() > Some(0), "{report:#}");
-        // A clean run has found each of these sessions on every node.
+        // The tenants use the same client id. The run is only clean if it found each tenant's session on every node.
         let id =
             |tenant: usize| report["clients"][tenant].as_str()?.strip_prefix(&format!("tenant-{tenant}/"));
         ensure!(id(0).is_some() && id(0) == id(1) && id(0) == id(2), "{report:#}");
@@ -106,7 +106,7 @@ fn ctrl_c_still_gives_a_verdict_and_leaves_no_process() -> Result<()> {
 }
 
 #[test]
-fn what_cannot_be_run_is_exit_code_2() -> Result<()> {
+fn chaos_exits_with_code_2_for_a_non_empty_directory_or_a_malformed_target() -> Result<()> {
     story(LIMIT, async {
         let root = tempfile::tempdir()?;
         let used = chaos(root.path(), &["--dir", "/"]).await?.expect_code(2)?;
@@ -117,10 +117,10 @@ fn what_cannot_be_run_is_exit_code_2() -> Result<()> {
     })
 }
 
-/// Only checks that it runs against mosquitto, if that is installed. What mosquitto keeps after `kill -9` is not
-/// judged.
+/// Only checks that `quartet chaos` runs against mosquitto, which must be installed. The test passes whether or not mosquitto loses
+/// messages after `kill -9`.
 #[test]
-fn any_broker_can_be_judged() -> Result<()> {
+fn chaos_runs_against_mosquitto_and_reports_a_verdict() -> Result<()> {
     let Some(mosquitto) = ["/usr/sbin/mosquitto", "/usr/local/sbin/mosquitto", "/usr/bin/mosquitto"]
         .into_iter()
         .find(|path| Path::new(path).is_file())
@@ -172,17 +172,17 @@ async fn is_clean_through(passage: &str) -> Result<()> {
 }
 
 #[test]
-fn readers_of_a_stream_are_clean() -> Result<()> {
+fn chaos_run_through_a_stream_finds_no_violation() -> Result<()> {
     story(LIMIT, is_clean_through("stream"))
 }
 
 #[test]
-fn workers_of_a_queue_are_clean() -> Result<()> {
+fn chaos_run_through_a_work_queue_finds_no_violation() -> Result<()> {
     story(LIMIT, is_clean_through("queue"))
 }
 
 #[test]
-fn delayed_messages_are_clean() -> Result<()> {
+fn chaos_run_with_delayed_messages_finds_no_violation() -> Result<()> {
     story(LIMIT, is_clean_through("delay"))
 }
 
@@ -190,7 +190,7 @@ fn delayed_messages_are_clean() -> Result<()> {
 fn clients_are_served_beside_a_sick_node_and_a_broadcast() -> Result<()> {
     story(LIMIT, async {
         let root = tempfile::tempdir()?;
-        // Seed 2 draws a node that cannot be called.
+        // With seed 2, the `sick` scenario picks the fault in which a node cannot be called by its peers.
         for (scenario, seed) in [("sick", "2"), ("broadcast", "1")] {
             chaos(root.path(), &["--scenario", scenario, "--faults", "1", "--seed", seed])
                 .await?
@@ -216,7 +216,7 @@ fn power_cuts_lose_nothing_unless_syncs_are_off() -> Result<()> {
             .current_dir(root.path())
             .kill_on_drop(true);
         let control = Finished::from(control.output().await?);
-        // Messages are lost, or a node finds its disk damaged.
+        // With syncs turned off, the run must fail: either messages are lost, or a node finds its disk damaged and exits.
         ensure!(control.code == Some(1) || control.stderr.contains("it ended by itself"), "{control:?}");
         Ok(())
     })

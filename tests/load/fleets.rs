@@ -1,4 +1,4 @@
-//! Large messages, slow readers and full limits, as a fleet of devices brings them.
+//! Loads that are typical of a fleet of devices: large messages, slow readers, and limits that have been reached.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{
@@ -22,7 +22,7 @@ async fn device(cluster: &Cluster, name: &str, filter: &str, qos: u8) -> Result<
 }
 
 #[test]
-fn a_payload_from_disk_is_held_once_and_different_ones_wait_for_the_account() -> Result<()> {
+fn readers_share_a_payload_loaded_from_disk_and_wait_when_payload_memory_is_full() -> Result<()> {
     story(2 * LIMIT, async {
         let toml = "[limits]\nmemory_mark = \"320 MiB\"".to_owned();
         let mut cluster =
@@ -35,10 +35,10 @@ fn a_payload_from_disk_is_held_once_and_different_ones_wait_for_the_account() ->
         cluster.node(0).ended(LIMIT).await?;
         cluster.restart(0)?;
         cluster.serves().await?;
-        // The readers have 80 MiB. That is eight models, however many devices want each.
+        // Payloads loaded from disk may use 80 MiB. That fits the firmware of eight models, however many devices download each one.
         let mut devices = Vec::new();
         for (number, model) in [0; 20].into_iter().chain(1..12).enumerate() {
-            // At QoS 0 a slow device cannot give its payload back.
+            // Most devices use QoS 0, because then the node cannot free a payload's memory while a slow device is still reading it.
             let qos = u8::from(number < 10);
             devices.push((
                 model,
@@ -47,7 +47,7 @@ fn a_payload_from_disk_is_held_once_and_different_ones_wait_for_the_account() ->
         }
         cluster.metric_becomes(0, "quartet_payloads_waiting", 4).await?;
         ensure!(cluster.metric(0, "quartet_payload_memory_bytes").await? < f64::from(65 << 20));
-        // A client that waits is still answered, and can be taken over. A smaller message passes it.
+        // A client that waits for payload memory still gets PINGRESP and can be taken over. A smaller message does not have to wait.
         let (_, mut waiting) = devices.remove(30);
         waiting.ping().await?;
         let mut successor = Client::connect(cluster.address(0), &Connect::clean(Version::V311, "30")).await?;
@@ -62,7 +62,7 @@ fn a_payload_from_disk_is_held_once_and_different_ones_wait_for_the_account() ->
 }
 
 #[test]
-fn the_window_of_a_slow_reader_leaves_the_memory_and_comes_without_acknowledgements() -> Result<()> {
+fn inflight_messages_of_a_slow_reader_move_to_disk_and_arrive_without_any_puback() -> Result<()> {
     story(2 * LIMIT, async {
         let toml = "[storage]\nmessage_memory = \"32 MiB\"".to_owned();
         let cluster =
@@ -84,7 +84,7 @@ fn the_window_of_a_slow_reader_leaves_the_memory_and_comes_without_acknowledgeme
 }
 
 #[test]
-fn a_value_without_room_removes_the_old_one_unless_it_is_refused() -> Result<()> {
+fn retained_value_over_the_limit_is_rejected_in_v5_and_deletes_the_old_one_in_v311() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         plant.run("settings set maximum_retained_bytes=20B maximum_retained_messages=2").await?;
@@ -106,7 +106,7 @@ fn a_value_without_room_removes_the_old_one_unless_it_is_refused() -> Result<()>
 }
 
 #[test]
-fn a_fleet_that_returns_to_long_backlogs_takes_them_in_rations() -> Result<()> {
+fn fleet_reconnecting_to_long_queues_does_not_load_all_messages_into_memory() -> Result<()> {
     story(4 * LIMIT, async {
         let toml = "[limits]\nmemory_mark = \"300 MiB\"".to_owned();
         let plant = Plant::start_with(ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() }).await?;
@@ -122,7 +122,7 @@ fn a_fleet_that_returns_to_long_backlogs_takes_them_in_rations() -> Result<()> {
             devices.push(plant.connect(0, &Connect::kept(Version::V311, number.to_string())).await?);
         }
         devices.push(device(&plant.cluster, "historian", "$stream/all@earliest/#", 1).await?);
-        // The others acknowledge nothing, and the last two still get everything.
+        // The last two clients get every message, although the first 200 acknowledge nothing.
         for mut quick in devices.split_off(200) {
             for number in 0..1000 {
                 ensure!(quick.take().await?.payload == number.to_string().as_bytes());

@@ -1,4 +1,4 @@
-//! Backends that publish over HTTP in batches, on kept connections, and more than a node has room for.
+//! Publishing over HTTP under load: batches, keep-alive connections, and more open requests than a node allows.
 
 use std::net::SocketAddr;
 
@@ -13,7 +13,7 @@ use crate::security::users::Plant;
 
 const MESSAGE: &str = r#"{"topic": "shop/1", "payload": {"n": 1}}"#;
 
-/// A connection that is kept alive.
+/// A backend's keep-alive HTTP connection to a node.
 struct Backend(BufReader<TcpStream>);
 
 impl Backend {
@@ -29,7 +29,7 @@ impl Backend {
         Ok(self.0.write_all(request.as_bytes()).await?)
     }
 
-    /// A body is one line of JSON.
+    /// Reads one HTTP response, headers included. It relies on the body being one line of JSON.
     async fn answer(&mut self) -> Result<String> {
         let mut text = String::new();
         while !text.ends_with("}\n") {
@@ -49,7 +49,7 @@ fn basic(user: &str, secret: &str) -> String {
 }
 
 #[test]
-fn one_connection_gets_all_answers_and_each_leaves_a_trace() -> Result<()> {
+fn http_connection_survives_rejected_publishes_which_show_in_logs_and_metrics() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
         plant.ask(0, "PUT access", json!({"text": "allow everyone all %u/#"}), 200).await?;
@@ -114,7 +114,8 @@ fn a_batch_that_is_repeated_across_a_failover_arrives_once_and_in_order() -> Res
         };
         until("the batch is confirmed", || async { Ok(again().await?.starts_with("HTTP/1.1 200")) }).await?;
 
-        // The last one to the refused topic is in another command than the first.
+        // The batch is long enough to be split into several commands. After the first message to `t` is rejected, those in later commands
+        // must be too.
         let first = [
             json!({"topic": "t", "payload": 0, "retain": true}),
             json!({"topic": "u", "payload": 1000}),
@@ -163,7 +164,7 @@ fn parallel_messages_of_one_user_each_get_their_own_answer() -> Result<()> {
 }
 
 #[test]
-fn publishers_that_wait_for_their_login_leave_room_for_all_others() -> Result<()> {
+fn http_publishers_stuck_in_login_are_capped_so_that_other_clients_are_served() -> Result<()> {
     story(LIMIT, async {
         let hanging = TcpListener::bind("127.0.0.1:0").await?;
         let toml = format!(

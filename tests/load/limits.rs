@@ -1,8 +1,8 @@
-//! Every limit at its edge: the last allowed thing is accepted, one more gets the reason code of `docs/limits.md`, the
-//! limit's metric counts it, and a healthy QoS 2 pair on the same nodes continues.
+//! Tests each limit at its boundary: the last allowed request is accepted, one more gets the reason code from `docs/limits.md`, and the
+//! limit's metric counts it. Meanwhile a well-behaved QoS 2 publisher and subscriber on the same nodes must be unaffected.
 //!
-//! Each limit is a row of a table, with a function for its edge. All rows run on one cluster. Limits that need many
-//! clients, much time or much memory have tests in `resources.rs`, `disk_reserve.rs` and in the node.
+//! Each limit is a row of `TABLE`, with a function that tests its boundary. All rows run on one cluster. Limits that need many clients,
+//! much time or much memory are tested in `resources.rs`, `disk_reserve.rs` and the node crate.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::pin::Pin;
@@ -21,15 +21,17 @@ use crate::security::credentials::scram;
 
 const LIMIT: Duration = Duration::from_secs(300);
 
-/// The pair stays far below `publishes_per_second`, so only that limit's own row moves its metric.
+/// The time between two messages of the well-behaved background publisher. It stays far below `publishes_per_second`, so only the check of
+/// that limit raises its metric.
 const PACE: Duration = Duration::from_millis(50);
 
 const QUOTA_EXCEEDED: u8 = 0x97;
 
-/// One for each limit of a user, and one who has reached none.
+/// The test's user names: one for each per-user limit, and one user who reaches no limit.
 const USERS: [&str; 5] = ["queue", "retained", "sessions", "connections", "another"];
 
-/// Small enough to be reached at once, large enough for the pair and the rows before.
+/// A configuration with limits that are small enough to reach quickly, yet large enough for the background clients and for what earlier
+/// checks leave behind.
 const SMALL: &str = r#"
 [limits]
 maximum_packet_size = "32 KiB"
@@ -56,7 +58,7 @@ maximum_subscription_bytes = "8 KiB"
 maximum_shared_subscriptions = 2
 "#;
 
-/// The metric's scope.
+/// Whether a limit is counted in the per-node metric or in the cluster-wide one.
 #[derive(Clone, Copy)]
 enum Of {
     Node,
@@ -65,7 +67,7 @@ enum Of {
 
 type Edge = for<'a> fn(&'a Cluster) -> Pin<Box<dyn Future<Output = Result<()>> + 'a>>;
 
-/// The limit's name in metrics, its scope, its edge.
+/// One row per limit: its label in the metrics, the metric's scope, and the function that exceeds the limit.
 const TABLE: &[(&str, Of, Edge)] = &[
     ("maximum_packet_size", Of::Node, |cluster| Box::pin(packet_size(cluster))),
     ("receive_maximum", Of::Node, |cluster| Box::pin(receive_maximum(cluster))),
@@ -89,7 +91,7 @@ const TABLE: &[(&str, Of, Edge)] = &[
 ];
 
 #[test]
-fn each_limit_holds_at_its_edge() -> Result<()> {
+fn each_limit_is_enforced_at_its_boundary_and_counted_in_the_metrics() -> Result<()> {
     story(LIMIT, async {
         let (_keys, users) = scram::users(&USERS).await?;
         let options = ClusterOptions { toml: format!("{SMALL}{users}"), ..ClusterOptions::default() };
@@ -108,7 +110,7 @@ fn each_limit_holds_at_its_edge() -> Result<()> {
     })
 }
 
-/// How often the first node, which all edges use, has counted this limit.
+/// Returns how often `limit` was reached, according to the metrics of node 0, to which all checks connect.
 async fn reached(cluster: &Cluster, limit: &str, of: Of) -> Result<u64> {
     let name = match of {
         Of::Node => "quartet_limits_reached_total",
@@ -148,7 +150,7 @@ async fn packet_size(cluster: &Cluster) -> Result<()> {
     closes(client, &larger, 0x95).await
 }
 
-/// Five unfinished messages are accepted, the sixth is too many.
+/// With a Receive Maximum of 5, five unfinished QoS 2 publishes are accepted, and the sixth closes the connection.
 async fn receive_maximum(cluster: &Cluster) -> Result<()> {
     let mut client = client(cluster, "receive").await?;
     let publish = |id| frame::publish(Version::V5, "r", "x", 2, Some(id), false);
@@ -166,7 +168,7 @@ async fn topic_alias(cluster: &Cluster) -> Result<()> {
     closes(client, &above, 0x94).await
 }
 
-/// 128 levels, in a topic and in a filter; only the filter itself is refused.
+/// Topics and filters may have 128 levels. A deeper filter is rejected in the SUBACK, and a deeper topic closes the connection.
 async fn topic_levels(cluster: &Cluster) -> Result<()> {
     let mut client = client(cluster, "levels").await?;
     let (deep, deeper) = ("/".repeat(127), "/".repeat(128));
@@ -179,13 +181,13 @@ async fn topic_levels(cluster: &Cluster) -> Result<()> {
 async fn user_properties(cluster: &Cluster) -> Result<()> {
     let mut client = client(cluster, "properties").await?;
     let many = |count| frame::pair("", "").repeat(count);
-    // The bytes would be too many without a close; these filters reach the number only.
+    // 1024 user properties only exceed the size limit, which rejects the message. 1025 exceed the count limit, which closes the connection.
     ensure!(published(&mut client, "p", 1, false, &many(1024)).await? == QUOTA_EXCEEDED);
     let more = frame::publish_with(Version::V5, "p", "x", 1, Some(2), false, false, &many(1025));
     closes(client, &more, QUOTA_EXCEEDED).await
 }
 
-/// The filter is refused, and the client continues.
+/// A PUBLISH with more than 1 KiB of properties is rejected, and the client stays connected.
 async fn properties_size(cluster: &Cluster) -> Result<()> {
     let mut client = client(cluster, "properties").await?;
     let of = |size: usize| frame::pair("k", &"v".repeat(size - 6));
@@ -194,7 +196,7 @@ async fn properties_size(cluster: &Cluster) -> Result<()> {
     client.ping().await
 }
 
-/// A hundred a second, and a hundred ahead: four hundred take three seconds, and each is acknowledged.
+/// At 100 publishes per second with a burst of 100, sending 400 messages takes three seconds. The client is slowed down, not rejected.
 async fn publish_rate(cluster: &Cluster) -> Result<()> {
     let mut client = client(cluster, "fast").await?;
     let began = Instant::now();
@@ -208,7 +210,7 @@ async fn publish_rate(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The code of one CONNACK.
+/// Connects to node 0, and returns the client with the reason code of its CONNACK.
 async fn connack(cluster: &Cluster, connect: &Connect) -> Result<(Client, u8)> {
     let mut client = Client::open(cluster.address(0), connect.version, &connect.client_id).await?;
     client.send(&connect.bytes()).await?;
@@ -218,13 +220,13 @@ async fn connack(cluster: &Cluster, connect: &Connect) -> Result<(Client, u8)> {
     }
 }
 
-/// Twelve connects of one identifier at once; each further one waits.
+/// One client id may connect twelve times in a burst. Each further connect is delayed.
 async fn connect_rate(cluster: &Cluster) -> Result<()> {
     let connect = Connect::clean(Version::V5, unique("often"));
     let began = Instant::now();
     let counted = || reached(cluster, "connects_per_second", Of::Node);
     let (before, mut turn) = (counted().await?, 0);
-    // On a slow machine the first connects earn further ones.
+    // Continue until the metric rises, because on a slow machine the rate limit refills during the first connects.
     while turn < 15 || counted().await? == before {
         turn += 1;
         ensure!(turn < 100, "no limit");
@@ -237,8 +239,7 @@ async fn connect_rate(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Two clients with one identifier: after three takeovers the present one keeps the session for a while, and the other
-/// waits.
+/// Two clients compete for one client id. After three takeovers the connected client keeps the session for a while, and the newcomer waits.
 async fn takeovers(cluster: &Cluster) -> Result<()> {
     let connect = Connect::clean(Version::V5, unique("twins"));
     let (mut holder, code) = connack(cluster, &connect).await?;
@@ -250,7 +251,8 @@ async fn takeovers(cluster: &Cluster) -> Result<()> {
         newcomer.send(&connect.bytes()).await?;
         let mut answer = newcomer.next(Duration::from_millis(300)).await?;
         if answer == Event::Quiet {
-            // The metric tells a wait from a slow machine. There the wait may also end before the ping, and the next turn decides.
+            // The metric distinguishes a rate-limited CONNECT from a slow machine. On a slow machine the delay may also end before the
+            // ping; then the next iteration decides.
             if counted().await? > before {
                 ensure!(turns >= 3, "only {turns} turns");
                 if holder.ping().await.is_ok() {
@@ -268,7 +270,7 @@ async fn takeovers(cluster: &Cluster) -> Result<()> {
     bail!("no limit: the present client never kept its session")
 }
 
-/// Connects from an address of its own, and returns the code.
+/// Connects from the source IP `address`, and returns the socket with the reason code of the CONNACK.
 async fn from_address(cluster: &Cluster, address: IpAddr) -> Result<(TcpStream, u8)> {
     let socket = TcpSocket::new_v4()?;
     socket.bind(SocketAddr::new(address, 0))?;
@@ -309,7 +311,7 @@ async fn connect_rate_of_an_address(cluster: &Cluster) -> Result<()> {
     let mut began = Instant::now();
     let counted = || reached(cluster, "address_connects_per_second", Of::Node);
     let before = counted().await?;
-    // A client over the rate waits for a fifth of a second. The metric tells that from a slow machine.
+    // Connect until one attempt is delayed (by 200 ms) for exceeding the rate. The metric distinguishes that delay from a slow machine.
     while began.elapsed() < Duration::from_millis(90) || counted().await? == before {
         began = Instant::now();
         let (_, code) = from_address(cluster, address).await?;
@@ -346,7 +348,7 @@ async fn shared_subscriptions(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The publisher gets success; the subscriber gets the oldest messages.
+/// When an offline session's queue is full, the publisher still gets success, and the subscriber later gets only the oldest messages.
 async fn session_queue(cluster: &Cluster) -> Result<()> {
     let topic = unique("queue");
     let connect = Connect::kept(Version::V5, unique("away"));
@@ -366,21 +368,21 @@ async fn session_queue(cluster: &Cluster) -> Result<()> {
     back.send(&frame::disconnect_with_expiry(0)).await
 }
 
-/// Connects as a user, and returns the code.
+/// Logs in as the user `who`, and returns the client with the reason code of its CONNACK.
 async fn as_user(cluster: &Cluster, who: &str, client_id: &str) -> Result<(Client, u8)> {
     let connect = Connect::kept(Version::V5, client_id);
     let (client, _, code) = scram::log_in(cluster.address(0), connect, who, scram::PASSWORD).await?;
     Ok((client, code))
 }
 
-/// Disconnects, and leaves a session.
+/// Disconnects the client. Its session stays on the broker.
 async fn leave(mut client: Client) -> Result<()> {
     client.send(&frame::disconnect()).await?;
     client.closed().await?;
     Ok(())
 }
 
-/// The queues of all sessions of a user count together; another user's session has its full queue.
+/// The limit on a user's queued messages applies to the sum over all sessions of that user.
 async fn user_queue(cluster: &Cluster) -> Result<()> {
     let topic = unique("queue");
     let ids = [unique("one"), unique("two")];

@@ -7,13 +7,14 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use quartet_tests::{Cluster, LIMIT, quartet, resident, speed, story, tell};
 
-/// Each client is a connection of the three nodes and of the load.
+/// The number of subscribers. Each takes a socket in one of the three nodes and one in the load generator.
 const SUBSCRIBERS: &str = "2000";
 
-/// The aim is some tens of milliseconds; hundreds of these messages in one entry take seconds.
+/// The longest time that applying one log entry may take. The aim is tens of milliseconds; an entry with hundreds of these broadcasts would
+/// take seconds.
 const LONGEST_STEP: Duration = Duration::from_secs(1);
 
-/// Memory of a node in bytes: connections and their queues.
+/// The maximum resident memory of a node, in bytes, including the connections and their queues.
 const MOST_MEMORY: u64 = 1 << 30;
 
 #[test]

@@ -1,4 +1,4 @@
-//! Clients never use up the files that a node needs for itself.
+//! Client connections never use up the file descriptors that a node needs for itself.
 
 use std::time::Duration;
 
@@ -7,10 +7,9 @@ use quartet_tests::{
     Client, Cluster, ClusterOptions, Connect, LIMIT, SOON, Version, eventually, http, story, unique,
 };
 
-/// A node that may open 200 files, more clients than that, and enough work to make log files and checkpoints all the
-/// time.
+/// The node may open 200 files. As many clients try to connect, while a publisher makes the node keep creating log files and checkpoints.
 #[test]
-fn a_node_lives_on_when_clients_want_more_than_there_is() -> Result<()> {
+fn node_keeps_working_when_clients_exceed_its_open_file_limit() -> Result<()> {
     const FILES: usize = 200;
     story(LIMIT, async {
         let toml = "[storage]\ncheckpoint_after = \"1 MiB\"\nlog_kept = \"0 KiB\"\n".to_owned();
@@ -34,7 +33,7 @@ fn a_node_lives_on_when_clients_want_more_than_there_is() -> Result<()> {
         }
         ensure!((20..FILES).contains(&connected.len()), "{} clients are connected", connected.len());
 
-        // Enough for twenty checkpoints.
+        // Publish 20 MiB, which is enough for twenty checkpoints.
         let payload = "x".repeat(64 << 10);
         for id in 1..=320 {
             publisher.publish("busy", payload.clone(), 1, id).await?;

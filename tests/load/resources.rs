@@ -17,7 +17,7 @@
 //! | a subscriber that never reads | `write_timeout`; its session stays | [`silent_clients_are_closed`] |
 //! | a CONNECT of one byte a moment | `connect_timeout`, counted from the socket's beginning | the same |
 //!
-//! Sockets without CONNECT (`maximum_half_open`) and the mark of memory (`memory_mark`) are tested in the node itself.
+//! The limits on sockets that have sent no CONNECT (`maximum_half_open`) and on memory (`memory_mark`) are tested in the node crate.
 
 use std::time::Duration;
 
@@ -36,7 +36,7 @@ const QUOTA_EXCEEDED: u8 = 0x97;
 /// clients send.
 const MOST_GROWTH: u64 = 256 << 20;
 
-/// Limits that a test reaches in a second. Some sessions are for the tests' own clients.
+/// Settings with limits that a test reaches within a second. `maximum_sessions` includes some sessions for the test's helper clients.
 const SMALL: &str = "[settings]\nmaximum_sessions = 120\nmaximum_queued_messages = 100\n\
                      maximum_retained_messages = 50\nmaximum_shared_subscriptions = 4\nmaximum_subscriptions = 200\n";
 
@@ -44,13 +44,13 @@ async fn publisher(cluster: &Cluster, node: usize) -> Result<Client> {
     Client::connect(cluster.address(node), &Connect::clean(Version::V5, unique("publisher"))).await
 }
 
-/// The code of the PUBACK.
+/// Publishes a retained message at QoS 1, and returns the reason code of the PUBACK.
 async fn publish_retained(client: &mut Client, topic: &str, id: u16) -> Result<u8> {
     client.send(&frame::publish_with(Version::V5, topic, "kept", 1, Some(id), false, true, &[])).await?;
     client.receive_ack(AckKind::PubAck, id).await
 }
 
-/// The time between two messages of the healthy pair. At full speed it would take a core from other tests.
+/// The time between two messages of the well-behaved background publisher. At full speed it would take a CPU core from other tests.
 const PACE: Duration = Duration::from_millis(50);
 
 #[test]
@@ -76,7 +76,7 @@ fn floods_meet_their_limits() -> Result<()> {
         let grown = resident(cluster.pid(0)?)?.saturating_sub(before);
         ensure!(grown < MOST_GROWTH, "memory grew by {} MiB", grown >> 20);
         until("the sockets are closed", || async {
-            // The two sessions of the pair are gone too.
+            // By now the well-behaved publisher and subscriber have disconnected too.
             let open = cluster.descriptors(0)?;
             ensure!(open <= opened + 2, "{open} descriptors after {opened}");
             Ok(true)
@@ -93,7 +93,7 @@ fn floods_meet_their_limits() -> Result<()> {
     })
 }
 
-/// Beyond the limit a new topic is refused; existing ones can be replaced.
+/// At `maximum_retained_messages`, a retained message for a new topic is rejected, but an existing one can still be replaced.
 async fn retained(cluster: &Cluster) -> Result<()> {
     let mut client = publisher(cluster, 0).await?;
     let base = unique("retained");
@@ -119,7 +119,8 @@ async fn retained(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The publisher gets success for all messages; the subscriber gets the oldest, in order.
+/// Overfills the queue of an offline subscriber. The publisher gets success for all messages, and the subscriber gets the oldest 100, in
+/// order.
 async fn offline_queue(cluster: &Cluster) -> Result<()> {
     let topic = unique("offline");
     let mut subscriber = Subscriber::new(Connect::kept(Version::V5, unique("away")));
@@ -159,7 +160,7 @@ async fn subscriptions(cluster: &Cluster) -> Result<()> {
     let asked: Vec<(&str, u8)> = shared.iter().map(|filter| (filter.as_str(), 1)).collect();
     let codes = client.subscribe(4, &asked).await?;
     ensure!(codes == [1, 1, 1, 1, QUOTA_EXCEEDED, QUOTA_EXCEEDED], "{codes:02x?}");
-    // Each of the 65,000 filters in one packet has its answer.
+    // A SUBSCRIBE with 65,000 filters gets a reason code for each one.
     let mut body = vec![0, 9, 0];
     for _ in 0..65_000 {
         body.extend([0, 1, b'f', 0]);
@@ -185,7 +186,7 @@ async fn churn(cluster: &Cluster) -> Result<()> {
     .await
 }
 
-/// 3.1.1 has no Receive Maximum, so a client may hold every identifier; they go with its session.
+/// MQTT 3.1.1 has no Receive Maximum, so a client may leave all its QoS 2 packet identifiers unreleased. They are freed with its session.
 async fn unreleased(cluster: &Cluster) -> Result<()> {
     let mut client =
         Client::connect(cluster.address(0), &Connect::clean(Version::V311, unique("unreleased"))).await?;
@@ -205,7 +206,7 @@ async fn unreleased(cluster: &Cluster) -> Result<()> {
     client.send(&frame::disconnect()).await
 }
 
-/// A will with wrong properties, with a thousand user properties, or with a doubled property: nothing remains.
+/// A CONNECT is rejected and leaves no session if its will has invalid properties, a duplicate property, or 3,000 user properties.
 async fn refused(cluster: &Cluster) -> Result<()> {
     let sessions = cluster.status_number(0, "sessions").await?;
     let many = [&[0x26][..], &frame::field("k"), &frame::field("v")].concat().repeat(3_000);
@@ -232,7 +233,7 @@ async fn refused(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// A header reserves no memory: a hundred packets of a megabyte are announced, and ten bytes of each arrive.
+/// The length in a packet header reserves no memory. A hundred clients each announce a 1 MB packet and send only ten bytes of it.
 async fn announced(cluster: &Cluster) -> Result<()> {
     let before = resident(cluster.pid(0)?)?;
     let sessions = cluster.status_number(0, "sessions").await?;
@@ -247,7 +248,7 @@ async fn announced(cluster: &Cluster) -> Result<()> {
     }
     let grown = resident(cluster.pid(0)?)?.saturating_sub(before);
     ensure!(grown < 48 << 20, "memory grew by {} MiB for what was only announced", grown >> 20);
-    // The next flood needs their places.
+    // End these sessions, so that they do not count against `maximum_sessions` in the next check.
     drop(clients);
     until("their sessions have ended", || async {
         Ok(cluster.status_number(0, "sessions").await? <= sessions)
@@ -255,7 +256,7 @@ async fn announced(cluster: &Cluster) -> Result<()> {
     .await
 }
 
-/// Forty wills at once: each is published once.
+/// When forty connections are reset together, each will is published exactly once.
 async fn wills(cluster: &Cluster) -> Result<()> {
     const COUNT: usize = 40;
     let topic = unique("wills");
@@ -314,13 +315,13 @@ async fn sessions(cluster: &Cluster) -> Result<()> {
     client.ping().await
 }
 
-/// While nothing can be committed, a publisher's bytes stay in its socket: the node accepts only what fits its window.
-/// When the others return, everything accepted is answered.
+/// While the followers are paused and nothing commits, the node reads only a bounded amount from a publisher's socket. When the followers
+/// resume, every message is acknowledged.
 #[test]
 fn nothing_is_read_ahead_of_the_log() -> Result<()> {
     story(LIMIT, async {
-        // Long enough that no client is closed meanwhile.
-        // The last section is `[cluster]`.
+        // These timeouts are long enough that no client is disconnected during the test. The keys are appended to `[cluster]`, the file's
+        // last section.
         let toml = "no_leader_after = \"120s\"\nnode_down_after = \"200s\"\n".to_owned();
         let options = ClusterOptions { toml, ..ClusterOptions::default() };
         let cluster = Cluster::start_with(options).await?;
@@ -442,13 +443,13 @@ fn silent_clients_are_closed() -> Result<()> {
     })
 }
 
-/// QoS 0 for slow clients is bounded for all together, and a fast client still gets its messages.
+/// The QoS 0 messages that wait for slow clients share one memory limit, and a fast client still gets its messages.
 #[test]
 fn qos_0_for_slow_clients_is_bounded_together() -> Result<()> {
-    /// An eighth of this may wait.
+    /// The node's `memory_mark`, in bytes. Waiting QoS 0 messages may use an eighth of it.
     const MARK: u64 = 512 << 20;
     const DEAF: usize = 60;
-    /// For each of them 8 MB, 480 MB in all.
+    /// Messages sent to each client that does not read: 8 MB per client, 480 MB in all.
     const MESSAGES: usize = 2000;
     const SIZE: usize = 4096;
     story(LIMIT, async {
@@ -483,7 +484,7 @@ fn qos_0_for_slow_clients_is_bounded_together() -> Result<()> {
             most = most.max(resident(cluster.pid(0)?)?.saturating_sub(before));
         }
         tell(format!("    {DEAF} clients that do not read: memory grew by {} MiB at most", most >> 20));
-        // An eighth of the mark, and for each client the copies of its task and of the system.
+        // Allow an eighth of `memory_mark`, plus 96 MiB for the copies that each client's task and the operating system hold.
         ensure!(most < MARK / 8 + (96 << 20), "memory grew by {} MiB", most >> 20);
         Ok(())
     })

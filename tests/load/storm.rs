@@ -1,11 +1,12 @@
-//! Several clients send hostile packets to three real nodes, while a healthy QoS 2 pair continues.
+//! Several clients send hostile packets to three real nodes, while a well-behaved publisher and subscriber (the healthy pair) exchange QoS
+//! 2 messages.
 //!
 //! Each hostile client connects to some node, sends packets with wrong or changed fields, reads or does not, closes,
 //! resets or is taken over, and connects again. No node may panic or skip a command; the healthy pair gets each message
 //! once and keeps its connections; memory and descriptors stay bounded; the nodes agree in the end.
 //!
-//! It runs for some seconds, or minutes with `QUARTET_LONG`; `QUARTET_STORM_SECONDS` sets the time. It prints its seed;
-//! `QUARTET_STORM_SEED` repeats the same packets, but not the same interleaving.
+//! The test runs for some seconds, or for minutes with `QUARTET_LONG`; `QUARTET_STORM_SECONDS` sets the duration. Setting
+//! `QUARTET_STORM_SEED` to the printed seed repeats the same packets, but not the same interleaving.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -20,14 +21,14 @@ use tokio::net::TcpStream;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
-/// Hostile clients at once, publishers and subscribers.
+/// The number of hostile clients that run concurrently. They both publish and subscribe.
 const CLIENTS: u64 = 6;
 
 /// How much a node's memory may grow: the queues of the hostile sessions fill up to their limits.
 const MOST_GROWTH: u64 = 384 << 20;
 
-/// Limits that a storm of some seconds reaches, so that the code behind them is tested too. The pair has one message in
-/// flight and stays far from them.
+/// Settings with limits that the hostile clients reach within seconds, so that their enforcement is tested too. The well-behaved clients
+/// have one message in flight and stay far below them.
 const SMALL: &str = "[settings]\nmaximum_queued_messages = 500\nmaximum_retained_messages = 20\n\
                      maximum_subscriptions = 20\nmaximum_shared_subscriptions = 4\nmaximum_session_expiry = \"1h\"\n";
 
@@ -38,7 +39,7 @@ fn number(name: &str) -> Result<Option<u64>> {
 }
 
 #[test]
-fn hostile_packets_disturb_nobody() -> Result<()> {
+fn hostile_packets_neither_crash_nodes_nor_disturb_other_clients() -> Result<()> {
     let seconds = number("QUARTET_STORM_SECONDS")?.unwrap_or_else(|| size(6, 180));
     let seed = number("QUARTET_STORM_SEED")?.unwrap_or_else(rand::random);
     tell(format!("storm: QUARTET_STORM_SEED={seed} QUARTET_STORM_SECONDS={seconds}"));
@@ -93,14 +94,14 @@ fn hostile_packets_disturb_nobody() -> Result<()> {
     })
 }
 
-/// What the hostile clients did.
+/// How many connections the hostile clients opened, and how many packets they sent.
 #[derive(Debug, Default)]
 struct Sent {
     connections: u64,
     packets: u64,
 }
 
-/// One hostile client after the other, until the time is over.
+/// Opens hostile connections to random nodes, one after another, until the deadline `until`.
 async fn storm(mut random: SmallRng, addresses: Vec<SocketAddr>, until: Instant) -> Result<Sent> {
     let mut sent = Sent::default();
     while Instant::now() < until {
@@ -110,13 +111,13 @@ async fn storm(mut random: SmallRng, addresses: Vec<SocketAddr>, until: Instant)
         };
         sent.connections += 1;
         sent.packets += one_connection(&mut random, stream).await;
-        // An identifier that connects too often is refused; some clients get through.
+        // Pause briefly, so that some connections get past the rate limit on connects per client id.
         sleep(Duration::from_millis(random.random_range(0..40))).await;
     }
     Ok(sent)
 }
 
-/// The number of packets sent.
+/// Sends random hostile packets on one connection, then closes or resets it. Returns the number of packets sent.
 async fn one_connection(random: &mut SmallRng, mut stream: TcpStream) -> u64 {
     let level = random.random_range(3..=5);
     let reads = random.random_ratio(3, 4);
@@ -127,11 +128,11 @@ async fn one_connection(random: &mut SmallRng, mut stream: TcpStream) -> u64 {
         let mut choices = [0; 64];
         random.fill_bytes(&mut choices);
         if packet == 0 {
-            // CONNECT, mostly unchanged.
+            // The first packet is a CONNECT, which is left intact seven times out of eight.
             (choices[0], choices[2]) = (0, if random.random_ratio(1, 8) { 64 } else { 2 });
         }
         let bytes = hostile_packet(&choices, level, packet > 0);
-        // Sometimes in two pieces. A client that is closed or blocked has finished.
+        // Write the packet in two pieces, split at random. Stop if the node has closed the socket or no longer reads it.
         let (front, back) = bytes.split_at(random.random_range(0..=bytes.len()));
         for piece in [front, back] {
             match timeout(Duration::from_millis(500), stream.write_all(piece)).await {
@@ -140,7 +141,7 @@ async fn one_connection(random: &mut SmallRng, mut stream: TcpStream) -> u64 {
             }
         }
         if reads {
-            // Reads what is available.
+            // Discard whatever the node has sent so far.
             while stream.try_read(&mut ignored).is_ok_and(|count| count > 0) {}
         }
         if random.random_ratio(1, 8) {

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use quartet_tests::{AckKind, Client, Cluster, Connect, LIMIT, Loopback, SOON, Version, frame, story};
 use tokio::process::{Child, Command};
 
-/// A mosquitto at `local`, bridged to `remote`.
+/// Starts a mosquitto that listens on `local` and bridges to the broker at `remote`.
 fn bridge(local: SocketAddr, remote: SocketAddr, directory: &std::path::Path) -> Result<Child> {
     let config = format!(
         "listener {} {}\nallow_anonymous true\nconnection home\naddress {remote}\nremote_clientid home.cloud\n\
@@ -24,7 +24,7 @@ fn bridge(local: SocketAddr, remote: SocketAddr, directory: &std::path::Path) ->
 }
 
 #[test]
-fn a_bridge_of_mosquitto_with_its_notifications_works() -> Result<()> {
+fn mosquitto_bridge_forwards_both_ways_and_publishes_its_connection_state() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let mut watcher =
@@ -48,7 +48,8 @@ fn a_bridge_of_mosquitto_with_its_notifications_works() -> Result<()> {
         let heard = home.take().await?;
         ensure!(heard.topic == "down/light" && heard.payload == b"on", "{heard}");
 
-        // With `try_private`, the default, its own message does not come back, and a retained one is retained there too.
+        // With `try_private` (the default), the bridge gets no echo of its own messages, and a message retained in the cluster is retained
+        // in mosquitto too.
         watcher.subscribe(3, &[("both/up", 1)]).await?;
         home.subscribe(2, &[("both/#", 1)]).await?;
         home.publish("both/up", "once", 1, 3).await?;
