@@ -1,7 +1,7 @@
-//! The forms of the texts in requests, as patterns for the OpenAPI description.
+//! Regular expressions that describe the string fields of requests in the OpenAPI document.
 //!
-//! A node does not read them: it checks each value itself, and says what is wrong. A pattern must allow all that a node takes, since
-//! generated clients refuse the rest.
+//! Nodes do not use these patterns: they validate each value themselves, with specific error messages. A pattern must match everything that
+//! a node accepts, because generated clients reject values that do not match.
 
 macro_rules! span {
     () => {
@@ -15,9 +15,9 @@ macro_rules! size {
     };
 }
 
-/// Of a stream or a work queue, which may be that of a tenant.
+/// Pattern for the name of a stream or a work queue, with an optional `TENANT:` prefix.
 pub(crate) const COLLECTOR: &str = "^([A-Za-z0-9][A-Za-z0-9_.-]*:)?[A-Za-z0-9][A-Za-z0-9_.-]*$";
-/// Of a link.
+/// Pattern for the name of a link.
 pub(crate) const NAME: &str = "^[A-Za-z0-9][A-Za-z0-9_.-]*$";
 pub(crate) const TOPIC: &str = "^[^+#]+$";
 pub(crate) const TOPIC_OR_NONE: &str = "^[^+#]*$";
@@ -30,10 +30,10 @@ pub(crate) const SIZE: &str = concat!("^(", size!(), "|unlimited)$");
 pub(crate) const SPAN: &str = concat!("^", span!(), "$");
 pub(crate) const SPAN_OR_NEVER: &str = concat!("^(", span!(), "|never)$");
 pub(crate) const SPAN_OR_FOREVER: &str = concat!("^(", span!(), "|forever)$");
-/// A date, a time, or a span from now on.
+/// Pattern for an expiry: a date, a timestamp, a duration from now, or `never`.
 pub(crate) const END: &str =
     concat!("^(", span!(), "|never|[0-9]{4}-[0-9]{2}-[0-9]{2}.*|[+-][0-9]{6}.*|[0-9]{8}.*-.*)$");
-/// The limits of a queue.
+/// Pattern for a queue's limit on messages: a number, `unlimited` or `default`.
 pub(crate) const LIMIT_COUNT: &str = r"^\s*(\+?[0-9_]+|unlimited|default)\s*$";
 pub(crate) const LIMIT_SIZE: &str = concat!(r"^\s*(", size!(), r"|unlimited|default)\s*$");
 pub(crate) const LIMIT_AGE: &str = concat!(r"^\s*(", span!(), r"|never|unlimited|default)\s*$");

@@ -1,11 +1,12 @@
-//! Operations as gRPC calls, on the node's port for peers.
+//! Encodes admin operations as gRPC calls on the node's cluster port.
 //!
 //! ```text
 //!   request   1 version   2 cluster id   3… the fields of the request, or 3 its JSON
 //!   answer    1 version                  2… the fields of the answer, or 3 its JSON
 //! ```
-//! Two protobuf messages in a row are read as one. So the header is written and read here, and no type has its fields. An answer in parts
-//! has no header. To the server and the client every answer is a stream of bytes, mostly of one message; on the wire that is a plain call.
+//! Protobuf decodes two concatenated messages as one. This module uses that to prepend and read the header, so request and answer types
+//! need no header fields. A streamed answer has no header. Server and client treat every answer as a stream, usually of one message, which
+//! on the wire is the same as a unary call.
 
 use std::collections::BTreeMap;
 
@@ -22,23 +23,23 @@ use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
 use crate::row::Parts;
 
-/// The name of the service.
+/// The full name of the admin gRPC service.
 pub const SERVICE: &str = "quartet.admin.v1.Admin";
 
-/// The metadata of a call that a node makes, and not a command.
+/// The gRPC metadata key that marks a call as made by a node, not by the command-line tool.
 pub const FROM_NODE: &str = "quartet-from-node";
 
-/// The metadata with the login name under which a command runs. Nothing proves it.
+/// The gRPC metadata key for the login name of the user who runs a command. The name is not authenticated.
 pub const LOGIN_NAME: &str = "quartet-login-name-bin";
 
-/// The version of requests and answers.
+/// The version of the admin protocol, sent in the header of requests and answers.
 const VERSION: u32 = 1;
 
 #[derive(Message)]
 struct Header {
     #[prost(uint32, tag = 1)]
     version: u32,
-    /// Empty: any cluster, since an operator may know only an address.
+    /// The cluster that the request is for. Empty means any cluster, because an operator may know only an address.
     #[prost(string, tag = 2)]
     cluster_id: String,
 }
@@ -57,7 +58,7 @@ pub(crate) fn with_header(cluster_id: &str, message: &[u8]) -> Bytes {
 /// Refuses a request of an unknown version, or for another cluster.
 ///
 /// # Errors
-/// UNIMPLEMENTED for the first, FAILED_PRECONDITION for the second.
+/// `UNIMPLEMENTED` for an unknown version, `FAILED_PRECONDITION` for another cluster.
 pub fn check_header(request: Bytes, own_cluster: &str) -> Result<(), Status> {
     match read(request)? {
         Header { version, .. } if version != VERSION => Err(Status::unimplemented(format!(
@@ -73,14 +74,14 @@ pub fn check_header(request: Bytes, own_cluster: &str) -> Result<(), Status> {
     }
 }
 
-/// The parameters of a request in JSON, for the log. As over HTTP its body is left out, which may hold secrets.
+/// Returns the parameters of a JSON request, for logging. As with HTTP requests, the body is omitted because it may contain secrets.
 pub fn parameters(request: Bytes) -> Option<Value> {
     let mut fields: BTreeMap<String, Box<RawValue>> = read_json(request).ok()?;
     fields.remove("body");
     serde_json::to_value(fields).ok()
 }
 
-/// How a request `Q` and its answer `A` become bytes.
+/// The functions that encode and decode a request `Q` and its answer `A`.
 pub(crate) struct Wire<Q, A> {
     pub(crate) is_json: bool,
     pub(crate) write_request: fn(&Q) -> Vec<u8>,
@@ -149,7 +150,7 @@ fn read_json<T: DeserializeOwned>(message: Bytes) -> Result<T, Status> {
     })
 }
 
-/// Lets tonic pass messages as they are.
+/// A tonic codec that passes message bytes through unchanged.
 #[derive(Clone, Copy, Debug)]
 pub struct Unchanged;
 
@@ -196,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_for_this_version_and_cluster() {
+    fn request_for_another_protocol_version_or_cluster_is_rejected() {
         let code = |request| check_header(request, "c0ffee").err().map(|status| status.code());
         assert_eq!(with_header("ab", &[0x18, 7])[..], [0x08, 1, 0x12, 2, b'a', b'b', 0x18, 7]);
         assert_eq!([code(with_header("", &[])), code(with_header("c0ffee", &[]))], [None, None]);
@@ -205,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn the_log_gets_no_body() {
+    fn logged_parameters_omit_the_request_body() {
         let request = with_header("", &write_json(&json!({ "name": "ann", "body": { "password": "x" } })));
         assert_eq!(parameters(request), Some(json!({ "name": "ann" })));
     }

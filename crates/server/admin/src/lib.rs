@@ -1,7 +1,7 @@
-//! Operator commands, each described once.
+//! The admin operations, each defined once for HTTP, gRPC and the command line.
 //!
-//! An operation is a type for its request, a type for its answer, and a row of the table (`operations/`, a file for each subject). A node
-//! carries it out by implementing [`Perform`]. All the rest follows from the row:
+//! An operation consists of a request type, an answer type, and a row in the table of operations (`operations/`, one file per subject). A
+//! node executes an operation by implementing [`Perform`]. Everything else is derived from the types and the row:
 //!
 //! ```text
 //!                    ┌─► routing    its HTTP route, its parameters and their errors
@@ -9,7 +9,7 @@
 //!                    ├─► grpc       its call on the cluster's port
 //!                    └─► client     `address.ask(request)`, for commands and for other nodes
 //! ```
-//! `members` and `everywhere` put the answers of several nodes together.
+//! The modules `members` and `everywhere` combine the answers of several nodes.
 
 mod client;
 mod described;

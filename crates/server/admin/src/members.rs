@@ -1,6 +1,6 @@
 //! The status of all members of a cluster. Each member is asked for its own status.
 //!
-//! The command line does so, and a node that gets a request for all members over HTTP.
+//! This module is used by the command line, and by a node that gets an HTTP request about all members.
 
 mod advice;
 mod alarms;
@@ -28,9 +28,9 @@ pub use sites::sites;
 pub struct Member {
     /// The member's name, or its address if the name is unknown.
     pub name: String,
-    /// The member's address for operators.
+    /// The address for admin requests to the member.
     pub address: Address,
-    /// Whether the member has a vote, as far as any node says.
+    /// Whether the member is a Raft voter, according to the best available member list. `true` if there is no such list.
     pub voter: bool,
     /// The member's status, or why there is none.
     pub status: Result<Node, Error>,
@@ -40,7 +40,7 @@ impl Member {
     /// Asks the member to perform an operation.
     ///
     /// # Errors
-    /// Its name, and why there is no answer.
+    /// Fails with the member's name and the reason if the request fails.
     pub async fn ask<O: Operation>(&self, request: O) -> anyhow::Result<O::Answer> {
         self.address.ask(request).await.map_err(|error| anyhow!("{} {error}", self.name))
     }
@@ -55,7 +55,7 @@ impl Member {
         self.status.as_ref().is_ok_and(|status| status.serving)
     }
 
-    /// The fault of a member that neither serves clients nor stands by.
+    /// Describes what is wrong with the member. `None` if it serves clients or is a healthy standby.
     pub fn fault(&self) -> Option<String> {
         match &self.status {
             Err(Error::OtherCluster(_)) => Some(format!("{} belongs to another cluster", self.name)),
@@ -66,8 +66,8 @@ impl Member {
     }
 }
 
-/// The member with the highest applied index, of those that answer: it has everything that the others have.
-/// A standby comes last, since it refuses changes.
+/// Returns the reachable member with the highest applied index, which has the newest state. A member of a standby site is chosen only as a
+/// last resort, because it rejects changes.
 pub fn newest_of(members: &[Member]) -> anyhow::Result<&Member> {
     let answers = members.iter().filter_map(|member| {
         member.status.as_ref().ok().map(|status| ((!status.is_standby(), status.applied), member))
@@ -81,7 +81,7 @@ pub fn newest_of(members: &[Member]) -> anyhow::Result<&Member> {
     bail!("no node answers: {}", faults.collect::<Vec<_>>().join("; "))
 }
 
-/// Asks these nodes, and further members that they name.
+/// Gets the status of the nodes in `first`, then of the other members that they list. Returns all members, sorted by name.
 pub async fn ask(first: &[(Option<String>, Address)]) -> Vec<Member> {
     let mut members = ask_each(first.to_vec()).await;
     let mut others: Vec<(Option<String>, Address)> = Vec::new();
@@ -100,7 +100,7 @@ pub async fn ask(first: &[(Option<String>, Address)]) -> Vec<Member> {
     members
 }
 
-/// Corrects what single nodes say by what the others know.
+/// Corrects each node's own report using the others': marks nodes of other clusters and stale leaders, and determines who votes.
 pub fn reconcile(members: &mut [Member]) {
     exclude_other_clusters(members);
     depose(members);
@@ -110,7 +110,7 @@ pub fn reconcile(members: &mut [Member]) {
     }
 }
 
-/// The members as the leader knows them, or else the node with the newest log.
+/// Returns the leader's member list or, without a leader, the list of the node with the newest log.
 pub fn roster(members: &[Member]) -> &[KnownMember] {
     let nodes = members.iter().flat_map(|member| &member.status);
     nodes
@@ -120,12 +120,13 @@ pub fn roster(members: &[Member]) -> &[KnownMember] {
         .map_or(&[], |node| &node.members)
 }
 
-/// Whether the cluster has given way to another, and so serves nobody.
+/// Whether any node reports that another cluster has replaced this one, which therefore serves no clients.
 pub fn is_replaced(members: &[Member]) -> bool {
     members.iter().flat_map(|member| &member.status).any(|node| node.rank.is_replaced)
 }
 
-/// The cluster is that of the first node, unless another has replaced it.
+/// Sets the status of nodes outside our cluster to `Error::OtherCluster`. Our cluster is the first node's, or its successor if that cluster
+/// was replaced.
 fn exclude_other_clusters(members: &mut [Member]) {
     let formed =
         || members.iter().flat_map(|member| &member.status).filter(|node| node.role() != Role::Forming);
@@ -134,7 +135,7 @@ fn exclude_other_clusters(members: &mut [Member]) {
             node.predecessors.iter().map(|old| old.cluster_id.clone()).chain([node.cluster_id.clone()]),
         )
     };
-    // A fork from before 0.6.0 has no rank.
+    // A successor cluster created before 0.6.0 has no rank to compare, so it always wins over its predecessors.
     let is_replaced = |node: &Node| {
         formed()
             .filter(|other| other.rank.rank == 0)
@@ -160,7 +161,7 @@ fn exclude_other_clusters(members: &mut [Member]) {
     }
 }
 
-/// Marks leaders that were replaced and have not noticed. Raft cannot step down while its disk hangs.
+/// Marks all leaders except the one with the highest term as deposed. A Raft leader cannot step down while its disk hangs.
 fn depose(members: &mut [Member]) {
     let leaders =
         members.iter_mut().flat_map(|member| &mut member.status).filter(|node| node.role() == Role::Leader);
@@ -192,11 +193,11 @@ async fn ask_each(nodes: impl IntoIterator<Item = (Option<String>, Address)>) ->
 
 #[cfg(test)]
 pub(crate) mod tests {
-    //! Members for tests.
+    //! Tests, and helpers that build members for the tests of other modules.
 
     use super::*;
 
-    /// `node-<number>` in this role, serving.
+    /// Builds a member named `node-<number>` with this role. It serves clients unless the role is `Forming`.
     pub(crate) fn member(number: u64, role: Role) -> Member {
         let status = Node {
             cluster_id: "c0ffee".into(),
@@ -224,7 +225,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// Three voters that know each other, of which node-2 leads, after a change of each status.
+    /// Builds three voters that know each other, with node-2 as the leader, and applies `change` to each status.
     pub(crate) fn three(mut change: impl FnMut(&mut Node)) -> [Member; 3] {
         let known = |node_id| KnownMember {
             node_id,
@@ -242,7 +243,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn there_is_one_leader() {
+    fn leader_of_an_older_term_is_marked_deposed() {
         let mut members = three(|node| {
             if node.node_id == 3 {
                 (node.role, node.term) = (Role::Leader.into(), 2);
@@ -268,7 +269,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn two_clusters_are_never_called_one() {
+    fn nodes_of_a_replaced_or_unrelated_cluster_are_reported_as_foreign() {
         for (replaced, foreign) in [("c0ffee", [true, true, false]), ("other", [false, false, true])] {
             let mut members = three(|node| {
                 if node.node_id == 3 {
@@ -286,7 +287,7 @@ pub(crate) mod tests {
         }
     }
 
-    /// `node-<number>`, which does not answer.
+    /// Builds an unreachable member named `node-<number>`.
     pub(crate) fn down(number: u64) -> Member {
         let status = Err(Error::Refused(address(number)));
         Member {

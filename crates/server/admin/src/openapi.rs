@@ -1,4 +1,4 @@
-//! The OpenAPI description, made from the table.
+//! Generates the OpenAPI document from the table of operations.
 
 use std::borrow::Cow;
 
@@ -19,7 +19,7 @@ const ERRORS: &str = "The reason. 400: a parameter is wrong; 401: the token is m
 
 const IN_QUERY: &str = "Its value, if the path has - in its place. Browsers cannot send . and .. in a path";
 
-/// The schema of a type, made when it is needed.
+/// A type's name, and a function that generates its JSON schema on demand.
 pub(crate) struct Shape {
     pub(crate) name: Cow<'static, str>,
     schema: fn(&mut SchemaGenerator) -> Schema,
@@ -30,7 +30,7 @@ impl Shape {
         Self { name: T::schema_name(), schema: T::json_schema }
     }
 
-    /// The schema for reading, without references.
+    /// Returns the type's deserialization schema, with all references inlined.
     pub(crate) fn whole(&self) -> Value {
         let mut generator =
             SchemaSettings::openapi3().with(|all| all.inline_subschemas = true).into_generator();
@@ -45,9 +45,9 @@ impl Shape {
 }
 
 impl<N> Table<N> {
-    /// The description of all routes.
+    /// Generates the OpenAPI document for all HTTP routes.
     pub fn openapi(&self) -> Value {
-        // A field that may be null is always in an answer, and may be missing in a request.
+        // Requests and answers need separate generators: a nullable field is always present in an answer, but optional in a request.
         let mut requests = SchemaSettings::openapi3().into_generator();
         let mut answers = SchemaSettings::openapi3().for_serialize().into_generator();
         let (mut paths, mut schemas) = (json!({}), Map::new());
@@ -84,7 +84,7 @@ impl<N> Table<N> {
     }
 }
 
-/// An operation without its responses.
+/// Builds the OpenAPI operation object for a route, without its `responses`.
 fn request(route: &Route, generator: &mut SchemaGenerator) -> Value {
     let (whole, mut parameters) = (route.request.whole(), Vec::new());
     let mut operation = json!({ "operationId": route.operation_id(), "summary": whole["description"] });
@@ -132,7 +132,7 @@ fn responses(route: &Route, mut answer: Value, schemas: &mut Map<String, Value>)
     responses
 }
 
-/// Joins the lines of comments, and gives numbers a format that OpenAPI knows.
+/// Cleans up the OpenAPI document: joins the lines of descriptions, and replaces the `uint…` formats with the standard `int64`.
 fn polish(value: &mut Value) {
     match value {
         Value::String(text) if text.starts_with("uint") => *value = "int64".into(),
@@ -149,7 +149,7 @@ mod tests {
     use crate::table::tests::Idle;
 
     #[test]
-    fn the_description_has_every_route_and_no_other() {
+    fn openapi_document_describes_exactly_the_routes_in_the_table() {
         let table = Table::<Idle>::default();
         let mut paths = table.openapi()["paths"].take();
         for route in table.entries.iter().filter_map(|entry| entry.about.route.as_ref()) {
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn every_reference_resolves() {
+    fn every_ref_in_the_openapi_document_resolves() {
         let document = Table::<Idle>::default().openapi();
         let text = document.to_string();
         let references =

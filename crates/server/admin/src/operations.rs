@@ -1,10 +1,12 @@
-//! The table of operations, by subject. Each file begins with its rows, and their types follow.
+//! The table of admin operations, with one file per subject. Each file starts with its table rows, followed by their request and answer
+//! types.
 //!
-//! The names and comments of the types are public. A request gives its `operationId` and its summary to the OpenAPI description, an answer
-//! the name of its schema. The fields of a request are the parameters of the path and the query; a field `body` is the body.
+//! The names and doc comments of these types are published in the OpenAPI document: a request type provides the `operationId` and the
+//! summary, and an answer type the schema name. A request's fields are the path and query parameters, except that a field named `body` is
+//! the HTTP body.
 //!
-//! Types with `#[prost]` belong to the calls of 0.3.0, which are protobuf: a tag never changes, and 1 and 2 are the header (`grpc.rs`).
-//! New operations need none of that, since their calls carry JSON.
+//! Types with `#[prost]` belong to the protobuf calls that date from 0.3.0. Their tags must never change, and tags 1 and 2 are used by the
+//! header (`grpc.rs`). Newer operations need no tags, because their calls carry JSON.
 
 #![expect(missing_docs, reason = "a comment becomes a description in OpenAPI, where a plain name needs none")]
 

@@ -1,11 +1,11 @@
-//! What an operator should know and do about a cluster that is not well.
+//! Advice for operators about an unhealthy cluster: what is wrong, and what to do.
 
 use super::alarms::{alarms, line, notices};
 use super::{Health, Member, name_of, old_releases, verdict};
 use crate::Error;
 use crate::nodes::{Role, Verdict};
 
-/// One line for each matter.
+/// Returns one line of text for each notice, warning, alarm and suggested remedy.
 pub fn advice(members: &[Member], health: &Health) -> Vec<String> {
     let mut lines = Vec::from_iter(notices(members).iter().map(|notice| format!("notice: {}", line(notice))));
     lines.extend(warnings(members));
@@ -52,7 +52,7 @@ fn remedy(member: &Member, health: &Health) -> Option<String> {
     })
 }
 
-/// Warnings about rare faults of the past.
+/// Returns warnings about rare past faults: commands that panicked when applied, and nodes whose state differed from the majority's.
 fn warnings(members: &[Member]) -> Vec<String> {
     let known = || members.iter().filter_map(|member| member.status.as_ref().ok());
     let mut warnings = Vec::new();
@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_that_loads_its_data_is_not_taken_for_an_empty_disk() {
+    fn loading_member_is_not_reported_as_having_an_empty_disk() {
         let mut member = crate::members::tests::member(1, Role::Forming);
         member.status.as_mut().expect("it answers").is_loading = true;
         for health in [Health::NoQuorum { missing: 1 }, Health::NoLeader] {

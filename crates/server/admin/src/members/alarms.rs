@@ -7,7 +7,7 @@ use super::{Member, sites, verdict};
 use crate::alarms::{Alarm, AlarmKind, LoginFile};
 use crate::nodes::{Node, Verdict};
 
-/// All alarms, each once, in the order of their kinds.
+/// Returns the cluster's alarms without duplicates, sorted by kind.
 pub(super) fn alarms(members: &[Member]) -> Vec<Alarm> {
     let nodes: Vec<&Node> = members.iter().flat_map(|member| &member.status).collect();
     let mut all: Vec<Alarm> = nodes.iter().flat_map(|node| node.alarms.clone()).collect();
@@ -19,7 +19,7 @@ pub(super) fn alarms(members: &[Member]) -> Vec<Alarm> {
     each_once(all)
 }
 
-/// All notices, each once. A notice is an alarm that leaves the cluster healthy.
+/// Returns the cluster's notices without duplicates. A notice is an alarm that does not degrade the cluster's health.
 pub(super) fn notices(members: &[Member]) -> Vec<Alarm> {
     each_once(
         members
@@ -32,13 +32,13 @@ pub(super) fn notices(members: &[Member]) -> Vec<Alarm> {
 }
 
 fn each_once(mut all: Vec<Alarm>) -> Vec<Alarm> {
-    // Every node reports those of the replicated state. The report that lasts longest stays.
+    // Every node reports the alarms that come from the replicated state. Of such duplicates, keep the one that clears last.
     all.sort_by_cached_key(|alarm| (alarm.key(), Reverse(alarm.ends_in_milliseconds)));
     all.dedup_by_key(|alarm| alarm.key());
     all
 }
 
-/// A few words for each kind, with the nodes that have it.
+/// Returns a short phrase for each kind of alarm, with the names of the affected nodes.
 pub(super) fn summaries(alarms: &[Alarm]) -> Vec<String> {
     let summary = |same: &[Alarm]| {
         let words = same[0].kind().summary();
@@ -72,7 +72,8 @@ fn short_of_disk(nodes: &[&Node]) -> Option<Alarm> {
     Some(Alarm::new(AlarmKind::ShortOfDisk, "", cause, "free or enlarge the disk (storage.disk_reserve)"))
 }
 
-/// A node without such a file is not compared: it may have other listeners and clients.
+/// Returns an alarm for each file of users or keys whose content differs between nodes. Nodes without that file are skipped, because they
+/// may have other listeners and clients.
 fn differing_login_files(nodes: &[&Node]) -> Vec<Alarm> {
     let mut settings = BTreeMap::<&str, Vec<(&LoginFile, Vec<&str>)>>::new();
     for node in nodes {
@@ -112,8 +113,8 @@ mod tests {
     }
 
     #[test]
-    fn no_alarm_of_any_kind_is_healthy() {
-        // Some of these numbers belong to later releases.
+    fn alarm_of_any_kind_degrades_the_cluster() {
+        // The range includes alarm kinds that this release does not know, as a later release could send them.
         for kind in 0..40 {
             let alarm = Alarm { kind, ..Alarm::new(AlarmKind::Unknown, "", "why", "how").on("node-3") };
             let (code, sentence, advice) = said(&three(|node| {
@@ -128,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn an_alarm_of_the_cluster_is_told_once() {
+    fn cluster_wide_alarm_from_several_nodes_is_listed_once() {
         let members = three(|node| {
             let dropped =
                 Alarm::new(AlarmKind::MessagesDropped, "full", format!("{} lost", node.node_id), "look");
@@ -147,13 +148,13 @@ mod tests {
     }
 
     #[test]
-    fn a_short_disk_counts_on_nodes_that_report_no_alarms() {
+    fn low_disk_space_degrades_the_cluster_even_if_no_node_reports_an_alarm() {
         let (code, _, advice) = said(&three(|node| node.short_of_disk = vec![2]));
         assert!(code == 1 && advice[0].starts_with("short of disk: node-2; "), "{advice:?}");
     }
 
     #[test]
-    fn login_files_are_compared_where_nodes_have_them() {
+    fn differing_login_files_raise_an_alarm_but_absent_ones_do_not() {
         let with = |versions: [&'static str; 3]| {
             said(&three(|node| {
                 let version = versions[node.node_id as usize - 1];

@@ -11,19 +11,19 @@ use crate::nodes::{Node, Role};
 pub enum Health {
     /// Every member serves clients, and there is no alarm.
     Healthy {
-        /// Voters that may be lost.
+        /// Number of voters that can fail without losing the quorum.
         tolerates: usize,
     },
     /// The cluster has a leader and a majority, but something is wrong.
     Degraded {
-        /// The members that do not serve, and the kinds of alarms.
+        /// A short description of each member that does not serve, and of each kind of active alarm.
         faults: Vec<String>,
-        /// Voters that may still be lost.
+        /// Number of further voters that can fail without losing the quorum.
         tolerates: usize,
     },
-    /// The cluster acknowledges nothing.
+    /// No majority of the voters is reachable, so the cluster acknowledges nothing.
     NoQuorum {
-        /// Voters that must return.
+        /// Number of voters that must return to restore the quorum.
         missing: usize,
     },
     /// There are enough voters, but no leader yet.
@@ -35,7 +35,7 @@ pub enum Health {
 }
 
 impl Health {
-    /// The health of the cluster of these members.
+    /// Computes the cluster's health from the status of its members.
     pub fn of(members: &[Member]) -> Self {
         let answering = members.iter().filter(|member| member.status.is_ok()).count();
         if answering == 0 {
@@ -62,7 +62,7 @@ impl Health {
         if faults.is_empty() { Self::Healthy { tolerates } } else { Self::Degraded { faults, tolerates } }
     }
 
-    /// 0: healthy; 1: degraded; 2: nothing is acknowledged, or no node answers.
+    /// Returns the exit code: 0 if healthy, 1 if degraded, 2 if the cluster cannot commit or no node answers.
     pub fn code(&self) -> u8 {
         match self {
             Self::Healthy { .. } => 0,
@@ -76,7 +76,7 @@ impl Health {
         ExitCode::from(self.code())
     }
 
-    /// The name for programs.
+    /// The name of this health state in JSON output.
     pub(crate) fn name(&self) -> &'static str {
         match self {
             Self::Healthy { .. } => "healthy",
@@ -88,7 +88,7 @@ impl Health {
         }
     }
 
-    /// The sentence for people.
+    /// Describes the health in one human-readable sentence.
     pub fn sentence(&self) -> String {
         match self {
             Self::Healthy { tolerates } => format!("healthy: tolerates the loss of {}", nodes(*tolerates)),
@@ -112,7 +112,7 @@ impl Health {
     }
 }
 
-/// During a change of the voters, a leader needs a majority of the old ones and of the new ones.
+/// Returns how many voters are missing for a quorum. During joint consensus, both the old and the new voter set need a majority.
 fn missing_in_a_change(members: &[Member]) -> usize {
     let nodes =
         || members.iter().flat_map(|member| &member.status).filter(|node| node.role() != Role::Forming);
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn degraded_says_what_is_wrong_and_what_is_left() {
+    fn degraded_health_names_the_fault_and_the_remaining_fault_tolerance() {
         let one_down = [member(1, Role::Follower), member(2, Role::Leader), down(3)];
         let said_of = said(&one_down);
         assert_eq!(
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_dead_learner_degrades_without_costing_a_vote() {
+    fn dead_learner_degrades_health_without_reducing_fault_tolerance() {
         let mut learner = down(4);
         learner.voter = false;
         let members =
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_acknowledged() {
+    fn health_distinguishes_no_quorum_no_leader_forming_and_unreachable() {
         assert_eq!(
             said(&[member(1, Role::Candidate), down(2), down(3)]),
             (2, "no quorum: nothing is acknowledged until 1 more node returns".into())

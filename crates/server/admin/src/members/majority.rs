@@ -1,4 +1,4 @@
-//! Whether a node may stop: the other voters have to stay a majority.
+//! Checks whether a node may stop: the remaining voters must still form a majority.
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
@@ -7,10 +7,11 @@ use super::old_releases;
 use crate::client::{Address, Error};
 use crate::nodes::{Drain, Draining, GetNode, KnownMember, Node, Role};
 
-/// Asks a node to stop gracefully. A release before 0.5.0 needs `force`: it has no rolling upgrade, and may not check the majority.
+/// Asks a node to stop gracefully. A node older than 0.5.0 is stopped only with `force`: it allows no rolling upgrade, and may not check
+/// that a majority remains.
 ///
 /// # Errors
-/// Why there is no answer, or why it does not stop.
+/// Fails if the node does not answer, or refuses to stop.
 pub async fn drain(address: &Address, force: bool) -> Result<Draining, Error> {
     if !force && let Some(why) = old_releases::objection(&address.ask(GetNode {}).await?) {
         return Err(Error::Declined(format!(
@@ -20,10 +21,10 @@ pub async fn drain(address: &Address, force: bool) -> Result<Draining, Error> {
     address.ask(Drain { force }).await
 }
 
-/// Asks the other voters, until enough of them have answered. `address` is that of `node`.
+/// Checks that a majority remains if `node` stops, by asking the other voters for their status. `address` is the address of `node`.
 ///
 /// # Errors
-/// Why the node must not stop, and what to do.
+/// Returns a message that explains why the node must not stop, and what to do.
 pub async fn check_stop(node: &Node, address: &Address) -> Result<(), String> {
     let others = other_voters(node).map(|voter| address.beside(voter.address.clone()));
     let mut asked: FuturesUnordered<_> = others.map(async |other| other.ask(GetNode {}).await).collect();
@@ -39,13 +40,13 @@ fn other_voters(node: &Node) -> impl Iterator<Item = &KnownMember> {
     node.members.iter().filter(|member| member.voter && member.node_id != node.node_id)
 }
 
-/// The votes that are left without a node.
+/// A tally of the voters that would remain if `node` stopped.
 struct Votes<'a> {
     node: &'a Node,
     voters: usize,
-    /// Other voters that answer.
+    /// Number of other voters that answered.
     present: usize,
-    /// Other voters that a majority cannot count on.
+    /// Names of the other voters that are unreachable, not serving, stopping, or have a hanging disk.
     missing: Vec<&'a str>,
 }
 
@@ -73,7 +74,7 @@ impl<'a> Votes<'a> {
         other_voters(self.node).count() - self.missing.len()
     }
 
-    /// Whether the cluster goes on without the node. Whoever stops the only node of a cluster knows that it does not.
+    /// Whether the cluster keeps its quorum without the node. Also true for a single-node cluster, whose operator expects the outage.
     fn are_enough(&self) -> bool {
         let has_vote = self.node.role() != Role::Forming && other_voters(self.node).count() < self.voters;
         !has_vote || self.node.members.len() == 1 || self.left() >= self.majority()
@@ -102,14 +103,14 @@ mod tests {
     use super::*;
     use crate::alarms::{Alarm, AlarmKind};
 
-    /// The objection to a stop of node-1, if it and so many others answer.
+    /// Returns the reason why node-1 must not stop, if any, when `others` of its two peers answer.
     fn objection(others: usize, change: impl FnMut(&mut Node)) -> Option<String> {
         let nodes = three(change).map(|member| member.status.expect("it answers"));
         Votes::of(&nodes[0], &nodes[1..=others]).objection()
     }
 
     #[test]
-    fn only_voters_that_serve_and_stay_count() {
+    fn node_may_stop_only_if_the_remaining_healthy_voters_are_a_majority() {
         assert_eq!(objection(2, |_| {}), None);
         let told = objection(1, |_| {}).expect("node-3 is down");
         assert!(
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_takes_nothing_away_may_stop() {
+    fn node_may_stop_if_it_has_no_vote_is_alone_or_quorum_is_already_lost() {
         assert_eq!(objection(0, |node| node.members[0].voter = false), None, "a learner");
         assert_eq!(objection(0, |node| node.set_role(Role::Forming)), None, "an empty disk");
         assert_eq!(objection(0, |node| node.members.truncate(1)), None, "the only node");

@@ -5,7 +5,7 @@ use super::{Health, Member, advice};
 use crate::backlog::Backlog;
 use crate::nodes::{Digests, Figures, ListedNode, Node, Nodes, Role};
 
-/// The answer of `quartet cluster status --json` and of the API.
+/// Builds the cluster status that `quartet cluster status --json` and the HTTP API return.
 pub fn overview(members: &[Member], health: &Health) -> Nodes {
     let known = || members.iter().flat_map(|member| &member.status);
     let committed = committed(members);
@@ -22,7 +22,7 @@ pub fn overview(members: &[Member], health: &Health) -> Nodes {
         error: member.status.as_ref().err().map(ToString::to_string),
         figures: member.status.clone().ok().map(|status| figures(status, committed)),
     };
-    // A node has no rates until its state has the figures of `$SYS`.
+    // Skip nodes without message rates: a node has none until its state contains the `$SYS` statistics.
     let rated = known().filter(|status| !status.sent_per_second.is_empty());
     let newest = rated.max_by_key(|status| status.applied).cloned().unwrap_or_default();
     Nodes {
@@ -69,13 +69,14 @@ fn figures(status: Node, committed: u64) -> Figures {
         machine: status.machine,
         test_switches: status.test_switches,
         lag: committed.saturating_sub(status.applied),
-        // 0.1.0 knows cluster version 1, and reports none.
+        // A 0.1.0 node supports cluster version 1, but leaves these fields at 0.
         cluster_version: status.cluster_version.max(1),
         newest_cluster_version: status.newest_cluster_version.max(1),
     }
 }
 
-/// The backlog, from the node that has watched its growth longest, of those that serve.
+/// Returns the statistics of the backlog (the messages that wait on disk). Prefers the serving node with the longest uptime, which has
+/// observed the growth longest.
 pub fn backlog(members: &[Member]) -> Option<&Backlog> {
     let known = members.iter().flat_map(|member| &member.status).filter(|status| status.backlog.is_some());
     known.max_by_key(|status| (status.serving, status.uptime_milliseconds))?.backlog.as_ref()
@@ -86,7 +87,8 @@ pub fn committed(members: &[Member]) -> u64 {
     members.iter().filter_map(|member| member.status.as_ref().ok()).map(|s| s.committed).max().unwrap_or(0)
 }
 
-/// The newest result of the votes on digests of the state. A node that lags has not seen all votes, and may still say `agreed`.
+/// Returns the newest result of comparing the nodes' state digests. It is taken from the most up-to-date node, because a lagging node has
+/// not seen all votes and may still report `agreed`.
 pub fn verdict(members: &[Member]) -> Option<Digests> {
     let statuses = members.iter().filter_map(|member| member.status.as_ref().ok());
     let known = statuses.filter_map(|status| Some((status.digests.as_ref()?, status.applied)));
@@ -100,21 +102,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_lags_does_not_hide_a_minority() {
+    fn lagging_node_does_not_hide_a_state_digest_mismatch() {
         let with = |number, differing| {
             let mut member = member(number, Role::Follower);
             member.status.as_mut().expect("it answers").digests =
                 Some(Digests { index: 1000, verdict: 0, differing });
             member
         };
-        // Node 2 has applied one entry less: the last vote.
+        // Node 2 is one entry behind, so it has not seen the last digest vote.
         for members in [[with(1, vec![3]), with(2, vec![])], [with(2, vec![]), with(1, vec![3])]] {
             assert_eq!(verdict(&members).expect("a verdict").differing, [3]);
         }
     }
 
     #[test]
-    fn json_has_what_programs_ask_for() {
+    fn json_overview_has_health_role_lag_and_errors_of_nodes() {
         let members = [member(1, Role::Leader), down(2)];
         let value = serde_json::json!(overview(&members, &Health::of(&members)));
         assert_eq!(value["health"], "no-quorum");

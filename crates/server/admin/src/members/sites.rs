@@ -1,4 +1,4 @@
-//! The sites of a cluster: which of them may be lost, and how far a standby is behind.
+//! The status of a cluster's sites: whether the cluster survives the loss of each, and how far a standby site lags.
 
 use std::fmt;
 
@@ -7,10 +7,10 @@ use crate::operations::alarms::{Alarm, AlarmKind};
 use crate::operations::nodes::{KnownMember, Node};
 use crate::operations::sites::Site;
 
-/// A standby site that is further behind degrades the cluster, in milliseconds. An election or a restart takes less.
+/// Replication lag of a standby site, in milliseconds, above which the cluster is degraded. An election or a restart takes less time.
 const BEHIND: u64 = 10_000;
 
-/// All sites by name. There are none if no node names one.
+/// Returns the status of all sites, sorted by name. Empty if no node has a site configured.
 pub fn sites(members: &[Member]) -> Vec<Site> {
     let mut known = Vec::from_iter(roster(members));
     if known.iter().all(|member| member.site.is_empty()) {
@@ -54,7 +54,7 @@ pub(super) fn behind(site: &Site) -> Option<Alarm> {
     ))
 }
 
-/// Voters that differ from those of the layout.
+/// Returns an alarm if the voters do not match the site layout: a switch-over is unfinished, or a node still waits to become a voter.
 pub(super) fn unlike_layout(members: &[Member]) -> Option<Alarm> {
     let known = roster(members);
     if let Some(old) = known.iter().find(|member| member.voter && member.standby && !member.witness) {
@@ -83,7 +83,8 @@ pub(super) fn unlike_layout(members: &[Member]) -> Option<Alarm> {
     })
 }
 
-/// A site without which there is no majority. The main site of a standby is meant to be one.
+/// Returns a notice if one site has at least half of the votes, so that losing it stops the cluster. A single voter is exempt, and so is a
+/// main site that has all votes and a standby site.
 pub(super) fn with_majority(sites: &[Site]) -> Option<Alarm> {
     let (all, largest) =
         (sites.iter().map(|site| site.voters).sum::<usize>(), sites.iter().max_by_key(|site| site.voters)?);
@@ -135,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_site_may_be_lost_if_the_others_are_a_majority_now() {
+    fn site_loss_is_tolerated_only_if_live_voters_elsewhere_are_a_majority() {
         let may_be_lost =
             |members: &[Member]| Vec::from_iter(sites(members).iter().map(|site| site.may_be_lost));
         assert!(sites(&placed([""; 3])).is_empty());
@@ -147,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_switch_over_to_a_dead_node_is_named_and_has_no_quorum_in_its_joint_step() {
+    fn switch_over_to_a_dead_node_reports_unfinished_or_no_quorum_in_joint_consensus() {
         use crate::members::Health;
         use crate::sites::VoterSet;
         for (sets, said) in [
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_in_one_site_is_noticed() {
+    fn site_with_a_majority_of_voters_raises_a_notice() {
         let noticed = [["a", "b", "c"], ["a", "b", "b"], ["a"; 3]]
             .map(|names| with_majority(&sites(&placed(names))).map(|notice| notice.subject));
         assert_eq!(noticed, [None, Some("b".to_owned()), Some("a".to_owned())]);

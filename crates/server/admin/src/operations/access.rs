@@ -1,4 +1,4 @@
-//! The ACL.
+//! Admin operations that read, load and test the access control list (ACL).
 
 use super::prelude::*;
 

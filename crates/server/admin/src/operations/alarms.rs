@@ -1,4 +1,5 @@
-//! What keeps a cluster from being healthy although its nodes serve. It is part of the status of a node and of the cluster.
+//! Alarms: conditions that degrade a cluster's health even though its nodes serve clients. The status of a node and of the cluster includes
+//! them.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! The audit trail.
+//! The admin operation that lists the audit trail, the record of operators' changes.
 
 use super::prelude::*;
 use crate::grammar;

@@ -1,4 +1,5 @@
-//! The backlog: the room for messages that wait on disk, who uses it, and the limits of single queues.
+//! Admin operations on the backlog (the messages that wait on disk): its disk budget, its largest queues, and the limits of individual
+//! queues.
 
 use serde::Deserializer;
 

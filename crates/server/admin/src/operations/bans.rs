@@ -1,4 +1,4 @@
-//! Bans of client ids, users and addresses.
+//! Admin operations that list, add and lift bans of client ids, users and addresses.
 
 use super::prelude::*;
 use crate::grammar;

@@ -1,4 +1,4 @@
-//! Delayed messages.
+//! Admin operations that list and cancel delayed messages.
 
 use super::prelude::*;
 use crate::grammar;
