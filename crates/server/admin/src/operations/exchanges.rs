@@ -1,4 +1,5 @@
-//! Routes that the HTTP server answers by itself, since they use the headers, the cookie or the connection of a request.
+//! Routes that the HTTP server handles directly instead of as admin operations, because they need the request's headers, cookie or
+//! connection.
 
 use serde_json::json;
 
@@ -31,7 +32,7 @@ pub(crate) fn rows() -> [(Exchange, About); 10] {
     let key = json!({ "security": security, "parameters": [{ "name": "Idempotency-Key", "in": "header", "schema": { "type": "string" } }] });
     let open = || json!({ "security": [] });
     let only_token = json!({ "security": [{ "token": [] }] });
-    // A backup counts as a change: it has everything that clients have published.
+    // A backup requires the write role, because it exposes everything that clients have published.
     let backup =
         route::<CreateBackup, File>(GET, "/backup", Writer).content("application/octet-stream").refuses(409);
     let trace = route::<TraceClient, TraceLine>(GET, "/trace", Reader).content("application/x-ndjson");

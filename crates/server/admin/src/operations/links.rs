@@ -1,4 +1,4 @@
-//! Links.
+//! Admin operations on links (bridges to other systems) and their dead letters.
 
 use serde::Serializer;
 use serde_json::Value;
@@ -379,7 +379,7 @@ pub enum LinkAction {
     Remove = 5,
 }
 
-// The link after the change, or before its removal.
+// The answer to a change of a link: the link after the change or, if it was removed, before the removal.
 #[derive(Clone, PartialEq, Message, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct ChangedLink {

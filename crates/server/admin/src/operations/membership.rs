@@ -1,4 +1,4 @@
-//! Changes of the membership and of the cluster version.
+//! Admin operations that change the cluster's membership, its leader and its version.
 
 use super::prelude::*;
 

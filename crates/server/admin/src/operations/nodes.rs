@@ -1,4 +1,4 @@
-//! Nodes: their status, backups, reloads and stops.
+//! Admin operations on nodes: status, metrics, backup, configuration reload and graceful stop.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! What `quartet apply` and `quartet export` ask. A resource is one thing that their file describes, such as a stream or a user.
+//! The admin operations behind `quartet apply` and `quartet export`. A resource is one item in their file, such as a stream or a user.
 //!
 //! A node makes each change with the operation that an operator would use, so its checks and its audit record are the same.
 

@@ -1,4 +1,4 @@
-//! Retained messages.
+//! Admin operations that list, read and remove retained messages.
 
 use super::prelude::*;
 use crate::described::Message as MessageJson;

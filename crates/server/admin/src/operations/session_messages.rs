@@ -1,4 +1,4 @@
-//! The messages of one session: those in its queue, and those of its open handshakes.
+//! Admin operations that list the queued messages and the open handshakes of one session.
 
 use serde_json::Value;
 

@@ -1,4 +1,4 @@
-//! Sessions, their subscriptions, and the connections of clients.
+//! Admin operations on sessions, subscriptions and client connections.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! The settings of the cluster, by the keys and units of the configuration's section `[settings]`.
+//! Admin operations that read and change the cluster's settings. Keys and units are the same as in the configuration's `[settings]`
+//! section.
 
 use std::collections::BTreeMap;
 

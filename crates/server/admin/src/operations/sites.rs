@@ -1,4 +1,4 @@
-//! Sites: switch-over, promotion, and the messages of a lost site.
+//! Admin operations on sites: switching over to a standby site, promoting it after a loss, and republishing the lost site's messages.
 
 use super::membership::MembersChanged;
 use super::prelude::*;

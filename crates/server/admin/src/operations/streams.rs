@@ -1,4 +1,4 @@
-//! Streams: the history of topics.
+//! Admin operations on streams, which store the history of topics.
 
 use super::prelude::*;
 use crate::grammar;

@@ -1,4 +1,5 @@
-//! Tenants. A change is answered when all nodes have it, and have closed the connections that it withdraws.
+//! Admin operations on tenants. A change is answered only after all nodes have applied it and closed the connections whose access it
+//! revokes.
 
 use super::prelude::*;
 use crate::grammar;

@@ -1,4 +1,4 @@
-//! The cluster's tokens for the API and the console.
+//! Admin operations on the cluster's access tokens for the HTTP API and the console.
 
 use super::prelude::*;
 use crate::grammar;

@@ -1,4 +1,4 @@
-//! What clients publish: the tree of topics, and the rates of the last hour.
+//! Admin operations that show what clients publish: the topic tree, and the message rates of the last hour.
 
 use super::prelude::*;
 use super::retained::RetainedSummary;
