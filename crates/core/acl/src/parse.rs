@@ -1,5 +1,5 @@
-//! Parses a text into rules. The first word of the first rule determines the format: `allow`, `deny`, `default` and `group` belong to
-//! Quartet's, `user`, `topic`, `pattern` and a scope to Mosquitto's. A list cannot mix them.
+//! Parses the text of an ACL into rules. The first word of the first rule determines the format: `allow`, `deny`, `default` or `group`
+//! means Quartet's format; `user`, `topic`, `pattern` or a tenant scope means Mosquitto's. An ACL cannot mix the formats.
 
 pub(crate) mod line;
 pub(crate) mod mosquitto;
@@ -16,19 +16,19 @@ use crate::problem::Problems;
 use crate::{Format, LineNumber, Problem, Rule, Scope};
 use line::Tokens;
 
-/// Longest text in bytes: it is one log entry, and every node keeps it in memory.
+/// The maximum size of an ACL's text, in bytes. The text is replicated in one log entry, and every node keeps it in memory.
 pub const MAXIMUM_TEXT: usize = 1 << 20;
 
-/// Most rules. With [`MAXIMUM_TEXT`] it bounds the memory of a compiled list to some tens of megabytes.
+/// The maximum number of rules in an ACL. Together with [`MAXIMUM_TEXT`] it bounds a compiled ACL to some tens of megabytes of memory.
 pub const MAXIMUM_RULES: usize = 100_000;
 
-/// The content of a text.
+/// The result of parsing an ACL's text: its format, default, rules and groups.
 #[derive(Debug)]
 pub(crate) struct Parsed {
     pub(crate) format: Format,
     pub(crate) default_allows: bool,
     pub(crate) rules: Vec<Rule>,
-    /// Whether a line names a scope, even one without rules.
+    /// Whether any line names a tenant scope, even a scope that has no rules.
     pub(crate) has_scopes: bool,
     /// The members of each group.
     pub(crate) groups: BTreeMap<String, Vec<String>>,
@@ -66,12 +66,12 @@ pub(crate) fn parse(text: &str) -> Result<Parsed, Vec<Problem>> {
     reader.end()
 }
 
-/// The format of a text.
+/// Detects an ACL's format from the first line that begins with a known keyword. Defaults to Quartet's format.
 pub(crate) fn format(text: &str) -> Format {
     text.split('\n').find_map(|line| format_of(Tokens::new(line).bare()?.text)).unwrap_or(Format::Quartet)
 }
 
-/// The format of lines that begin with this word.
+/// Returns the ACL format that has this keyword at the start of a line, or `None` for an unknown word.
 fn format_of(word: &str) -> Option<Format> {
     match word {
         "allow" | "deny" | "default" | "group" => Some(Format::Quartet),
@@ -87,9 +87,9 @@ pub(crate) struct ListParser {
     rules: Vec<Rule>,
     groups: BTreeMap<String, Vec<String>>,
     problems: Problems,
-    /// Mosquitto's format: the user of the following `topic` lines; `None`: anonymous clients.
+    /// In Mosquitto's format, the user that the following `topic` lines apply to. `None` means anonymous clients.
     user: Option<String>,
-    /// Mosquitto's format: the scope of the following lines.
+    /// In Mosquitto's format, the tenant scope that the following lines apply to.
     scope: Option<Scope>,
 }
 
@@ -150,7 +150,7 @@ impl ListParser {
     }
 }
 
-/// Reads a scope, if one comes next.
+/// Consumes a tenant scope (`tenant NAME`, `any-tenant` or `no-tenant`) if the next words are one.
 fn scope(words: &mut Tokens<'_>) -> Result<Option<Scope>, LineFault> {
     let mut rest = words.clone();
     let scope = match rest.bare().map(|word| word.text) {
@@ -158,7 +158,7 @@ fn scope(words: &mut Tokens<'_>) -> Result<Option<Scope>, LineFault> {
         Some("any-tenant") => Scope::AnyTenant,
         Some("tenant") => {
             let (column, name) = (rest.column(), rest.name()?.unwrap_or_default());
-            // `deny tenant * …` would deny nothing.
+            // Reject names that no tenant can have. Otherwise a rule such as `deny tenant * …` would silently deny nothing.
             if name.is_empty()
                 || !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte))
             {

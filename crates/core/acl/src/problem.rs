@@ -1,4 +1,4 @@
-//! Problems of a text that is not a valid list.
+//! The errors found while parsing an ACL, with their line and column.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -6,15 +6,16 @@ use core::fmt;
 
 use crate::LineNumber;
 
-/// Most problems reported at once: enough to correct a list in one go, and not too many for a file that is no list at all.
+/// The maximum number of errors reported at once: enough to correct an ACL in one pass, without flooding the output if the file is not an
+/// ACL at all.
 pub const MAXIMUM_PROBLEMS: usize = 100;
 
-/// A problem and its place.
+/// An error in the text of an ACL, and its position.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// The line.
+    /// The number of the line that has the error.
     pub line: LineNumber,
-    /// The character in the line, from 1.
+    /// The column of the error, in characters, counted from 1.
     pub column: u32,
     /// The problem, and what to write instead.
     pub text: String,
@@ -42,7 +43,7 @@ impl Problems {
         self.0.len() >= MAXIMUM_PROBLEMS
     }
 
-    /// The problems ordered by line, or the value if there are none.
+    /// Returns `Ok(value)` if no problem was recorded, or else the problems sorted by line and column.
     pub(crate) fn or<T>(mut self, value: T) -> Result<T, Vec<Problem>> {
         if self.0.is_empty() {
             return Ok(value);

@@ -1,29 +1,29 @@
-//! One rule of a list, before it becomes part of the trie.
+//! A parsed ACL rule, before it is compiled into the trie.
 
 use alloc::string::String;
 use core::fmt;
 
 use crate::{LineNumber, RuleSubject, Scope};
 
-/// The format of a list.
+/// The syntax in which an ACL is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Format {
-    /// `allow user ann publish presses/#`
+    /// Quartet's own format, with lines such as `allow user ann publish presses/#`.
     Quartet,
     /// Mosquitto's `acl_file`.
     Mosquitto,
 }
 
-/// Decides between several matching rules: the lowest rank wins, then the first line.
+/// The priority of a rule. Among several matching rules the lowest rank wins, and then the earliest line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Rank {
     /// `deny` in Quartet's format; a user's `topic deny` in Mosquitto's.
     Deny,
     /// `allow` in Quartet's format; a user's `topic` in Mosquitto's.
     Allow,
-    /// Mosquitto's `pattern deny`: a user's own `topic` beats it.
+    /// A `pattern deny` line in Mosquitto's format. A user's own `topic` line takes precedence over it.
     PatternDeny,
-    /// Mosquitto's `pattern`.
+    /// A `pattern` line in Mosquitto's format that allows access.
     PatternAllow,
 }
 
@@ -36,13 +36,13 @@ impl Rank {
     }
 }
 
-/// One rule.
+/// One parsed rule of an ACL.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rule {
     /// The rule's line.
     pub line: LineNumber,
     pub(crate) rank: Rank,
-    /// Limits the subject by its tenant.
+    /// Restricts the rule to clients of one tenant, of any tenant, or of no tenant. `None` means no restriction.
     pub scope: Option<Scope>,
     /// The clients that the rule applies to.
     pub subject: RuleSubject,
@@ -52,7 +52,7 @@ pub struct Rule {
     pub receive: bool,
     /// The topics: a filter without `$share`.
     pub filter: String,
-    /// Whether `%u` and `%c` stand for names; not in Mosquitto's `topic` lines.
+    /// Whether `%u` and `%c` in the filter stand for the user name and client id. `false` for Mosquitto's `topic` lines.
     pub substitutes: bool,
 }
 

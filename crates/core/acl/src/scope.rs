@@ -1,7 +1,7 @@
 //! Limits rules to the clients of one tenant, of any tenant, or of none.
 //!
-//! A scope has a trie of its own for each subject that its rules name. It finds that trie by the root of the subject's rules without a
-//! scope. So users, groups and their members are stored once, however many tenants have rules for them.
+//! Each scope has a separate trie for each subject (user, group or client) that its rules name. The key of that trie is the root of the
+//! same subject's unscoped trie. So users, groups and their members are stored only once, however many tenants have rules for them.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -35,7 +35,7 @@ impl fmt::Display for Scope {
 /// The compiled rules of one scope.
 #[derive(Default)]
 pub(crate) struct ScopedRules {
-    /// The root of each subject in this scope, by its root without a scope.
+    /// Maps the root of a subject's unscoped trie to the root of that subject's trie in this scope.
     pub(crate) roots: BTreeMap<NodeIndex, NodeIndex>,
     pub(crate) name_patterns: NamePatterns,
 }
@@ -57,7 +57,7 @@ impl Scopes {
         }
     }
 
-    /// The scopes that a client is in: at most two.
+    /// Returns the rules of the scopes that apply to a client: `no-tenant`, or else `any-tenant` and the client's own tenant.
     pub(crate) fn of(&self, subject: Subject<'_>) -> impl Iterator<Item = &ScopedRules> {
         let general = if subject.tenant.is_some() { &self.any_tenant } else { &self.no_tenant };
         general.iter().chain(subject.tenant.and_then(|name| self.tenants.get(name)))

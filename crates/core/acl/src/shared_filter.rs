@@ -1,8 +1,9 @@
 //! Decides about shared subscriptions and work queues, which need the right to receive everything that their filter matches.
 //!
-//! A member takes messages in place of the others, so it must be allowed to take each. `$share/g/a/#` is allowed if one rule that allows
-//! covers `a/#`, or the default does, and no rule that beats it denies a topic of it. Several rules that only together cover the filter do
-//! not count: that would cost too much, and a list can have a rule for the whole filter instead.
+//! Any member of a shared subscription may be given any of its messages, so it must be allowed to receive all of them. `$share/g/a/#` is
+//! allowed if a single allow rule or the default covers `a/#`, and no rule of higher priority denies a topic below it. Several rules that
+//! cover the filter only together are not enough: checking that would cost too much, and the operator can write one rule for the whole
+//! filter.
 
 use alloc::vec::Vec;
 
@@ -14,11 +15,11 @@ use crate::name_patterns::Overlap;
 use crate::trie::{Level, NodeIndex, Right, RuleVerdict, TrieNode, first};
 use crate::{Decision, Subject};
 
-/// Most nodes visited in search of denials, about ten microseconds, since this is checked again for the messages of a share. A filter over
-/// more denials is denied; a narrower one is allowed.
+/// The maximum number of trie nodes visited in the search for deny rules, about ten microseconds of work. It is low because the check is
+/// repeated for the messages of a shared subscription. A filter that needs more steps is denied, though a narrower one may pass.
 const MAXIMUM_STEPS: usize = 1_000;
 
-/// Decides about a shared filter.
+/// Decides whether the client may receive every topic that `filter` matches, as a shared subscription requires.
 pub(crate) fn decide(list: &Compiled, subject: Subject<'_>, filter: &TopicFilter) -> Decision {
     let pattern = Pattern::new(filter);
     let walk = Walk { list, subject, dollar: pattern.is_dollar(), pattern: &pattern };
@@ -49,12 +50,12 @@ pub(crate) fn decide(list: &Compiled, subject: Subject<'_>, filter: &TopicFilter
     granted
 }
 
-/// Whether this is a denial that decides before the rule, or the default, that covers the filter.
+/// Whether `verdict` is a denial that takes precedence over `cover`, the allow rule that covers the filter (`None` for the default).
 fn beats(verdict: RuleVerdict, cover: Option<RuleVerdict>) -> bool {
     !verdict.allows() && cover.is_none_or(|cover| verdict < cover)
 }
 
-/// The limit of visited nodes is reached.
+/// The error that the search for deny rules has visited more than `MAXIMUM_STEPS` trie nodes.
 struct TooMany;
 
 struct Walk<'a> {
@@ -66,7 +67,7 @@ struct Walk<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// The rule below this root that allows the whole filter; of several the one that decides.
+    /// Returns the highest-priority rule below this trie root that allows every topic of the filter.
     fn covering(&self, root: NodeIndex) -> Option<RuleVerdict> {
         let mut found = None;
         let mut open = Vec::from([(root, 0_usize)]);
@@ -94,7 +95,7 @@ impl<'a> Walk<'a> {
         found
     }
 
-    /// A rule below this root that beats `cover` and denies some topic of the filter.
+    /// Finds a rule below this trie root that denies some topic of the filter and takes precedence over the allow rule `cover`.
     fn denying(
         &self,
         root: NodeIndex,
@@ -127,7 +128,7 @@ impl<'a> Walk<'a> {
                     open.extend(placeholder.map(|(place, _)| (place, depth + 1)));
                 }
                 None if !self.pattern.multi => continue,
-                // Any level, but the first must not begin with `$`.
+                // The filter has a wildcard here, so follow all children, except for names that begin with `$` at the first level.
                 Some(Level::Fresh) | None => {
                     let dollar = |name: &[u8]| depth == 0 && name.first() == Some(&b'$');
                     let named = self.list.trie.named(node).filter(|(name, _)| !dollar(name));

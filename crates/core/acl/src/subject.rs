@@ -2,7 +2,7 @@
 
 use alloc::boxed::Box;
 
-/// The user names of operators begin with this, and so do the groups of their roles. No other client gets such a name.
+/// The prefix of the user names of operators, and of the ACL groups for their roles. No other client gets a name with this prefix.
 pub const OPERATOR_PREFIX: &str = "console:";
 
 /// A client: its authenticated user name, its client id, and the groups of its user.
@@ -12,14 +12,14 @@ pub struct Subject<'a> {
     pub user: &'a str,
     /// The client id.
     pub client_id: &'a str,
-    /// The groups that the cluster has for its user. Those that the list itself gives it count too.
+    /// The user's groups according to the cluster's user records. Memberships from the ACL's own `group` lines apply in addition.
     pub groups: &'a [Box<str>],
-    /// The name of its tenant. The client id and all topics are then those that the tenant sees.
+    /// The name of the client's tenant, if any. The client id and all topics are then given as the tenant sees them, without its prefix.
     pub tenant: Option<&'a str>,
 }
 
 impl<'a> Subject<'a> {
-    /// A client whose user has no groups of the cluster.
+    /// Creates a subject without a tenant and without groups from the cluster's user records.
     #[must_use]
     pub fn new(user: &'a str, client_id: &'a str) -> Self {
         Self { user, client_id, groups: &[], tenant: None }
@@ -31,7 +31,8 @@ impl<'a> Subject<'a> {
         Self { groups, ..self }
     }
 
-    /// The group of an operator's role, such as `console:read`. Its node assigns it a client id that begins with that group and a hyphen.
+    /// Returns the ACL group for an operator's role, such as `console:read`, or `None` for other clients. The node assigns each operator a
+    /// client id that begins with that group and a hyphen.
     pub(crate) fn role_group(self) -> Option<&'a str> {
         let is_operator =
             self.user.starts_with(OPERATOR_PREFIX) && self.client_id.starts_with(OPERATOR_PREFIX);
@@ -48,7 +49,7 @@ impl<'a> Subject<'a> {
         level(self.client_id)
     }
 
-    /// Whether Mosquitto would refuse the client every right by patterns.
+    /// Whether the user name or client id contains `+` or `#`. Mosquitto's `pattern` rules never match such a client.
     pub(crate) fn is_refused_by_mosquitto(self) -> bool {
         [self.user, self.client_id].iter().any(|name| name.contains(['+', '#']))
     }

@@ -1,15 +1,16 @@
-//! The rules as tries in one arena, one for each subject, and the walk that finds the deciding rule.
+//! Stores ACL rules in topic tries, one for each user, group or other subject, and finds the rule that decides about a topic. All tries
+//! share one arena.
 //!
 //! ```text
 //!   everyone ─ "presses" ─ %u ─ multi: line 3            user ann ─ "presses" ─ + ─ exact: line 5
 //! ```
-//! A node has, for publishing and for receiving, the verdict of the rules that end there, and of those that end with a `#` after it. If
-//! there are several, only the one that would decide is kept: the lowest rank, then the first line. `+`, `%u` and `%c` have their own
-//! edges. Named children are sorted and found by bisection. Only operators write rules and topics cannot add nodes, so no hash table and no
-//! seed are needed.
+//! For publishing and for receiving, a trie node stores the verdict of the rules that end at the node, and of the rules that continue with
+//! `#`. Of several such rules only the winner is kept: the lowest rank, then the first line. `+`, `%u` and `%c` have their own edges. Named
+//! children are sorted and found by binary search. Only operators write rules and published topics add no nodes, so no seeded hash table is
+//! needed.
 //!
-//! A walk has at most four ways to continue from a node, and [`MAX_LEVELS`] levels. It does not recurse and allocates nothing: [`OPEN`]
-//! bounds the nodes that it still has to visit.
+//! A lookup follows at most four edges from each node (the name, `+`, `%u` and `%c`), through at most [`MAX_LEVELS`] levels. It neither
+//! recurses nor allocates, because [`OPEN`] bounds its stack of pending nodes.
 
 mod build;
 
@@ -24,8 +25,8 @@ use crate::rule::Rank;
 use crate::{LineNumber, Subject};
 pub(crate) use build::{Builder, sorted};
 
-/// Most nodes that a walk still has to visit: three for each level besides the current one. The next size of the vector above `3 ×
-/// MAX_LEVELS + 1`.
+/// The capacity of the stack of trie nodes that a lookup still has to visit. Each level leaves at most three nodes pending, so this is `3 ×
+/// MAX_LEVELS + 1`, rounded up to a size that `SmallVec` supports.
 const OPEN: usize = 512;
 const _: () = assert!(OPEN > 3 * MAX_LEVELS);
 
@@ -33,11 +34,11 @@ const _: () = assert!(OPEN > 3 * MAX_LEVELS);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct NodeIndex(NonZeroU32);
 
-/// Rank and line of a rule in one number; the lowest number decides.
+/// A rule's rank (high bits) and line number (low bits), packed so that the matching rule with the lowest value wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RuleVerdict(NonZeroU32);
 
-/// Bits for a line's number: more lines than a list has bytes.
+/// The number of bits for the line number in a `RuleVerdict`. It suffices even if each byte of the largest ACL is a line.
 const LINE_BITS: u32 = 24;
 const _: () = assert!(crate::MAXIMUM_TEXT < 1 << LINE_BITS);
 
@@ -67,7 +68,7 @@ fn line_bits(line: LineNumber) -> NonZeroU32 {
     NonZeroU32::new(line.number()).unwrap_or(NonZeroU32::MIN)
 }
 
-/// The verdict that decides.
+/// Returns the verdict that takes precedence: the lower of the two, or the only one present.
 pub(crate) fn first(one: Option<RuleVerdict>, other: Option<RuleVerdict>) -> Option<RuleVerdict> {
     match (one, other) {
         (Some(one), Some(other)) => Some(one.min(other)),
@@ -83,7 +84,7 @@ pub(crate) enum Right {
     Receive,
 }
 
-/// The verdicts for both rights.
+/// The winning rule for publishing, and the winning rule for receiving.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RightVerdicts {
     publish: Option<RuleVerdict>,
@@ -99,7 +100,7 @@ impl RightVerdicts {
     }
 }
 
-/// A node of a trie: one level.
+/// A node of a rule trie, which stands for one level of a topic filter.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TrieNode {
     /// The trie node's named children: a range of [`Trie::children`].
@@ -109,9 +110,9 @@ pub(crate) struct TrieNode {
     pub(crate) user: Option<NodeIndex>,
     /// The child for `%c`.
     pub(crate) client: Option<NodeIndex>,
-    /// Rules that end here.
+    /// The verdicts of the rules whose filter ends exactly at this node.
     pub(crate) exact: RightVerdicts,
-    /// Rules that end with a `#` after here.
+    /// The verdicts of the rules whose filter has `#` as the level after this node.
     pub(crate) multi: RightVerdicts,
     /// Whether a rule here or below denies receiving.
     pub(crate) denies: bool,
@@ -119,7 +120,7 @@ pub(crate) struct TrieNode {
 
 #[derive(Clone, Copy, Debug)]
 struct Child {
-    /// A range of [`Trie::names`].
+    /// The child's level name, as start and end offsets into [`Trie::names`].
     name: (u32, u32),
     place: NodeIndex,
 }
@@ -130,7 +131,7 @@ pub(crate) struct Trie {
     nodes: Box<[TrieNode]>,
     children: Box<[Child]>,
     names: Box<[u8]>,
-    /// Levels of the deepest rule.
+    /// The number of topic levels in the deepest rule.
     deepest: usize,
 }
 
@@ -138,7 +139,7 @@ pub(crate) struct Trie {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Level<'a> {
     Named(&'a [u8]),
-    /// A level that no rule names.
+    /// A placeholder for a level name that appears in no rule, so that only wildcards match it.
     Fresh,
 }
 
@@ -151,9 +152,10 @@ impl Level<'_> {
     }
 }
 
-/// A topic as levels. The first has position 0; further positions depend on the type.
+/// Gives access to the levels of a topic. The first level is at position 0. Later positions are indexes or byte offsets, depending on the
+/// implementation.
 pub(crate) trait Levels {
-    /// The level at a position and the next position; `None` after the last.
+    /// Returns the level at `position` and the position of the next level. `None` past the last level.
     fn at(&self, position: usize) -> Option<(Level<'_>, usize)>;
 }
 
@@ -183,7 +185,7 @@ impl Trie {
         self.deepest
     }
 
-    /// The named children.
+    /// Returns the node's children with a literal level name (not `+`, `%u` or `%c`), each with its name.
     pub(crate) fn named(&self, node: &TrieNode) -> impl Iterator<Item = (&[u8], NodeIndex)> {
         self.stretch(node).iter().map(|child| (self.name(child), child.place))
     }
@@ -194,7 +196,7 @@ impl Trie {
         found.ok().map(|at| children[at].place)
     }
 
-    /// The deciding verdict among the rules below this root.
+    /// Returns the verdict of the highest-priority rule below `root` that matches the topic. `None` if no rule matches.
     pub(crate) fn decide<L: Levels + ?Sized>(
         &self,
         root: NodeIndex,
@@ -246,7 +248,7 @@ impl Trie {
     }
 }
 
-/// Values by name, sorted to be found by bisection.
+/// Pairs of name and value, sorted by name for binary search.
 pub(crate) type SortedNames<T> = Box<[(Box<str>, T)]>;
 
 pub(crate) fn find<'a, T>(sorted: &'a [(Box<str>, T)], name: &str) -> Option<&'a T> {

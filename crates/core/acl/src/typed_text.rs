@@ -1,6 +1,7 @@
-//! Corrects and checks a typed text before it becomes part of the replicated state.
+//! Corrects and checks a hand-written ACL before it becomes part of the replicated state.
 //!
-//! Nodes of two releases read the same list, so the parser must never make other rules of a text. Typing errors are handled before:
+//! Nodes of different releases parse the same replicated ACL, so the parser's result for a given text must never change. Typing mistakes
+//! are therefore handled here, before the text is replicated:
 //!
 //! - Tabs in Mosquitto's lines become spaces: the parser accepts only spaces between `deny` and the topic.
 //! - Typographic spaces and quotation marks and invisible characters ([`Lookalike`]) are errors, since names and topics of clients do not
@@ -20,7 +21,7 @@ use crate::{Format, LineNumber, Lookalike, Problem};
 /// Returns the corrected text.
 ///
 /// # Errors
-/// All problems.
+/// Returns the typing mistakes and parse errors found in the text.
 pub(crate) fn correct(text: &str) -> Result<String, Vec<Problem>> {
     let format = parse::format(text);
     let mut corrected = String::with_capacity(text.len());
@@ -46,7 +47,7 @@ pub(crate) fn correct(text: &str) -> Result<String, Vec<Problem>> {
         Problem { line: rule.line, column: 1, text: text.into() }
     });
     let faults = parsed.as_ref().err().into_iter().flatten().cloned();
-    // For each line only the cause, not the errors that follow from it.
+    // If a line has a typing mistake, report only that mistake, and not the parse errors that it causes.
     let others =
         topics.chain(faults).filter(|other| mistakes.iter().all(|mistake| mistake.line != other.line));
     for Problem { line, column, text } in mistakes.iter().cloned().chain(others) {
@@ -55,7 +56,8 @@ pub(crate) fn correct(text: &str) -> Result<String, Vec<Problem>> {
     problems.or(corrected)
 }
 
-/// A line of Mosquitto's format with spaces after the access; all characters keep their columns.
+/// Appends a line in Mosquitto's format, replacing any whitespace between the access word and the topic by plain spaces. All characters
+/// keep their columns.
 fn push_with_spaces(corrected: &mut String, line: &str) {
     let mut words = Tokens::new(line);
     let (first, rest) = (words.bare(), words.rest().text);
@@ -122,7 +124,7 @@ mod tests {
     use crate::{AccessList, Action, Subject};
 
     #[test]
-    fn tabs_part_words_in_mosquittos_format_too() {
+    fn tabs_separate_words_in_mosquitto_format() {
         let text = "user\tann\ntopic\treadwrite\tpresses/#\n\ttopic \t deny \t presses/secret \ntopic a b\npattern\tread\t%u/x\n";
         let problems = AccessList::parse_typed(text).expect_err("`a b` is no access and a topic");
         assert_eq!(problems.len(), 1, "{problems:?}");
@@ -137,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_cause_of_a_mistake_is_reported() {
+    fn typing_mistake_is_reported_without_the_parse_errors_it_causes() {
         let said = |text: &str| {
             let problems = AccessList::parse_typed(text).expect_err(text);
             problems.iter().map(ToString::to_string).collect::<Vec<_>>()
@@ -173,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn intended_characters_stay() {
+    fn typographic_characters_in_comments_quotes_and_inside_names_are_kept() {
         for text in [
             "# “a comment”\u{a0}\nallow user \"“Mr.\u{a0}X”\" all \"a \\\" b\"\r\ndeny everyone all Raum-“Süd”/#\n",
             "user Mr. X\ntopic ’s-Hertogenbosch/+\n",

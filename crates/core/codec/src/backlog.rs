@@ -1,4 +1,5 @@
-//! The items of backlogs, as rows beside the state and in refills.
+//! Encodes the items of a backlog (the on-disk part of a queue). A *piece* is one stored row of consecutive items, and a *place* is an
+//! item's position in its backlog. The refill commands that move items back into memory use the same item encoding.
 //!
 //! ```text
 //!   key of a piece     96 backlog(8) last-place(8)       so a seek for a place finds the piece that has it
@@ -6,8 +7,8 @@
 //!   item               flags(1) [qos(1) mark] number size [expiry] [extra lifetime] [time] [count identifier*]
 //! ```
 //!
-//! Number, expiry and time are differences to the item before, so most items have four bytes. Nodes cut pieces where their checkpoints
-//! are, but the item at a place is the same on all of them.
+//! An item's message number, expiry and time are stored as deltas from the previous item, so most items take four bytes. Each node splits a
+//! backlog into rows at its own checkpoints, but the item at a given position is the same on all nodes.
 
 use alloc::vec::Vec;
 
@@ -19,10 +20,10 @@ use crate::mark::{mark, put_mark};
 use crate::reader::{Malformed, Reader};
 use crate::writer::Writer;
 
-/// The first byte of the key of a piece. Pieces come behind all rows of the state.
+/// The first key byte of a piece (a row of consecutive backlog items). It sorts pieces after all rows of the replicated state.
 pub const PIECE: u8 = 96;
 
-/// In place of the QoS: that follows, with a mark.
+/// A value of the two QoS bits in an item's flags. It means that the real QoS and the item's `Mark` follow the flags.
 const MARKED: u8 = 3;
 const RETAIN: u8 = 1 << 2;
 const EXPIRY: u8 = 1 << 3;
@@ -31,7 +32,7 @@ const LINK_TIME: u8 = 1 << 5;
 const IDENTIFIERS: u8 = 1 << 6;
 const PASSED_ON: u8 = 1 << 7;
 
-/// The key of the piece that ends with this place.
+/// Returns the key of the piece (a row of backlog items) whose last item is at position `last`.
 #[must_use]
 pub fn piece_key(backlog: BacklogId, last: u64) -> [u8; 17] {
     let mut key = [PIECE; 17];
@@ -47,28 +48,28 @@ pub fn decode_piece_key(key: &[u8]) -> Option<(BacklogId, u64)> {
     Some((BacklogId(u64::from_be_bytes(*backlog)), u64::from_be_bytes(last.try_into().ok()?)))
 }
 
-/// The place of the first item of a piece that ends with the place `last`.
+/// Returns the position of the first item in a piece (a row of backlog items) whose last item is at position `last`.
 ///
 /// # Errors
-/// [`Malformed`].
+/// [`Malformed`] if the row's item count is invalid.
 pub fn first_place(last: u64, value: Bytes) -> Result<u64, Malformed> {
     open_piece(last, value).map(|(first, _)| first)
 }
 
-/// The place of the first item of a piece that ends with the place `last`, and its items.
+/// Decodes a piece (a row of backlog items) that ends at position `last`. Returns the position of its first item, and the items.
 ///
 /// # Errors
-/// [`Malformed`].
+/// [`Malformed`] if `value` is not a valid row of backlog items.
 pub fn decode_piece(last: u64, value: Bytes) -> Result<(u64, Vec<Delivery>), Malformed> {
     let ((first, mut reader), mut before) = (open_piece(last, value)?, Previous::default());
     let items = (first..=last).map(|_| item(&mut reader, &mut before)).collect::<Result<_, _>>()?;
     reader.end().map(|()| (first, items))
 }
 
-/// The items of a stream's piece whose topics may match, with their places.
+/// Decodes a row of a stream's items. Returns only those whose topic signature may match `signatures`, with their positions.
 ///
 /// # Errors
-/// [`Malformed`].
+/// [`Malformed`] if `value` is not a valid row of backlog items.
 pub fn sift_piece(
     last: u64,
     value: Bytes,
@@ -91,7 +92,7 @@ fn open_piece(last: u64, value: Bytes) -> Result<(u64, Reader), Malformed> {
     Ok((first.ok_or_else(|| reader.malformed("its items do not fit its place"))?, reader))
 }
 
-/// A piece to which items are added.
+/// Encodes a piece (a row of consecutive backlog items), one item at a time.
 #[derive(Debug, Default)]
 pub struct PieceWriter {
     before: Previous,
@@ -99,7 +100,7 @@ pub struct PieceWriter {
     items: BytesMut,
 }
 
-/// The values of the item before.
+/// The fields of the previous item, from which the next item's deltas are computed.
 #[derive(Debug, Default)]
 struct Previous {
     number: u64,
@@ -108,7 +109,7 @@ struct Previous {
 }
 
 impl PieceWriter {
-    /// Adds an item, and returns its length.
+    /// Appends an item, and returns its encoded length in bytes.
     pub fn push(&mut self, item: &Delivery) -> usize {
         let length = self.items.len();
         put_item(&mut Writer::new(&mut self.items), &mut self.before, item);
@@ -116,13 +117,13 @@ impl PieceWriter {
         self.items.len() - length
     }
 
-    /// The number of the piece's items.
+    /// Returns the number of items added so far.
     #[must_use]
     pub fn count(&self) -> u32 {
         self.count
     }
 
-    /// The value of the piece's row.
+    /// Returns the encoded row value: the item count, followed by the items.
     #[must_use]
     pub fn value(&self) -> Bytes {
         let mut value = BytesMut::with_capacity(self.items.len() + 3);
@@ -178,7 +179,7 @@ fn put_item(out: &mut Writer<'_>, before: &mut Previous, item: &Delivery) {
     out.u32(*size);
     expires_at.iter().for_each(|at| put_step(out, &mut before.expiry, at.0));
     if flags & EXTRA_LIFETIME != 0 {
-        // Most are the highest number, which becomes 0.
+        // The usual value is `u32::MAX` (unlimited). Adding 1 wraps it to 0, which encodes in one byte.
         out.u32(extra_lifetime.0.wrapping_add(1));
     }
     if flags & LINK_TIME != 0 {
@@ -212,7 +213,7 @@ fn item(reader: &mut Reader, before: &mut Previous) -> Result<Delivery, Malforme
     })
 }
 
-/// A difference of either sign, with the sign in its lowest bit.
+/// Writes `value` as a zigzag-encoded delta from `before` (the sign is in the lowest bit), and sets `before` to `value`.
 fn put_step(out: &mut Writer<'_>, before: &mut u64, value: u64) {
     let step = value.wrapping_sub(core::mem::replace(before, value)).cast_signed();
     out.u64(((step << 1) ^ (step >> 63)).cast_unsigned());
@@ -229,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_piece_has_these_bytes() {
+    fn row_of_backlog_items_encodes_to_the_expected_bytes_and_back() {
         let plain = |number| Delivery::new(MessageHandle(number).in_backlog(), QoS::ExactlyOnce, 200);
         let full = Delivery {
             retain: true,

@@ -1,4 +1,4 @@
-//! The content of one log entry: the leader's time and the segments that waited for it.
+//! Encodes a batch, the payload of one Raft log entry: the leader's timestamp, followed by segments of commands.
 //!
 //! ```text
 //!   batch     = version(1) time segment*
@@ -7,8 +7,8 @@
 //!   command   = length bytes                                (numbered ones)
 //! ```
 //!
-//! The node that proposes the commands of a segment encodes them once; leader, log and network pass on the bytes unread. Each command has
-//! its length before it, so `apply` skips repeated ones without decoding them. `Broker::admit` decides which commands count.
+//! The proposing node encodes each command once, and the leader, the log and the network pass the bytes on without decoding them. Each
+//! command has a length prefix, so `apply` can skip duplicates without decoding them. `Broker::admit` decides which commands are applied.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use quartet_broker::{Boot, ClusterCommand, CommandNumber, ConnectionCommand, NodeId, Origin, Timestamp};
@@ -19,16 +19,16 @@ use crate::command::{
 use crate::reader::{Malformed, Reader};
 use crate::writer::Writer;
 
-/// The format of batches and of all commands in them. An older release stops at a newer one, since it must not skip commands.
+/// The format version of batches and of the commands in them. A node that reads a newer version stops, because it must not skip commands.
 const VERSION: u8 = 1;
 
 const NUMBERED: u8 = 1;
 const CLUSTER: u8 = 2;
 
-/// Commands of one boot with consecutive numbers.
+/// A run of consecutively numbered commands, all proposed by one boot (one run of a node's process).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NumberedCommands {
-    /// The boot that numbered the commands.
+    /// The node that proposed and numbered the commands, and its boot (the run of its process).
     pub origin: Origin,
     /// The number of the first command.
     pub first: CommandNumber,
@@ -39,13 +39,13 @@ pub struct NumberedCommands {
 }
 
 impl NumberedCommands {
-    /// Most bytes that the segment takes in a batch.
+    /// Returns an upper bound on the segment's encoded size in a batch, in bytes.
     #[must_use]
     pub fn encoded_len(&self) -> usize {
         SEGMENT_HEAD + self.commands.len()
     }
 
-    /// The number and encoded bytes of each command.
+    /// Iterates over the commands, yielding the sequence number and the encoded bytes of each.
     #[must_use]
     pub fn iter(&self) -> EncodedCommands {
         EncodedCommands {
@@ -72,7 +72,7 @@ impl NumberedCommands {
         }
     }
 
-    /// Removes the first commands, as long as `fits` accepts them one by one. `None` if it refuses the first.
+    /// Splits off and returns the leading commands, for as long as `fits` accepts each one. `None` if it rejects the first.
     pub fn take_first(&mut self, mut fits: impl FnMut(&[u8]) -> bool) -> Option<Self> {
         let mut commands = self.iter();
         let (mut count, mut length) = (0, 0);
@@ -80,7 +80,8 @@ impl NumberedCommands {
             match command {
                 Ok((_, command)) if fits(&command) => count += 1,
                 Ok(_) => break,
-                // Impossible after `check`. All the rest is taken, so that it does not wait for ever; applying it reports the error.
+                // A decoding error cannot occur after `check`. If it does, take all remaining commands so that they are not stuck here for
+                // ever. Applying them reports the error.
                 Err(_) => (count, commands.rest) = (self.count, Reader::new("segment", Bytes::new())),
             }
             length = self.commands.len() - commands.rest.len();
@@ -94,10 +95,11 @@ impl NumberedCommands {
         Some(taken)
     }
 
-    /// Checks that the lengths of the commands add up. A node must check each segment of a peer before it enters the log.
+    /// Checks that the length prefixes of the commands add up to the segment's size. A node must check each segment from a peer before it
+    /// enters the log.
     ///
     /// # Errors
-    /// [`Malformed`].
+    /// [`Malformed`] if the command numbers, the count or the lengths are invalid.
     pub fn check(&self) -> Result<(), Malformed> {
         let malformed = |why| Malformed { what: "segment", why };
         if self.count == 0 || self.first.0 == 0 {
@@ -114,13 +116,13 @@ impl NumberedCommands {
     }
 }
 
-/// Bytes that a command has beside its message, for most commands.
+/// The typical encoded size of a command without its MQTT message, in bytes. It serves as a size hint for the encoder.
 const USUAL_FIELDS: usize = 24;
 
-/// Longest head of a segment: kind and five integers of ten bytes.
+/// The maximum size of a segment's header, in bytes: one byte for its kind, and five varints of up to ten bytes.
 pub const SEGMENT_HEAD: usize = 1 + 5 * 10;
 
-/// Longest head of a batch: version and time.
+/// The maximum size of a batch's header, in bytes: the version byte and the timestamp as a varint.
 const BATCH_HEAD: usize = 1 + 10;
 
 /// Iterates over the encoded commands of a [`NumberedCommands`] segment.
@@ -155,9 +157,9 @@ impl Iterator for EncodedCommands {
     reason = "a batch has one for each node, and few commands of the cluster"
 )]
 pub enum Segment {
-    /// Commands of a node's numbered stream.
+    /// Consecutively numbered commands from one node.
     Numbered(NumberedCommands),
-    /// A command of the cluster.
+    /// A single cluster-level command, which has no sequence number.
     Cluster(ClusterCommand),
 }
 
@@ -200,14 +202,14 @@ impl BatchWriter {
         out.bytes(commands);
     }
 
-    /// Adds a command of the cluster.
+    /// Encodes a cluster-level command and appends it to the batch.
     pub fn cluster(&mut self, command: &ClusterCommand) {
         let mut encoded = BytesMut::new();
         encode_cluster_command(command, &mut encoded);
         self.cluster_bytes(&encoded);
     }
 
-    /// Adds an encoded command of the cluster.
+    /// Appends a cluster-level command that is already encoded.
     pub fn cluster_bytes(&mut self, command: &[u8]) {
         self.commands = self.commands.saturating_add(1);
         let mut out = Writer::new(&mut self.out);
@@ -236,10 +238,10 @@ pub struct BatchReader {
 }
 
 impl BatchReader {
-    /// Reads the head.
+    /// Creates a reader and parses the batch's header: the format version and the timestamp.
     ///
     /// # Errors
-    /// [`Malformed`], also for an unknown version: the caller must stop then.
+    /// [`Malformed`] if the header is damaged or has an unknown format version. The caller must then stop applying the log.
     pub fn new(bytes: Bytes) -> Result<Self, Malformed> {
         let mut rest = Reader::new("batch", bytes);
         if rest.u8()? != VERSION {
@@ -265,7 +267,7 @@ impl BatchReader {
         self.flatten().map(count).sum()
     }
 
-    /// Whether each remaining command is a PUBLISH or acknowledgements.
+    /// Whether the rest of the batch holds only commands for PUBLISH packets and for their acknowledgements.
     #[must_use]
     pub fn has_only_handshakes(mut self) -> bool {
         self.all(|segment| matches!(segment, Ok(Segment::Numbered(numbered)) if numbered.iter().flatten().all(|(_, command)| is_of_handshake(&command))))

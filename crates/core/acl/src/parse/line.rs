@@ -5,7 +5,7 @@ use alloc::string::String;
 
 use super::LineFault;
 
-/// Most characters of a line that a message repeats.
+/// The maximum number of characters of the input that an error message quotes.
 const SHOWN: usize = 60;
 
 /// A word and its column.
@@ -28,7 +28,7 @@ impl<'a> Tokens<'a> {
         Self::at(line.trim_end(), 1)
     }
 
-    /// The words of a text that begins at this column.
+    /// Creates a tokenizer for a part of a line that starts at `column`.
     pub(crate) fn at(text: &'a str, column: u32) -> Self {
         let mut words = Self { rest: text, column };
         words.skip_space();
@@ -40,7 +40,7 @@ impl<'a> Tokens<'a> {
         self.column
     }
 
-    /// The next word up to a space.
+    /// Consumes and returns the next word up to whitespace, without interpreting quotes. `None` at the end of the line.
     pub(crate) fn bare(&mut self) -> Option<Token<'a>> {
         if self.rest.is_empty() {
             return None;
@@ -52,7 +52,7 @@ impl<'a> Tokens<'a> {
         Some(word)
     }
 
-    /// The next word, which stays the next.
+    /// Returns the next word without consuming it.
     pub(crate) fn peek(&self) -> Option<&'a str> {
         self.clone().bare().map(|word| word.text)
     }
@@ -62,7 +62,7 @@ impl<'a> Tokens<'a> {
         Token { text: self.rest, column: self.column }
     }
 
-    /// The next name: plain, or in quotation marks with `\"`, `\\`, `\n` and `\r`.
+    /// Consumes the next name: a plain word, or a quoted string with the escapes `\"`, `\\`, `\n` and `\r`.
     pub(crate) fn name(&mut self) -> Result<Option<String>, LineFault> {
         if !self.rest.starts_with('"') {
             return Ok(self.bare().map(|word| word.text.into()));
@@ -108,7 +108,7 @@ impl<'a> Tokens<'a> {
     }
 }
 
-/// A text as a message repeats it: escaped and shortened.
+/// Quotes a text for an error message: escaped, and truncated to `SHOWN` characters.
 pub(crate) fn shown(text: &str) -> String {
     let mut short: String = text.chars().take(SHOWN).collect();
     if short.len() < text.len() {

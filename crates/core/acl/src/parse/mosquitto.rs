@@ -1,4 +1,4 @@
-//! Mosquitto's `acl_file`.
+//! Parses ACLs in the format of Mosquitto's `acl_file`.
 //!
 //! ```text
 //!   topic read public/#                 before the first `user`: for anonymous clients
@@ -7,11 +7,13 @@
 //!   topic deny presses/secret/#
 //!   pattern write presses/%u/state      for everyone, anywhere in the file; %u user name, %c client id, anywhere in the topic
 //! ```
-//! The first that matches decides: a `topic deny` of the user, another `topic` of the user, a `pattern deny`, another `pattern`; without a
-//! match the action is denied. Patterns never match clients whose user name or client id contains `+` or `#`.
+//! Rules are tried in this order, and the first match decides: the user's `topic deny` lines, the user's other `topic` lines, `pattern
+//! deny` lines, other `pattern` lines. Without a match the action is denied. Patterns never match clients whose user name or client id
+//! contains `+` or `#`.
 //!
-//! Unlike in Mosquitto, a `$share/…` topic, which would match nothing, is an error. Mosquitto has no scopes either: a line
-//! `tenant NAME`, `any-tenant` or `no-tenant` limits all rules up to the next such line. They begin with those for anonymous clients again.
+//! There are two differences from Mosquitto. A `$share/…` topic is an error, because it would match nothing. And a scope line (`tenant
+//! NAME`, `any-tenant` or `no-tenant`) limits all rules up to the next scope line. After it, `topic` lines apply to anonymous clients again
+//! until the next `user` line.
 
 use alloc::format;
 
@@ -76,7 +78,8 @@ impl ListParser {
     }
 }
 
-/// If two words follow, the first is the access. Only spaces separate them, since a topic may contain any other character.
+/// Splits the rest of a `topic` or `pattern` line into an optional access word (such as `read`) and the topic. Only a space separates the
+/// two, because a topic may contain any other character.
 fn access_and_topic(rest: Token<'_>) -> (Option<Token<'_>>, Token<'_>) {
     let Some((access, behind)) = rest.text.split_once(' ') else {
         return (None, rest);

@@ -1,4 +1,4 @@
-//! Quartet's format: one rule in each line.
+//! Parses ACLs in Quartet's own format, which has one rule per line.
 //!
 //! ```text
 //!   # a comment
@@ -109,7 +109,7 @@ impl ListParser {
     }
 }
 
-/// Whether a right is about publishing, and whether about receiving.
+/// Parses the keyword of a right into the flags `(publish, receive)`. `None` for an unknown word.
 fn rights(word: &str) -> Option<(bool, bool)> {
     match word {
         "publish" => Some((true, false)),

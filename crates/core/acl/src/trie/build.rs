@@ -1,4 +1,4 @@
-//! Builds the arena from the rules.
+//! Builds the topic tries of an ACL from its parsed rules.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -7,7 +7,7 @@ use core::num::NonZeroU32;
 use super::{Child, NodeIndex, RightVerdicts, RuleVerdict, SortedNames, Trie, TrieNode, first};
 use crate::Rule;
 
-/// Builds the arena. Named children are in one ordered map first, so that they can be stored sorted.
+/// Builds a `Trie`. It first collects all named children in one ordered map, so that they can be stored in sorted order.
 #[derive(Debug, Default)]
 pub(crate) struct Builder<'a> {
     nodes: Vec<TrieNode>,
@@ -54,7 +54,7 @@ impl<'a> Builder<'a> {
         for ((parent, name), place) in core::mem::take(&mut self.named) {
             let at = count(children.len());
             let node = self.node(parent);
-            // The map is ordered by parents, so the children of each are neighbours.
+            // The map is ordered by parent, so the children of each node form a contiguous range.
             let begins = if node.children == (0, 0) { at } else { node.children.0 };
             node.children = (begins, at + 1);
             let start = count(names.len());
@@ -90,7 +90,7 @@ impl<'a> Builder<'a> {
     }
 }
 
-/// The index of the node with this number, from 1.
+/// Converts a node's 1-based position in the arena to a `NodeIndex`.
 fn place(number: usize) -> NodeIndex {
     NodeIndex(NonZeroU32::new(count(number)).expect("nodes are counted from 1"))
 }
@@ -99,7 +99,7 @@ fn count(number: usize) -> u32 {
     u32::try_from(number).expect("a list is at most MAXIMUM_TEXT long")
 }
 
-/// Values by name, in the order that `find` needs.
+/// Converts a map to a slice sorted by name, which `find` searches by bisection.
 pub(crate) fn sorted<T>(map: BTreeMap<&str, T>) -> SortedNames<T> {
     map.into_iter().map(|(name, value)| (name.into(), value)).collect()
 }

@@ -1,5 +1,5 @@
-//! Compares the compiled list with a plain interpretation of its rules: names replace `%u` and `%c`, each rule is matched as a filter, and
-//! the lowest rank decides. A filter is allowed if a topic of a small alphabet that it matches is allowed.
+//! Property tests that compare the compiled ACL with a naive model. The model substitutes `%u` and `%c`, matches each rule as a topic
+//! filter, and lets the lowest rank decide. It allows a subscription if the filter matches an allowed topic from a small alphabet.
 
 use std::sync::LazyLock;
 
@@ -10,14 +10,14 @@ use proptest::test_runner::RngSeed;
 use quartet_acl::{AccessList, Action, Subject, Substitution};
 use quartet_packet::{Topic, TopicFilter, matches};
 
-/// Levels of topics: names in rules, a user name, one that begins with `$`, the empty one, one that no rule has, and two that stand for
-/// themselves in Mosquitto's `topic` lines.
+/// The levels from which test topics are built: names used in rules, a user name, a name with a leading `$`, the empty level, a name that
+/// no rule has, and the literal `%u` and `%c`, which Mosquitto's `topic` lines do not substitute.
 const ALPHABET: [&str; 8] = ["a", "b", "u", "$s", "", "z", "%u", "%c"];
 const RULE_LEVELS: [&str; 8] = ["a", "b", "$s", "", "+", "%u", "%c", "#"];
 const FILTER_LEVELS: [&str; 6] = ["a", "b", "$s", "", "+", "#"];
 const USERS: [&str; 7] = ["", "a", "u", "u/a", "+", "#", "$s"];
 const CLIENTS: [&str; 5] = ["b", "u", "a/b", "#", "$s"];
-/// Half of the rules have no scope.
+/// The tenant scopes of generated rules. Half of the entries are empty, so half of the rules have no scope.
 const SCOPES: [&str; 8] = ["", "", "", "", "no-tenant", "any-tenant", "tenant a", "tenant b"];
 
 #[derive(Clone, Debug)]
@@ -45,7 +45,7 @@ enum Who {
     Client(&'static str),
 }
 
-/// The members of the group.
+/// The users in `g`, the only group of the generated ACLs.
 const MEMBERS: [&str; 2] = ["a", "u"];
 
 fn filter_of(levels: &'static [&'static str]) -> impl Strategy<Value = String> {
@@ -68,7 +68,7 @@ fn rule() -> impl Strategy<Value = Rule> {
         .prop_map(|(scope, who, allows, right, filter)| Rule { scope, who, allows, right, filter })
 }
 
-/// The rules in Quartet's format, or in Mosquitto's, where rules for groups and clients become rules for everyone.
+/// Renders the rules as an ACL in Quartet's or Mosquitto's format. In the latter, rules for groups and clients become rules for everyone.
 fn text(rules: &[Rule], default_allows: bool, mosquitto: bool) -> String {
     let mut text = String::new();
     if !mosquitto {
@@ -84,7 +84,7 @@ fn text(rules: &[Rule], default_allows: bool, mosquitto: bool) -> String {
             scope = rule.scope;
             text.push_str(&format!("{scope}\n"));
         }
-        // In quotation marks, since the last level may be empty.
+        // Quote the filter, because its last level may be empty.
         let quoted = format!("\"{}\"", rule.filter);
         let verb = format!("{} {}", if rule.allows { "allow" } else { "deny" }, rule.scope);
         let access = match (rule.allows, rule.right) {
@@ -134,7 +134,7 @@ fn put_in(filter: &str, subject: Subject<'_>) -> Option<String> {
     Some(levels.join("/"))
 }
 
-/// The same, with the names as text.
+/// Replaces `%u` and `%c` anywhere in the filter by plain text substitution. `None` if it has `%u` and the client is anonymous.
 fn put_in_as_text(filter: &str, subject: Subject<'_>) -> Option<String> {
     let lacks_user = filter.contains("%u") && subject.user.is_empty();
     (!lacks_user).then(|| filter.replace("%u", subject.user).replace("%c", subject.client_id))
@@ -143,13 +143,13 @@ fn put_in_as_text(filter: &str, subject: Subject<'_>) -> Option<String> {
 /// A rule that applies to one subject and one action.
 struct Applied {
     filter: TopicFilter,
-    /// The plain matcher knows `$` and wildcards, but not that `%u` and `%c` match no `$` at the start.
+    /// Whether the rule must not match `$` topics because it began with `%u` or `%c`. The ordinary topic matcher does not know this.
     skips_dollar: bool,
-    /// From 0; even ranks deny.
+    /// The rule's priority, where 0 is the highest. Even ranks deny and odd ranks allow.
     rank: usize,
 }
 
-/// The rules for a subject and an action, with its names in their filters.
+/// Returns the rules that apply to a subject and an action, with `%u` and `%c` substituted in their filters.
 fn applied(
     rules: &[Rule],
     (mosquitto, substitution): (bool, Substitution),
@@ -180,7 +180,7 @@ fn applied(
         if !is_for || !is_in_scope || pattern && dangerous {
             return None;
         }
-        // In Mosquitto's format only patterns contain names.
+        // In Mosquitto's format, `%u` and `%c` are substituted only in `pattern` lines.
         let filter = match (mosquitto, pattern, substitution) {
             (true, false, _) => Some(rule.filter.clone()),
             (true, true, Substitution::Text) => put_in_as_text(&rule.filter, subject),
@@ -194,7 +194,7 @@ fn applied(
     ranked.collect()
 }
 
-/// The lowest rank of the matching rules decides.
+/// Whether the naive model allows the topic. The matching rule with the lowest rank decides, or else the default.
 fn allowed(rules: &[Applied], (mosquitto, default): (bool, bool), topic: &Topic) -> bool {
     let is_match =
         |rule: &&Applied| matches(&rule.filter, topic) && !(rule.skips_dollar && topic.is_dollar());
@@ -222,7 +222,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 1000, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn compiled_decides_as_the_plain_reading(
+    fn compiled_acl_decides_like_the_naive_model(
         rules in vec(rule(), 1..11),
         tenant in select(&[None, Some("a"), Some("c")][..]),
         format in (any::<bool>(), any::<bool>()),
@@ -233,7 +233,8 @@ proptest! {
     ) {
         let text = text(&rules, format.1, format.0);
         let list = AccessList::parse(&text).map_err(|problems| TestCaseError::fail(format!("{text}: {problems:?}")))?;
-        // Names with slashes make patterns deeper than the topics here: `name_patterns.rs` has them.
+        // Substituting a name with slashes as text would make patterns deeper than the topics tested here. `name_patterns.rs` tests that
+        // case.
         let has_slash = user.contains('/') || client_id.contains('/');
         let substitution = if has_slash { Substitution::WholeLevels } else { substitution };
         let list = list.with(substitution).unwrap_or(list);
@@ -258,11 +259,13 @@ proptest! {
             prop_assert_eq!(decision.allowed, wanted, "{} {:?} subscribe {}", text, subject, filter);
             let shared = TopicFilter::try_from(format!("$share/group/{filter}").as_str());
             let shared = shared.map_err(|problem| TestCaseError::fail(problem.to_string()))?;
-            // Exact where the default allows. Otherwise one rule has to cover the whole filter.
+            // A shared subscription may be granted only if all its topics are allowed. The converse holds only with `default allow`,
+            // because otherwise a single rule must cover the whole filter.
             let all = receivable.iter().all(|(topic, is_allowed)| *is_allowed || !matches(&filter, topic));
             let granted = list.decide_filter(subject, &shared).allowed;
             prop_assert!(all || !granted, "{} {:?} subscribe {}", text, subject, shared);
-            // A rule for one level also denies a share of `/#`, although the parent of that filter is no topic.
+            // `/#` is an exception: a deny rule with a single level also rejects it as a shared filter, although its parent, the empty
+            // topic, does not exist.
             let is_exact = list.default_allows() && filter.as_str() != "/#";
             prop_assert!(granted || !all || !is_exact, "{} {:?} subscribe {}", text, subject, shared);
         }
@@ -270,7 +273,7 @@ proptest! {
 
     /// A printed rule is parsed as the same rule.
     #[test]
-    fn rules_are_shown_as_they_are_read(rules in vec(rule(), 1..8), names in vec("\\PC{1,8}", 3)) {
+    fn printed_rules_parse_back_to_the_same_rules(rules in vec(rule(), 1..8), names in vec("\\PC{1,8}", 3)) {
         let mut text = text(&rules, false, false);
         for name in &names {
             let name = name.replace('\\', "\\\\").replace('"', "\\\"");
@@ -286,7 +289,7 @@ proptest! {
     }
 
     #[test]
-    fn no_text_panics(text in "(allow|deny|topic|pattern|user|group|default|tenant|no-tenant|[a-z%/#+\" \\n\\\\é])*") {
+    fn parser_does_not_panic_on_arbitrary_text(text in "(allow|deny|topic|pattern|user|group|default|tenant|no-tenant|[a-z%/#+\" \\n\\\\é])*") {
         match AccessList::parse(&text) {
             Ok(list) => prop_assert_eq!(list.text(), &text),
             Err(problems) => prop_assert!(!problems.is_empty()),

@@ -1,4 +1,4 @@
-//! Tests of ACLs through the public interface. Each module is one subject.
+//! Tests ACLs through the crate's public interface.
 
 mod against_naive;
 mod name_patterns;

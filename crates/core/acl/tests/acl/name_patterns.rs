@@ -1,4 +1,4 @@
-//! A pattern with names decides like the pattern in which somebody has written them out.
+//! Tests that a Mosquitto pattern with `%u` or `%c` decides like the same pattern with the user name and client id written out.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -13,7 +13,7 @@ const NAMES: [&str; 6] = ["a", "b", "a/b", "/", "b/", "$a"];
 const TOPIC_LEVELS: [&str; 6] = ["a", "b", "ab", "aa", "", "$a"];
 const FILTER_LEVELS: [&str; 7] = ["a", "b", "ab", "", "$a", "+", "+"];
 
-/// A filter of these levels, perhaps with a `#` behind them.
+/// Generates topic filters of up to three of these levels, optionally followed by `#`.
 fn filter(levels: &'static [&'static str]) -> impl Strategy<Value = String> {
     (vec(select(levels), 0..=3), any::<bool>())
         .prop_map(|(mut levels, multi)| {
@@ -27,7 +27,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn names_count_as_if_they_were_written_out(
+    fn pattern_with_placeholders_decides_like_pattern_with_names_written_out(
         patterns in vec((select(&ACCESSES[..]), filter(&PATTERN_LEVELS)), 1..6),
         user in select(&NAMES[..]),
         client_id in select(&NAMES[..]),
@@ -51,7 +51,7 @@ proptest! {
 }
 
 #[test]
-fn earlier_releases_take_only_whole_levels_for_names() {
+fn substitution_of_older_releases_replaces_only_whole_topic_levels() {
     let list = AccessList::parse("pattern write in/%u-x\npattern write whole/%u/x\n").expect("a list");
     let earlier = list.with(Substitution::WholeLevels).expect("it decides otherwise");
     for (user, topic, now, before) in [
@@ -70,9 +70,9 @@ fn earlier_releases_take_only_whole_levels_for_names() {
     }
 }
 
-/// Written out, this pattern would have two gigabytes.
+/// With the client id substituted for each `%c`, this pattern would expand to two gigabytes.
 #[test]
-fn the_longest_name_in_the_longest_pattern_matches_nothing() {
+fn pattern_that_expands_beyond_the_maximum_topic_length_matches_nothing() {
     let list = AccessList::parse(&format!("pattern read {}\n", "%c".repeat(32_000))).expect("a list");
     let client_id = "c".repeat(65_535);
     let subject = Subject::new("", &client_id);

@@ -1,9 +1,9 @@
-//! What the scripts cannot say about scopes: errors, older releases, and many tenants.
+//! Tests of tenant scopes in ACLs that the decision tables in `scripts/` cannot express: parse errors, older releases, and many tenants.
 
 use quartet_acl::{AccessList, Action, Subject};
 
 #[test]
-fn a_scope_that_would_match_nobody_is_an_error() {
+fn malformed_tenant_scope_is_a_parse_error() {
     for (text, wanted) in [
         ("deny tenant * all #", "is no name of a tenant"),
         ("tenant\ntopic a", "is no name of a tenant"),
@@ -18,15 +18,15 @@ fn a_scope_that_would_match_nobody_is_an_error() {
 }
 
 #[test]
-fn every_list_that_older_releases_refuse_is_recognised() {
+fn has_scopes_detects_tenant_scopes_but_not_names_that_resemble_them() {
     let has_scopes = |text| AccessList::parse(text).expect(text).has_scopes();
     assert!(has_scopes("allow no-tenant all #") && has_scopes("topic a\ntenant acme"));
     assert!(!has_scopes("allow user tenant all any-tenant") && !has_scopes("user no-tenant\ntopic tenant"));
 }
 
-/// A table of all members for each tenant would have 400 million entries.
+/// Group members must be stored only once: a copy of 40,000 members for each of 10,000 tenants would take 400 million entries.
 #[test]
-fn ten_thousand_tenants_share_a_large_group() {
+fn acl_decides_correctly_for_ten_thousand_tenants_sharing_a_large_group() {
     let members = (0..40_000).map(|nth| format!(" u{nth}"));
     let rules = (0..10_000).map(|nth| format!("\nallow tenant t{nth} group staff all hall/{nth}"));
     let list = AccessList::parse(&format!("group staff{}", String::from_iter(members.chain(rules))))

@@ -1,4 +1,4 @@
-//! Tables of decisions: each file of `scripts/` has a list, a line `====`, and questions with their answers.
+//! Table-driven ACL tests. Each file in `scripts/` has an ACL, a line `====`, and then requests with their expected decisions:
 //!
 //! ```text
 //!   USER[@TENANT] CLIENT publish|receive|subscribe TOPIC = allow|deny LINE|default          - is an anonymous client
@@ -11,7 +11,7 @@ use quartet_acl::{AccessList, Action, Subject};
 use quartet_packet::{Topic, TopicFilter};
 
 #[test]
-fn every_question_is_answered_as_written() {
+fn acl_gives_the_expected_decision_for_every_request_in_the_scripts() {
     let directory = Path::new("scripts");
     let mut asked = 0;
     let mut faults = Vec::new();
