@@ -11,21 +11,22 @@ use tungstenite::http::header::{
 
 use crate::{Origins, UpgradeRefusal};
 
-/// Most bytes of a request. Browsers send the host's cookies, usually of at most 4 KiB each. The request is kept only until the response.
+/// The maximum size of an upgrade request, in bytes. It leaves space for the cookies that browsers send, usually of at most 4 KiB each. The
+/// request is kept in memory only until it is answered.
 pub const MAXIMUM_REQUEST: usize = 16 << 10;
 
 /// Accepted subprotocols, the preferred one first: MQTT's, and an older name that clients of 3.1 use [MQTT-6.0.0-4].
 const SUBPROTOCOLS: [&str; 2] = ["mqtt", "mqttv3.1"];
 
-/// Set by proxies that replace `Host`.
+/// The header in which a proxy that replaces `Host` passes on the original value.
 const FORWARDED_HOST: HeaderName = HeaderName::from_static("x-forwarded-host");
 
-/// Rules for a request.
+/// The conditions that an HTTP request must meet to be upgraded to a WebSocket.
 #[derive(Clone, Copy, Debug)]
 pub struct UpgradeRules<'a> {
-    /// The required path, without a query, which is ignored; `None` accepts any.
+    /// The path that the request must have; its query string is ignored. `None` accepts any path.
     pub path: Option<&'a str>,
-    /// The pages that may connect.
+    /// The origins of the web pages that may connect, checked against the `Origin` header.
     pub origins: &'a Origins,
     /// The listener's port, if the request came from this machine.
     pub local_port: Option<u16>,
@@ -33,7 +34,7 @@ pub struct UpgradeRules<'a> {
     pub forwarded: bool,
 }
 
-/// A request that becomes a WebSocket.
+/// The result of accepting an upgrade request: the HTTP response and the chosen subprotocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcceptedUpgrade {
     /// The response to write. Frames follow it.
@@ -42,14 +43,14 @@ pub struct AcceptedUpgrade {
     pub subprotocol: &'static str,
 }
 
-/// A request that is being received.
+/// Collects the bytes of an HTTP upgrade request until it is complete.
 #[derive(Clone, Debug, Default)]
 pub struct UpgradeRequest {
     bytes: Vec<u8>,
 }
 
 impl UpgradeRequest {
-    /// Adds received bytes; `None` while the request is incomplete.
+    /// Adds received bytes to the request, and checks the request once it is complete. Returns `None` while it is incomplete.
     ///
     /// # Errors
     /// The first rule that the request breaks.
@@ -60,7 +61,7 @@ impl UpgradeRequest {
     ) -> Result<Option<AcceptedUpgrade>, UpgradeRefusal> {
         let seen = self.bytes.len().saturating_sub(END.len() - 1);
         self.bytes.extend_from_slice(bytes);
-        // A client that sends MQTT without WebSocket gets the explanation at once.
+        // An HTTP request starts with a letter. So a client that sends plain MQTT is refused at its first byte, instead of timing out.
         if self.bytes.first().is_some_and(|first| !first.is_ascii_alphabetic()) {
             return Err(UpgradeRefusal::NotHttp);
         }
@@ -79,7 +80,7 @@ impl UpgradeRequest {
     }
 }
 
-/// The end of a request's head.
+/// The empty line that ends the headers of an HTTP request.
 const END: &[u8] = b"\r\n\r\n";
 
 fn read(head: &[u8], rules: &UpgradeRules<'_>) -> Result<AcceptedUpgrade, UpgradeRefusal> {
@@ -93,7 +94,7 @@ fn read(head: &[u8], rules: &UpgradeRules<'_>) -> Result<AcceptedUpgrade, Upgrad
     Ok(AcceptedUpgrade { response: bytes, subprotocol })
 }
 
-/// The response and the subprotocol, for a request that an HTTP server has read.
+/// Checks an upgrade request that is already parsed. Returns the HTTP response and the chosen subprotocol.
 ///
 /// # Errors
 /// The first rule that the request breaks.
@@ -108,7 +109,7 @@ pub fn answer_upgrade(
     }
     let mut response = create_response(request).map_err(|error| refusal(&error))?;
     let fields = request.headers();
-    // The library checks only the first.
+    // Reject a repeated `Sec-WebSocket-Key` header, because tungstenite checks only the first occurrence.
     only(fields, SEC_WEBSOCKET_KEY).ok_or(UpgradeRefusal::Key)?;
     let host = only(fields, HOST).ok_or(UpgradeRefusal::Host)?;
     let host = forwarded_host(fields).filter(|_| rules.forwarded).unwrap_or(host);
@@ -126,7 +127,7 @@ pub fn answer_upgrade(
     Ok((response, subprotocol))
 }
 
-/// Translates errors of the library.
+/// Converts a handshake error of tungstenite into the reason for refusing the upgrade.
 fn refusal(error: &Error) -> UpgradeRefusal {
     match error {
         Error::Protocol(ProtocolError::WrongHttpMethod) => UpgradeRefusal::Method,
@@ -148,7 +149,7 @@ fn values(fields: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
     fields.get_all(name).into_iter().map(|value| value.to_str().unwrap_or_default().trim_ascii())
 }
 
-/// The value of a header field that must occur once.
+/// The value of a header field that must occur exactly once. `None` if it is missing or repeated.
 fn only(fields: &HeaderMap, name: HeaderName) -> Option<&str> {
     let mut values = values(fields, name);
     let first = values.next();
@@ -161,7 +162,7 @@ fn forwarded_host(fields: &HeaderMap) -> Option<&str> {
     (!first.is_empty()).then_some(first)
 }
 
-/// The part of an origin that appears in responses and logs.
+/// Truncates an origin to 100 characters, for use in responses and logs.
 fn shown(origin: &str) -> String {
     origin.chars().take(100).collect()
 }

@@ -1,6 +1,7 @@
-//! Bytes read as decisions. When no bytes are left every decision is 0, which each judge takes as the simplest.
+//! Reads the fuzzer's input bytes as a sequence of choices. When the input is used up, every choice is 0, which each fuzz target treats as
+//! its simplest option.
 
-/// The bytes that are left.
+/// The unread part of the fuzzer's input, from which choices are taken.
 #[derive(Clone, Debug)]
 pub(crate) struct Choices<'a> {
     bytes: &'a [u8],
@@ -33,12 +34,12 @@ impl<'a> Choices<'a> {
         self.byte() & 1 == 1
     }
 
-    /// A number in `0..count`. `count` is above 0.
+    /// Chooses a number in `0..count`. `count` must be above 0.
     pub(crate) fn below(&mut self, count: u8) -> u8 {
         self.byte() % count
     }
 
-    /// One of the items, of which there are 1 to 256.
+    /// Chooses one item of `all`, which must have 1 to 256 items.
     pub(crate) fn pick<T: Copy>(&mut self, all: &[T]) -> T {
         all[usize::from(self.byte()) % all.len()]
     }

@@ -1,14 +1,16 @@
-//! What must hold for any bytes: each module has a judge, a function from bytes that panics when a property does not hold.
+//! The properties that the fuzz targets check. Each target's module has a *judge*: a function that takes arbitrary bytes, and panics if a
+//! property is violated.
 //!
 //! ```text
 //!   fuzz/fuzz_targets/*.rs   libFuzzer chooses the bytes ───────────────┐
 //!   tests/fuzz-support       earlier findings, seeds and random bytes ──┴─► judge(&[u8])
 //! ```
-//! Both callers use one function, so the file that the fuzzer wrote is the regression test. It needs no fuzzer and no special compiler.
+//! The fuzzer and the tests call the same function, so a failing input saved by the fuzzer serves as a regression test. Running that test
+//! needs no fuzzer and no special compiler.
 //!
-//! A judge reads its bytes as decisions, by hand and byte by byte. So the same bytes keep their meaning while that code is
-//! unchanged, and a changed byte changes one decision. Packets are built by hand too, since the product's encoder refuses to write
-//! wrong fields. Sockets are left out: `tests/load/storm.rs` of the workspace sends such bytes to three real nodes.
+//! A judge turns its input into choices byte by byte, with hand-written code. So an input keeps its meaning while that code is unchanged,
+//! and changing one byte changes one choice. Packets are built by hand too, because the broker's encoder refuses to write invalid fields.
+//! Sockets are not covered here: `tests/load/storm.rs` of the workspace sends such packets to three real nodes.
 
 mod choices;
 pub mod memory;
@@ -26,12 +28,12 @@ pub fn hostile_packet(choices: &[u8], level: u8, connected: bool) -> Vec<u8> {
     two_clients::packets_of(&mut choices::Choices::new(choices), version, connected)
 }
 
-/// A judge and its fuzz target.
+/// A fuzz target: its name, the function that checks an input, and its seed inputs.
 #[derive(Clone, Copy, Debug)]
 pub struct FuzzTarget {
     /// The name of the fuzz target, and of its directories in `fuzz/regressions/` and `fuzz/corpus/`.
     pub name: &'static str,
-    /// The judge. It panics when a property does not hold.
+    /// Runs the target on one input, and panics if a property is violated.
     pub judge: fn(&[u8]),
     /// Inputs for the fuzzer to begin with. They are made by code, so that they stay valid when the format of choices changes.
     pub seeds: fn() -> Vec<Vec<u8>>,

@@ -1,6 +1,6 @@
 //! A connection and a replica in memory, without sockets, Raft and disks. The simulation (`quartet-sim`) uses the connection too.
 //!
-//! [`two_clients`](crate::two_clients) has one replica for both nodes, which keeps fuzzing fast.
+//! In [`two_clients`](crate::two_clients), both simulated nodes share one replica, which keeps fuzzing fast.
 
 mod connection;
 mod replica;
@@ -14,7 +14,7 @@ use quartet_connection::Input;
 
 use std::sync::Arc;
 
-/// A packet of the core as a connection gets it in a cluster without an ACL.
+/// Wraps a packet from the broker core as an input for a connection, as in a cluster that has no ACL.
 #[must_use]
 pub fn without_acl(packet: ServerPacket, message: Option<Arc<Message>>) -> Input<'static> {
     Input::judged(&AccessState::default(), &Default::default(), Subject::new("", ""), packet, message)

@@ -1,6 +1,7 @@
-//! The state machine of one connection: any bytes, in any pieces, with any other input between them.
+//! The fuzz target for the state machine of one connection. It feeds arbitrary bytes, split at any point and interleaved with any other
+//! input.
 //!
-//! It is held to what the core and the socket rely on:
+//! The target checks the properties that the broker core and the socket code rely on:
 //!
 //! - at most one CONNECT is proposed, and one Disconnect if the connection owned a session that was not taken away;
 //! - the socket is closed once, and nothing is written after that;
@@ -33,7 +34,7 @@ use crate::two_clients::packets_of;
 const ID: ConnectionId = ConnectionId { node: NodeId(1), boot: Boot(2), serial: 3 };
 const SESSION: SessionSlot = SessionSlot(7);
 
-/// Longest input that is judged, in bytes. It is enough for hundreds of packets, and runs stay short.
+/// Inputs are truncated to this many bytes. That is enough for hundreds of packets, and keeps runs short.
 const LONGEST: usize = 4096;
 
 /// Reason codes that the core may give with an acknowledgement.
@@ -44,34 +45,34 @@ const REASONS: [ReasonCode; 4] = [
     ReasonCode::PacketIdentifierNotFound,
 ];
 
-/// The connection, and what has happened to it.
+/// The connection under test, and the record of its behaviour that the checks need.
 struct JudgedConnection {
     now: MonotonicTime,
     driven: DrivenConnection,
-    /// Reads what is written, once the version is known.
+    /// Decodes the connection's output as a client would. `None` until the MQTT version is known.
     decoder: Option<Decoder>,
     connects: usize,
     disconnects: usize,
-    /// CONNECT was proposed by the last input: a refusal may follow.
+    /// Whether the previous step proposed CONNECT. Only then may the next step inject `Input::ConnectRefused`.
     just_connected: bool,
-    /// The client named an authentication method, or is to be identified.
+    /// Whether the connection has ever requested authentication, with `Output::Authenticate` or `Output::Identify`.
     authenticates: bool,
-    /// The connection waits for an answer about the client.
+    /// Whether the connection is waiting for an `AuthenticationResult`.
     asked: bool,
-    /// The connection asked who the client is. The client has nothing to add.
+    /// Whether the connection has emitted `Output::Identify`. That check has no AUTH exchange, so `Continue` is not a valid answer.
     identifies: bool,
     allowed: bool,
     /// Topic aliases that the client was given.
     aliases: BTreeSet<NonZeroU16>,
     owned: bool,
-    /// What the core has to answer, in order.
+    /// The replies to proposed commands that the simulated broker core has yet to deliver, in order.
     owed: VecDeque<ServerPacket>,
 }
 
-/// Judges a connection.
+/// Drives one connection with the inputs that `bytes` choose, and checks the properties listed in the module header.
 ///
 /// # Panics
-/// A property does not hold.
+/// If the connection violates one of the properties.
 pub fn judge(bytes: &[u8]) {
     let mut choices = Choices::new(&bytes[..bytes.len().min(LONGEST)]);
     let config = match choices.below(4) {
@@ -101,7 +102,7 @@ pub fn judge(bytes: &[u8]) {
     judged.end();
 }
 
-/// Whether a message has no character at which common clients close their connection.
+/// Whether the topic and properties of a message are free of the characters that make common clients close their connection.
 fn receivers_take(message: &Message) -> bool {
     message.topic.disallowed().is_none() && message.properties.disallowed().is_none()
 }
@@ -141,7 +142,8 @@ impl JudgedConnection {
             7 if self.connects == 1 && !self.owned && self.disconnects == 0 => {
                 let unreleased = (1..=u16::from(choices.below(4))).filter_map(PacketId::new).collect();
                 let (session_present, session_expiry) = (choices.flag(), u32::from(choices.byte()));
-                // A connection that has lost its socket gives the session back at once.
+                // CONNACK makes the connection the session's owner even if its socket is already lost. It must then propose Disconnect at
+                // once.
                 self.owned |= !self.driven.connection.is_over();
                 let releases = u32::from(choices.below(3));
                 for id in (1..=u16::from(u8::try_from(releases).expect("a few"))).filter_map(PacketId::new) {
@@ -223,7 +225,7 @@ impl JudgedConnection {
         }
     }
 
-    /// Bytes arrive at the socket.
+    /// Simulates the arrival of bytes at the connection's socket.
     fn read(&mut self, bytes: &[u8]) {
         match self.driven.connection.reading() {
             Reading::Open => {
@@ -405,7 +407,7 @@ impl JudgedConnection {
     }
 }
 
-/// Roughly the bytes of a command in the log.
+/// Estimates the size of a command in the log, in bytes.
 fn weight(command: &ConnectionCommand) -> usize {
     match command {
         ConnectionCommand::Publish(publish) => {
@@ -417,7 +419,8 @@ fn weight(command: &ConnectionCommand) -> usize {
     }
 }
 
-/// A client that uses every packet, one whose connection is lost before CONNACK, one with topic aliases, and one that authenticates.
+/// The seed inputs: a client that uses every packet type, one that loses its connection before CONNACK, one with topic aliases, and one
+/// that authenticates.
 #[must_use]
 pub fn seeds() -> Vec<Vec<u8>> {
     let connect = b"\x10\x0e\x00\x04MQTT\x05\x02\x00\x3c\x00\x00\x01c";
@@ -431,7 +434,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
     vec![usual, orphan, aliased(), authenticated()]
 }
 
-/// A client that takes three aliases and packets of 64 bytes. Some messages are longer.
+/// A seed input: a client with Topic Alias Maximum 3 and Maximum Packet Size 64. Some messages for it exceed that size.
 fn aliased() -> Vec<u8> {
     let connect = b"\x10\x16\x00\x04MQTT\x05\x02\x00\x3c\x08\x22\x00\x03\x27\x00\x00\x00\x40\x00\x01c";
     let mut seed = [&[0, 0, 24][..], connect, &[7, 0, 0, 0, 0]].concat();
@@ -441,7 +444,7 @@ fn aliased() -> Vec<u8> {
     seed
 }
 
-/// A client that authenticates in two steps, and again while it is connected.
+/// A seed input: a client that authenticates in two steps, and re-authenticates while it is connected.
 fn authenticated() -> Vec<u8> {
     let connect = b"\x10\x12\x00\x04MQTT\x05\x02\x00\x3c\x04\x15\x00\x01m\x00\x01c";
     let response = b"\xf0\x06\x18\x04\x15\x00\x01m";

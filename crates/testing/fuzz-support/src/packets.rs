@@ -1,6 +1,8 @@
-//! The codec: no bytes make it panic, wait although a packet is complete, or mean two things.
+//! The fuzz target for the MQTT codec. No input may make the decoder panic, wait for more bytes although a packet is complete, or decode
+//! ambiguously.
 //!
-//! The first byte chooses role and version, the second the place at which the bytes are cut in two. The rest are the bytes. What must hold:
+//! The first input byte chooses the decoder's role and MQTT version. The second chooses where the remaining bytes, which are decoded, are
+//! cut in two. The target checks that:
 //!
 //! - packets and errors do not depend on the cut;
 //! - a decoded packet can be encoded, has the predicted length, and decodes to the same packet again;
@@ -13,11 +15,11 @@ use quartet_packet::{
 
 use crate::choices::Choices;
 
-/// Who reads the bytes, and in which version.
+/// The role (client or server) and the MQTT version with which a decoder is created.
 #[derive(Clone, Copy, Debug)]
 struct DecoderSetup {
     role: DecoderRole,
-    /// `None` before CONNECT.
+    /// The MQTT version. `None` for a server that has not read CONNECT yet.
     version: Option<Version>,
 }
 
@@ -32,10 +34,10 @@ impl DecoderSetup {
     }
 }
 
-/// Judges the codec.
+/// Decodes and re-encodes one fuzz input, and checks the properties listed in the module header.
 ///
 /// # Panics
-/// A property does not hold.
+/// If the codec violates one of the properties.
 pub fn judge(bytes: &[u8]) {
     let mut choices = Choices::new(bytes);
     let reader = match choices.below(7) {
@@ -94,7 +96,8 @@ fn encodes_to_itself(packet: &Packet, role: DecoderRole, version: Version) {
     assert!(bytes.is_empty(), "bytes are left over");
 }
 
-/// Each item takes some bytes, so a short packet cannot become a long list.
+/// Asserts that a decoded packet has no more list items (filters, reason codes, subscription identifiers) than `bytes` input bytes can
+/// encode.
 fn holds_no_more_than_its_bytes(packet: &Packet, bytes: usize) {
     let (items, least) = match packet {
         Packet::Subscribe(subscribe) => (subscribe.filters.len(), 3),
@@ -119,7 +122,7 @@ fn holds_no_more_than_its_bytes(packet: &Packet, bytes: usize) {
     }
 }
 
-/// One packet of each type and version, from clients and from servers.
+/// The seed inputs: sample packets from clients and from servers, for each MQTT version.
 #[must_use]
 pub fn seeds() -> Vec<Vec<u8>> {
     let client: [&[u8]; 12] = [

@@ -1,13 +1,14 @@
-//! Any bytes as a payload of Sparkplug B, which is its own birth.
+//! The fuzz target for Sparkplug B payloads. Each input is read both as a birth message, which declares the metrics, and as a data message.
 
 use bytes::Bytes;
 use quartet_packet::sparkplug::SparkplugTopic;
 use quartet_sparkplug::{Birth, decode};
 
-/// Each metric is valid JSON, and a birth that was stored gives the same names.
+/// Checks that each decoded metric renders as valid JSON, and that storing and reloading the birth message does not change the metrics'
+/// names.
 ///
 /// # Panics
-/// If that does not hold.
+/// If a metric's JSON is invalid, or the names differ after the reload.
 pub fn judge(bytes: &[u8]) {
     let payload = Bytes::copy_from_slice(bytes);
     let Ok(birth) = Birth::read(&payload) else { return };
@@ -22,7 +23,8 @@ pub fn judge(bytes: &[u8]) {
     }
 }
 
-/// For each type and each field of a value: a metric with a property, and the same by its alias.
+/// The seed inputs, one for each pair of data type and value field. Each has a named metric with a property, followed by that metric
+/// identified only by its alias.
 #[must_use]
 pub fn seeds() -> Vec<Vec<u8>> {
     let nested = |tag: &[u8], inner: &[u8]| [tag, &[inner.len() as u8], inner].concat();

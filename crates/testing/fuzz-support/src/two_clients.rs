@@ -1,4 +1,5 @@
-//! A publisher and a subscriber that break every rule, beside a publisher and a subscriber that break none.
+//! The fuzz target that runs hostile publishers and subscribers, which violate MQTT, beside a *healthy* publisher and subscriber, which
+//! follow it.
 //!
 //! Brokers have failed under a hostile publisher and a hostile subscriber together, where each alone did no harm.
 //!
@@ -8,9 +9,10 @@
 //!   healthy pair ── QoS 2 through cuts and hops ────────────────┘       ▲                                │
 //!                                                                       └──────────── effects ◄──────────┘
 //! ```
-//! The bytes decide who sends what, how much is committed, when time passes, and when a node's boot ends.
+//! The input bytes decide who sends what, how many commands are committed, when time passes, and when a node's boot (one run of its
+//! process) ends.
 //!
-//! What must hold:
+//! The target checks that:
 //!
 //! - nothing panics, and the core's invariants hold;
 //! - the healthy subscriber gets each message of the healthy publisher once and in order;
@@ -31,22 +33,23 @@ use world::TwoNodes;
 
 pub(crate) use hostile::packets_of;
 
-/// Longest input that is judged, in bytes: about a thousand steps.
+/// Inputs are truncated to this many bytes, which is about a thousand steps.
 const LONGEST: usize = 4096;
 
-/// Connections that the hostile side has at once.
+/// The maximum number of hostile connections that are open at once.
 const CONNECTIONS: usize = 4;
 
 /// Steps between two checks of the core's invariants, which walk the whole state.
 const CHECK_EVERY: usize = 16;
 
-/// Most messages that the healthy publisher is ahead of the healthy subscriber. So the subscriber's queue stays within its limit.
+/// The maximum number of messages that the healthy publisher has sent and the healthy subscriber has not received. This keeps the
+/// subscriber's queue within its limit.
 const AHEAD: u32 = 16;
 
-/// Judges a run.
+/// Runs the steps that `bytes` choose, and checks the properties listed in the module header.
 ///
 /// # Panics
-/// A property does not hold.
+/// If the run violates one of the properties.
 pub fn judge(bytes: &[u8]) {
     let mut choices = Choices::new(&bytes[..bytes.len().min(LONGEST)]);
     let mut run = TwoClients::new(choices.byte());
@@ -87,7 +90,7 @@ impl TwoClients {
         run
     }
 
-    /// Both healthy clients read and answer.
+    /// Lets both healthy clients read their pending packets and answer them.
     fn turn(&mut self) {
         for healthy in [&mut self.publisher, &mut self.subscriber] {
             healthy.turn(&mut self.world);
@@ -151,11 +154,12 @@ impl TwoClients {
         }
     }
 
-    /// Time passes, so that hostile sessions and wills expire. The healthy pair is connected first: its sessions would expire too.
+    /// Advances the time, so that hostile sessions and wills expire. The two healthy clients are reconnected first, so that their sessions
+    /// do not expire too.
     fn pass(&mut self, time: Duration) {
         self.world.commit_all();
         self.turn();
-        // A CONNECT that was read before the last one was applied is refused, and needs a second attempt.
+        // Try twice, because a CONNECT is refused if it was read before the client's previous CONNECT was applied.
         for _ in 0..2 {
             self.connect_again();
         }
@@ -172,7 +176,7 @@ impl TwoClients {
         self.turn();
     }
 
-    /// The hostile connection in this place, or a new one if that is over.
+    /// Returns the hostile connection in slot `place`. If the slot has no open connection, a new one is accepted first.
     fn connection(&mut self, choices: &mut Choices<'_>, place: usize) -> ConnectionId {
         let live = self.hostile[place].filter(|id| self.world.is_open(*id));
         let id = live.unwrap_or_else(|| self.world.accept(usize::from(choices.below(2)), "hostile"));
@@ -194,7 +198,7 @@ impl TwoClients {
         self.world.nothing_is_left();
     }
 
-    /// Goes on until the healthy pair has exchanged all messages.
+    /// Runs until the healthy subscriber has received all messages and no handshake is open. Panics after 200 rounds.
     fn settle(&mut self, when: &str) {
         for _ in 0..4 {
             self.publish();
@@ -216,7 +220,8 @@ impl TwoClients {
     }
 }
 
-/// Clients that use every packet; the same with lost connections and ended boots; a flood; and queued messages at QoS 0.
+/// The seed inputs: a run that uses every packet type, and variants of it with lost connections and node restarts, with a flood of packets,
+/// and with queueing of QoS 0.
 #[must_use]
 pub fn seeds() -> Vec<Vec<u8>> {
     let mut usual = vec![0];

@@ -1,4 +1,5 @@
-//! Frames written by the test and by the library's client, in pieces; every rule broken once; a stream that accepts few bytes.
+//! Tests of the server's WebSocket: frames that arrive in pieces, each protocol violation, and a stream that accepts only a few bytes at a
+//! time. The frames are built by hand or by tungstenite's client.
 
 use proptest::prelude::*;
 use tungstenite::protocol::frame::Frame;
@@ -10,7 +11,7 @@ use super::*;
 struct Wire {
     to_read: Vec<u8>,
     at: usize,
-    /// Sizes of the pieces, used in turn. After each piece a read would block.
+    /// The number of bytes that each read returns; the sizes are used in turn. Between two such reads, one read returns `WouldBlock`.
     sizes: Vec<usize>,
     turn: usize,
     ends: bool,
@@ -66,7 +67,7 @@ impl Write for Wire {
     }
 }
 
-/// A short client frame, written without the library.
+/// Builds a short, masked client frame without tungstenite. `first` is the frame's first byte (FIN, reserved bits and opcode).
 fn by_hand(first: u8, payload: &[u8]) -> Vec<u8> {
     let mask = [1, 2, 3, 4];
     let mut frame = vec![first, 0x80 | u8::try_from(payload.len()).expect("short")];
@@ -77,7 +78,7 @@ fn by_hand(first: u8, payload: &[u8]) -> Vec<u8> {
 
 const LARGEST: usize = 100_000;
 
-/// Reads everything and returns it.
+/// Reads at most `most` bytes at a time until the socket yields nothing more, and returns all payload bytes.
 fn read_all(socket: &mut Socket<Wire>, most: usize) -> Vec<u8> {
     let mut all = Vec::new();
     let mut idle = 0;
@@ -115,9 +116,10 @@ fn sent() -> impl Strategy<Value = Sent> {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(128))]
 
-    /// Whatever the messages, fragments, pings and pieces: MQTT's bytes come in order, and no read returns more than requested.
+    /// For any mix of messages, fragments and pings, split into any reads, the payload bytes arrive in order. No read returns more than
+    /// requested.
     #[test]
-    fn messages_are_a_stream(
+    fn payloads_of_messages_are_read_as_one_ordered_byte_stream(
         all in prop::collection::vec(sent(), 0..6),
         sizes in prop::collection::vec(1_usize..5_000, 1..4),
         most in 1_usize..40_000,
@@ -151,11 +153,12 @@ proptest! {
         prop_assert!(socket.stream().written.ends_with(&[0x88, 0]), "the close frame is answered last");
     }
 
-    /// Random bytes lead to an end or a wait, never to bytes that were not sent.
+    /// Random input followed by EOF always ends the socket, and never yields more bytes than were sent. The result does not depend on how
+    /// the input is split.
     #[test]
-    fn any_bytes_end_or_wait(bytes in prop::collection::vec(any::<u8>(), 0..300), masked in any::<bool>()) {
+    fn random_bytes_give_the_same_result_whole_or_byte_by_byte(bytes in prop::collection::vec(any::<u8>(), 0..300), masked in any::<bool>()) {
         let mut bytes = bytes;
-        // Otherwise nearly all inputs end at the second byte.
+        // Set FIN and the mask bit, and clear the reserved bits. Without this, nearly all random inputs are rejected at the second byte.
         if masked && let [first, second, ..] = bytes.as_mut_slice() {
             *first = 0x80 | *first & 0x0f;
             *second |= 0x80;
@@ -175,7 +178,7 @@ proptest! {
 }
 
 #[test]
-fn every_broken_rule_ends_the_socket() {
+fn each_protocol_violation_ends_the_socket_with_its_close_code() {
     let masked_head = |first: u8, length: &[u8]| [&[first][..], length, &[1, 2, 3, 4]].concat();
     let cases: [(&str, Vec<u8>, u16); 13] = [
         ("not masked", vec![0x82, 1, b'x'], 1002),
@@ -211,7 +214,7 @@ fn every_broken_rule_ends_the_socket() {
 }
 
 #[test]
-fn fragments_are_bounded_together() {
+fn size_limit_applies_to_the_sum_of_the_fragments_of_a_message() {
     let piece = by_hand(0x00, &[7; 100]);
     let bytes = [by_hand(0x02, &[7; 100]), piece.repeat(LARGEST / 100)].concat();
     let mut socket = Socket::new(Wire::new(bytes, &[usize::MAX]), LARGEST);
@@ -220,7 +223,7 @@ fn fragments_are_bounded_together() {
 }
 
 #[test]
-fn a_close_frame_gets_its_own_code_back() {
+fn close_frame_is_answered_with_the_same_close_code() {
     for (payload, answer) in [
         (&[][..], vec![0x88, 0]),
         (&[3, 232], vec![0x88, 2, 3, 232]),
@@ -234,7 +237,7 @@ fn a_close_frame_gets_its_own_code_back() {
         assert!(socket.has_due() && socket.flush().expect("open") && !socket.has_due());
         assert_eq!(socket.stream().written, answer);
     }
-    // A code that only represents the absence of a close frame.
+    // Close code 1006 means that no close frame was received, so a frame that carries it is a protocol error (1002).
     let mut socket = Socket::new(Wire::new(by_hand(0x88, &[3, 238]), &[usize::MAX]), LARGEST);
     read_all(&mut socket, 9);
     assert!(socket.flush().expect("open"));
@@ -267,7 +270,7 @@ fn a_slow_stream_gets_complete_frames_in_order() {
 }
 
 #[test]
-fn unread_pongs_are_bounded() {
+fn pongs_buffered_for_a_client_that_does_not_read_are_bounded() {
     let bytes = by_hand(0x89, &[7; 100]).repeat(10_000);
     let mut socket = Socket::new(Wire::new(bytes, &[usize::MAX]), LARGEST);
     socket.stream_mut().room = 0;
@@ -280,7 +283,7 @@ fn unread_pongs_are_bounded() {
 
 proptest! {
     #[test]
-    fn buffers_are_replaced_between_messages_and_lose_nothing(
+    fn grown_read_buffers_are_replaced_between_messages_without_losing_bytes(
         frames in prop::collection::vec((prop_oneof![0..20_usize, READ..2 * READ], any::<bool>()), 1..8),
         sizes in prop::collection::vec(prop_oneof![1..9_usize, 1..READ], 1..4),
     ) {

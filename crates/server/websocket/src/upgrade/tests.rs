@@ -1,4 +1,4 @@
-//! Requests as real clients send them, and requests with one error each.
+//! Tests of the WebSocket upgrade, with requests as real clients send them and requests with one error each.
 
 use super::*;
 
@@ -21,7 +21,7 @@ fn accepted(request: &str) -> String {
 }
 
 #[test]
-fn the_example_of_the_rfc() {
+fn rfc_6455_example_request_is_accepted_whole_or_byte_by_byte() {
     let response = accepted(GOOD);
     assert!(
         response.starts_with("HTTP/1.1 101 Switching Protocols\r\n") && response.ends_with("\r\n\r\n"),
@@ -62,7 +62,7 @@ fn variations_of_real_clients_are_accepted() {
 }
 
 #[test]
-fn any_path_unless_one_is_set() {
+fn any_path_is_accepted_when_no_path_is_configured() {
     let rules = UpgradeRules { path: None, ..RULES };
     for path in ["/", "/mqtt", "/ws?token=x", "/a/b/c/"] {
         let request = GOOD.replacen("/mqtt", path, 1);
@@ -71,7 +71,7 @@ fn any_path_unless_one_is_set() {
 }
 
 #[test]
-fn a_forwarded_host_counts_only_from_a_trusted_proxy() {
+fn x_forwarded_host_is_used_only_if_the_proxy_is_trusted() {
     let fields = "\r\nX-Forwarded-Host: mqtt.example.org, inner\r\nOrigin: https://mqtt.example.org\r\n\r\n";
     let request = GOOD.replacen("\r\n\r\n", fields, 1);
     let trusting = UpgradeRules { forwarded: true, ..RULES };
@@ -81,7 +81,7 @@ fn a_forwarded_host_counts_only_from_a_trusted_proxy() {
 }
 
 #[test]
-fn every_refusal_has_its_status() {
+fn each_invalid_upgrade_request_gets_the_matching_http_status() {
     let long = "x".repeat(MAXIMUM_REQUEST);
     let fields = "A: b\r\n".repeat(200);
     let cases = [
@@ -136,7 +136,7 @@ fn plain_mqtt_is_refused_at_once() {
 }
 
 #[test]
-fn a_request_in_pieces_is_bounded() {
+fn oversized_request_is_refused_even_if_it_arrives_in_pieces() {
     let mut upgrade = UpgradeRequest::default();
     let mut fed = 0;
     let refusal = loop {

@@ -1,4 +1,4 @@
-//! A connection of the product (`quartet-connection`), driven with bytes as a node's task drives it.
+//! Drives the real connection state machine (`quartet-connection`) in memory, the way a node's connection task does.
 
 use std::sync::Arc;
 
@@ -7,16 +7,16 @@ use quartet_broker::{AckKind, ConnectionCommand, ConnectionId, LogIndex, ServerP
 use quartet_connection::{Config, Connection, DisconnectReason, Input, MonotonicTime, Output};
 use quartet_packet::{QoS, ReasonCode, Utf8String, Version};
 
-/// A connection and what its node keeps beside it.
+/// A connection state machine, with the buffers and the timer that a node keeps for it.
 #[derive(Debug)]
 pub struct DrivenConnection {
-    /// The connection.
+    /// The state machine that is being driven.
     pub connection: Connection,
-    /// Bytes that were read and are not used up.
+    /// Bytes received from the client that the connection has not consumed yet.
     pub buffer: BytesMut,
-    /// Bytes that the client has not read.
+    /// Bytes written by the connection that the client has not read yet.
     pub written: BytesMut,
-    /// The version in CONNECT, once that is proposed.
+    /// The client's MQTT version. `None` until its CONNECT is proposed to the log.
     pub version: Option<Version>,
     /// The time at which the connection wants to be woken.
     pub alarm: Option<MonotonicTime>,
@@ -25,7 +25,7 @@ pub struct DrivenConnection {
 }
 
 impl DrivenConnection {
-    /// A socket was accepted.
+    /// Creates the connection for a newly accepted socket. `assigned` is the client id to use if the client sends none.
     #[must_use]
     pub fn new(id: ConnectionId, assigned: Utf8String, config: Arc<Config>, now: MonotonicTime) -> Self {
         let mut outputs = Vec::new();
@@ -44,7 +44,7 @@ impl DrivenConnection {
         self.carry_out(outputs)
     }
 
-    /// Gives the connection the bytes in its buffer. `applied` is the index that a CONNECT among them carries.
+    /// Lets the connection process the bytes in `buffer`. `applied` is the node's applied log index, which a CONNECT command records.
     pub fn read(&mut self, now: MonotonicTime, applied: LogIndex) -> Vec<Output> {
         let mut outputs = Vec::new();
         let input = Input::Bytes { buffer: &mut self.buffer, applied };
@@ -89,7 +89,7 @@ impl DrivenConnection {
     }
 }
 
-/// The packets with which the core answers a command, as if all succeeds.
+/// Returns the packets with which the broker core would answer a command if it succeeded.
 #[must_use]
 pub fn answers_to(command: &ConnectionCommand) -> Vec<ServerPacket> {
     let success = ReasonCode::Success;

@@ -1,4 +1,4 @@
-//! A replica of the state, with what a node keeps beside it.
+//! An in-memory replica: the broker state, plus the message store and the routes that a node keeps beside it.
 
 use crate::memory::without_acl;
 
@@ -8,22 +8,22 @@ use std::sync::Arc;
 use quartet_broker::{Broker, ConnectionId, Effect, Message, MessageHandle, Routes};
 use quartet_connection::Input;
 
-/// The messages that a state refers to.
+/// The messages that the broker state refers to, by handle.
 pub type StoredMessages = BTreeMap<MessageHandle, Arc<Message>>;
 
-/// A replica.
+/// An in-memory replica: the broker state, its messages and its routes.
 #[derive(Debug)]
 pub struct MemoryReplica {
     /// The replicated state.
     pub broker: Broker,
     /// The stored messages.
     pub messages: StoredMessages,
-    /// The published copy of the subscriptions. Only effects keep it up to date.
+    /// The copy of the subscriptions that a node uses to route QoS 0 messages. It is updated only by `Effect::Route`.
     pub routes: Routes,
 }
 
 impl MemoryReplica {
-    /// A replica with this state.
+    /// Creates a replica from a broker state and its messages.
     #[must_use]
     pub fn new(broker: Broker, messages: StoredMessages) -> Self {
         Self { routes: broker.routes(), broker, messages }
@@ -32,7 +32,7 @@ impl MemoryReplica {
     /// Carries out an effect on messages and subscriptions. An effect on a connection is returned as that connection's input.
     ///
     /// # Errors
-    /// The effect contradicts the stored messages.
+    /// The effect contradicts the message store (it stores a handle twice, or uses an unknown one), or needs a queue on disk.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub fn perform(&mut self, effect: Effect) -> Result<Option<(ConnectionId, Input<'static>)>, String> {
         match effect {

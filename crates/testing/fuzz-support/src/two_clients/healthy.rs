@@ -1,6 +1,6 @@
-//! A client that breaks no rule. It publishes and subscribes at QoS 2, and checks what it receives.
+//! A well-behaved MQTT client for fuzzing. It publishes and subscribes at QoS 2, and checks what it receives.
 //!
-//! It keeps its session, reconnects after every lost connection, and resumes its handshakes [MQTT-4.4.0-1].
+//! The client keeps its session, reconnects after every lost connection, and resumes its handshakes [MQTT-4.4.0-1].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,13 +16,13 @@ use super::world::TwoNodes;
 
 const TOPIC: &str = "healthy/only/9f02b6";
 
-/// Stands before the number in the payload. So a hostile message on this topic is not taken for a healthy one.
+/// The payload prefix before the sequence number. It distinguishes the healthy publisher's messages from hostile ones on the same topic.
 const MARK: &[u8] = b"healthy-a41e-";
 
-/// The number of identifiers that the publisher uses.
+/// The number of packet identifiers that the publisher uses.
 const IDENTIFIERS: u16 = 4;
 
-/// An open handshake.
+/// A QoS 2 message that the client has published, and for which PUBCOMP has not arrived.
 #[derive(Clone, Copy, Debug)]
 struct OpenHandshake {
     number: u32,
@@ -30,7 +30,7 @@ struct OpenHandshake {
     order: u64,
 }
 
-/// The client, which outlives its connections.
+/// The state of a well-behaved client, which is kept across its connections.
 #[derive(Debug)]
 pub(super) struct Healthy {
     client_id: &'static str,
@@ -41,7 +41,7 @@ pub(super) struct Healthy {
     known: bool,
     decoder: Decoder,
     inbox: BytesMut,
-    /// The publisher's handshakes by identifier.
+    /// The publisher's unfinished QoS 2 handshakes, by packet identifier.
     open: BTreeMap<u16, OpenHandshake>,
     orders: u64,
     /// The subscriber's identifiers that wait for PUBREL.
@@ -81,7 +81,7 @@ impl Healthy {
         self.connection.is_some_and(|id| world.is_open(id))
     }
 
-    /// Connects. The last connection is closed first, or taken over.
+    /// Opens a new connection to `node`. The previous connection is closed first, unless `takes_over` is set.
     pub(super) fn connect(&mut self, world: &mut TwoNodes, node: usize, takes_over: bool) {
         let before = self.connection.take();
         if let (Some(id), false) = (before, takes_over) {
@@ -120,7 +120,7 @@ impl Healthy {
         self.send(world, &Packet::Subscribe(subscribe));
     }
 
-    /// Publishes a message, if it is connected and an identifier is free.
+    /// Publishes the message `number`. Returns false, and sends nothing, if the client is not connected or has no free packet identifier.
     pub(super) fn publish(&mut self, world: &mut TwoNodes, number: u32) -> bool {
         let free = (1..=IDENTIFIERS).find(|id| !self.open.contains_key(id));
         let Some(id) = free.filter(|_| self.accepted && self.is_connected(world)) else { return false };
@@ -141,7 +141,7 @@ impl Healthy {
         self.send(world, &Packet::Publish(publish));
     }
 
-    /// Ends the client's session. No handshake is open.
+    /// Sends DISCONNECT, which in MQTT 5 also ends the session, and closes the socket. Call it only when no handshake is open.
     pub(super) fn disconnect(&mut self, world: &mut TwoNodes) {
         let mut disconnect = Disconnect::new(ReasonCode::Success);
         disconnect.session_expiry = self.version.is_v5().then_some(0);
@@ -194,7 +194,8 @@ impl Healthy {
                 assert_eq!(suback.reasons, [ReasonCode::GrantedQos2], "{}", self.client_id);
                 self.subscribing = false;
             }
-            // The boot of its node has ended. The client reconnects.
+            // The only expected DISCONNECT is Server Busy, sent when the node's boot (its current run) is declared over. The client then
+            // reconnects.
             Packet::Disconnect(disconnect) => {
                 assert_eq!(disconnect.reason, ReasonCode::ServerBusy, "{} is closed", self.client_id);
             }

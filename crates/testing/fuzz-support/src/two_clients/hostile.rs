@@ -1,4 +1,4 @@
-//! Packets of a hostile client. Each field is chosen, and then the bytes may be changed.
+//! Builds the packets of a hostile client. The fuzzer's input chooses each field, and may then corrupt the encoded bytes.
 
 use quartet_packet::Version;
 
@@ -38,7 +38,7 @@ const FILTERS: [&[u8]; 20] = [
 /// Payload sizes. The last exceeds all Maximum Packet Sizes that these clients ask for.
 const SIZES: [usize; 6] = [0, 1, 2, 20, 100, 700];
 
-/// One or two packets of this version, perhaps changed.
+/// Builds a packet of this MQTT version, or a run of acknowledgements. The bytes are sometimes corrupted, truncated or repeated.
 pub(crate) fn packets_of(choices: &mut Choices<'_>, version: Version, connected: bool) -> Vec<u8> {
     let kind = choices.below(16);
     let mut bytes = match kind {
@@ -97,7 +97,7 @@ fn field(bytes: &[u8]) -> Vec<u8> {
     [&length.to_be_bytes()[..], bytes].concat()
 }
 
-/// A property block; nothing before 5.0.
+/// Encodes a property block with its length. Returns no bytes for versions before MQTT 5.0.
 fn block(version: Version, properties: &[u8]) -> Vec<u8> {
     match version.is_v5() {
         true => [&variable(properties.len())[..], properties].concat(),
@@ -150,7 +150,7 @@ fn connect(choices: &mut Choices<'_>, version: Version) -> Vec<u8> {
     frame(0x10, &body.concat())
 }
 
-/// Few identifiers, so that they are used again. 0 is invalid.
+/// Chooses a packet identifier from 1 to 9, or the invalid 0. The range is small so that identifiers are reused.
 fn identifier(choices: &mut Choices<'_>) -> [u8; 2] {
     match choices.below(10) {
         9 => [0, 0],
