@@ -1,11 +1,11 @@
 //! Commands that made `apply` panic. A replay skips them.
 //!
-//! The list is on disk before the replay begins. Purging the log also removes the commands of the purged entries, since these are never
-//! applied again.
+//! The list of these poisoned commands is on disk before the replay begins. Purging the log removes the purged entries' commands from the
+//! list, since they are never applied again.
 
 use std::fmt;
 
-/// A command, identified by its position in the log.
+/// A command that made `apply` panic, identified by its position in the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Poisoned {
     /// Log index of the entry.
@@ -20,6 +20,6 @@ impl fmt::Display for Poisoned {
     }
 }
 
-/// Maximum length of the list. One panic is a bug that affects one client. A thousand between two checkpoints mean a broken build, and
-/// each one needs a reload of the checkpoint.
+/// The maximum number of recorded commands that panicked. One panic is a bug that affects one client. A thousand between two checkpoints
+/// mean a broken build, and each panic needs a reload of the checkpoint.
 pub const MAX_POISONED: usize = 1024;

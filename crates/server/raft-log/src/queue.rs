@@ -17,18 +17,18 @@ use crate::type_config::{Entry, IOFlushed, LogId, Vote};
 
 /// Maximum number of queued requests. Raft has only a few in progress, so the limit is reached only if the disk hangs.
 const QUEUE_REQUESTS: usize = 1024;
-/// The cost of a request in addition to its entries.
+/// The bytes that each request counts against the queue's limit, in addition to its entries.
 pub(crate) const REQUEST_COST: usize = 128;
 
 pub(crate) enum LogWrite {
-    /// Appends entries. `request` is the number from the tail.
+    /// Appends entries. `request` is the number that `Tail::append` returned for them.
     Append {
         entries: Vec<Entry>,
         request: u64,
     },
     /// Removes the entries with these indexes from the end of the log.
     Truncate(Range<u64>),
-    /// Removes the entries up to this one, inclusive, and their poisoned commands.
+    /// Removes the entries up to and including this log id, and the records of their commands that panicked.
     Purge(LogId),
     Vote(Vote),
     Put {
@@ -47,7 +47,7 @@ pub(crate) enum Completion {
 pub(crate) struct Request {
     pub(crate) work: LogWrite,
     pub(crate) done: Completion,
-    /// Returned when the request is dropped after its completion.
+    /// The request's share of the queue's byte limit. Released when the completed request is dropped.
     room: OwnedSemaphorePermit,
 }
 
@@ -64,7 +64,7 @@ pub(crate) struct Queue {
     bytes: usize,
 }
 
-/// The permit for one request.
+/// Reserved capacity in the queue for one request: a channel slot, and its bytes.
 pub(crate) struct QueuePermit<'a> {
     permit: mpsc::Permit<'a, Request>,
     room: OwnedSemaphorePermit,
@@ -111,12 +111,13 @@ impl Queue {
 }
 
 impl QueuePermit<'_> {
-    /// Queues a request that changes the tail. The lock on the tail ensures the same order in both.
+    /// Queues a request that changes the tail (the log's in-memory part). The caller holds the tail's lock, so that tail and queue see
+    /// changes in the same order.
     pub(crate) fn send(self, _tail: &RwLockWriteGuard<'_, Tail>, work: LogWrite, done: Completion) {
         self.put(work, done);
     }
 
-    /// Queues a request that does not change the tail.
+    /// Queues a request that does not change the log's entries, such as a vote.
     pub(crate) fn put(self, work: LogWrite, done: Completion) {
         let Self { permit, room } = self;
         permit.send(Request { work, done, room });

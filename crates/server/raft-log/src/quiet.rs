@@ -1,14 +1,15 @@
-//! Finds the times in which little is written. Then the log gives back the memory and the disk that it needed under load.
+//! Detects quiet periods, in which little is written. After one, the log frees the memory and disk space that it needed under load.
 
 use std::time::{Duration, Instant};
 
-/// Long enough that a pause between two bursts does not count.
+/// The period over which writes are measured. Long enough that a pause between two bursts does not count as quiet.
 const PERIOD: Duration = Duration::from_secs(4);
 
-/// With fewer bytes of entries in a period, writing them a second time costs much less than their syncs did.
+/// A period is quiet if fewer than this many bytes are written in it. Flushing so few entries into a table file costs much less than their
+/// syncs did.
 pub(crate) const QUIET_BYTES: usize = 4 << 20;
 
-/// Counts the bytes of the current period.
+/// Counts the bytes written in the current period, to detect low write load.
 pub(crate) struct QuietPeriods {
     since: Instant,
     bytes: usize,

@@ -1,7 +1,7 @@
 //! Reads the log from outside its node's process. The node may be running. Nothing is locked or changed.
 //!
-//! It shows the log at one moment ([`open_consistently`](crate::open_consistently())). A node stops at the first damaged entry. This
-//! reader reports each damaged range and continues after it.
+//! The reader sees a consistent snapshot of the log ([`open_consistently`](crate::open_consistently())). Unlike a node, which stops at the
+//! first damaged entry, it reports each damaged range and continues after it.
 
 use std::ops::{Range, RangeInclusive};
 use std::path::Path;
@@ -19,10 +19,10 @@ use crate::log::poisoned_in;
 use crate::poisoned::Poisoned;
 use crate::type_config::Entry;
 
-/// Unreadable entries after which the search for the log's end gives up: far more than a block holds.
+/// The number of unreadable entries after which the search for the log's end gives up: far more than one RocksDB block holds.
 const MAXIMUM_DAMAGED_AT_END: u32 = 4096;
 
-/// The log at one moment.
+/// A read-only snapshot of a node's Raft log.
 pub struct ReadOnlyLog {
     database: Database,
     identity: Identity,
@@ -35,13 +35,13 @@ pub struct ReadOnlyLog {
 /// An entry or a damaged range.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ScannedEntry {
-    /// The entry.
+    /// An entry that was read successfully.
     Entry(Entry),
     /// Entries that cannot be read.
     Damaged {
         /// The indexes of the damaged entries.
         indexes: RangeInclusive<u64>,
-        /// The reason.
+        /// Why the entries cannot be read.
         why: String,
     },
 }
@@ -57,7 +57,7 @@ pub fn open_read_only(dir: &Path) -> Result<ReadOnlyLog, Error> {
     let purged = database.read(Key::Purged, decode_log_id)?.map(|purged| purged.index);
     let committed = database.read(Key::Committed, decode_log_id)?.map(|committed| committed.index);
     let from = purged.map_or(0, |purged| purged.saturating_add(1));
-    // If an end of the log is damaged, `entries` reports it.
+    // Ignore read errors while finding the first and last index: `entries` reports the damage later.
     let first = database.first_index(from).unwrap_or(Some(from));
     let reach = first.map(|first| {
         let known = committed.map_or(first, |committed| committed.max(first));
@@ -97,13 +97,13 @@ impl ReadOnlyLog {
         self.database.dir()
     }
 
-    /// The first and the last entry; `None` for an empty log.
+    /// The indexes of the first and the last entry; `None` for an empty log.
     #[must_use]
     pub fn reach(&self) -> Option<(u64, u64)> {
         self.reach
     }
 
-    /// The last purged entry.
+    /// The index of the last purged entry.
     #[must_use]
     pub fn purged(&self) -> Option<u64> {
         self.purged
@@ -115,7 +115,7 @@ impl ReadOnlyLog {
         self.committed
     }
 
-    /// An error if synced writes are missing. The node would not start.
+    /// Returns an error if synced writes are missing from the log, in which case the node would refuse to start.
     #[must_use]
     pub fn fault(&self) -> Option<&Error> {
         self.fault.as_ref()
@@ -124,15 +124,15 @@ impl ReadOnlyLog {
     /// The commands that are skipped because they panic, in order.
     ///
     /// # Errors
-    /// [`Error::Damaged`], [`Error::Io`].
+    /// [`Error::Damaged`] or [`Error::Io`] if the database cannot be read.
     pub fn poisoned(&self) -> Result<Vec<Poisoned>, Error> {
         poisoned_in(&self.database)
     }
 
-    /// The value of a slot.
+    /// Reads a slot (a small numbered value stored beside the log). `None` if it was never written.
     ///
     /// # Errors
-    /// [`Error::Damaged`], [`Error::Io`].
+    /// [`Error::Damaged`] or [`Error::Io`] if the database cannot be read.
     pub fn slot(&self, slot: u8) -> Result<Option<Vec<u8>>, Error> {
         self.database.get(Key::Slot(slot))
     }
@@ -208,8 +208,8 @@ impl Iterator for Entries<'_> {
 }
 
 impl Entries<'_> {
-    /// Finds the first readable index after `bad` and puts the cursor there; the end if there is none. A whole block of a table file is
-    /// damaged: so this searches with growing steps, then by bisection.
+    /// Returns the first readable index after `bad`, or the range's end if there is none, and moves the cursor there. Damage affects a
+    /// whole block of a table file, so the search doubles its step and then bisects.
     fn behind_damage(&mut self, mut bad: u64) -> u64 {
         let mut step = 1_u64;
         let mut good = loop {
@@ -227,7 +227,8 @@ impl Entries<'_> {
         good
     }
 
-    /// Uses a new cursor: after damage an existing one gives inconsistent answers for the rest of the block.
+    /// Whether the log is readable at `index`. Uses a new cursor, because one that has hit damage gives inconsistent answers for the rest
+    /// of the block.
     fn reads(&self, index: u64) -> bool {
         self.look.cursor(index, self.end).valid()
     }

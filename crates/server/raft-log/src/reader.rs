@@ -18,11 +18,12 @@ use crate::shared::Shared;
 use crate::tail::{cost, take};
 use crate::type_config::{Entry, EntryPayload, TypeConfig, Vote};
 
-/// Maximum bytes of a limited read, but at least one entry. It is the size of openraft's messages to followers, and of the reads for
-/// `apply`.
+/// The maximum bytes that `limited_get_log_entries` returns, though it always returns at least one entry. This sets the size of openraft's
+/// messages to followers, and of the reads for `apply`.
 const READ_BYTES: usize = 1 << 20;
 
-/// Bytes of entries that [`entries_stream`](RaftLogReader::entries_stream) returns with their payloads.
+/// How many bytes of entries [`entries_stream`](RaftLogReader::entries_stream) returns with their payloads. Later entries come without, to
+/// bound memory.
 const STREAMED_BYTES: usize = 16 << 20;
 
 /// Reads the log. There is one reader for each follower and one for `apply`.
@@ -60,7 +61,7 @@ impl LogReader {
     }
 }
 
-/// `None` if the tail does not have all of these entries.
+/// Reads up to `room` bytes of the entries in `range` from memory. `None` if some of the range is only on disk.
 fn read_tail(shared: &Shared, range: Range<u64>, mut room: usize) -> Option<Vec<Entry>> {
     let tail = shared.tail.read();
     let range = tail.present(range);
@@ -76,9 +77,9 @@ fn read_disk(shared: &Shared, range: Range<u64>, room: usize) -> Result<Vec<Entr
     LogView::new(shared, range, room).entries(room)
 }
 
-/// A range of the log at one moment.
+/// A consistent snapshot of a range of log entries, taken from disk and memory together.
 struct LogView<'a> {
-    /// Entries in a snapshot of RocksDB.
+    /// The entries that are no longer in memory, read from a RocksDB snapshot.
     older: Entries<'a>,
     newer: Vec<Entry>,
 }
@@ -90,7 +91,7 @@ impl<'a> LogView<'a> {
         let border = tail.cached_from().clamp(range.start, range.end);
         let mut newer = Vec::new();
         tail.copy(border..range.end, &mut room, &mut newer);
-        // The tail must still be locked: a purge or truncation in between would look like damage.
+        // Open the RocksDB iterator while the tail is still locked: a purge or truncation in between would look like damage.
         let older = shared.database.entries(range.start, border);
         Self { older, newer }
     }
@@ -108,7 +109,7 @@ impl<'a> LogView<'a> {
     }
 }
 
-/// Converts a range to a half-open one. The last possible index counts as no end.
+/// Converts a range to a half-open one. An unbounded end becomes `u64::MAX`.
 fn half_open(range: &impl RangeBounds<u64>) -> Range<u64> {
     let start = match range.start_bound() {
         Bound::Included(start) => *start,
@@ -140,8 +141,8 @@ impl RaftLogReader<TypeConfig> for LogReader {
         Ok(self.read(start..end, READ_BYTES).await?)
     }
 
-    /// openraft keeps all these entries in memory until they are applied, and a replay after a restart may be larger than the memory. So
-    /// after 16 MiB the entries have no payload: they are blank, and the state machine reads blank entries again.
+    /// Streams the entries to apply. openraft keeps them all in memory until they are applied, and a replay after a restart may exceed the
+    /// memory. So after 16 MiB, entries are returned blank, without payload; the state machine rereads blank entries from the log.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -191,7 +192,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_view_shows_the_log_at_its_creation() {
+    async fn log_view_is_unaffected_by_later_purges_truncations_and_appends() {
         let dir = tempfile::tempdir().unwrap();
         let identity = Identity { cluster_id: 1, node_id: 1, name: String::new() };
         crate::format(dir.path(), &identity).unwrap();

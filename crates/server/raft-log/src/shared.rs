@@ -14,7 +14,8 @@ use crate::statistics::Counters;
 use crate::tail::Tail;
 use crate::type_config::{LogId, Vote};
 
-/// The fields are dropped in this order: the database is closed before the directory is unlocked.
+/// The state shared by the log's handles and its writer thread. Field order matters: the database is closed before the directory is
+/// unlocked.
 pub(crate) struct Shared {
     pub(crate) database: Database,
     pub(crate) tail: RwLock<Tail>,
@@ -25,7 +26,7 @@ pub(crate) struct Shared {
     /// The last commit position that Raft has reported. The one on disk may be older.
     pub(crate) committed: Mutex<Option<LogId>>,
     pub(crate) failed: watch::Sender<Option<Error>>,
-    /// Whether large payloads go into files.
+    /// Whether large payloads are stored in separate files instead of RocksDB.
     pub(crate) uses_payload_files: AtomicBool,
     pub(crate) counters: Counters,
     pub(crate) _lock: File,

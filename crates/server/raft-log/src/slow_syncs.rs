@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-/// A longer sync is reported: it may cause an election.
+/// A sync that takes longer than this is reported as slow: it may cause an election.
 const SLOW: Duration = Duration::from_millis(500);
-/// The first slow sync is reported at once, those of the next minute together.
+/// The minimum interval between warnings. The first slow sync is reported at once, and later ones are summed up in the next warning.
 const BETWEEN_LINES: Duration = Duration::from_secs(60);
 
 /// Counts slow syncs between two warnings.
@@ -19,7 +19,7 @@ pub(crate) struct SlowSyncs {
 pub(crate) struct SlowSyncReport {
     /// Slow syncs since the last warning.
     pub(crate) syncs: u64,
-    /// The longest of them.
+    /// The duration of the slowest sync since the last warning.
     pub(crate) longest: Duration,
 }
 

@@ -12,7 +12,7 @@ use crate::durations::{DurationCounts, DurationHistogram};
 pub struct Statistics {
     /// Synced writes. Each is one write batch and one fsync.
     pub syncs: u64,
-    /// Requests completed by these writes. The difference to `syncs` is the saving of group commit.
+    /// Requests completed by synced writes. The excess over `syncs` is the number of syncs that group commit saved.
     pub requests: u64,
     /// Entries written to disk.
     pub entries: u64,
@@ -24,9 +24,9 @@ pub struct Statistics {
     pub sync_time_max: Duration,
     /// How long the synced write that is in progress has taken so far; zero without one.
     pub syncing_for: Duration,
-    /// Synced writes by duration.
+    /// A histogram of the durations of synced writes.
     pub sync_times: DurationCounts,
-    /// How often a request had to wait for a permit.
+    /// How often a request had to wait because the writer's queue was full.
     pub queue_full: u64,
     /// Reads that needed only the tail in memory.
     pub reads_from_tail: u64,
@@ -36,7 +36,7 @@ pub struct Statistics {
     pub tail_bytes: u64,
 }
 
-/// The counters. Relaxed ordering is enough: no decision depends on them.
+/// The live counters behind `Statistics`. Relaxed ordering is enough: no decision depends on them.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
     syncs: AtomicU64,

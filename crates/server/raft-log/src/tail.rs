@@ -1,7 +1,7 @@
 //! [`Tail`]: the current range of the log, and its newest entries in memory.
 //!
-//! Every appended entry is here at once, so `append` returns before it is on disk, and every read shows it. Unsynced entries stay in
-//! memory. Synced ones stay while there is space, since followers and `apply` mostly read new entries.
+//! An appended entry enters the tail at once, so it is readable, and `append` can return, before the entry is on disk. Unsynced entries
+//! always stay in memory. Synced ones stay while there is space, since followers and `apply` mostly read new entries.
 //!
 //! ```text
 //!      purged     first                  cached                          last
@@ -22,7 +22,7 @@ use crate::type_config::{Entry, LogId};
 /// Approximate memory for an entry in addition to its bytes.
 const ENTRY_OVERHEAD: usize = 128;
 
-/// The cost of an entry in memory and in the queue.
+/// The bytes that an entry counts against the limits of the tail and of the writer's queue.
 pub(crate) fn cost(entry: &Entry) -> usize {
     ENTRY_OVERHEAD + encoded_entry_len(entry)
 }
@@ -33,7 +33,7 @@ struct Cached {
     request: u64,
 }
 
-/// The index that must follow in the log, if an append has another one.
+/// The error of an append that does not continue the log: holds the index that was expected next.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct ExpectedIndex(pub(crate) u64);
 
@@ -51,7 +51,8 @@ pub(crate) struct Tail {
 }
 
 impl Tail {
-    /// The log on disk. `first` is the index of its first entry, if it has one. `capacity` limits the bytes of synced entries in memory.
+    /// Creates a tail for the log found on disk, with no entries cached. `first` is the index of the log's first entry, if any. `capacity`
+    /// limits the bytes of synced entries in memory.
     pub(crate) fn new(
         first: Option<u64>,
         purged: Option<LogId>,
@@ -159,7 +160,8 @@ impl Tail {
         true
     }
 
-    /// All requests up to `request` are on disk: their entries may be removed from memory, oldest first.
+    /// Records that all append requests up to number `request` are on disk, and evicts the oldest synced entries if the tail exceeds its
+    /// capacity.
     pub(crate) fn flushed(&mut self, request: u64) {
         self.flushed = self.flushed.max(request);
         self.shrink_to(self.capacity);
@@ -247,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_of_truncated_entries_does_not_count_for_their_successors() {
+    fn sync_of_truncated_entries_does_not_mark_their_replacements_as_synced() {
         let mut tail = Tail::new(None, None, None, 0);
         let old = tail.append(&entries(1, 0..10)).unwrap();
         assert_eq!(tail.truncate_after(Some(id(1, 4))), Some(5..10));
@@ -260,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn truncating_nothing_and_everything() {
+    fn truncation_returns_the_removed_range_or_none_if_nothing_was_removed() {
         let mut tail = Tail::new(None, None, None, 1 << 20);
         assert_eq!(tail.truncate_after(None), None);
         tail.append(&entries(1, 0..3)).unwrap();
@@ -275,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn purging_beyond_the_end_moves_the_end() {
+    fn purging_past_the_last_entry_makes_the_log_continue_after_the_purged_index() {
         let mut tail = Tail::new(None, None, None, 1 << 20);
         tail.append(&entries(1, 0..3)).unwrap();
         assert!(tail.purge(id(2, 9)));
@@ -297,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_is_bounded_but_never_empty() {
+    fn copy_respects_the_byte_limit_but_returns_at_least_one_entry() {
         let mut tail = Tail::new(None, None, None, 1 << 20);
         tail.append(&entries(1, 0..5)).unwrap();
         let one = cost(&entries(1, 0..1)[0]);

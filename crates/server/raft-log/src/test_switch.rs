@@ -1,24 +1,25 @@
 //! The environment variables with which tests plant faults in a node.
 //!
-//! Tests run the program that is shipped, so the switches are in it. None may let anybody in, and a node reports each that is set. They are
-//! listed here because no crate that reads one is lower.
+//! Tests run the shipped binary, so it contains these switches. No switch may grant anybody access, and a node reports each one that is
+//! set. They are defined here because this is the lowest crate that reads one.
 
-/// A switch for tests. Only `LIST` gives it a name, so one that is not reported cannot be read either.
+/// An environment variable that changes a node's behaviour for tests. Reading and reporting both take the variable's name from `LIST`, so
+/// no switch can be active without being reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TestSwitch {
     /// Seconds by which the wall clock is ahead, as a [`number`](Self::number).
     ClockAhead,
-    /// A file whose number of bytes counts as the free space of the disk.
+    /// The variable names a file containing a number of bytes, which the node takes as its free disk space.
     DiskRoom,
-    /// A topic: this node does not apply a PUBLISH to it, so that its state diverges.
+    /// The variable names a topic. This node does not apply a PUBLISH to that topic, so that its state diverges.
     DivergeOnTopic,
-    /// A topic: a PUBLISH to it counts as an internal fault.
+    /// The variable names a topic. A PUBLISH to that topic counts as an internal fault.
     FaultOnTopic,
-    /// A topic: `apply` panics on a PUBLISH to it.
+    /// The variable names a topic. `apply` panics on a PUBLISH to that topic.
     PanicOnTopic,
     /// Milliseconds that each synced write of the log takes longer, as a [`number`](Self::number).
     SyncDelay,
-    /// Any value: each checkpoint is read back and checked.
+    /// If the variable is set to any value, each checkpoint is read back and checked.
     VerifyCheckpoints,
 }
 

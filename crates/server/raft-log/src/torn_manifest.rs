@@ -1,8 +1,9 @@
 //! Opens a database whose last write to its MANIFEST was torn by a power cut.
 //!
-//! ext4 can make a file longer before its new page is written, so the last record ends in zeros. RocksDB refuses that, but it passes over
-//! a record that is cut short. Such a record was never synced, so nothing that it replaces was deleted. If the zeros stand for synced
-//! records instead, the log's chain and durable mark notice what is lost, and so do the checkpoint's digest and index.
+//! ext4 can extend a file before the new page is written, so that the last record ends in zeros. RocksDB rejects that, but it ignores a
+//! truncated record, so this module cuts the zeros off. Such a record was never synced, so nothing that it replaces was deleted. If the
+//! zeros overwrote synced records instead, the loss is detected: in the log by `chain.rs` and `mark.rs`, and in a checkpoint by its digest
+//! and index.
 
 use std::fs;
 use std::path::Path;
@@ -14,10 +15,10 @@ use crate::consistent_open::manifest;
 /// The smallest unit that a disk writes.
 const SECTOR: usize = 512;
 
-/// Calls `open`. If that finds damage, and the MANIFEST ends in sectors of zeros, it cuts them off and calls it again.
+/// Calls `open`. If that reports corruption and the MANIFEST ends in sectors of zeros, cuts the zeros off and calls `open` again.
 ///
 /// # Errors
-/// Those of `open`.
+/// Returns the error of the last call of `open`.
 pub fn open_past_torn_manifest<T>(database: &Path, open: impl Fn() -> Result<T, Error>) -> Result<T, Error> {
     match open() {
         // RocksDB's C interface has no codes. If this text changes, the database is refused as damaged, and a test fails.
@@ -52,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_torn_record_is_passed_over_and_other_damage_is_not() {
+    fn manifest_ending_in_zeros_opens_but_other_corruption_is_rejected() {
         for (rest, opens) in [(0, true), (7, false)] {
             let dir = tempfile::tempdir().unwrap();
             let open = || DB::open_default(dir.path());

@@ -42,7 +42,8 @@ use crate::shared::Shared;
 use crate::slow_syncs::{SlowSyncReport, SlowSyncs};
 use crate::type_config::{Entry, EntryPayload, LogId};
 
-/// From this many bytes on, a payload goes into a file. That costs a second sync, and saves more than it in copies and writes.
+/// A payload of at least this many bytes is stored in a file outside RocksDB. That costs a second sync, but saves more in copies and
+/// writes.
 const LARGE: usize = 256 << 10;
 
 pub(crate) struct Writer {
@@ -62,7 +63,7 @@ pub(crate) struct Writer {
     scratch: Vec<u8>,
 }
 
-/// The contents of one batch, for the counters and the tail.
+/// Totals for one write batch: its entries, their bytes, and the number of its last append request.
 #[derive(Default)]
 struct Tally {
     entries: u64,
@@ -71,7 +72,7 @@ struct Tally {
 }
 
 impl Writer {
-    /// `number` is that of the last write on disk.
+    /// Creates the writer. `number` is the sequence number of the last write on disk.
     pub(crate) fn new(
         shared: Arc<Shared>,
         requests: Requests,
@@ -157,7 +158,7 @@ impl Writer {
         if self.quiet.wrote(Instant::now(), size) {
             self.shared.tail.write().shrink_to(QUIET_BYTES / 4);
             self.payloads.delete_spares();
-            // This also frees a write-ahead log file for reuse, whose syncs are faster.
+            // The flush also frees a write-ahead log file for reuse, and a reused file syncs faster.
             self.shared.database.flush_from(QUIET_BYTES);
         }
     }
@@ -245,7 +246,8 @@ impl Writer {
         Ok(())
     }
 
-    /// The commit position must not be after the last entry on disk: a restart would look for the missing entries.
+    /// Adds the commit position to `batch` if it has changed, unless it is past the last written entry: a restart would then look for
+    /// missing entries.
     fn add_committed(&mut self, batch: &mut WriteBatch) {
         let latest = *self.shared.committed.lock();
         if latest == self.committed || latest.map(|id| id.index) > self.last {
@@ -303,7 +305,7 @@ impl Writer {
         self.payloads.delete_spares();
         let pending = *self.shared.committed.lock() != self.committed;
         if pending && self.shared.failure().is_none() {
-            // `write` has recorded and logged an error.
+            // An error can be ignored here, because `write` has already recorded and logged it.
             self.write(&[]).ok();
         }
         if self.shared.failure().is_none() {

@@ -42,7 +42,7 @@ fn passed(output: &Output) {
 }
 
 #[test]
-fn a_limit_on_file_size_is_one_clear_error() {
+fn exceeding_the_file_size_limit_fails_the_log_with_a_one_line_error() {
     let dir = tempfile::tempdir().unwrap();
     // SIGXFSZ would kill the process. If it is ignored, the write returns an error. The unit of the limit is 512 or 1024 bytes,
     // depending on the shell: several MiB in both cases.
@@ -70,7 +70,8 @@ fn a_full_disk_is_one_clear_error() {
     passed(&child(shell, mount, "disk full at", dir.path()));
 }
 
-/// Without the variable it only writes a few entries to a disk with free space. As a child it writes until the disk is full.
+/// The child process of the tests above: writes until the disk is full. Run directly, without `QUARTET_FULL_DIR`, it only writes a few
+/// entries.
 #[tokio::test]
 async fn fill_and_reopen() {
     let Some(told) = std::env::var_os(DIR) else {
@@ -105,7 +106,7 @@ async fn fill_and_reopen() {
     if expected != "disk full at" {
         return;
     }
-    // With more space (a remount adds it) all synced entries are there.
+    // Enlarge the file system by remounting it. All synced entries must then be readable.
     let grown = Command::new("mount").args(["-o", "remount,size=200m"]).arg(dir).status();
     assert!(grown.unwrap().success());
     let mut log = reopen(dir);

@@ -1,6 +1,7 @@
-//! Keeps purged files to be written again.
+//! Keeps payload files whose entries are purged, so that they can be reused for new payloads.
 //!
-//! Such a file has its blocks on disk and its pages in the cache. So a write costs half the processor time, and a sync has no metadata.
+//! A reused file already has its blocks on disk and its pages in the cache. So a write costs half the processor time, and a sync writes no
+//! metadata.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -8,10 +9,10 @@ use std::sync::Arc;
 
 use super::PayloadFile;
 
-/// The most files: those of two purges. They stay on disk until the log is quiet.
+/// The maximum number of spare files: as many as two purges release. They stay on disk until the write load is low.
 const SPARES: usize = 8;
 
-/// Purged files. Each is deleted when it is dropped.
+/// Purged payload files that await reuse. Each is deleted from disk when it is dropped.
 #[derive(Debug, Default)]
 pub(super) struct Spares(Vec<Arc<PayloadFile>>);
 
@@ -22,12 +23,13 @@ impl Spares {
         }
     }
 
-    /// Moves a file that nobody reads to `path`, and opens it for writing from its start.
+    /// Renames a spare file that nobody reads to `path`, and opens it for overwriting. `None` if no spare is usable.
     pub(super) fn reuse_as(&mut self, path: &Path) -> Option<File> {
         std::iter::from_fn(|| self.0.pop()).find_map(|spare| {
             let mut spare = Arc::into_inner(spare)?;
             let file = File::options().write(true).open(&spare.path).ok()?;
-            // A reader in another process has a lock, or finds after its lock that the name is gone.
+            // Rename under an exclusive lock. A reader in another process either holds a lock already, and the file is skipped, or finds
+            // after locking that the old name is gone.
             file.try_lock().ok()?;
             fs::rename(&spare.path, path).ok()?;
             *spare.is_purged.get_mut() = false;

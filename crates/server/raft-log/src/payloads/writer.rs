@@ -14,13 +14,14 @@ use crate::directory::{explain, sync_directory};
 use crate::error::Error;
 use crate::keys::{FORMAT_WITH_PAYLOADS, Key, META};
 
-/// A file is closed after the write that brings it to this size. Up to as many bytes of purged entries stay on disk.
+/// A payload file is closed after the write that brings it to this size. Files are released whole, so up to this many bytes of purged
+/// entries stay on disk.
 const FILE_BYTES: u64 = 16 << 20;
 
-/// The writer thread's side of the files.
+/// Creates, appends to and releases payload files. Owned by the log's writer thread.
 #[derive(Debug)]
 pub(crate) struct PayloadWriter {
-    /// For each file: the index behind its highest entry.
+    /// Maps each file's number to one past the highest entry index in that file.
     ends: BTreeMap<u64, u64>,
     /// The number of the newest file.
     number: u64,
@@ -36,10 +37,10 @@ struct NewestFile {
 }
 
 impl PayloadWriter {
-    /// Finds the files of a database that is open for writing, and deletes the others.
+    /// Registers the payload files that `database` refers to, and deletes all other payload files. The database must be open for writing.
     ///
     /// # Errors
-    /// [`Error::Damaged`] if a file is missing, and those of the disk.
+    /// [`Error::Damaged`] if a payload file is missing, or an I/O error.
     pub(crate) fn open(database: &Database) -> Result<Self, Error> {
         let io = |error| explain(database.dir(), "opening the files of payloads", &error);
         let (mut numbers, mut ends) = (Vec::new(), BTreeMap::new());
@@ -87,7 +88,7 @@ impl PayloadWriter {
         newest.file.write_all(payload)?;
         (newest.length, newest.is_synced) = (newest.length + u64::from(length), false);
         let end = self.ends.entry(self.number).or_default();
-        // After a truncation, indexes come again.
+        // Keep the maximum, because lower indexes are appended again after a truncation.
         *end = index.saturating_add(1).max(*end);
         batch.put_cf(database.family(META), Key::PayloadFile(self.number).bytes(), encode_number(*end));
         Ok(place)
@@ -108,7 +109,7 @@ impl PayloadWriter {
         Ok(NewestFile { file, length: 0, is_synced: true })
     }
 
-    /// Makes durable what was appended.
+    /// Syncs the appended payloads to disk, and closes the file if it is full.
     pub(crate) fn sync(&mut self) -> io::Result<()> {
         if let Some(newest) = self.newest.as_mut().filter(|newest| !newest.is_synced) {
             newest.file.sync_data()?;
@@ -118,7 +119,8 @@ impl PayloadWriter {
         Ok(())
     }
 
-    /// Forgets in `batch` the files whose entries are all below `first`. Pass them to [`release`](Self::release) once it is on disk.
+    /// Deletes, in `batch`, the keys of the files whose entries are all below index `first`. Returns the file numbers: pass them to
+    /// [`release`](Self::release) once the batch is on disk.
     pub(crate) fn forget_below(
         &mut self,
         database: &Database,
@@ -137,13 +139,13 @@ impl PayloadWriter {
     /// Lets files be reused or deleted, as soon as nobody reads them.
     pub(crate) fn release(&mut self, database: &Database, numbers: &[u64]) {
         for number in numbers {
-            // The disk's work must not be done under the lock.
+            // A separate statement, so that the lock is released before a file is deleted from disk.
             let purged = database.payloads.write().purge(*number);
             purged.into_iter().for_each(|file| self.spares.offer(file));
         }
     }
 
-    /// Gives back the disk of the files that wait to be reused.
+    /// Deletes the files that await reuse, to free their disk space.
     pub(crate) fn delete_spares(&mut self) {
         self.spares = Spares::default();
     }

@@ -48,7 +48,7 @@ async fn append(log: &mut RaftLog, entry: Entry) -> Flushed {
 }
 
 #[tokio::test]
-async fn all_queued_requests_are_one_write() {
+async fn queued_requests_are_committed_with_a_single_sync() {
     let (_dir, mut log, writer) = idle(|_| {});
     let mut flushed = Vec::new();
     for index in 0..100 {
@@ -72,7 +72,7 @@ async fn all_queued_requests_are_one_write() {
 }
 
 #[tokio::test]
-async fn a_delayed_sync_delays_its_callers() {
+async fn sync_delay_slows_down_appends_and_votes() {
     const DELAY: Duration = Duration::from_millis(100);
     let (_dir, mut log, writer) = idle(|config| config.sync_delay = Some(|| DELAY));
     let running = thread::spawn(move || writer.run());
@@ -112,7 +112,7 @@ async fn a_truncation_returns_when_it_is_on_disk() {
 }
 
 #[tokio::test]
-async fn a_write_is_bounded_in_bytes() {
+async fn group_commit_splits_writes_at_batch_bytes() {
     let one = cost(&entry(0, 1000)) + REQUEST_COST;
     let (_dir, mut log, writer) = idle(|config| config.batch_bytes = 10 * one);
     let mut last = None;
@@ -143,7 +143,7 @@ async fn a_full_queue_makes_append_wait_and_is_counted() {
 }
 
 #[tokio::test]
-async fn the_committed_marker_waits_for_its_entries_and_needs_no_sync() {
+async fn commit_position_is_written_only_with_its_entries_and_adds_no_sync() {
     let (dir, mut log, mut writer) = idle(|_| {});
     append(&mut log, entry(0, 40)).await;
     append(&mut log, entry(1, 40)).await;
@@ -153,7 +153,7 @@ async fn the_committed_marker_waits_for_its_entries_and_needs_no_sync() {
         let read = writer.shared.database.get(Key::Committed);
         read.unwrap().is_some()
     };
-    // One request a batch: entry 0 is written while the marker already says 1.
+    // Write one request per batch, so that entry 0 is written while the commit position is already 1.
     writer.batch_bytes = 1;
     for expected in [false, true] {
         let next = writer.requests.next().unwrap();
@@ -165,7 +165,7 @@ async fn the_committed_marker_waits_for_its_entries_and_needs_no_sync() {
 }
 
 #[tokio::test]
-async fn the_first_failure_is_permanent_and_reported_to_all() {
+async fn first_log_failure_is_returned_to_all_waiting_and_later_callers() {
     let (_dir, mut log, writer) = idle(|_| {});
     let mut failed = log.failed();
     let flushed = [append(&mut log, entry(0, 40)).await, append(&mut log, entry(1, 40)).await];
@@ -191,7 +191,7 @@ async fn the_first_failure_is_permanent_and_reported_to_all() {
 }
 
 #[tokio::test]
-async fn a_panic_of_the_writer_is_a_failure() {
+async fn writer_thread_panic_marks_the_log_as_failed() {
     let (_dir, log, writer) = idle(|_| {});
     let mut failed = log.failed();
     let guard = PanicGuard(Arc::clone(&writer.shared));

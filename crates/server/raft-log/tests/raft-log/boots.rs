@@ -1,4 +1,4 @@
-//! Tests of boots, poisoned commands and slots, which are stored beside the log.
+//! Tests of the values stored beside the log: the boot counter, the commands that panicked, and the slots for small values.
 
 use openraft::storage::RaftLogStorage;
 use quartet_raft_log::{Error, MAX_POISONED, Poisoned, SLOT_BYTES, SLOTS};
@@ -6,7 +6,7 @@ use quartet_raft_log::{Error, MAX_POISONED, Poisoned, SLOT_BYTES, SLOTS};
 use crate::setup::{append_and_wait, directory, entries, id, reopen};
 
 #[tokio::test]
-async fn a_boot_is_never_given_twice() {
+async fn boot_numbers_are_unique_across_restarts_and_concurrent_calls() {
     let dir = directory();
     let mut given = Vec::new();
     for _ in 0..3 {
@@ -52,12 +52,12 @@ async fn the_list_of_poisoned_commands_is_bounded() {
     let position = limit;
     let refused = log.add_poisoned(Poisoned { index: 1, position }).await;
     assert!(matches!(refused, Err(Error::TooManyPoisoned { .. })), "{refused:?}");
-    // A command that is on the list already is accepted.
+    // Adding a command that is already listed succeeds even though the list is full.
     log.add_poisoned(Poisoned { index: 1, position: 0 }).await.unwrap();
 }
 
 #[tokio::test]
-async fn slots_keep_their_bytes() {
+async fn slot_values_survive_a_reopen_and_slot_limits_are_enforced() {
     let dir = directory();
     let log = reopen(dir.path());
     assert_eq!(log.slot(0).unwrap(), None);

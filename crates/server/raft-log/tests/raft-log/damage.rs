@@ -11,14 +11,14 @@ use rocksdb::{DB, Options};
 use crate::setup::{append_and_wait, directory, entries, read_all, reopen, reopen_with_memtable};
 use crate::torn_tail::{copy, write_ahead_log};
 
-/// Changes entries directly in the database, with correct checksums of RocksDB.
+/// Lets `change` edit entries directly in RocksDB, so that RocksDB's own checksums stay valid.
 fn change(dir: &Path, change: impl FnOnce(&DB, &rocksdb::ColumnFamily)) {
     let families = ["default", "log", "meta"];
     let db = DB::open_cf(&Options::default(), dir.join("rocksdb"), families).unwrap();
     change(&db, db.cf_handle("log").unwrap());
 }
 
-/// Reads all entries, and expects an error with entry 5 and the directory, and a failed log.
+/// Asserts that reading entry 5 fails with an error naming the entry, the directory and `why`, and that the log then rejects appends.
 async fn entry_five_is_damaged(dir: &Path, why: &str) {
     let mut log = reopen(dir);
     let failed = log.failed();
@@ -57,7 +57,7 @@ async fn a_missing_entry_is_detected() {
 }
 
 #[tokio::test]
-async fn an_entry_at_another_index_is_detected() {
+async fn entry_stored_under_the_wrong_index_is_detected() {
     let dir = directory();
     append_and_wait(&mut reopen(dir.path()), entries(1, 0..10, 40)).await;
     change(dir.path(), |db, log| {
@@ -133,9 +133,9 @@ fn a_damaged_database_is_detected() {
     assert!(error.is_damage(), "{text}");
 }
 
-/// RocksDB takes a manifest that is cut short for an older one. Wherever it is cut, the log opens whole or not at all.
+/// RocksDB mistakes a truncated manifest for an older one. Wherever the manifest is cut, the log must open with all its data or not at all.
 #[tokio::test]
-async fn a_cut_manifest_is_detected() {
+async fn truncated_manifest_never_loses_entries_silently() {
     const FLUSHES: usize = 2;
     let dir = directory();
     let mut log = reopen_with_memtable(dir.path(), 1 << 20);
@@ -145,7 +145,7 @@ async fn a_cut_manifest_is_detected() {
     };
     let (tables, mut end) = (files(dir.path(), ".sst").len(), 0);
     log.next_boot().await.unwrap();
-    // Each flush makes a table of both families.
+    // Each flush creates two table files, one per column family.
     while files(dir.path(), ".sst").len() < tables + 2 * FLUSHES {
         append_and_wait(&mut log, entries(1, end..end + 10, 10_000)).await;
         end += 10;
@@ -174,14 +174,14 @@ async fn a_cut_manifest_is_detected() {
     assert!(lost > 0, "no cut has left the last write in place");
 }
 
-/// An older release does not extend the chain of writes. That is no loss.
+/// An older release does not store the per-write keys that reveal lost writes (see `chain.rs`). Their absence must not be taken for a loss.
 #[tokio::test]
-async fn writes_of_an_older_release_are_no_damage() {
+async fn writes_by_an_older_release_are_not_reported_as_lost() {
     let dir = directory();
     for round in 0..3 {
         append_and_wait(&mut reopen(dir.path()), entries(1, round..round + 1, 40)).await;
         change(dir.path(), |db, _| {
-            // A later write number, in its envelope.
+            // Imitate the older release: store a higher write number, encoded with version byte and checksum.
             let mut number = [&[1][..], &(100 * (round + 1)).to_be_bytes()].concat();
             number.extend(crc32fast::hash(&number).to_be_bytes());
             db.put_cf(db.cf_handle("meta").unwrap(), "W", number).unwrap();
