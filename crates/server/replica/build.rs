@@ -11,7 +11,7 @@ fn main() {
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     use std::path::Path;
 
-    // Relative to the package, where cargo runs this program.
+    // The path is relative to the package directory, in which cargo runs this script.
     let directory = Path::new("../../../proto");
     println!("cargo::rerun-if-changed={}", directory.display());
     println!("cargo::rerun-if-env-changed=QUARTET_BLESS");

@@ -33,7 +33,7 @@ use tonic::transport::server::TcpIncoming;
 const QUEUE: u64 = 50_000;
 const PAYLOAD: usize = 1024;
 
-/// Keeps CONNACKs and PUBLISHes.
+/// A sink that collects the CONNACKs and PUBLISHes sent to clients.
 #[derive(Default)]
 struct Told(Mutex<Vec<ConnectionEffect>>);
 
@@ -162,7 +162,7 @@ impl Node {
         }
     }
 
-    /// Creates sessions with one subscription each, and absent sessions with long queues.
+    /// Creates `sessions` sessions with one subscription each, and queues `messages` messages for additional offline sessions.
     async fn build(&mut self, sessions: u64, messages: u64) {
         let begun = Instant::now();
         let mut connections = Vec::new();
@@ -244,7 +244,7 @@ impl Node {
         );
     }
 
-    /// An absent client returns and receives its queue.
+    /// Reconnects one offline client, receives all its queued messages, and prints the time taken.
     async fn drain(&mut self, messages: u64) {
         let begun = Instant::now();
         let connection = self.connect("away-0".to_owned()).await;

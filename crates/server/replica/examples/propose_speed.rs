@@ -68,7 +68,7 @@ impl Driver {
         self.sessions.get(&serial).copied().unwrap_or(SessionSlot(u32::MAX))
     }
 
-    /// Publishers have odd numbers, subscribers even ones.
+    /// Builds a QoS 2 PUBLISH from connection `serial`. Publishers have odd serial numbers, subscribers even ones.
     fn publish(&self, serial: u64, packet_id: PacketId) -> ConnectionCommand {
         let message = Message {
             topic: Topic::try_from(format!("speed/{}/{serial}", self.origin.node.0).as_str()).unwrap(),

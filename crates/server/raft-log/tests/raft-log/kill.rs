@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use crate::setup::{append, directory, entries, id, read_all, reopen_with_memtable};
 
 const DIR: &str = "QUARTET_KILL_DIR";
-/// Entries that the child keeps when it purges.
+/// The number of entries that the child process keeps when it purges.
 const KEPT: u64 = 100;
 
 /// How the child writes, and how often it is killed.
@@ -43,7 +43,7 @@ async fn what_was_flushed_survives_a_kill() {
     kill_and_read(&plan).await;
 }
 
-/// With so many bytes RocksDB overwrites old write-ahead logs, and old records follow the new ones.
+/// This test writes enough that RocksDB reuses old write-ahead log files, in which stale records follow the new ones.
 #[tokio::test]
 async fn what_was_flushed_to_recycled_files_survives_a_kill() {
     let plan = Plan {
@@ -126,7 +126,7 @@ fn run_and_kill(dir: &Path, plan: &Plan) -> Vec<String> {
         told.push(lines.next().expect("the child ended by itself").unwrap());
     }
     child.kill().unwrap();
-    // Read the rest of the pipe, without a line that was cut off.
+    // Read the child's remaining output, and drop the last line, which the kill may have cut off.
     let mut rest: Vec<String> = lines.map_while(Result::ok).collect();
     rest.pop();
     told.extend(rest);

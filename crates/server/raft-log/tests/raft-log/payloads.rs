@@ -30,7 +30,7 @@ async fn purge(log: &mut RaftLog, term: u64, index: u64) {
 }
 
 #[tokio::test]
-async fn entries_of_both_kinds_are_read_after_a_truncation_and_a_restart() {
+async fn inline_and_file_payloads_are_readable_after_truncation_and_restart() {
     let dir = directory();
     let mut log = reopen_without_tail(dir.path());
     append_and_wait(&mut log, entries(1, 0..1, LARGE)).await;
@@ -55,7 +55,7 @@ async fn entries_of_both_kinds_are_read_after_a_truncation_and_a_restart() {
 }
 
 #[tokio::test]
-async fn a_file_is_reused_after_its_last_entry_and_is_gone_after_a_stop() {
+async fn fully_purged_payload_file_is_reused_or_else_deleted_on_close() {
     let dir = directory();
     let inode = |name: &str| fs::metadata(dir.path().join("payloads").join(name)).unwrap().ino();
     let mut log = with_files(dir.path());
@@ -75,7 +75,7 @@ async fn a_file_is_reused_after_its_last_entry_and_is_gone_after_a_stop() {
 }
 
 #[tokio::test]
-async fn a_file_that_another_process_reads_is_not_written_again() {
+async fn payload_file_is_not_reused_while_a_read_only_view_holds_it() {
     let dir = directory();
     let mut log = with_files(dir.path());
     append_and_wait(&mut log, entries(1, 0..16, LARGE)).await;
@@ -88,7 +88,7 @@ async fn a_file_that_another_process_reads_is_not_written_again() {
 }
 
 #[tokio::test]
-async fn a_damaged_or_missing_file_is_named() {
+async fn error_names_the_damaged_or_missing_payload_file() {
     let dir = directory();
     let mut log = with_files(dir.path());
     append_and_wait(&mut log, entries(1, 0..3, LARGE)).await;

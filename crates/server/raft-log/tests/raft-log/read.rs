@@ -7,7 +7,7 @@ use quartet_raft_log::EntryPayload;
 use crate::setup::{append_and_wait, directory, entries, id, read_all, reopen, reopen_without_tail};
 
 #[tokio::test]
-async fn one_read_joins_disk_and_memory() {
+async fn read_combines_entries_from_disk_and_memory() {
     let dir = directory();
     let mut config = quartet_raft_log::Config::new(dir.path());
     config.tail_bytes = 20_000;
@@ -29,7 +29,7 @@ async fn one_read_joins_disk_and_memory() {
 }
 
 #[tokio::test]
-async fn a_limited_read_stops_at_its_bytes() {
+async fn limited_read_stops_at_the_byte_limit_but_returns_at_least_one_entry() {
     let dir = directory();
     for open in [reopen, reopen_without_tail] {
         let mut log = open(dir.path());
@@ -49,7 +49,7 @@ async fn a_limited_read_stops_at_its_bytes() {
 
 /// openraft keeps the whole stream in memory, and a replay may be larger than the memory.
 #[tokio::test]
-async fn a_long_stream_has_its_later_entries_without_payloads() {
+async fn entries_stream_omits_payloads_after_16_mib() {
     let dir = directory();
     let mut log = reopen(dir.path());
     append_and_wait(&mut log, entries(1, 0..40, 1 << 20)).await;
@@ -72,7 +72,7 @@ async fn truncated_and_purged_entries_are_gone_from_memory_and_disk() {
         log.truncate_after(None).await.unwrap();
         append_and_wait(&mut log, entries(1, 0..100, 40)).await;
         log.truncate_after(Some(id(1, 59))).await.unwrap();
-        // Reads show it at once, before the writer has written it.
+        // Reads reflect the truncation at once.
         assert_eq!(read_all(&mut log).await, entries(1, 0..60, 40));
         append_and_wait(&mut log, entries(2, 60..70, 40)).await;
         let mut expected = entries(1, 0..60, 40);
@@ -93,7 +93,7 @@ async fn truncated_and_purged_entries_are_gone_from_memory_and_disk() {
 
 /// Readers on other tasks never see a gap, a mixture of terms, or an end that moves back.
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn concurrent_readers_see_one_log() {
+async fn readers_see_a_consistent_log_during_truncations_and_purges() {
     let dir = directory();
     let mut config = quartet_raft_log::Config::new(dir.path());
     config.tail_bytes = 5_000;
@@ -108,7 +108,7 @@ async fn concurrent_readers_see_one_log() {
             let mut reads = 0;
             while !stop.load(std::sync::atomic::Ordering::Relaxed) {
                 let read = reader.try_get_log_entries(..).await.unwrap();
-                // All entries from 100 on have the same term: a truncation is never seen without the entries that replace it.
+                // All entries from 100 on have the same term: a read never mixes truncated entries with their replacements.
                 let newer: Vec<_> = read.iter().filter(|e| e.log_id.index >= 100).collect();
                 assert!(newer.windows(2).all(|w| w[0].log_id.leader_id == w[1].log_id.leader_id));
                 let consecutive = |w: &[quartet_raft_log::Entry]| w[0].log_id.index + 1 == w[1].log_id.index;

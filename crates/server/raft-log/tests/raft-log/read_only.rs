@@ -29,7 +29,7 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
         if path.is_dir() {
             found.extend(files(&path));
         } else if !path.ends_with("LOG") {
-            // RocksDB may write its diagnostic log at any time.
+            // The file `LOG` is left out, because RocksDB may write this diagnostic log at any time.
             found.insert(path.clone(), fs::read(path).unwrap());
         }
     }
@@ -37,7 +37,7 @@ fn files(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
 }
 
 #[tokio::test]
-async fn a_view_of_a_log_that_is_written_stays_the_same() {
+async fn read_only_view_changes_no_file_and_ignores_later_writes() {
     let dir = directory();
     let mut log = reopen(dir.path());
     append_and_wait(&mut log, entries(1, 0..100, 300)).await;
@@ -57,7 +57,7 @@ async fn a_view_of_a_log_that_is_written_stays_the_same() {
     assert_eq!(open_read_only(dir.path()).unwrap().reach(), Some((50, 109)), "a stopped one too");
 }
 
-/// A block of a table file has several entries. All others can be read.
+/// A flipped bit loses the few entries in one block of a table file. All other entries can still be read.
 #[tokio::test]
 async fn reading_continues_after_damage() {
     let dir = directory();
@@ -99,7 +99,7 @@ async fn damage_at_the_end_of_a_table_hides_no_later_entry() {
 }
 
 #[tokio::test]
-async fn a_missing_end_is_reported() {
+async fn read_only_view_reports_lost_synced_writes() {
     let dir = directory();
     let mut log = reopen(dir.path());
     for n in 0..20 {

@@ -1,5 +1,5 @@
-//! Tests of a power cut while a write-ahead log overwrites an old one: old records with correct checksums are behind and between the new
-//! ones. RocksDB's own crash test does not cover recycled logs.
+//! Tests of a power cut while a write-ahead log overwrites an old one, so that stale records with valid checksums lie after and between the
+//! new ones. RocksDB's own crash test does not cover recycled logs.
 //!
 //! ```text
 //!   copy: before ── some writes ──► copy: after        torn file: some bytes of `after` over those of `before`
@@ -18,12 +18,13 @@ use tempfile::TempDir;
 use crate::setup::{append_and_wait, directory, entries, read_all, reopen_with_memtable};
 use crate::torn_tail::{copy, write_ahead_log};
 
-/// Small, so that write-ahead logs are recycled soon.
+/// A small memtable size, so that write-ahead logs are recycled soon.
 const MEMTABLE: usize = 1 << 20;
-/// Pairs of copies, and torn files for each pair.
+/// How many before/after pairs of directory copies are tested, and how many partly written files are made from each pair.
 const PAIRS: usize = 12;
 const TEARS: usize = 4;
-/// Maximum writes between two copies. One is in progress during a power cut. There are more if a disk reports a sync too early.
+/// The maximum number of writes that a simulated power cut can affect. Normally one is in progress, but more if a disk reports a sync too
+/// early.
 const WRITES: usize = 3;
 /// A disk writes a sector completely or not at all.
 const SECTOR: usize = 512;
@@ -32,7 +33,7 @@ fn reopen(dir: &Path) -> RaftLog {
     reopen_with_memtable(dir, MEMTABLE)
 }
 
-/// A copy that was not changed by a flush.
+/// Copies the log's directory, retrying until no flush changed it during the copy.
 fn at_rest(dir: &Path) -> TempDir {
     let copied = open_consistently(&dir.join("rocksdb"), || Ok::<_, ()>(copy(dir)));
     copied.unwrap().unwrap()
@@ -95,7 +96,7 @@ impl Model {
 }
 
 #[tokio::test]
-async fn no_old_records_are_read_after_a_torn_end() {
+async fn torn_write_to_a_recycled_wal_does_not_bring_back_old_records() {
     let seed = rand::random::<u64>();
     let mut model = Model { random: StdRng::seed_from_u64(seed), term: 1, entries: Vec::new() };
     let dir = directory();
@@ -114,7 +115,7 @@ async fn no_old_records_are_read_after_a_torn_end() {
         let after = at_rest(dir.path());
         let [old, new] = [&before, &after].map(|dir| write_ahead_log(dir.path()));
         let [old_bytes, new_bytes] = [&old, &new].map(|path| fs::read(path).unwrap());
-        // The file was not recycled, so this pair is of no use.
+        // Skip this pair of copies unless the writes went into one recycled file, whose name and length stay the same.
         if old.file_name() != new.file_name() || old_bytes.len() != new_bytes.len() {
             continue;
         }

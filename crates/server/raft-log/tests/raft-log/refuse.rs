@@ -1,4 +1,4 @@
-//! Tests of directories that are refused, each with its own one-line error and without a change.
+//! Tests of directories that `open` rejects. Each case gives its own one-line error and leaves the directory unchanged.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,7 +24,7 @@ fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     files
 }
 
-/// Opens the directory, and expects an error of one line with its name and no changed file.
+/// Asserts that opening fails with a one-line error naming the directory, and that no file changes. Returns the error.
 fn refused(config: &Config) -> Error {
     let before = contents(&config.dir);
     let error = open(config).err().unwrap();
@@ -35,7 +35,7 @@ fn refused(config: &Config) -> Error {
     error
 }
 
-/// Changes stored values, like another release or a fault.
+/// Lets `change` edit the database directly, to imitate another release or a fault.
 fn change(dir: &Path, change: impl FnOnce(&DB)) {
     let families = ["default", "log", "meta"];
     let db = DB::open_cf(&Options::default(), dir.join("rocksdb"), families).unwrap();
@@ -74,7 +74,7 @@ fn a_second_format_is_refused() {
 }
 
 #[test]
-fn an_interrupted_format_starts_again() {
+fn interrupted_format_can_be_repeated() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir_all(dir.path().join("rocksdb.unfinished/rubbish")).unwrap();
     fs::create_dir(dir.path().join("lost+found")).unwrap();
@@ -104,7 +104,7 @@ async fn a_directory_of_another_cluster_is_refused() {
 async fn a_later_format_version_is_refused() {
     let dir = directory();
     change(dir.path(), |db| {
-        // Version 7 in the envelope of this release.
+        // Store format version 7, encoded as this release encodes numbers: version byte, value, checksum.
         let mut value = vec![1, 0, 0, 0, 0, 0, 0, 0, 7];
         value.extend(crc32fast::hash(&value).to_be_bytes());
         db.put_cf(db.cf_handle("meta").unwrap(), "F", value).unwrap();
@@ -135,7 +135,7 @@ fn a_directory_in_use_is_refused() {
     assert!(matches!(refused(&Config::new(dir.path())), Error::Locked { .. }));
     let again = format(dir.path(), &identity());
     assert!(matches!(again, Err(Error::AlreadyFormatted { .. })));
-    // The other process is this test, started again.
+    // Try from a second process too, by running this test binary again.
     let child = Command::new(std::env::current_exe().unwrap())
         .args(["refuse::opened_by_a_child", "--exact", "--nocapture"])
         .env("QUARTET_OPEN_THIS", dir.path())
@@ -148,7 +148,7 @@ fn a_directory_in_use_is_refused() {
     reopen(dir.path());
 }
 
-/// Opens the directory from the variable, or a new one.
+/// The child process of the locking test: opens the directory in `QUARTET_OPEN_THIS`, or a new one if the variable is unset.
 #[test]
 fn opened_by_a_child() {
     let own = directory();

@@ -21,7 +21,7 @@ async fn a_reopened_log_is_unchanged() {
         log.save_vote(&vote).await.unwrap();
         log.purge(id(2, 9)).await.unwrap();
         append_and_wait(&mut log, entries(4, 50..60, 100)).await;
-        // No further batch includes it, so closing the log writes it.
+        // No write follows that could carry this commit position, so closing the log must write it.
         log.save_committed(Some(id(4, 55))).await.unwrap();
     }
     let opened = open(&Config::new(dir.path())).unwrap();
@@ -42,7 +42,7 @@ async fn a_reopened_log_is_unchanged() {
 
 /// A log of some hundred megabytes would take seconds to replay.
 #[tokio::test]
-async fn a_clean_end_leaves_nothing_to_replay() {
+async fn clean_close_leaves_an_empty_write_ahead_log() {
     let dir = directory();
     append_and_wait(&mut reopen(dir.path()), entries(1, 0..1000, 1000)).await;
     let unwritten = std::fs::metadata(write_ahead_log(dir.path())).unwrap();
@@ -63,7 +63,7 @@ fn an_idle_log_needs_little_disk_space() {
 
 /// Closing the log writes all queued requests, even if no caller waits for them.
 #[tokio::test]
-async fn truncations_and_their_successors_survive() {
+async fn truncation_and_later_appends_survive_a_reopen() {
     let dir = directory();
     {
         let mut log = reopen(dir.path());
@@ -82,9 +82,9 @@ async fn truncations_and_their_successors_survive() {
     assert_eq!(read_all(&mut log).await, []);
 }
 
-/// This happens when a snapshot is installed: the log continues after a gap.
+/// Installing a snapshot purges past the last entry, and the log then continues after a gap.
 #[tokio::test]
-async fn a_purge_beyond_the_end_survives() {
+async fn purge_past_the_last_entry_survives_a_reopen() {
     let dir = directory();
     {
         let mut log = reopen(dir.path());

@@ -25,7 +25,8 @@ pub(crate) fn directory() -> TempDir {
     dir
 }
 
-/// A child process of another test holds a copy of the lock between its `fork` and its `exec`.
+/// Opens the log, retrying for up to 10 s while it is locked: another test's child process holds a copy of the lock between `fork` and
+/// `exec`.
 fn open_when_unlocked(config: &Config) -> RaftLog {
     let begun = std::time::Instant::now();
     loop {

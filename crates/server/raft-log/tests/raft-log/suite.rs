@@ -91,12 +91,12 @@ impl StoreBuilder<TypeConfig, RaftLog, Applied, TempDir> for Fresh {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn openraft_accepts_the_log() {
+async fn log_passes_the_openraft_storage_suite() {
     Suite::test_all(Fresh { open: reopen }).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn openraft_accepts_the_log_read_from_disk() {
+async fn log_passes_the_openraft_storage_suite_when_reading_from_disk() {
     let open = reopen_without_tail;
     Suite::test_all(Fresh { open }).await.unwrap();
 }

@@ -28,7 +28,7 @@ pub(crate) fn copy(dir: &Path) -> TempDir {
                 fs::create_dir(&target).unwrap();
                 copy_into(&entry.path(), &target);
             } else if let Err(error) = fs::copy(entry.path(), target) {
-                // It was deleted in the background since it was listed.
+                // RocksDB may have deleted the file in the background since it was listed.
                 assert_eq!(error.kind(), std::io::ErrorKind::NotFound);
             }
         }
@@ -43,7 +43,8 @@ fn cut(dir: &Path, len: u64) {
     file.unwrap().set_len(len).unwrap();
 }
 
-/// Makes ten writes of ten entries and one vote. Returns the length of the write-ahead log after each.
+/// Writes ten rounds of ten entries and one vote. Returns the write-ahead log's length after each round, and copies of the directory after
+/// rounds five and ten.
 async fn ten_writes(dir: &Path) -> (Vec<u64>, TempDir, TempDir) {
     let mut log = reopen(dir);
     let mut lengths = Vec::new();
@@ -72,10 +73,10 @@ async fn a_copy_of_the_open_directory_holds_all_that_was_flushed() {
     }
 }
 
-/// The kernel may have written the mark for the last time after the fifth write. The write-ahead log has up to ten writes and is cut at
-/// any position.
+/// Simulates a power cut in which `durable.mark` last reached the disk after round five of ten, and the write-ahead log is cut at various
+/// later positions.
 #[tokio::test]
-async fn a_log_torn_after_the_mark_keeps_every_whole_write() {
+async fn log_cut_after_the_durable_mark_keeps_every_complete_write() {
     let dir = directory();
     let (lengths, early, late) = ten_writes(dir.path()).await;
     let mark = fs::read(early.path().join("durable.mark")).unwrap();
@@ -106,7 +107,7 @@ async fn a_log_torn_after_the_mark_keeps_every_whole_write() {
 
 /// Data that was synced according to the mark must not be missing: this node may have voted or acknowledged entries.
 #[tokio::test]
-async fn a_log_that_ends_before_the_mark_is_refused() {
+async fn log_that_ends_before_the_durable_mark_is_rejected() {
     let dir = directory();
     let (lengths, _, late) = ten_writes(dir.path()).await;
     for at in [0, lengths[0], lengths[4], lengths[8], lengths[9] - 1] {

@@ -1,4 +1,5 @@
-//! Warnings for the operator about clients whose PUBLISH was dropped, was a repetition, or had a held identifier. The client itself gets no error.
+//! Logs warnings about clients whose PUBLISH was dropped, was taken for a duplicate, or reused the packet identifier of an unfinished
+//! handshake. The client itself gets no error.
 
 use std::collections::HashMap;
 use std::mem::{Discriminant, discriminant};
@@ -7,7 +8,7 @@ use std::time::{Duration, Instant};
 use quartet_packet::Utf8String;
 use quartet_replica_core::apply::{ClientWarning, WarningCause};
 
-/// After a warning, the next one about the same client comes after this time. A client may repeat its mistake for as long as it runs.
+/// The minimum interval between two warnings with the same client and cause. A client may repeat its mistake for as long as it runs.
 const SILENCE: Duration = Duration::from_secs(3600);
 
 /// Maximum number of clients that are remembered, about 100 bytes each. For further clients every message is logged, unless the log
@@ -63,7 +64,7 @@ impl WarningLog {
         }
     }
 
-    /// The number of messages for the next line; `None` while no line is due.
+    /// Counts a warning. If a log line is due, returns how many messages the line covers; `None` if the warning is suppressed.
     fn count(&mut self, warning: &ClientWarning, now: Instant) -> Option<u64> {
         let key = (warning.client_id.clone(), discriminant(&warning.what));
         let is_over = |silence: &Silence| now.saturating_duration_since(silence.since) >= SILENCE;

@@ -1,7 +1,7 @@
 //! Reads the payloads of committed entries that Raft has passed on without them.
 //!
-//! Raft keeps all entries that are to be applied in memory. To bound that, `raft-log/reader.rs` returns large amounts of entries without
-//! their payloads, as blank entries. They are read here, some at a time, when they are to be applied.
+//! Raft keeps all entries that are to be applied in memory. To bound that, `raft-log/reader.rs` returns the later entries of a large range
+//! blank, without payloads. This module rereads them, a few at a time, just before they are applied.
 
 use std::collections::VecDeque;
 use std::io;
@@ -9,10 +9,10 @@ use std::io;
 use openraft::storage::RaftLogReader;
 use quartet_raft_log::{Entry, EntryPayload, LogReader};
 
-/// Reads entries from the log that came without a payload.
+/// Rereads from the log the entries that Raft passed on without their payload.
 pub(crate) struct EntryReader {
     reader: LogReader,
-    /// The entries of the last read.
+    /// Entries that were read ahead and not returned yet.
     ahead: VecDeque<Entry>,
 }
 
@@ -21,7 +21,7 @@ impl EntryReader {
         Self { reader, ahead: VecDeque::new() }
     }
 
-    /// The complete entry. `given` is committed.
+    /// Returns the committed entry `given` with its payload, reading it from the log if `given` is blank.
     pub(crate) async fn entry(&mut self, given: Entry) -> Result<Entry, io::Error> {
         if !matches!(given.payload, EntryPayload::Blank) {
             return Ok(given);
@@ -80,7 +80,7 @@ mod tests {
         for (given, whole) in given.into_iter().zip(&entries) {
             assert_eq!(entry_reader.entry(given).await.unwrap(), *whole);
         }
-        // An entry of another leader is in its place: only committed entries are applied.
+        // The log holds an entry of another term at this index. It must not be returned in place of the committed one.
         let other = Entry { log_id: LogId::new_term_index(2, 39), payload: EntryPayload::Blank };
         let refused = entry_reader.entry(other).await.unwrap_err();
         assert!(refused.to_string().contains("in place of"), "{refused}");

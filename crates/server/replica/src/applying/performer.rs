@@ -1,4 +1,5 @@
-//! Hands the effects of an entry to connections, readers and the log. The order matters.
+//! Passes the effects of an applied entry to this node's connections, its shared `View` and its diagnostic log. The order of the steps
+//! matters.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -16,7 +17,7 @@ use crate::peers::qos0::receive::{QoS0Receiver, before_entry};
 use crate::sink::Sink;
 use crate::view::View;
 
-/// The receivers of effects.
+/// Performs the effects of applied entries on this node.
 pub(crate) struct Performer {
     pub(crate) view: Arc<View>,
     pub(crate) sink: Arc<dyn Sink>,
@@ -24,7 +25,7 @@ pub(crate) struct Performer {
     pub(crate) qos0_receiver: Arc<QoS0Receiver>,
     pub(crate) undelivered: Arc<Mutex<UndeliveredLog>>,
     pub(crate) warnings: WarningLog,
-    /// The last entry in the log when this process started. Entries up to there had their lines before.
+    /// The last log index when this process started. Undelivered messages of entries up to it are not logged again during the replay.
     pub(crate) log_at_start: u64,
 }
 
@@ -43,11 +44,11 @@ impl Performer {
             before_entry(&self.qos0_receiver, LogIndex(index), &outcome.peers_qos0);
         }
         if let Some(access) = outcome.access {
-            // Before the effects: no connection may get something that the new list does not allow.
+            // Publish the new ACL before the effects, so that no connection gets a message that the new ACL forbids.
             view.access.send_replace(access);
         }
         for client_id in outcome.ended {
-            // An error means that nobody waits for it.
+            // Sending fails only if nobody is listening, which is harmless.
             view.ended.send(client_id).ok();
         }
         let drained = self.follow(&outcome.routes);
@@ -66,7 +67,8 @@ impl Performer {
         }
     }
 
-    /// Counted when the entry is complete, so that a replay after a panic does not count commands twice.
+    /// Adds an entry's outcome to the counters. Called only once the entry is complete, so that a replay after a panic does not count
+    /// commands twice.
     fn count(&self, index: u64, outcome: &EntryOutcome) {
         let Tally { applied, repeated, gaps, not_alive, poisoned, messages_missing, messages_on_disk } =
             outcome.tally;
@@ -90,8 +92,8 @@ impl Performer {
         }
     }
 
-    /// Publishes the route changes of an entry, except for sessions whose queue became empty. These are returned, unless the session was
-    /// attached or detached later in the same entry.
+    /// Applies an entry's changes to the routing table, except for `Drained` (a session's queue became empty). Returns the drained sessions
+    /// for the caller to handle after delivery, omitting those attached or detached later in the same entry.
     fn follow(&self, changes: &[RouteChange]) -> Vec<SessionSlot> {
         let mut drained = Vec::new();
         if changes.is_empty() {

@@ -5,9 +5,8 @@
 //!   effects ─► entry i applied as usual, except that command p is skipped and its connection closed
 //! ```
 //!
-//! Every node does the same, since the command panics on each of them. A restart reads the list of such commands from the log's
-//! directory. The effects of the replayed entries were performed before, so they are dropped. The published routes already have the state
-//! after entry i-1.
+//! Every node recovers in this way, since the command panics on each of them. A restart reads the list of such commands from the log's
+//! directory. The effects of the replayed entries were performed before, so they are dropped. The routing table already reflects entry i-1.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,7 +20,7 @@ use crate::state::Applier;
 use crate::state::replay::replay;
 
 impl StateMachine {
-    /// Writes `first` to disk as poisoned, and rebuilds the state before its entry.
+    /// Records on disk that the command `first` panicked, and rebuilds the state as it was before that command's entry.
     pub(super) async fn recover(&mut self, first: Poisoned) -> Result<(), Error> {
         let mut panicked = first;
         loop {
