@@ -1,4 +1,4 @@
-//! Good and bad configurations, with the exact text of each fault.
+//! Tests of valid and invalid configurations, with the exact text of each error.
 
 use std::path::Path;
 use std::time::Duration;
@@ -32,19 +32,19 @@ fn read_over(text: &str, environment: &[(&str, &str)], flags: &[&str]) -> Result
     Config::read(Path::new("dir/q.toml"), text, overrides).map_err(|error| error.to_string())
 }
 
-/// The one error of `GOOD` with `from` replaced by `to`.
+/// Replaces `from` with `to` in the valid configuration `GOOD`, and returns the resulting error text.
 fn broken(from: &str, to: &str) -> String {
     assert!(GOOD.contains(from), "the good file has no {from:?}");
     read(&GOOD.replacen(from, to, 1)).expect_err("it should be refused")
 }
 
-/// The one error of `GOOD` with `more` at its end.
+/// Appends `more` to the valid configuration `GOOD`, and returns the resulting error text.
 fn with(more: &str) -> String {
     read(&format!("{GOOD}{more}\n")).expect_err("it should be refused")
 }
 
 #[test]
-fn a_small_file_is_enough() {
+fn minimal_configuration_is_accepted_and_gets_defaults() {
     let config = read(GOOD).expect("good");
     assert_eq!(config.node.name, "node-1");
     assert_eq!(config.node.data_dir, Path::new("dir/data"), "relative to the file");
@@ -56,7 +56,7 @@ fn a_small_file_is_enough() {
 }
 
 #[test]
-fn defaults_file_environment_flags() {
+fn precedence_is_flags_then_environment_then_file_then_defaults() {
     let file =
         format!("{GOOD}[limits]\nreceive_maximum = 1\nconnect_timeout = \"1s\"\nwrite_timeout = \"1s\"\n");
     let environment = [("QUARTET__LIMITS__CONNECT_TIMEOUT", "2s"), ("QUARTET__LIMITS__WRITE_TIMEOUT", "2s")];
@@ -68,7 +68,7 @@ fn defaults_file_environment_flags() {
 }
 
 #[test]
-fn lists_and_listeners_from_the_environment() {
+fn environment_variables_can_set_lists_and_add_listeners() {
     let environment = [
         ("QUARTET__CLUSTER__SEEDS", "node-1=127.0.0.1:2884, b=host-b:1"),
         ("QUARTET__LISTENER__1__ADDRESS", "127.0.0.1:9"),
@@ -80,7 +80,7 @@ fn lists_and_listeners_from_the_environment() {
 }
 
 #[test]
-fn unknown_keys_and_sections() {
+fn unknown_key_or_section_is_reported_with_its_position_and_a_hint() {
     for (more, said) in [
         (
             "[limits]\nmaximum_paket_size = \"1 KiB\"",
@@ -121,7 +121,7 @@ fn unknown_keys_and_sections() {
 }
 
 #[test]
-fn unreadable_values() {
+fn invalid_value_is_reported_with_what_to_write_instead() {
     for (more, said) in [
         (
             "[limits]\nmaximum_packet_size = \"256 KX\"",
@@ -161,7 +161,7 @@ fn unreadable_values() {
 }
 
 #[test]
-fn a_missing_key_is_a_fault() {
+fn missing_required_key_is_reported() {
     assert_eq!(
         broken("name = \"node-1\"\n", ""),
         "dir/q.toml:1:2: node.name is missing; write name = \"node-1\" under [node]"
@@ -173,7 +173,7 @@ fn a_missing_key_is_a_fault() {
 }
 
 #[test]
-fn one_file_serves_the_first_members_and_those_that_join() {
+fn config_with_join_is_valid_both_for_seed_nodes_and_for_new_nodes() {
     let text = GOOD.replace("[cluster]\n", "[cluster]\njoin = true\n");
     for name in ["node-1", "node-4"] {
         let config = read_over(&text, &[("QUARTET__NODE__NAME", name)], &[]).expect("good");
@@ -182,7 +182,7 @@ fn one_file_serves_the_first_members_and_those_that_join() {
 }
 
 #[test]
-fn rules_between_settings() {
+fn conflicting_or_out_of_range_settings_are_rejected_with_advice() {
     for (from, to, said) in [
         (
             "\"127.0.0.1:1884\"",
@@ -245,7 +245,7 @@ fn rules_between_settings() {
 }
 
 #[test]
-fn sizes_fit_each_other() {
+fn packet_and_batch_size_limits_adjust_to_related_settings() {
     let server = |more: &str| read(&format!("{GOOD}{more}\n")).expect(more).for_node();
     let packet = |more: &str| server(more).connection.maximum_packet_size;
     assert_eq!(packet(""), 10 << 20);
@@ -257,7 +257,7 @@ fn sizes_fit_each_other() {
     );
     assert_eq!(packet("[limits]\npublish_bytes_per_second = \"200 KiB\""), 2000 << 10, "ten seconds of it");
     assert_eq!(server("").replica.limits.batch_bytes, 2 << 20);
-    // What was written for 0.2.0 has the same meaning.
+    // Size settings written for release 0.2.0 keep their meaning.
     let file =
         "maximum_batch_size = \"8 MiB\"\nmaximum_message_size = \"12 MiB\"\nproposal_window = \"20 MiB\"";
     let limits = server(file).replica.limits;
@@ -268,7 +268,7 @@ fn sizes_fit_each_other() {
 }
 
 #[test]
-fn insecure_allows_other_addresses() {
+fn anonymous_listener_beyond_loopback_requires_the_insecure_setting() {
     let text = GOOD.replace("\"127.0.0.1:1884\"", "\"0.0.0.0:1884\"");
     assert!(read_over(&text, &[], &["node.insecure=true"]).is_ok());
     assert!(read(&text).is_err());
@@ -299,7 +299,7 @@ fn all_faults_are_reported_in_the_order_of_the_file() {
 }
 
 #[test]
-fn session_expiry_and_server_reference() {
+fn session_expiry_and_server_reference_are_parsed_and_validated() {
     let settings = "[settings]\nsession_expiry_before_v5 = \"2h\"\nmaximum_session_expiry = \"7d\"";
     let text = format!("{GOOD}{settings}\n")
         .replace("[node]", "[node]\nserver_reference = \"b.example [::1]:1883\"");
@@ -321,14 +321,14 @@ fn session_expiry_and_server_reference() {
 }
 
 #[test]
-fn a_missing_file_is_a_fault() {
+fn missing_configuration_file_is_reported() {
     let error =
         Config::load(Path::new("/nowhere/q.toml"), Overrides::default()).expect_err("absent").to_string();
     assert_eq!(error, "/nowhere/q.toml: there is no such file; write it, or fix the path");
 }
 
 #[test]
-fn print_reads_back_and_names_origins() {
+fn printed_configuration_names_origins_and_parses_to_the_same_values() {
     let config = read_over(GOOD, &[], &["log.level=debug"]).expect("good");
     let printed = config.to_string();
     assert!(printed.contains("# --set log.level=debug"), "{printed}");
@@ -339,7 +339,7 @@ fn print_reads_back_and_names_origins() {
 }
 
 #[test]
-fn a_websocket_listener() {
+fn websocket_listener_settings_are_parsed_and_validated() {
     let more = "[[listener]]\nprotocol = \"websocket\"\naddress = \"[::1]:8083\"\n";
     let config = read(&format!("{GOOD}{more}anonymous = \"allow\"\n")).expect("good");
     assert_eq!(config.listeners[0].websocket, None);
@@ -386,7 +386,7 @@ fn a_websocket_listener() {
 }
 
 #[test]
-fn tls_and_proxies() {
+fn listener_tls_and_proxy_settings_are_parsed_and_validated() {
     let listener = "[[listener]]\naddress = \"127.0.0.1:8883\"\n";
     let files = "tls = true\ncertificate = \"a.crt\"\nkey = \"/b.key\"\n";
     let clients = "client_certificate = \"optional\"\nclient_authority = \"ca.crt\"\nidentity = \"uri\"\n";
@@ -454,7 +454,7 @@ fn tls_and_proxies() {
 }
 
 #[test]
-fn a_certificate_and_credentials() {
+fn identity_credentials_is_rejected_if_client_certificates_are_optional() {
     let listener = "[[listener]]\naddress = \"127.0.0.1:8883\"\ntls = true\ncertificate = \"a.crt\"\nkey = \"a.key\"\n\
                     client_authority = \"ca.crt\"\nidentity = \"credentials\"\n";
     let passwords = "[authentication.password_file]\npath = \"passwords\"\n";
@@ -470,7 +470,7 @@ fn a_certificate_and_credentials() {
 }
 
 #[test]
-fn one_port_for_ipv4_and_one_for_ipv6() {
+fn ipv4_and_ipv6_listeners_may_share_a_port() {
     let all = "[[listener]]\naddress = \"0.0.0.0:1890\"\n[[listener]]\naddress = \"[::]:1890\"\n";
     let flags = ["node.insecure=true", "authentication.password_file.path=passwords"];
     let config = read_over(&format!("{GOOD}{all}"), &[], &flags).expect("they do not meet");
@@ -520,7 +520,7 @@ fn a_listener_is_closed_to_anonymous_clients_unless_it_says_otherwise() {
 }
 
 #[test]
-fn the_order_of_authentication_names_configured_ones() {
+fn authentication_order_rejects_unconfigured_or_repeated_sources() {
     for (more, said) in [
         (
             "[authentication]\norder = [\"password_file\"]",

@@ -1,12 +1,13 @@
-//! Operators who may use the API, besides those with a token of the cluster: a file with a name and a token in each line.
+//! The tokens file, which lists operators who may use the HTTP API: a name and a token on each line. These tokens are accepted in addition
+//! to those in the replicated state.
 //!
 //! ```text
 //!   # comment
 //!   alice  f3b0c1…       Authorization: Bearer f3b0c1…
 //!   bob    9d27e4… read  changes nothing
 //! ```
-//! The file is read at each request, since there are few: a new or removed token counts at once. While the file is missing, empty or has a
-//! fault, the last good version counts.
+//! Requests are rare, so the file is read for each one, and a new or removed token takes effect at once. While the file is missing, empty
+//! or invalid, its last valid version is used.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -18,35 +19,36 @@ use quartet_broker::{Capability, TokenRole};
 
 use quartet_text_file as text_file;
 
-/// The configuration key that names the file.
+/// The configuration key that names the tokens file.
 pub const SETTING: &str = "http.api.tokens";
 
-/// Seconds that a cookie holds at most: a long working day.
+/// The maximum lifetime of a sign-in cookie, in seconds: a long working day.
 pub const LONGEST_SIGN_IN: u32 = 12 * 3600;
 
-/// Largest file, in bytes: enough for a thousand operators.
+/// The maximum size of the tokens file, in bytes: enough for a thousand operators.
 const MAXIMUM_FILE: u64 = 64 << 10;
 
 /// Shortest token, in characters: a shorter one could be guessed.
 const MINIMUM_TOKEN: usize = 20;
 
-/// The file.
+/// The file of operators' tokens, with a cached copy of its last valid content.
 pub struct Tokens {
     path: PathBuf,
-    /// The last good version.
+    /// The lines of the file's last valid version. `None` until one has been read.
     last: Mutex<Option<Arc<[TokenLine]>>>,
 }
 
-/// One line of the file.
+/// One line of the tokens file: an operator and the operator's token.
 #[derive(Clone)]
 pub struct TokenLine {
-    /// Who uses the token.
+    /// The operator whom the token authenticates.
     pub operator: Operator,
-    /// The secret.
+    /// The secret bearer token.
     pub token: String,
 }
 
-/// The holder of a token, of the file or of the cluster; or a person who has signed in at a provider.
+/// An authenticated user of the API: the holder of a token (from the tokens file or the replicated state), or a person who signed in at an
+/// OpenID Connect provider.
 #[derive(Clone, Debug)]
 pub struct Operator {
     /// The operator's name.
@@ -59,17 +61,18 @@ pub struct Operator {
     pub prefix: Box<str>,
     /// See [`ApiToken::tenant`](quartet_broker::ApiToken::tenant).
     pub tenant: Option<quartet_broker::TenantId>,
-    /// Of a person: the subject and the issuer, which no other person has.
+    /// For a person who signed in with OpenID Connect: the subject and the issuer, which together are unique. `None` for a token.
     pub identity: Option<String>,
 }
 
 impl Operator {
-    /// An operator whose role is not limited to some users.
+    /// Creates an operator whose role is not restricted by groups, a prefix or a tenant.
     pub fn new(name: String, role: TokenRole) -> Self {
         Self { name, role, groups: Vec::new(), prefix: Box::default(), tenant: None, identity: None }
     }
 
-    /// How its client ids begin. That gives a person's role its group in the ACL.
+    /// The prefix of this operator's MQTT client ids. For a person who used single sign-on it contains the role, from which the ACL derives
+    /// the client's group.
     pub fn client_id_prefix(&self, cluster_version: u16) -> String {
         match self.identity.is_some() && Capability::RoleGroups.is_in(cluster_version) {
             true => format!("{OPERATOR_PREFIX}{}-", self.role.name()),
@@ -79,15 +82,15 @@ impl Operator {
 }
 
 impl Tokens {
-    /// Follows the file of tokens at `path`.
+    /// Creates a reader of the tokens file at `path`. The file is not read yet.
     pub fn new(path: PathBuf) -> Self {
         Self { path, last: Mutex::default() }
     }
 
-    /// The operators that the file has now.
+    /// Reads the tokens file and returns its lines. If the file is invalid, returns its last valid version.
     ///
     /// # Errors
-    /// The fault of the file, if no version of it was good yet.
+    /// What is wrong with the file, if no valid version has been read before.
     pub async fn operators(&self) -> Result<Arc<[TokenLine]>, String> {
         let path = self.path.clone();
         let read = tokio::task::spawn_blocking(move || read(&path)).await;
@@ -102,7 +105,7 @@ impl Tokens {
     }
 }
 
-/// Reads the file.
+/// Reads and parses the tokens file.
 ///
 /// # Errors
 /// The first fault, with file and line.
@@ -149,7 +152,7 @@ fn parse(text: &str) -> Result<Vec<TokenLine>, (usize, String)> {
 /// The operator who has this token.
 pub fn find<'a>(operators: &'a [TokenLine], token: &str) -> Option<&'a Operator> {
     let is = |known: &TokenLine| verify_slices_are_equal(known.token.as_bytes(), token.as_bytes()).is_ok();
-    // All tokens are compared, each in constant time, so the time says nothing about them.
+    // Compare with all tokens, each in constant time, so that timing reveals nothing about them.
     operators.iter().fold(None, |found, known| if is(known) { Some(&known.operator) } else { found })
 }
 
@@ -160,7 +163,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_whole_token_is_found() {
+    fn token_must_match_exactly_and_malformed_lines_are_rejected() {
         let text = "# operators\nalice\t0123456789abcdefghij\n\nbob   abcdefghij0123456789 \n";
         let operators = parse(text).expect("good");
         assert_eq!(find(&operators, "abcdefghij0123456789").map(|found| found.name.as_str()), Some("bob"));
@@ -180,7 +183,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_file_that_is_being_written_locks_no_operator_out() {
+    async fn last_valid_tokens_apply_while_the_file_is_empty_or_half_written() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("tokens");
         let tokens = Tokens::new(path.clone());

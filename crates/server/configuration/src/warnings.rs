@@ -6,7 +6,8 @@ use super::Config;
 use quartet_edge::tls::{self, TlsConfigs};
 
 impl Config {
-    /// One line each: the key, what is doubtful, and what to do. Files that cannot be used are faults, and not listed here.
+    /// Returns one line per warning, with the key, what is questionable, and what to do. Unusable files are errors, and are not listed
+    /// here.
     pub fn warnings(&self) -> Vec<String> {
         let listeners =
             self.listeners.iter().filter_map(|listener| Some(listener.tls.as_ref()?.config.clone()));

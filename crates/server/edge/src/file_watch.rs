@@ -1,5 +1,5 @@
-//! When a node reads its files again, and which of them it refuses. Certificates, files for logins, the ACL and the configuration each
-//! have a [`FileWatch`], and the status shows the refused files of all.
+//! Decides when a node reloads its files, and remembers which of them were invalid. Certificates, login files, the ACL and the
+//! configuration each have a [`FileWatch`]. The node's status lists the invalid files of all watches.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -8,18 +8,18 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-/// Pause before refused files are read again although they look the same: a certificate becomes valid, or a disk recovers. Reading the
-/// largest file takes about a second.
+/// How long to wait before reading rejected files again although they are unchanged: a certificate may have become valid, or a disk may
+/// have recovered. Reading the largest file takes about a second.
 const RETRY: Duration = Duration::from_secs(30);
 
-/// The state of some files: device, inode, size, and the time of the last change of content, mode or owner in nanoseconds. `None` for a
-/// missing file. Links are followed, so a link to a new target counts as a change: that is how Kubernetes renews secrets.
+/// The metadata by which changes to files are detected. For each file: device, inode, size and ctime in nanoseconds, or `None` if the file
+/// is missing. Symbolic links are followed, so a link to a new target counts as a change: that is how Kubernetes renews secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FileStamps(Vec<Option<[i128; 4]>>);
 
 impl FileStamps {
-    /// Reads the state, with one system call for each file. Call this before reading the files: a change during the read is then noticed
-    /// at the next look.
+    /// Reads the metadata of `files`, with one system call each. Call this before reading their content, so that the next check notices a
+    /// change made during the read.
     pub fn of<'a>(files: impl IntoIterator<Item = &'a Path>) -> Self {
         let look = |path: &Path| {
             let file = fs::metadata(path).ok()?;
@@ -30,7 +30,7 @@ impl FileStamps {
     }
 }
 
-/// A fault of a file, for which a node cannot use it.
+/// A file that the node cannot use, and the reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RefusedFile {
     /// The configuration key that names the file; empty for the configuration itself.
@@ -41,24 +41,27 @@ pub struct RefusedFile {
     pub fault: String,
 }
 
-/// What is known of files that are read together. It reads nothing itself, so a status never waits for a disk.
+/// Tracks the changes and faults of a set of files that are read together. It does no I/O itself, so a status request never waits for a
+/// disk.
 #[derive(Debug, Default)]
 pub struct FileWatch(Mutex<State>);
 
 #[derive(Debug, Default)]
 struct State {
-    /// The files at the last look.
+    /// The files' metadata at the last call of `is_due`.
     seen: FileStamps,
-    /// The files at the last read, and its time.
+    /// The files' metadata when they were last read, and the time of that read.
     read: Option<(FileStamps, Instant)>,
     refused: Vec<RefusedFile>,
 }
 
 impl FileWatch {
-    /// Takes a look, and says whether to read the files now. With `may_have_expired`, good files are read as often as refused ones.
+    /// Records the current `stamps`, and returns whether the files should be read now. With `may_have_expired`, unchanged valid files are
+    /// read again every `RETRY`, as rejected ones are.
     pub fn is_due(&self, stamps: &FileStamps, may_have_expired: bool, now: Instant) -> bool {
         let mut state = self.0.lock();
-        // A file may still be written, and a certificate's key may follow it. So they have to be the same as at the last look.
+        // Wait until the files are unchanged between two checks: a file may be half written, or a new certificate's key may still be to
+        // come.
         let is_at_rest = std::mem::replace(&mut state.seen, stamps.clone()) == *stamps;
         let is_retried = may_have_expired || !state.refused.is_empty();
         is_at_rest
@@ -68,7 +71,8 @@ impl FileWatch {
                 .is_none_or(|(read, at)| read != stamps || (is_retried && now >= *at + RETRY))
     }
 
-    /// Notes a read: its faults, or none if the files are taken. Returns whether that is news, which the log is to have once.
+    /// Records the result of a read: `refused` is empty if the files were accepted. Returns whether the files or their faults differ from
+    /// the previous read, so that the caller logs each fault only once.
     pub fn note(&self, stamps: FileStamps, refused: Vec<RefusedFile>, now: Instant) -> bool {
         let mut state = self.0.lock();
         let is_news = state.refused != refused || state.read.as_ref().is_none_or(|(read, _)| *read != stamps);
@@ -76,7 +80,7 @@ impl FileWatch {
         is_news
     }
 
-    /// The faults of the last read.
+    /// The files that were rejected at the last read, with the reasons.
     pub fn refused(&self) -> Vec<RefusedFile> {
         self.0.lock().refused.clone()
     }
@@ -87,18 +91,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_new_mode_is_a_change() {
+    fn changing_file_permissions_is_detected_as_a_change() {
         use std::os::unix::fs::PermissionsExt;
         let file = tempfile::NamedTempFile::new().expect("a file");
         let before = FileStamps::of([file.path()]);
-        // Longer than a tick of the file system's clock.
+        // Wait longer than a tick of the file system's clock, so that the change gets a new timestamp.
         std::thread::sleep(Duration::from_millis(20));
         fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).expect("changed");
         assert_ne!(FileStamps::of([file.path()]), before);
     }
 
     #[test]
-    fn a_refused_file_is_tried_until_it_is_taken() {
+    fn rejected_file_is_reread_periodically_until_it_is_accepted() {
         let (watch, start) = (FileWatch::default(), Instant::now());
         let [good, bad] = [Some([1; 4]), None].map(|stamp| FileStamps(vec![stamp]));
         let refused = vec![RefusedFile { setting: "key".into(), path: "a.key".into(), fault: "gone".into() }];

@@ -4,7 +4,7 @@
 //!   port ─► acceptor ──────► socket ─► HTTP/2 ─► caller ──────► peer service, admin service
 //!           (who is this?)                       (is it allowed?)
 //! ```
-//! It runs on Raft's thread: a storm of clients must not delay a heartbeat.
+//! The server runs on Raft's thread, so that a flood of MQTT clients cannot delay a heartbeat.
 
 mod acceptor;
 pub mod caller;
@@ -32,23 +32,23 @@ use crate::tls::TlsIdentity;
 use acceptor::Acceptor;
 use quartet_metrics::Metrics;
 
-/// How long the server may take to close. Its long calls end with the replica.
+/// How long the gRPC server may take to shut down. Its long-running calls end when the replica stops.
 const CLOSE: Duration = Duration::from_secs(1);
 
-/// Calls at once on one connection. A peer makes a few, and each may hold a message in memory.
+/// The maximum number of concurrent calls on one connection. A peer makes a few, and each may hold a message in memory.
 const CALLS: u32 = 64;
 
-/// Most bytes in one HTTP/2 frame that a peer sends. With the usual 16 KiB, a large entry takes a hundred system calls.
+/// The maximum size of an HTTP/2 frame from a peer, in bytes. With the default of 16 KiB, a large log entry takes a hundred system calls.
 const FRAME: u32 = 256 << 10;
 
-/// A silent connection is probed after this time: the machine of a command may be asleep, and its slot is needed. Peers probe much sooner
-/// from their side.
+/// An idle connection is pinged after this time, so that an operator's machine that went to sleep does not keep a connection slot. Peers
+/// ping much sooner from their side.
 const PROBE: Duration = Duration::from_secs(30);
 
-/// Authenticated connections that wait for the server, which takes them at once.
+/// The capacity of the channel that passes authenticated connections to the server. It is small because the server takes them at once.
 const INSIDE: usize = 16;
 
-/// The bound port, before it serves.
+/// The cluster port after it is bound, and before the gRPC server starts on it.
 #[derive(Debug)]
 pub struct GrpcPort {
     listener: TcpListener,
@@ -66,17 +66,18 @@ impl GrpcPort {
     /// Binds the port.
     ///
     /// # Errors
-    /// [`ListenError`].
+    /// [`ListenError`] if the address cannot be bound.
     pub fn bind(address: SocketAddr) -> Result<Self, ListenError> {
         let listener =
             tcp::bind(address).map_err(|source| ListenError { what: "cluster address", address, source })?;
         Ok(Self { listener, address })
     }
 
-    /// Serves the peers and `services` to holders of a certificate of the CA in `identity`, or to everybody without an identity.
+    /// Starts serving the peer service and `services`. Callers need a certificate from the CA of `identity`. If `identity` is `None`,
+    /// anybody may call.
     ///
     /// # Errors
-    /// [`ListenError`].
+    /// [`ListenError`] if the socket cannot be registered with the runtime.
     pub fn start(
         self,
         replica: &Replica,

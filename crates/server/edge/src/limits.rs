@@ -21,19 +21,19 @@ use std::time::Duration;
 pub struct Limits {
     /// The limits for all clients together.
     pub capacity: capacity::WrittenCapacity,
-    /// The most sockets without a CONNECT. Beyond it the oldest socket is closed, of the address that has the most. At most half of the
-    /// connections, so that idle sockets cannot keep clients out.
+    /// The maximum number of sockets that have not sent CONNECT yet. Above it, the oldest such socket of the address with the most is
+    /// closed. It is capped at half of the connection limit, so that idle sockets cannot lock clients out.
     pub maximum_half_open: usize,
     /// Anonymous memory in bytes above which no new client is accepted; `None`: three quarters of what the process may use.
     pub memory_mark: Option<u64>,
     /// Bytes to keep free on the disk with the data; 0 for none.
     pub disk_reserve: u64,
-    /// Rates of CONNECTs, and connections for each address.
+    /// The rate limits for CONNECTs, and the connection limit per IP address.
     pub connects: connects::ConnectLimits,
-    /// How long a client may leave due bytes untaken before it is disconnected.
+    /// How long a client may leave pending output unread before it is disconnected.
     pub write_timeout: Duration,
     /// A silent TCP connection is probed after this time; zero: never.
     pub tcp_keepalive: Duration,
-    /// How long a stop may take before the process ends anyway.
+    /// How long a graceful shutdown may take before the process exits anyway.
     pub shutdown_timeout: Duration,
 }

@@ -28,13 +28,15 @@ use crate::tls::TlsIdentity;
 use quartet_metrics::Metrics;
 use quartet_metrics::cluster_port::ClusterRefusal;
 
-/// The most connections. A peer has a few and a command has one, so nine voters and some dozen learners need a few hundred.
+/// The maximum number of connections to the cluster port. A peer has a few and a CLI command has one, so nine voters and a few dozen
+/// learners need a few hundred.
 const CONNECTIONS: usize = 384;
 
-/// The most unidentified connections among them. Whole clusters start at once, and each handshake takes milliseconds.
+/// The maximum number of connections that are not yet authenticated. All nodes of a cluster may start at once, but each handshake takes
+/// only milliseconds.
 pub(super) const UNIDENTIFIED: usize = 64;
 
-/// How long a connection may be unidentified, even over a slow network.
+/// How long a new connection has to authenticate. It is enough even on a slow network.
 const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause after a failed accept, until resources are freed.
@@ -61,7 +63,7 @@ impl Acceptor {
         Self { identity, metrics, unidentified, log: LogThrottle::default() }
     }
 
-    /// Accepts until the receiver of `inside` is dropped, then closes the port.
+    /// Accepts connections, and sends the authenticated ones to `inside`. Closes the port when the channel's receiver is dropped.
     pub(super) async fn accept(self, listener: TcpListener, inside: mpsc::Sender<io::Result<GrpcSocket>>) {
         let acceptor = Arc::new(self);
         let places = Arc::new(Semaphore::new(open_files::sockets(CONNECTIONS)));
@@ -79,7 +81,7 @@ impl Acceptor {
                     let (acceptor, inside) = (Arc::clone(&acceptor), inside.clone());
                     tokio::spawn(async move {
                         if let Some(socket) = acceptor.enter(socket, from, place).await {
-                            // Without a receiver the socket is closed.
+                            // If the server has stopped, the send fails and the socket is closed.
                             inside.send(Ok(socket)).await.ok();
                         }
                     });
@@ -123,12 +125,13 @@ impl Acceptor {
         }
     }
 
-    /// Returns `Err(None)` for a connection that closed without sending anything.
+    /// Performs the TLS handshake, if the port has TLS, and identifies the caller. Returns `Err(None)` for a connection that closed without
+    /// sending anything.
     async fn authenticate(
         &self,
         mut socket: TcpStream,
     ) -> Result<(GrpcStream, Caller), Option<RefusedConnection>> {
-        // Small batches are sent at once.
+        // Disable Nagle's algorithm, so that small batches are sent at once.
         if let Err(error) = socket.set_nodelay(true) {
             tracing::debug!("tcp_nodelay: {error}");
         }
@@ -146,7 +149,7 @@ impl Acceptor {
         let stream = TlsAcceptor::from(identity.server()).accept(socket).await;
         let stream = stream.map_err(|error| RefusedConnection::of_handshake(&error))?;
         let shown = stream.get_ref().1.peer_certificates().and_then(|certificates| certificates.first());
-        // Without a certificate the handshake has failed already.
+        // The certificate should always be present: without one, the handshake would have failed.
         let caller =
             Caller::certified(shown.ok_or_else(|| RefusedConnection::of(ClusterRefusal::Certificate))?);
         Ok((GrpcStream::Tls(Box::new(stream)), caller))

@@ -16,10 +16,10 @@ use tonic::{Request, Status};
 
 use crate::tls::holder::HolderNames;
 
-/// A connection to the cluster's port, in the extensions of each of its requests.
+/// Describes a connection to the cluster port. It is attached to each gRPC request as an extension.
 #[derive(Clone, Debug)]
 pub struct Connection {
-    /// Who calls.
+    /// The caller's identity.
     pub caller: Caller,
     /// The caller's network address.
     pub from: SocketAddr,
@@ -51,10 +51,11 @@ impl Caller {
     }
 }
 
-/// Allows nodes only, and adds their names to the request.
+/// A gRPC interceptor that admits only nodes, and adds the node names from their certificate to the request. Without TLS it admits every
+/// caller.
 ///
 /// # Errors
-/// PERMISSION_DENIED for all others.
+/// PERMISSION_DENIED if the caller's certificate names no node.
 pub(super) fn nodes_only(mut request: Request<()>) -> Result<Request<()>, Status> {
     match caller(&request) {
         Some(Caller::Unauthenticated) => Ok(request),
@@ -70,10 +71,10 @@ pub(super) fn nodes_only(mut request: Request<()>) -> Result<Request<()>, Status
     }
 }
 
-/// Allows operators and nodes.
+/// A gRPC interceptor that admits operators and nodes. Without TLS it admits every caller.
 ///
 /// # Errors
-/// PERMISSION_DENIED for all others.
+/// PERMISSION_DENIED if the caller's certificate names neither an operator nor a node.
 pub fn operators(request: Request<()>) -> Result<Request<()>, Status> {
     match caller(&request) {
         Some(Caller::Unauthenticated) => Ok(request),
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn what_each_caller_opens() {
+    fn access_to_peer_and_admin_services_depends_on_the_callers_certificate() {
         let certified = |nodes: &[&str], is_operator: bool| {
             let nodes = nodes.iter().map(|node| (*node).to_owned()).collect();
             Some(Caller::Certified { nodes, operator: is_operator.then(|| "ann".into()) })

@@ -1,4 +1,4 @@
-//! TLS connections to nodes, from their peers and from commands.
+//! Opens TLS connections to a node's cluster port, for other nodes and for CLI commands.
 //!
 //! The certificate of the server proves which node it is. Its address proves nothing and is not compared. With TLS 1.3 the handshake of a
 //! client ends before the server has checked the client's certificate. So the connector waits for the first bytes of HTTP/2, which the
@@ -26,10 +26,10 @@ use super::refusal::LogThrottle;
 use crate::tls::TlsIdentity;
 use crate::tls::holder::HolderNames;
 
-/// The size of the read-ahead: the header of a frame. Larger reads bypass the buffer.
+/// The size of the read buffer, in bytes: one HTTP/2 frame header. Larger reads bypass the buffer.
 const AHEAD: usize = 9;
 
-/// How long one address of a name is tried alone (RFC 8305, section 5).
+/// The delay before the next IP address of a host name is tried in parallel (Happy Eyeballs, RFC 8305, section 5).
 const NEXT_ADDRESS: Duration = Duration::from_millis(250);
 
 type Connection = TokioIo<BufReader<TlsStream<TcpStream>>>;
@@ -39,7 +39,7 @@ type Connection = TokioIo<BufReader<TlsStream<TcpStream>>>;
 pub enum ClientTls {
     /// The TLS identity of a running node, which is reloaded when its files change.
     Followed(Arc<TlsIdentity>),
-    /// Read once, for a command.
+    /// A fixed configuration, which a CLI command reads once.
     Once(Arc<ClientConfig>),
 }
 
@@ -47,7 +47,7 @@ pub enum ClientTls {
 #[derive(Clone)]
 pub struct Connector {
     shown: ClientTls,
-    /// The expected node; `None` allows any.
+    /// The node name that the server's certificate must contain. `None` accepts any node.
     node: Option<String>,
     log: Option<Arc<LogThrottle>>,
 }
@@ -68,7 +68,7 @@ fn list(names: &[String]) -> String {
 }
 
 impl Connector {
-    /// Connects to any node, for a command.
+    /// Creates a connector that accepts any node as the server. CLI commands use it.
     pub fn to_any(shown: ClientTls) -> Self {
         Self { shown, node: None, log: None }
     }
@@ -83,7 +83,7 @@ impl Connector {
             ClientTls::Followed(identity) => identity.client(),
             ClientTls::Once(config) => Arc::clone(config),
         };
-        // The verifier does not look at the host, and an IP address is not sent to the server.
+        // Use a dummy server name: our verifier ignores the host, and an IP address is not sent as SNI.
         let nobody = ServerName::from(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
         let stream = TlsConnector::from(config).connect(nobody, socket).await?;
         let shown = stream.get_ref().1.peer_certificates().and_then(|certificates| certificates.first());
@@ -104,7 +104,8 @@ impl Connector {
     }
 }
 
-/// The first connection that one of the addresses accepts. The name of a headless service also lists pods whose machines are gone.
+/// Tries the addresses with staggered starts, and returns the first connection that succeeds. Some may never answer: a headless Kubernetes
+/// service also lists pods whose machines are gone.
 async fn connect_to_any(addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
     let attempts = Vec::from_iter((0..).zip(addresses).map(|(nth, address)| {
         Box::pin(async move {
@@ -134,7 +135,7 @@ impl Service<Uri> for Connector {
         Box::pin(async move {
             let (log, node) = (connector.log.clone(), connector.node.clone().unwrap_or_default());
             let opened = connector.open(uri.clone()).await;
-            // A node that is down is reported elsewhere.
+            // Log only TLS and certificate failures. A node that is down is reported elsewhere.
             if let (Err(error), Some(log)) = (&opened, log)
                 && let Some(why) = explain(error)
             {
@@ -146,7 +147,7 @@ impl Service<Uri> for Connector {
     }
 }
 
-/// The reason for a failure of TLS or of a certificate; `None` for earlier failures.
+/// Describes a TLS or certificate failure. Returns `None` for other errors, such as a failed TCP connect.
 fn explain(error: &io::Error) -> Option<String> {
     use rustls::{Error, InvalidMessage::InvalidContentType};
     let inner = error.get_ref()?;
@@ -202,8 +203,8 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_silent_address_does_not_hide_the_next_one() {
-        // Linux answers no SYN while a listener's backlog is full.
+    async fn next_address_is_tried_if_the_first_does_not_answer() {
+        // Make an address that never answers: Linux ignores a SYN while the listener's accept queue is full.
         let silent = TcpSocket::new_v4().expect("a socket");
         silent.bind((Ipv4Addr::LOCALHOST, 0).into()).expect("a socket");
         let (silent, open) =

@@ -1,4 +1,4 @@
-//! How an operator's command reaches a node with TLS, and why it could not.
+//! Connects an operator's CLI command to a node over TLS, and explains failures to connect.
 
 use futures::future::BoxFuture;
 use quartet_admin::{Dial, Error};

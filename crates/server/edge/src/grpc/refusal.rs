@@ -9,14 +9,14 @@ use rustls::{Error, InvalidMessage};
 
 use quartet_metrics::cluster_port::ClusterRefusal;
 
-/// Refused clients usually try again and again, so this is the pause between two log lines.
+/// The minimum time between two log lines about refusals, because refused clients usually keep retrying.
 const SAY: Duration = Duration::from_secs(5);
 
 /// A refused connection, for the log.
 #[derive(Debug)]
 pub(super) struct RefusedConnection {
     pub(super) why: ClusterRefusal,
-    /// The error of TLS; may be empty.
+    /// The text of the TLS error, or empty if there is none.
     pub(super) detail: String,
 }
 
@@ -73,7 +73,7 @@ pub(super) struct LogThrottle {
 }
 
 impl LogThrottle {
-    /// Runs `say`, unless that happened a short time ago.
+    /// Runs `say`, which writes a log line, unless a line was written within the last `SAY`.
     pub(super) fn tell(&self, say: impl FnOnce()) {
         let now = Instant::now();
         let mut last = self.last.lock();

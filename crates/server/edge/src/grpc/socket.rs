@@ -12,7 +12,7 @@ use tonic::transport::server::Connected;
 
 use super::caller::Connection;
 
-/// The connection, with its caller and its permit.
+/// An authenticated connection, with its caller's identity and its permit under the connection limit.
 pub(super) struct GrpcSocket {
     pub(super) stream: GrpcStream,
     pub(super) connection: Connection,
@@ -33,7 +33,7 @@ impl Connected for GrpcSocket {
     }
 }
 
-/// Calls a method of either stream.
+/// Evaluates `$call` on the socket's pinned stream, whether that is plain TCP or TLS.
 macro_rules! either {
     ($socket:expr, $stream:ident => $call:expr) => {
         match &mut $socket.get_mut().stream {

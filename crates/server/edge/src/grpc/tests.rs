@@ -1,4 +1,4 @@
-//! The cluster port, and all kinds of callers.
+//! Tests of how the cluster port authenticates or refuses each kind of caller.
 
 use std::io;
 use std::net::SocketAddr;
@@ -116,7 +116,7 @@ impl rustls::client::ResolvesClientCert for NoCertificate {
 }
 
 #[tokio::test]
-async fn tls_and_plain_clients_learn_what_the_port_speaks() {
+async fn tls_or_plaintext_mismatch_with_the_port_gives_the_client_an_error() {
     let port = Port::open(true).await;
     let mut plain = TcpStream::connect(port.address).await.expect("open");
     plain.write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n").await.expect("sent");

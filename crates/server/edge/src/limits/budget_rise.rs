@@ -1,23 +1,25 @@
-//! The leader finds the budget of a new cluster, and raises it when all members have more room on their disks.
+//! The leader sets a new cluster's disk budget for backlogs (the on-disk parts of queues), and raises it when all members have more disk
+//! space.
 
 use std::time::{Duration, Instant};
 
 use quartet_broker::{BudgetBasis, ClusterCommand, RaiseBudget};
 use quartet_replica::{Replica, Role};
 
-/// More room counts when it has lasted this long. A rise is never taken back, and a node that deletes files counts them twice for a moment.
+/// How long additional disk space must last before the budget is raised. A raise is never undone, and a node that deletes files briefly
+/// counts their space twice.
 const STEADY: Duration = Duration::from_secs(5);
 
-/// Since when the disks have had more room, and the least that they have had in that time.
+/// Since when the members' disks have allowed a higher disk budget, and the minimum space seen since then. `None` while they do not.
 #[derive(Default)]
 pub(super) struct BudgetRise(Option<(Instant, BudgetBasis)>);
 
 impl BudgetRise {
-    /// Proposes a higher budget if one is due. A proposal that is lost is made again by a later call.
+    /// Proposes a higher disk budget if one is due. If the proposal is lost, a later call repeats it.
     pub(super) fn look(&mut self, replica: &Replica) {
         let (is_first, higher) = replica
             .read(|broker| (broker.ledger().budget_basis().is_none(), broker.ledger().higher_budget_basis()));
-        // The status costs more than these questions, and is seldom needed.
+        // `higher_basis` builds the replica's status, which is expensive. So call it only when the cheap read above found a higher basis.
         let higher = higher.and_then(|_| higher_basis(replica));
         if let Some(basis) = if is_first { higher } else { self.steady(higher, Instant::now()) } {
             replica.propose_cluster(&ClusterCommand::RaiseBudget(RaiseBudget(basis)));
@@ -30,7 +32,8 @@ impl BudgetRise {
     }
 }
 
-/// On the leader, a higher basis that all members can hold. One that has not reported yet may be the smallest.
+/// Returns a higher basis for the disk budget that all members can hold. `None` unless this node leads and all members but standbys have
+/// reported their disk space: a missing one may have the least.
 fn higher_basis(replica: &Replica) -> Option<BudgetBasis> {
     let status = Some(replica.status()).filter(|status| status.role == Role::Leader)?;
     replica.read(|broker| {
@@ -49,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_room_that_lasts_raises_the_budget() {
+    fn budget_is_raised_only_by_disk_space_that_stays_available() {
         let (mut rise, begun) = (BudgetRise::default(), Instant::now());
         let seen =
             [(0, Some(900)), (1, None), (6, Some(800)), (8, Some(700)), (11, Some(900)), (12, Some(900))];

@@ -1,40 +1,41 @@
-//! How many clients a node takes, and how fast. What its configuration does not say follows from the machine, if the cluster says so.
+//! How many clients a node accepts, and how fast. Limits that are not configured are derived from the machine's resources, if the cluster
+//! setting `limits_follow_machine` is on.
 
 use super::open_files;
 
-/// Memory below the mark for each connection, in bytes: its task, TLS and session take less than half.
+/// The bytes of `limits.memory_mark` budgeted for each connection. Its task, TLS state and session use less than half of this.
 const MEMORY_OF_A_CONNECTION: u64 = 32 << 10;
 
-/// CONNECTs a second for each core: about half of what one can take, so that connected clients are still served.
+/// The default CONNECTs per second for each CPU core: about half of what a core can handle, so that connected clients are still served.
 const CONNECTS_OF_A_CORE: u32 = 5000;
 
 /// The limits that hold for all clients of a node together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capacity {
-    /// The most connections. At the limit the listeners stop accepting until one ends.
+    /// The maximum number of connections. At the limit, the listeners stop accepting until a connection ends.
     pub connections: u32,
-    /// The most CONNECTs a second, on average; 0 is no limit.
+    /// The maximum average number of CONNECTs per second. 0 means no limit.
     pub connects_per_second: u32,
-    /// The most CONNECTs at once.
+    /// The maximum number of CONNECTs in one burst.
     pub(crate) connect_burst: u32,
 }
 
-/// The parts of the capacity that the configuration sets.
+/// The `Capacity` limits that are set in the configuration. `None` means that the default applies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct WrittenCapacity {
-    /// The most connections.
+    /// The configured maximum number of connections.
     pub connections: Option<u32>,
-    /// The most CONNECTs a second.
+    /// The configured maximum number of CONNECTs per second.
     pub connects_per_second: Option<u32>,
-    /// The most CONNECTs at once.
+    /// The configured maximum number of CONNECTs in one burst.
     pub connect_burst: Option<u32>,
 }
 
 impl Capacity {
-    /// The least that any node has, and all that it has in a cluster from before 0.4.0.
+    /// The default limits in a cluster formed before 0.4.0. The limits from `of_machine` are never lower.
     pub const FIXED: Self = Self { connections: 10_000, connects_per_second: 2000, connect_burst: 10_000 };
 
-    /// What a machine with this memory mark and these cores can take.
+    /// Derives the default limits from the node's memory threshold (`memory_mark`, in bytes) and its number of CPU cores.
     pub fn of_machine(memory_mark: u64, cores: usize) -> Self {
         let connections = u32::try_from(memory_mark / MEMORY_OF_A_CONNECTION)
             .unwrap_or(u32::MAX)
@@ -51,7 +52,7 @@ impl Capacity {
 }
 
 impl WrittenCapacity {
-    /// The written limits, and those of `usual` for the others.
+    /// Returns the configured limits, with those that are not set taken from `usual`.
     #[must_use]
     pub fn or(self, usual: Capacity) -> Capacity {
         Capacity {
@@ -67,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_least_of_memory_and_open_files_counts_and_what_is_written_wins() {
+    fn connection_limit_follows_memory_and_open_files_unless_configured() {
         let connections = |mark, files| Capacity::of_machine(mark, 2).within(files).connections;
         assert_eq!(connections(16 << 30, 1 << 20), 524_288);
         assert_eq!(connections(16 << 30, 65_536), 64_512);

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use quartet_replica::{IDLE_TICK, tick};
 
-/// Far less than a reserve can be used up in this time.
+/// The time between measurements while usage is changing. Only a small part of a disk or memory reserve can be used up in this time.
 const WHILE_CHANGING: Duration = Duration::from_millis(125);
 
-/// A smaller difference in bytes is no change.
+/// The minimum difference between two measurements, in bytes, that counts as a change.
 const CHANGE: u64 = 1 << 20;
 
-/// The last measurement.
+/// Paces the measurements of memory or disk. Holds the last measured value, in bytes.
 #[derive(Default)]
 pub(super) struct CheckInterval(u64);
 
 impl CheckInterval {
-    /// Waits until the measurement after this one is due.
+    /// Records the measurement `bytes`, and waits until the next one is due.
     pub(super) async fn after(&mut self, bytes: u64) {
         let changes = std::mem::replace(&mut self.0, bytes).abs_diff(bytes) >= CHANGE;
         tick(if changes { WHILE_CHANGING } else { IDLE_TICK }).await;

@@ -5,8 +5,8 @@
 //!   CONNECT ─► slot for its address? ─► rate of its client id ─► of its address ─► of all clients ─► proposed
 //!                   └──────────────────── no: held until there is one ────────────────────┘
 //! ```
-//! Two clients with the same id take the session from each other as fast as they can. Each takeover counts for the id. After too many of
-//! them the client that has the session keeps it for a while.
+//! Two clients with the same id would take the session from each other as fast as they can. So takeovers are counted per client id. After
+//! too many, the connected client keeps the session for a while.
 //!
 //! Limits for addresses are off by default: behind a balancer or a router all clients have the same one.
 
@@ -23,33 +23,34 @@ use crate::limits::capacity::Capacity;
 use crate::limits::half_open::client_network;
 use crate::limits::rate::RateLimit;
 
-/// The configured limits. A rate is the number of CONNECTs a second, and the size of a burst; 0 a second is no limit.
+/// The configured limits for connecting. Each rate is a pair of CONNECTs per second and burst size. 0 per second means no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectLimits {
-    /// For each client id: each CONNECT is a part of a log entry.
+    /// The CONNECT rate and burst allowed for each client id. CONNECTs are limited because each one is written to the Raft log.
     pub of_client: (u32, u32),
     /// How often a client id may lose its session to another connection on this node.
     pub takeovers: (u32, u32),
-    /// For each address.
+    /// The CONNECT rate and burst allowed for each IP address.
     pub of_address: (u32, u32),
-    /// The most connections of one address; 0 is no limit.
+    /// The maximum number of connections from one IP address. 0 means no limit.
     pub connections_of_address: u32,
 }
 
-/// Applies the limits.
+/// Enforces the CONNECT rate limits, and the connection limit per IP address.
 #[derive(Debug)]
 pub struct ConnectLimiter {
     of_client: RateLimit,
     takeovers: RateLimit,
     of_address: RateLimit,
-    /// For all clients together. Clients that reconnect after a failover pass, a flood does not.
+    /// The CONNECT rate limit for all clients together. It admits the clients that reconnect after a failover, but not a flood.
     in_all: ArcSwap<RateLimit>,
     connections_of_address: u32,
-    /// Connections by address. Used only with a limit, and has at most one entry for each connection.
+    /// The number of open connections from each IP address. Filled only if there is a limit per address. Has at most one entry per
+    /// connection.
     addresses: Mutex<HashMap<IpAddr, u32>>,
 }
 
-/// The slot of a connection among those of its address, released when dropped.
+/// Counts one connection against the limit of its IP address, until it is dropped.
 #[derive(Debug)]
 pub struct AddressSlot {
     all: Arc<ConnectLimiter>,
@@ -75,7 +76,8 @@ impl ConnectLimiter {
         self.in_all.store(Arc::new(RateLimit::new(capacity.connects_per_second, capacity.connect_burst)));
     }
 
-    /// Whether a CONNECT may be proposed. Returns its slot if connections of an address are limited.
+    /// Checks a CONNECT against all limits before it is proposed. If connections per address are limited, returns the slot that the
+    /// connection must hold.
     pub fn admit(
         self: &Arc<Self>,
         client_id: &[u8],
@@ -87,7 +89,7 @@ impl ConnectLimiter {
         if !self.takeovers.would_admit(client_id, now) {
             return Err(ConnectRefusal::TakenOverTooOften);
         }
-        // A CONNECT counts only if all limits admit it: a held one is checked again and again.
+        // Consume tokens only if all limits admit the CONNECT, because a CONNECT that has to wait is checked repeatedly.
         if !self.of_client.would_admit(client_id, now) {
             return Err(ConnectRefusal::ConnectionRateExceeded);
         }
@@ -116,7 +118,7 @@ impl ConnectLimiter {
 
     /// Counts a connection that lost its session to another one with its client id.
     pub fn taken_over(&self, client_id: &[u8], now: Instant) {
-        // Without a token left, further CONNECTs of the id are refused in `admit`.
+        // Consume a takeover token. When none is left, `admit` refuses further CONNECTs with this client id.
         let _counted = self.takeovers.admit(client_id, now);
     }
 }
@@ -147,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn places_of_an_address_come_back() {
+    fn closed_connection_frees_its_slot_in_the_per_address_limit() {
         let limits = Arc::new(ConnectLimiter::new(
             ConnectLimits { connections_of_address: 2, ..NONE },
             Capacity::FIXED,
@@ -178,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn each_rate_has_its_refusal() {
+    fn each_exceeded_rate_limit_gives_its_own_refusal_reason() {
         let (now, from) = (Instant::now(), address("192.0.2.1"));
         let (usual, slow) =
             (Capacity::FIXED, Capacity { connects_per_second: 1, connect_burst: 1, ..Capacity::FIXED });

@@ -1,12 +1,13 @@
-//! Keeps a reserve of free disk space. A node below its reserve leaves service. If no majority is fit without it, it stays and reports its
-//! shortage through the log. The cluster then refuses everything that makes its state grow (see `quartet_broker::ReportDisk`).
+//! Keeps a reserve of free disk space. A node below its reserve stops serving clients. If the other nodes do not form a healthy majority,
+//! it keeps serving and reports its shortage through the Raft log instead. The cluster then refuses everything that makes its state grow
+//! (see `quartet_broker::ReportDisk`).
 //!
 //! ```text
 //!                       reserve                 reserve + 1/4
 //!   ── short, reported ───┼── unchanged state ─────┼── normal ─────►  free space on the file system of `node.data_dir`
 //! ```
-//! The reserve has room for what the log and checkpoints still need. A node that has left service follows the log, which may free disk,
-//! until half of its reserve is used. If the disk fills up nevertheless, the node stops.
+//! The reserve leaves space for the Raft log and checkpoints. A node that has stopped serving clients still applies the log, which may free
+//! disk space, until half of its reserve is used. If the disk fills up nevertheless, the node stops.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -22,16 +23,17 @@ use crate::limits::memory::MemoryMark;
 use crate::limits::room::RoomReports;
 use quartet_metrics::Metrics;
 
-/// A report that is not applied after this time is repeated.
+/// A `ReportDisk` command that has not been applied after this time is proposed again.
 const AGAIN: Duration = Duration::from_secs(2);
 
-/// A shortage ends when one quarter of the reserve is free above the reserve. Otherwise the state would change with each message.
+/// A disk shortage ends only when free space exceeds the reserve by `1 / PART` of it. Without this hysteresis, the state could flip with
+/// each message.
 const PART: u64 = 4;
 
-/// The bytes that stand for a disk whose free space the system does not report: more than any other node has.
+/// The free space assumed when the operating system does not report it, in bytes: more than any other node has.
 const UNKNOWN_ROOM: u64 = 1 << 52;
 
-/// The free disk space of this node, and the state of the cluster.
+/// Tracks this node's free disk space, and whether the cluster is short of disk space.
 #[derive(Debug)]
 pub struct DiskReserve {
     directory: PathBuf,
@@ -41,7 +43,7 @@ pub struct DiskReserve {
     instead: Option<PathBuf>,
     /// Whether the cluster is short of disk space, as of the entries applied here.
     cluster_short: AtomicBool,
-    /// See [`room_for_backlogs`](Self::room_for_backlogs).
+    /// The bytes available to on-disk queues. See [`room_for_backlogs`](Self::room_for_backlogs).
     for_backlogs: AtomicU64,
     metrics: Arc<Metrics>,
 }
@@ -61,17 +63,19 @@ impl DiskReserve {
         }
     }
 
-    /// Whether the cluster refuses everything that makes its state grow.
+    /// Whether the cluster is short of disk space, and so refuses everything that makes its state grow.
     pub fn cluster_is_short(&self) -> bool {
         self.cluster_short.load(Ordering::Relaxed)
     }
 
-    /// Bytes that backlogs could use on this disk above the reserve, with those that they use.
+    /// The bytes of this disk that are available to backlogs (the on-disk parts of queues): free space plus their current size, minus the
+    /// reserve.
     pub fn room_for_backlogs(&self) -> u64 {
         self.for_backlogs.load(Ordering::Relaxed)
     }
 
-    /// Watches the disk and the state of the cluster until dropped, and reports the room of this node.
+    /// Monitors free disk space and the cluster's shortage state, and reports this node's capacity through the Raft log. Runs until
+    /// dropped.
     pub async fn watch(self: Arc<Self>, replica: Replica, memory: Arc<MemoryMark>) {
         let (mut interval, mut reports) = (CheckInterval::default(), RoomReports::default());
         let (mut short, mut origin) = (self.look(self.room(), false), replica.origin());
@@ -80,7 +84,7 @@ impl DiskReserve {
         loop {
             tokio::select! {
                 () = interval.after(self.metrics.disk_room.get()) => {}
-                // A new cluster has no budget until its nodes have reported.
+                // Report as soon as this node can: a new cluster has no disk budget until its nodes have reported.
                 Ok(()) = origin.changed() => {}
             }
             let room = self.room();
@@ -111,7 +115,8 @@ impl DiskReserve {
                 .saturating_add(replica.backlog_files().bytes)
                 .saturating_sub(self.reserve);
             self.for_backlogs.store(disk, Ordering::Relaxed);
-            // The disk of a standby never limits the main site. Its status says if it is too small.
+            // A standby reports unlimited space, so that its disk never limits the main site. The standby's status shows if its disk is too
+            // small.
             let disk = if replica.stands_by() { UNKNOWN_ROOM } else { disk };
             reports
                 .look(
@@ -171,7 +176,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_shortage_ends_above_where_it_began() {
+    fn disk_shortage_ends_only_at_a_quarter_above_the_reserve() {
         let mut short = false;
         let told = [100, 99, 110, 124, 125, 101, 0].map(|room| {
             short = is_short(room, 100, short);
@@ -181,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn this_machine_has_a_disk() {
+    fn free_disk_space_is_read_from_the_operating_system() {
         let disk = DiskReserve::new(std::env::temp_dir(), 1, Arc::default());
         assert!(disk.room().expect("a Linux system") > 0);
     }
