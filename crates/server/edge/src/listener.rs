@@ -27,7 +27,7 @@ pub struct Listener {
     pub system_topics: bool,
     /// Whether the user's name replaces the client id.
     pub user_as_client_id: bool,
-    /// The tenant of all its clients.
+    /// The tenant to which all clients of this listener belong, if any.
     pub tenant: Option<Arc<str>>,
     /// The certificate, if the listener speaks TLS.
     pub tls: Option<ListenerTls>,
@@ -38,7 +38,7 @@ pub struct Listener {
 /// TLS on a listener.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListenerTls {
-    /// The files, and whether clients show certificates.
+    /// The certificate files, and whether clients must present a certificate.
     pub config: tls::Config,
     /// The name in a client's certificate that identifies it. `None`: user name and password identify the client, and the certificate is
     /// required in addition.
@@ -53,13 +53,13 @@ impl ListenerTls {
 }
 
 impl Listener {
-    /// Whether clients on other machines need no authentication.
+    /// Whether clients on other machines can connect without authentication.
     pub fn is_open(&self) -> bool {
         let certified = |tls: &ListenerTls| tls.config.client_certificate == tls::ClientCertificate::Required;
         !self.address.ip().is_loopback() && self.anonymous && !self.tls.as_ref().is_some_and(certified)
     }
 
-    /// Whether a client could connect that no source of users knows.
+    /// Whether a client can connect without being a known user: anonymously, or by its certificate alone.
     pub fn admits_someone(&self) -> bool {
         self.anonymous || self.tls.as_ref().is_some_and(ListenerTls::asks_clients)
     }
@@ -81,10 +81,10 @@ pub struct OpenListener {
     pub identity: Option<Arc<TlsIdentity>>,
 }
 
-/// A client as the network identifies it.
+/// What the transport knows about a client: its address, and the name in its TLS certificate.
 #[derive(Clone, Debug)]
 pub struct ClientPeer {
-    /// The address of the client, and not of the balancer where that sends a PROXY header.
+    /// The client's address. Behind a load balancer that sends a PROXY header, it is the address from that header.
     pub address: SocketAddr,
     /// The name in the verified certificate.
     pub certificate: Option<Utf8String>,
@@ -109,7 +109,7 @@ pub struct WebSocketRules {
 }
 
 impl Protocol {
-    /// The label in metrics.
+    /// This protocol's label in metrics.
     pub fn label(&self) -> ProtocolLabel {
         match self {
             Self::Mqtt => ProtocolLabel::Mqtt,
@@ -117,7 +117,7 @@ impl Protocol {
         }
     }
 
-    /// The name in errors.
+    /// What a listener of this protocol is called in error messages.
     pub fn what(&self) -> &'static str {
         match self {
             Self::Mqtt => "MQTT listener",

@@ -1,4 +1,4 @@
-//! What differs between Linux and macOS.
+//! Operating system calls that differ between Linux and macOS.
 //!
 //! A branch is behind `#[cfg]` only if it does not compile on the other system. `scripts/check-mac.sh` compiles those for macOS.
 
@@ -26,10 +26,10 @@ pub(crate) fn highest_file_limit(hard: u64) -> u64 {
     if IS_LINUX { hard } else { hard.min(sysctl_number("kern.maxfilesperproc").unwrap_or(OPEN_MAX)) }
 }
 
-/// The free space for this process in bytes.
+/// The free disk space that this process may use on the file system of `directory`, in bytes.
 ///
 /// # Errors
-/// The error of the system.
+/// Fails if the `statvfs` call fails.
 pub fn free_bytes(directory: &Path) -> io::Result<u64> {
     let disk = nix::sys::statvfs::statvfs(directory)?;
     let blocks = disk.blocks_available();
@@ -43,7 +43,7 @@ pub fn anonymous_memory() -> Option<u64> {
     kibibytes(&fs::read_to_string("/proc/self/status").ok()?, "RssAnon:")
 }
 
-/// What this process may use: the memory of the machine, or of its control groups if that is less.
+/// The bytes of memory that this process may use: the machine's memory, or its cgroup limit if that is lower.
 pub(crate) fn allowed_memory() -> Option<u64> {
     static OF_A_MAC: LazyLock<Option<u64>> = LazyLock::new(|| sysctl_number("hw.memsize"));
     if !IS_LINUX {
@@ -54,7 +54,7 @@ pub(crate) fn allowed_memory() -> Option<u64> {
     [machine, group].into_iter().flatten().min()
 }
 
-/// A setting of the kernel of macOS. It starts a program, since the system call would need `unsafe` code.
+/// Reads a macOS kernel setting. Runs the `sysctl` program, since the system call would need `unsafe` code.
 pub fn sysctl(name: &str) -> Option<String> {
     let answer = Command::new("/usr/sbin/sysctl").args(["-n", name]).output().ok()?;
     String::from_utf8(answer.stdout).ok().filter(|_| answer.status.success())
@@ -64,9 +64,10 @@ fn sysctl_number(name: &str) -> Option<u64> {
     sysctl(name)?.trim().parse().ok()
 }
 
-/// A count that changes whenever the peer's TCP confirms bytes. `None` for other sockets.
+/// The number of bytes that the peer's TCP has acknowledged on this socket. `None` if it is not a TCP socket.
 ///
-/// A write shows that much later: Linux calls a socket writable only when a third of its buffer is free, and that may be over 1 MiB.
+/// Successful writes would show the peer's progress much later: Linux reports a socket as writable only when a third of its buffer is free,
+/// and that may be over 1 MiB.
 #[cfg(target_os = "linux")]
 pub(crate) fn delivered_bytes(socket: &impl AsFd) -> Option<u64> {
     use nix::{getsockopt_impl, libc, sockopt_impl};
@@ -76,20 +77,21 @@ pub(crate) fn delivered_bytes(socket: &impl AsFd) -> Option<u64> {
     nix::sys::socket::getsockopt(socket, TcpInfo).ok().map(|[.., bytes_acked]| bytes_acked)
 }
 
-/// Unknown here. So only writes and a client's acknowledgements show its progress.
+/// Always `None`, because the acknowledged bytes are only read on Linux. Elsewhere, only writes and MQTT acknowledgements show a client's
+/// progress.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn delivered_bytes(_socket: &impl AsFd) -> Option<u64> {
     None
 }
 
-/// Lets a socket, and those that it accepts, take no more bytes while so many are unsent.
+/// Limits the unsent data that the kernel buffers to `bytes`, for this socket and for the sockets that it accepts.
 #[cfg(target_os = "linux")]
 pub fn limit_unsent(socket: &impl AsFd, bytes: u32) {
     // A socket that refuses this option still works.
     let _unlimited = socket2::SockRef::from(socket).set_tcp_notsent_lowat(bytes);
 }
 
-/// The buffers of macOS are small anyway.
+/// Does nothing, because the send buffers of macOS are small anyway.
 #[cfg(not(target_os = "linux"))]
 pub fn limit_unsent(_socket: &impl AsFd, _bytes: u32) {}
 
@@ -109,7 +111,7 @@ mod tests {
         let before = delivered_bytes(&server);
         server.write_all(&[7; 1000])?;
         client.read_exact(&mut [0; 1000])?;
-        // The answer carries the confirmation.
+        // Send a byte back, because its segment carries the TCP acknowledgement.
         client.write_all(b"x")?;
         server.read_exact(&mut [0])?;
         assert_eq!(delivered_bytes(&server).zip(before).map(|(after, before)| after - before), Some(1000));

@@ -1,4 +1,4 @@
-//! Certificates and keys: reads PEM files as rustls configurations, and follows the files while the node runs.
+//! Certificates and keys: builds rustls configurations from PEM files, and reloads the files when they change.
 //!
 //! ```text
 //!   PEM files ──► KeyMaterial ──► TlsConfigs ──► TlsIdentity ──► each handshake uses what is in force
@@ -44,29 +44,29 @@ pub use revocation::SerialId;
 pub(crate) use verifier::take_refused;
 pub use warnings::CertificateWarning;
 
-/// The files and requirements of one identity.
+/// The TLS configuration of one port or client: its certificate files, and what it requires of peers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// The certificate, followed by its chain.
     pub certificate: PemFile,
-    /// Further certificates, among which the rest of the chain is looked for.
+    /// An optional file with intermediate certificates, from which the chain is completed.
     pub chain: Option<PemFile>,
     /// The key of the certificate; it may be in the same file.
     pub key: PemFile,
     /// The CAs that peers' certificates must come from. Without it no certificate is trusted.
     pub authority: Option<PemFile>,
-    /// Revocation lists of these CAs. Without it no certificate is revoked.
+    /// The revocation lists of the CAs in `authority`. With `None`, no certificate is revoked.
     pub revocation_list: Option<PemFile>,
-    /// Whether connecting clients show a certificate.
+    /// Whether connecting clients must present a certificate.
     pub client_certificate: ClientCertificate,
     /// The protocol names for ALPN; empty: none are negotiated.
     pub protocols: &'static [&'static str],
-    /// Where the identity is used.
+    /// Where the certificate is used, which decides what it must contain.
     pub purpose: Purpose,
 }
 
 impl Config {
-    /// The paths of all its files.
+    /// The paths of all files that this configuration names.
     pub fn files(&self) -> impl Iterator<Item = &Path> {
         let Self { certificate, key, chain, authority, revocation_list, .. } = self;
         [certificate, key]
@@ -78,14 +78,14 @@ impl Config {
     }
 }
 
-/// Where an identity is used. This decides what its certificate must contain.
+/// Where a certificate is used. This decides which names it must contain.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// With clients that compare host names.
+    /// Used by a server whose clients verify its host name.
     Hosts,
-    /// On the cluster port, by the node with this name. Certificates name nodes there, and hosts are not compared (`holder.rs`).
+    /// Used on the cluster port by the node with this name. Peers verify the node name in the certificate, not the host name (`holder.rs`).
     Node(String),
-    /// On the cluster port, by a command.
+    /// Used by an operator's CLI command to connect to the cluster port.
     Operator,
 }
 
@@ -103,9 +103,9 @@ pub struct PemFile {
 pub enum ClientCertificate {
     /// No client certificate is requested.
     None,
-    /// Clients without one are accepted.
+    /// Clients without a certificate are accepted too.
     Optional,
-    /// Clients without one are refused in the handshake.
+    /// Clients without a certificate are refused in the handshake.
     Required,
 }
 

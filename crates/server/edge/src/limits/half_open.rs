@@ -32,10 +32,10 @@ pub struct HalfOpenSockets {
 
 #[derive(Debug, Default)]
 struct Table {
-    /// Without the evicted ones that are still open.
+    /// The number of half-open sockets, excluding those that were evicted but are not closed yet.
     count: usize,
     next: u64,
-    /// Oldest first.
+    /// The sockets of each address, keyed by arrival number. The `Notify` tells a socket that it is evicted.
     by_address: HashMap<IpAddr, BTreeMap<u64, Arc<Notify>>>,
 }
 
@@ -50,7 +50,7 @@ impl Table {
         Some(removed)
     }
 
-    /// The oldest socket of the address with the most sockets. Among equal addresses, the one with the older socket.
+    /// Returns the oldest socket of the address with the most sockets. In a tie, the address with the older socket is chosen.
     fn busiest(&self) -> Option<(IpAddr, u64)> {
         let oldest = |sockets: &BTreeMap<u64, _>| sockets.keys().next().copied().unwrap_or(u64::MAX);
         let sockets = self.by_address.iter();
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slash_64_is_one_network() {
+    fn ipv6_addresses_in_one_slash_64_count_as_one_client_address() {
         let parse = |text: &str| text.parse::<IpAddr>().expect("an address");
         assert_eq!(client_network(parse("2001:db8::1")), client_network(parse("2001:db8::ffff:2")));
         assert_ne!(client_network(parse("2001:db8::1")), client_network(parse("2001:db8:0:1::1")));

@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 
-/// The most keys that are remembered. A full table forgets the keys that no longer matter, and ignores new ones if none can go.
+/// The maximum number of keys in a table. A full table removes its obsolete entries, and ignores new keys if there are none to remove.
 pub const MOST: usize = 65_536;
 
-/// Pause between two searches for keys to forget: each search reads the whole table.
+/// The minimum time between two sweeps for obsolete entries, because each sweep scans the whole table.
 const SWEEP: Duration = Duration::from_secs(1);
 
 /// A bounded table whose keys are hashes.
@@ -21,7 +21,7 @@ pub struct KeyedTable<V> {
     table: Mutex<KeyedEntries<V>>,
 }
 
-/// The locked table.
+/// The entries of a `KeyedTable`, accessed under its lock.
 #[derive(Debug)]
 pub struct KeyedEntries<V> {
     by_key: HashMap<u64, V>,
@@ -53,7 +53,8 @@ impl<V> KeyedEntries<V> {
         self.by_key.get(&key)
     }
 
-    /// The value of a key for changes, `fresh` if there is none yet; `None` if the table is full.
+    /// Returns the value of `key`, inserting `fresh` if there is none. A full table first tries to remove the values for which `matters` is
+    /// false. Returns `None` if it is still full.
     pub fn remember(
         &mut self,
         key: u64,
@@ -84,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_is_bounded() {
+    fn full_table_removes_obsolete_entries_or_rejects_new_keys() {
         let keyed_table = KeyedTable::default();
         let mut table = keyed_table.lock();
         let mut now = Instant::now();

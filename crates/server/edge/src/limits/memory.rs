@@ -1,11 +1,13 @@
-//! The memory mark: above it a node accepts only clients that resume a session, and far above it drops QoS 0 and slows publishers.
+//! The memory mark is a threshold for the process's memory use. Above it, a node accepts only clients that resume a session. Far above it,
+//! the node also drops QoS 0 and slows publishers.
 //!
 //! ```text
 //!                mark                     mark + 1/8
 //!   ───── normal ──┼── new sessions refused ─┼── QoS 0 dropped too, and publishers slowed on all nodes ─────
 //! ```
-//! QoS 1 and 2 are never dropped for lack of memory. Windows, queues and the proposal window bound what waits of them, and their publishers
-//! are slowed down. Refused clients find another node. Those that resume a session are let in, since they empty the queues.
+//! QoS 1 and 2 messages are never dropped for lack of memory. In-flight windows, queues and the proposal window bound how many wait, and
+//! their publishers are slowed down. Refused clients find another node. Clients that resume a session are admitted, since they empty the
+//! queues.
 //!
 //! The measured value is the anonymous memory of the process (`RssAnon` in `/proc/self/status`). Cached pages of files do not count, since
 //! the system can take them back. Freed memory that the allocator keeps does count.
@@ -19,24 +21,25 @@ use crate::limits::uploads::Uploads;
 use crate::system::{allowed_memory, anonymous_memory};
 use quartet_metrics::Metrics;
 
-/// A process with fewer bytes has little to return to the system.
+/// Below this memory use, in bytes, it is not worth making the allocator return freed memory to the system.
 const SMALL: u64 = 16 << 20;
 
-/// The second mark is this part (one eighth) above the first. A level ends this part below its mark: otherwise it would change with each
-/// new client.
+/// The threshold for dropping QoS 0 is `1 / PART` above the memory mark. Each level also ends only `1 / PART` below its threshold, so that
+/// it does not flip with each new client.
 const PART: u64 = 8;
 
-/// The most QoS 0 data that waits for all clients, in bytes. More would only arrive later.
+/// The maximum bytes of QoS 0 messages that wait for all clients together. A larger buffer would only add delay.
 const MOST_BACKLOG: u64 = 1 << 30;
 
-/// The default mark, in percent of the memory that the process may use. RocksDB's writes, received snapshots and file pages need the rest.
+/// The default `limits.memory_mark`, in percent of the memory that the process may use. RocksDB's writes, received snapshots and file pages
+/// need the rest.
 const USUAL_PERCENT: u64 = 75;
 
-/// This part (one quarter) of the mark is for large packets that are incomplete. Complete packets wait in the proposal window and in
-/// queues, which have bounds of their own.
+/// Large packets that are still being received may use `1 / UPLOADS` of the memory mark. Complete packets wait in the proposal window and
+/// in queues, which have their own limits.
 const UPLOADS: u64 = 4;
 
-/// What is refused at the current use of memory.
+/// The level of memory pressure, which decides what the node refuses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Level {
     Usual,
@@ -67,32 +70,33 @@ impl Level {
     }
 }
 
-/// The configured mark, or the default. Without a limit if the system reports no size.
+/// Returns the configured memory threshold in bytes, or the default. The default is unlimited if the system does not report its memory
+/// size.
 pub fn mark_or_usual(configured: Option<u64>) -> u64 {
     configured.unwrap_or_else(|| allowed_memory().map_or(u64::MAX, |allowed| allowed / 100 * USUAL_PERCENT))
 }
 
-/// Compares the memory of the process with the mark.
+/// Compares the process's memory use with the threshold `limits.memory_mark`, and decides what the node refuses.
 #[derive(Debug)]
 pub struct MemoryMark {
     mark: u64,
-    /// Large packets that are incomplete.
+    /// The memory reservations for large packets that are still being received.
     pub uploads: Arc<Uploads>,
-    /// All payload bytes that connections hold.
+    /// Accounts for all payload bytes that connections hold in memory.
     pub payloads: Arc<PayloadAccount>,
     level: AtomicU8,
-    /// Whether any live node is far above its mark, as of the entries applied here.
+    /// Whether any live node is far above its memory threshold, according to the log entries applied here.
     cluster_short: AtomicBool,
     metrics: Arc<Metrics>,
 }
 
 impl MemoryMark {
-    /// The mark in bytes, if there is one.
+    /// The memory threshold in bytes. `None` if it is unlimited.
     pub(crate) fn mark(&self) -> Option<u64> {
         (self.mark != u64::MAX).then_some(self.mark)
     }
 
-    /// Uses this mark in bytes, or the default.
+    /// Creates the monitor with a threshold of `mark` bytes, or with the default for `None`.
     pub fn new(mark: Option<u64>, metrics: Arc<Metrics>) -> Self {
         let mark = mark_or_usual(mark);
         metrics.memory_mark.set(mark);
@@ -107,7 +111,7 @@ impl MemoryMark {
         }
     }
 
-    /// Measures until dropped.
+    /// Periodically measures the process's memory and updates the level, until the future is dropped.
     pub async fn watch(self: Arc<Self>) {
         let mut interval = CheckInterval::default();
         while let Some(used) = anonymous_memory() {
@@ -150,8 +154,8 @@ impl MemoryMark {
         }
     }
 
-    /// The size of the QoS 0 backlog in bytes: the distance between the marks. So slow clients alone cannot move a node from below the
-    /// first mark to above the second.
+    /// The maximum bytes of QoS 0 messages that may wait for slow clients. It is at most the gap between the two memory thresholds, so slow
+    /// clients alone cannot push a node from below the first to above the second.
     pub fn backlog(&self) -> usize {
         usize::try_from((self.mark / PART).min(MOST_BACKLOG)).unwrap_or(usize::MAX)
     }
@@ -165,12 +169,13 @@ impl MemoryMark {
         self.level() >= Level::RefusesConnects
     }
 
-    /// Whether QoS 0 is dropped.
+    /// Whether memory use is so far above the threshold that QoS 0 messages are dropped.
     pub fn is_far_above(&self) -> bool {
         self.level() >= Level::DropsQos0
     }
 
-    /// Every node keeps what any node accepts, so one that is short slows the publishers of all.
+    /// Whether publishers must be throttled. Every node stores what any node accepts, so one node that is short of memory slows the
+    /// publishers on all nodes.
     pub fn slows_publishers(&self) -> bool {
         self.is_far_above() || self.cluster_short.load(Ordering::Relaxed)
     }
@@ -187,8 +192,9 @@ impl MemoryMark {
     }
 }
 
-/// The allocator returns memory that has been free for a second, but only when it takes or frees a page. An idle node does neither, and
-/// could stay above its mark. A large block has a page of its own, and costs no memory while it is not written.
+/// Prompts the allocator to return freed memory to the system. It returns memory that has been free for a second, but only when it
+/// allocates or frees a page. An idle node does neither, and could stay above its memory mark. So this allocates a large block, which gets
+/// its own page and costs no memory because it is never written.
 fn return_freed_memory() {
     drop(std::hint::black_box(Vec::<u8>::with_capacity(4 << 20)));
 }
@@ -200,7 +206,7 @@ mod tests {
     const MIB: u64 = 1 << 20;
 
     #[test]
-    fn a_level_is_left_below_where_it_was_entered() {
+    fn memory_pressure_level_ends_at_a_lower_usage_than_it_began() {
         let memory = MemoryMark::new(Some(80 * MIB), Arc::default());
         let told = [79, 81, 75, 71, 69, 91, 85, 78, 71, 69].map(|used| {
             memory.measured(used * MIB);
@@ -211,13 +217,13 @@ mod tests {
     }
 
     #[test]
-    fn this_process_is_measured() {
+    fn used_and_allowed_memory_are_read_from_the_operating_system() {
         assert!(anonymous_memory().expect("a Linux system") > MIB / 4);
         assert!(allowed_memory().expect("a size") > 64 * MIB);
     }
 
     #[test]
-    fn without_a_mark_there_is_a_usual_one() {
+    fn default_memory_mark_is_below_the_allowed_memory() {
         let mark = MemoryMark::new(None, Arc::default()).mark;
         assert!(mark > 0 && mark < allowed_memory().expect("a size"));
     }

@@ -11,7 +11,8 @@
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// The node's own descriptors: 256 for each of its two databases, and the sockets of peers, commands and probes.
+/// The number of file descriptors reserved for the node itself: 256 for each of its two databases, plus the sockets of peers, CLI commands
+/// and health probes.
 const OWN: u64 = 1024;
 
 /// Raises the soft limit to the hard one, and returns the limit in force. Without permission it stays as it was.
@@ -24,12 +25,12 @@ pub fn raise_limit() -> u64 {
     }
 }
 
-/// The limit in force.
+/// The current soft limit of open files.
 pub fn limit() -> u64 {
     getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft)
 }
 
-/// The limit that is needed for so many client connections.
+/// The limit of open files that is needed for `connections` client connections.
 pub fn needed(connections: u64) -> u64 {
     connections.saturating_add(OWN)
 }
@@ -39,18 +40,18 @@ pub fn connections(limit: u64, wanted: u64) -> u64 {
     wanted.min(limit.saturating_sub(own(limit)))
 }
 
-/// The node's own part of this limit, at most half of it.
+/// The number of descriptors reserved for the node itself under `limit`: at most half of the limit.
 fn own(limit: u64) -> u64 {
     OWN.min(limit / 2)
 }
 
-/// The sockets for a part of the node that normally has `usual`.
+/// How many sockets a component of the node may open: `usual`, scaled down if the limit of open files is small.
 pub fn sockets(usual: usize) -> usize {
     let part = u64::try_from(usual).unwrap_or(u64::MAX).saturating_mul(own(limit())) / OWN;
     usize::try_from(part.max(FEWEST)).unwrap_or(usize::MAX).min(usual)
 }
 
-/// With fewer sockets, probes and commands would wait for each other.
+/// The minimum number of sockets for a component. With fewer, health probes and CLI commands would wait for each other.
 const FEWEST: u64 = 4;
 
 #[cfg(test)]
@@ -58,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_never_take_what_the_node_needs() {
+    fn connection_limit_leaves_file_descriptors_for_the_node_itself() {
         assert_eq!(connections(1 << 20, 10_000), 10_000);
         assert_eq!(connections(needed(10_000), 10_000), 10_000);
         assert_eq!(connections(needed(10_000) - 1, 10_000), 9_999);

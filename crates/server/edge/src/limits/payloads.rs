@@ -1,4 +1,4 @@
-//! One account for the payload bytes that connections keep in a node's memory: three eighths of the memory mark.
+//! Accounts for the payload bytes that connections hold in a node's memory. Together they may use three eighths of `limits.memory_mark`.
 //!
 //! ```text
 //!   uploads    large packets that are being read           a quarter of the mark at most      then they are not read (`uploads.rs`)
@@ -6,8 +6,8 @@
 //!   links      large messages of their batches             each link has its own bound
 //!   readers    stored messages on their way to sockets     the rest: an eighth to a quarter   then they wait on disk
 //! ```
-//! A reader reserves before it reads, and never gets more than half of what is free. So the one that wants most waits, and smaller
-//! messages pass it. The more readers hold bytes, the less each may read ahead.
+//! A reader is a connection that loads stored messages to send them. It reserves memory before it loads, and gets at most half of what is
+//! free. So the largest request waits, and smaller messages overtake it. The more readers hold memory, the less each may read ahead.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,45 +17,46 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// A message of so many bytes is large: it may have to wait for the account. Each connection can always have one that is smaller.
+/// The size in bytes from which a message may have to wait for a memory reservation. Each connection can always hold one smaller message.
 pub const LARGE: usize = 32 << 10;
 
-/// The bounds of what one reader takes ahead of its socket: some dozen small messages, and what keeps a fast reader busy.
+/// The minimum and maximum bytes that a connection loads ahead of writing to its socket: a few dozen small messages, and enough to keep a
+/// fast client busy.
 const AHEAD: [usize; 2] = [4 << 10, 4 << 20];
 
-/// What bytes are held for.
+/// The reason why payload bytes are held in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// A large packet that is incomplete.
+    /// A large packet that is still being received.
     Upload,
     /// A QoS 0 message that waits for slow clients.
     Qos0,
     /// A stored message on its way to sockets.
     Reader,
-    /// A large message that links have read for their targets.
+    /// A large message that a link (a bridge to another system) has loaded to send to its target.
     Link,
 }
 
-/// The account.
+/// Tracks the payload bytes that connections hold in memory, and makes readers of stored messages wait when too many are held.
 #[derive(Debug)]
 pub struct PayloadAccount {
-    /// An eighth of the memory mark.
+    /// One eighth of `limits.memory_mark`, in bytes.
     eighth: usize,
-    /// By [`Purpose`].
+    /// The bytes currently held, indexed by [`Purpose`].
     held: [AtomicUsize; 4],
-    /// The number of the readers' charges.
+    /// The number of outstanding `Charge`s with `Purpose::Reader`.
     readers: AtomicUsize,
     waiting: Mutex<Waiting>,
 }
 
 #[derive(Debug, Default)]
 struct Waiting {
-    /// By size, and then by arrival. Each connection has one at most.
+    /// The waiting reservations, ordered by size and then by arrival. Each connection has at most one.
     requests: BTreeMap<(usize, u64), (Instant, oneshot::Sender<Charge>)>,
     arrivals: u64,
 }
 
-/// Bytes of the account. They are free again when this is dropped.
+/// A number of bytes counted in the `PayloadAccount`. Dropping the charge releases them.
 #[derive(Debug)]
 pub struct Charge {
     account: Arc<PayloadAccount>,
@@ -63,11 +64,11 @@ pub struct Charge {
     bytes: usize,
 }
 
-/// Withdraws a request whose reader has gone.
+/// A guard that removes a waiting reservation from the queue if its caller stops waiting.
 struct Request<'a>(&'a PayloadAccount, (usize, u64));
 
 impl PayloadAccount {
-    /// The account of a node with this memory mark.
+    /// Creates the account for a node whose `limits.memory_mark` is `mark` bytes.
     pub fn new(mark: u64) -> Arc<Self> {
         let (held, readers, waiting) = Default::default();
         Arc::new(Self { eighth: usize::try_from(mark).unwrap_or(usize::MAX) / 8, held, readers, waiting })
@@ -78,27 +79,28 @@ impl PayloadAccount {
         self.held[purpose as usize].load(Ordering::Relaxed)
     }
 
-    /// All bytes that are held, and the number of messages that wait for some.
+    /// Returns the total bytes held, and the number of messages that wait for a memory reservation.
     pub(super) fn totals(&self) -> (usize, usize) {
         (self.held.iter().map(|held| held.load(Ordering::Relaxed)).sum(), self.waiting.lock().requests.len())
     }
 
-    /// The number of messages that have waited for this time or longer.
+    /// The number of messages that have waited at least `time` for a memory reservation.
     pub fn waiting_for(&self, time: Duration) -> usize {
         self.waiting.lock().requests.values().filter(|(since, _)| since.elapsed() >= time).count()
     }
 
-    /// Whether a reader waits.
+    /// Whether any memory reservation is waiting to be granted.
     pub fn is_awaited(&self) -> bool {
         !self.waiting.lock().requests.is_empty()
     }
 
-    /// The bytes that one reader may take ahead of its socket. The sum over all grows with the logarithm of their number.
+    /// How many bytes one connection may load ahead of writing to its socket. The total over all readers grows only with the logarithm of
+    /// their number.
     pub fn read_ahead(&self) -> usize {
         (self.eighth / 8 / (self.readers.load(Ordering::Relaxed) + 8)).clamp(AHEAD[0], AHEAD[1])
     }
 
-    /// Counts bytes that have another bound.
+    /// Adds `bytes` to the account without checking its limit. The caller must limit them in another way.
     pub fn charge(self: &Arc<Self>, purpose: Purpose, bytes: usize) -> Charge {
         self.held[purpose as usize].fetch_add(bytes, Ordering::Relaxed);
         if purpose == Purpose::Reader {
@@ -107,14 +109,15 @@ impl PayloadAccount {
         Charge { account: Arc::clone(self), purpose, bytes }
     }
 
-    /// Reserves bytes for a reader, unless it would have to wait.
+    /// Reserves memory for loading a stored message. Returns `None` if the reservation would have to wait.
     pub fn try_reserve(self: &Arc<Self>, bytes: usize) -> Option<Charge> {
         let waiting = self.waiting.lock();
         let is_next = waiting.requests.first_key_value().is_none_or(|((least, _), _)| bytes < *least);
         (is_next && self.admits(bytes)).then(|| self.charge(Purpose::Reader, bytes))
     }
 
-    /// Reserves bytes for a reader. The wait ends when others have written theirs, or are closed for taking none.
+    /// Reserves memory for loading a stored message. May wait until other connections have written their messages, or are closed because
+    /// their clients do not read.
     pub async fn reserve(self: &Arc<Self>, bytes: usize) -> Charge {
         let (grant, granted) = oneshot::channel();
         let _request = {
@@ -134,7 +137,7 @@ impl PayloadAccount {
             (3 * self.eighth).saturating_sub(others).clamp(self.eighth, 2 * self.eighth),
             self.held(Purpose::Reader),
         );
-        // A message that is larger than half of the account needs its turn too.
+        // The last condition admits a message of any size when little is held. Otherwise one above half of the limit would wait for ever.
         bytes < LARGE || bytes <= limit.saturating_sub(held) / 2 || held <= limit / 8
     }
 
@@ -143,7 +146,7 @@ impl PayloadAccount {
         while let Some(first) = waiting.requests.first_entry().filter(|first| self.admits(first.key().0)) {
             granted.push((self.charge(Purpose::Reader, first.key().0), first.remove().1));
         }
-        // A charge that nobody takes is dropped, which needs the lock.
+        // Unlock before sending: if a receiver is gone, its charge is dropped, and that takes the lock again.
         drop(waiting);
         granted.into_iter().for_each(|(charge, reader)| drop(reader.send(charge)));
     }
@@ -176,7 +179,7 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     #[test]
-    fn the_reader_that_wants_most_waits_and_smaller_ones_pass() {
+    fn large_reservation_waits_while_smaller_ones_are_granted() {
         let account = PayloadAccount::new(128 << 20);
         let mut held = Vec::from_iter(std::iter::from_fn(|| account.try_reserve(8 * MIB)));
         assert_eq!(held.len(), 3, "of 32 MiB");
@@ -191,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn one_message_of_any_size_passes_whatever_uploads_hold() {
+    fn first_reservation_of_any_size_is_granted_even_if_uploads_fill_their_share() {
         let account = PayloadAccount::new(128 << 20);
         let _others = [account.charge(Purpose::Upload, 32 * MIB), account.charge(Purpose::Qos0, 16 * MIB)];
         let _huge = account.try_reserve(100 * MIB).expect("the first one");
@@ -199,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn ten_thousand_readers_read_ahead_within_the_account() {
+    fn read_ahead_of_ten_thousand_readers_leaves_memory_for_a_large_message() {
         let account = PayloadAccount::new(768 << 20);
         let _all = Vec::from_iter((0..10_000).map(|_| account.charge(Purpose::Reader, account.read_ahead())));
         assert!(account.try_reserve(10 * MIB).is_some(), "{:?}", account.totals());

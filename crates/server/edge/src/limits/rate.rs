@@ -37,7 +37,7 @@ impl RateLimit {
         }
     }
 
-    /// Whether an event is allowed for this key. If so, it counts.
+    /// Returns whether an event is allowed for `key`, and consumes a token if it is.
     pub(crate) fn admit(&self, key: impl Hash, now: Instant) -> bool {
         if self.per_second == 0.0 {
             return true;
@@ -53,7 +53,7 @@ impl RateLimit {
         admitted
     }
 
-    /// Whether an event would be allowed. Counts nothing.
+    /// Returns whether an event would be allowed for `key`, without consuming a token.
     pub(crate) fn would_admit(&self, key: impl Hash, now: Instant) -> bool {
         let key = self.buckets.key(key);
         let bucket = self.buckets.lock().get(key).copied();
@@ -69,7 +69,7 @@ mod tests {
     use crate::limits::keyed_table::MOST;
 
     #[test]
-    fn a_burst_then_the_rate() {
+    fn each_key_gets_a_burst_and_is_then_limited_to_the_rate() {
         let rate = RateLimit::new(2, 3);
         let start = Instant::now();
         let at = |milliseconds| start + Duration::from_millis(milliseconds);
@@ -84,14 +84,14 @@ mod tests {
     }
 
     #[test]
-    fn no_rate_is_no_limit() {
+    fn rate_of_zero_means_no_limit() {
         let rate = RateLimit::new(0, 1);
         let now = Instant::now();
         assert!((0..10).all(|_| rate.admit("a", now) && rate.would_admit("a", now)));
     }
 
     #[test]
-    fn full_buckets_make_place() {
+    fn refilled_buckets_are_removed_from_a_full_table_to_track_new_keys() {
         let rate = RateLimit::new(1, 1);
         let now = Instant::now();
         assert!((0..MOST).all(|id| rate.admit(id, now)));

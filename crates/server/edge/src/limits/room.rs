@@ -1,5 +1,6 @@
-//! Reports this node's room through the log: its disk for the budget of backlogs, whether it is far above its memory mark, and its last
-//! measure of the backlogs. It reports only what differs from the state, so an idle cluster writes nothing.
+//! Reports this node's capacity through the Raft log: the disk space available to backlogs (the on-disk parts of queues), their last
+//! measured size, and whether the node is far above its memory mark. It reports only when the replicated state differs, so an idle cluster
+//! writes nothing.
 
 use std::time::{Duration, Instant};
 
@@ -8,21 +9,23 @@ use quartet_replica::Replica;
 
 use crate::limits::memory::MemoryMark;
 
-/// The shortest time between two reports. A report that was lost is repeated after it.
+/// The minimum time between two capacity reports. A lost report is repeated after this time.
 const APART: Duration = Duration::from_millis(500);
 
-/// A change of the disk is reported beyond this part (one hundredth) of the room.
+/// A change in available disk space is reported only if it exceeds `1 / PART` of the last reported value.
 const PART: u64 = 100;
 
-/// A reported change must also exceed this many bytes. On a nearly full disk, each report would otherwise cause the next one.
+/// A change in disk space is reported only if it also exceeds this many bytes. On a nearly full disk, writing each report would otherwise
+/// cause the next one.
 const SMALLEST_CHANGE: u64 = 1 << 20;
 
-/// When this node last reported.
+/// The time at which this node last reported its disk and memory capacity.
 #[derive(Default)]
 pub(super) struct RoomReports(Option<Instant>);
 
 impl RoomReports {
-    /// Reports if there is news, and learns whether any node is short of memory.
+    /// Proposes a report if this node's capacity differs from the replicated state. Also tells `memory` whether any node is short of
+    /// memory.
     pub(super) async fn look(
         &mut self,
         replica: &Replica,
@@ -68,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_change_that_matters_is_news() {
+    fn only_a_significant_capacity_change_is_reported() {
         let room = |mebibytes: u64| NodeCapacity { disk: mebibytes << 20, short_of_memory: false, memory: 0 };
         let news = |before, now| differs(Some(room(before)), room(now));
         assert!(differs(None, room(0)));

@@ -23,7 +23,7 @@ pub const SMALL: usize = 64 << 10;
 /// The unit of reservations in bytes.
 const UNIT: usize = 1 << 10;
 
-/// No upload is evicted before this age: connections start slowly.
+/// No upload is evicted before it is this old, because connections start slowly.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Uploads of at least this speed, in bytes a second, are never evicted: 10 MiB take less than three minutes.
@@ -35,7 +35,7 @@ const EVERY: Duration = Duration::from_secs(1);
 /// The memory for large packets that are being read.
 #[derive(Debug)]
 pub struct Uploads {
-    /// In units.
+    /// The memory that is not reserved. One permit stands for `UNIT` bytes.
     free: Arc<Semaphore>,
     total: u32,
     table: Mutex<Table>,
@@ -76,7 +76,7 @@ pub struct Upload {
 }
 
 impl Uploads {
-    /// Reservations for so many bytes in total.
+    /// Creates a pool in which at most `bytes` bytes can be reserved at once.
     pub(crate) fn new(bytes: u64) -> Self {
         let units = usize::try_from(bytes).unwrap_or(usize::MAX) / UNIT;
         let total = u32::try_from(units.clamp(1, Semaphore::MAX_PERMITS)).unwrap_or(u32::MAX);
@@ -85,7 +85,7 @@ impl Uploads {
         Self { free, total, table: Mutex::new(table) }
     }
 
-    /// Waits for a reservation of so many bytes. A packet larger than the total gets all of it.
+    /// Waits until `bytes` can be reserved for a packet. A packet larger than the pool reserves the whole pool.
     pub async fn enter(self: Arc<Self>, bytes: usize) -> Upload {
         let units = u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX).min(self.total);
         let place = Arc::clone(&self.free).acquire_many_owned(units);
@@ -153,7 +153,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn places_are_given_in_turn_and_given_back() {
+    async fn upload_waits_until_earlier_reservations_are_released() {
         let uploads = Arc::new(Uploads::new(20 << 20));
         let first = Arc::clone(&uploads).enter(10 << 20).await;
         let second = Arc::clone(&uploads).enter(10 << 20).await;
@@ -176,7 +176,7 @@ mod tests {
     async fn the_slowest_upload_is_evicted_if_others_wait() {
         let uploads = Arc::new(Uploads::new(30 << 20));
         let mut places = Vec::new();
-        // Two are slow, one is fast.
+        // Start two slow uploads and one fast one.
         for bytes in [200_000, 100_000, 9 << 20] {
             let place = Arc::clone(&uploads).enter(10 << 20).await;
             place.has(bytes);

@@ -12,7 +12,8 @@ use socket2::{SockRef, TcpKeepalive};
 /// Pause between probes. Linux gives up after nine unanswered ones, so a dead client is closed within 90 seconds of the first.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// Lets the system probe a socket, or those that it accepts, after a silence of `idle`; zero disables it.
+/// Enables TCP keepalive on a socket, or on the sockets that it accepts. Probes start after `idle` without traffic. Does nothing if `idle`
+/// is zero.
 pub(super) fn set(socket: &impl AsFd, idle: Duration) {
     if idle.is_zero() {
         return;
@@ -30,7 +31,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_accepted_is_probed() {
+    async fn accepted_socket_inherits_tcp_keepalive_from_the_listener() {
         for idle in [0, 60] {
             let listener = TcpListener::bind("127.0.0.1:0").await.expect("binds");
             set(&listener, Duration::from_secs(idle));

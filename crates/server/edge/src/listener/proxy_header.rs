@@ -5,8 +5,8 @@
 //!             ├─ "PROXY " (1) ──────► up to the end of the line ──────────┼─► the client's address, or the proxy's own
 //!             └─ anything else: refused                                   ┘
 //! ```
-//! Nothing behind the header is read: TLS or MQTT begins there. A header is required or not allowed on a listener, never optional: any
-//! client could otherwise choose its address.
+//! No byte after the header is consumed, because TLS or MQTT begins there. A listener either requires the header or forbids it. If it were
+//! optional, any client could fake its address.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -16,16 +16,17 @@ use quartet_metrics::ProxyRefused;
 use tokio::io::AsyncReadExt;
 use tokio::net::TcpStream;
 
-/// The shortest beginning of either version.
+/// The number of bytes read first, to tell the two versions apart. No valid header is shorter.
 const BEGINNING: usize = 12;
 
-/// The longest line of version 1, with its end.
+/// The maximum length of a version 1 header, in bytes, including the line ending.
 const LONGEST_LINE: usize = 107;
 
-/// The fixed part of version 2; its last two bytes are the length of the rest.
+/// The length of the fixed part of a version 2 header, in bytes. Its last two bytes give the length of the variable part.
 const FIXED: usize = 16;
 
-/// The longest header of version 2. Addresses take 216 bytes, and a balancer adds at most some hundred about the client's TLS.
+/// The maximum length of a version 2 header, in bytes. Addresses take up to 216, and a load balancer adds at most a few hundred about the
+/// client's TLS.
 const LARGEST: usize = 4096;
 
 /// Why a connection has no valid header.
@@ -34,7 +35,7 @@ pub enum ProxyHeaderError {
     /// The socket closed or failed before the header was complete.
     #[error("{0}")]
     Socket(#[from] io::Error),
-    /// The first bytes are no header.
+    /// The connection does not begin with a PROXY header.
     #[error("no PROXY header; configure the balancer to send one")]
     Missing,
     /// The header is longer than allowed.
@@ -55,10 +56,11 @@ impl From<&ProxyHeaderError> for ProxyRefused {
     }
 }
 
-/// Reads the header. `None`: the proxy connects for itself (a health check), or does not know the client.
+/// Reads the PROXY header and returns the client's address. Returns `None` if the proxy connects for itself (a health check), or does not
+/// know the client.
 ///
 /// # Errors
-/// [`ProxyHeaderError`].
+/// [`ProxyHeaderError`] if the header is missing, incomplete or invalid.
 pub async fn read(socket: &mut TcpStream) -> Result<Option<SocketAddr>, ProxyHeaderError> {
     let mut header = Vec::new();
     more(socket, &mut header, BEGINNING).await?;
@@ -83,7 +85,7 @@ pub async fn read(socket: &mut TcpStream) -> Result<Option<SocketAddr>, ProxyHea
         let seen = socket.peek(left).await?;
         let seen = left.get(..seen).unwrap_or_default();
         let own = seen.iter().position(|byte| *byte == b'\n').map_or(seen.len(), |end| end + 1);
-        // No bytes: the socket has closed, and the read reports that.
+        // Read at least one byte: if the peek saw none, the socket has closed, and the read returns that as an error.
         more(socket, &mut header, own.max(1)).await?;
     }
     line(&header)
@@ -96,7 +98,7 @@ async fn more(socket: &mut TcpStream, header: &mut Vec<u8>, count: usize) -> io:
     Ok(())
 }
 
-/// Parses version 1.
+/// Parses a version 1 (text) header, and returns the client's address if it has one.
 fn line(header: &[u8]) -> Result<Option<SocketAddr>, ProxyHeaderError> {
     let parsed = v1::Header::try_from(header).map_err(|_| ProxyHeaderError::Malformed)?;
     if parsed.header.len() != header.len() {
@@ -109,7 +111,7 @@ fn line(header: &[u8]) -> Result<Option<SocketAddr>, ProxyHeaderError> {
     })
 }
 
-/// Parses version 2.
+/// Parses a version 2 (binary) header, and returns the client's address if it has one.
 fn binary(header: &[u8]) -> Result<Option<SocketAddr>, ProxyHeaderError> {
     let parsed = v2::Header::try_from(header).map_err(|_| ProxyHeaderError::Malformed)?;
     Ok(match (parsed.command, parsed.addresses) {
@@ -133,7 +135,7 @@ mod tests {
 
     use super::*;
 
-    /// The result for a header sent in these pieces, and the bytes left behind it.
+    /// Sends `pieces` over a socket. Returns the result of reading the header, and the bytes left unread.
     async fn given(pieces: &[&[u8]]) -> (Result<Option<SocketAddr>, ProxyHeaderError>, Vec<u8>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback");
         let address = listener.local_addr().expect("bound");
@@ -160,7 +162,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_address_and_nothing_behind_it() {
+    async fn valid_header_yields_the_client_address_and_leaves_later_bytes_unread() {
         let v4 = [203, 0, 113, 7, 10, 0, 0, 1, 0x12, 0x34, 0x07, 0x5b];
         let mut v6 = [0; 36];
         v6[..2].copy_from_slice(&[0x20, 0x01]);
@@ -190,7 +192,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn anything_else_is_refused() {
+    async fn missing_oversized_or_malformed_header_is_rejected() {
         let long = [&b"PROXY TCP4 "[..], &[b'1'; 200]].concat();
         let huge = [v2::PROTOCOL_PREFIX, &[0x21, 0x11, 0xff, 0xff]].concat();
         let cases: [(&[u8], &str); 11] = [

@@ -1,8 +1,8 @@
 //! Listening TCP sockets.
 //!
-//! A client that waits in the system's backlog may have connected to another node in the meantime, and closed after its last packet. So
-//! each accepted socket comes with the index of an entry that was applied here before the client can have connected: the last one at which
-//! the backlog was empty.
+//! While a connection waits in the kernel's accept queue, its client may close it and connect to another node. To recognise such stale
+//! connections, each accepted socket comes with a Raft log index that is known to precede the connection: the last index applied here while
+//! the accept queue was empty.
 
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
@@ -16,26 +16,26 @@ use tokio::net::{TcpListener, TcpStream};
 use super::keepalive;
 use crate::system;
 
-/// The size of the system's backlog. All clients of a cluster may connect at once after a failover. Linux limits this to
-/// `net.core.somaxconn`.
+/// The length of the kernel's accept queue. It is large because all clients of a cluster may connect at once after a failover. Linux caps
+/// it at `net.core.somaxconn`.
 const BACKLOG: i32 = 4096;
 
-/// Pause between an applied entry and the next look at the backlog. A client that reconnects to another node within this time, sends
-/// everything in one write and closes, may be taken for a superseded one.
+/// The delay between applying a log entry and checking again whether the accept queue is empty. If a client moves between nodes within this
+/// time, sends everything in one write and closes, its new connection may be mistaken for a stale one.
 const LOOK: Duration = Duration::from_millis(5);
 
-/// The most clients accepted in one turn: a storm must not occupy a thread of the runtime.
+/// The maximum number of clients accepted before the task yields, so that a flood of connections does not monopolize a runtime thread.
 const TURN: usize = 128;
 
 /// An address cannot be bound.
 #[derive(Debug, thiserror::Error)]
 #[error("{what} {address}: {source}; end the process that uses it, or choose another address")]
 pub struct ListenError {
-    /// The kind of port.
+    /// What the port is for, such as "MQTT listener".
     pub what: &'static str,
-    /// The address.
+    /// The address that could not be bound.
     pub address: SocketAddr,
-    /// The error of the system.
+    /// The error from the operating system.
     pub source: io::Error,
 }
 
@@ -46,8 +46,8 @@ pub struct ListenError {
 pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
     if address.is_ipv6() {
-        // Independent of the system's default: `[::]` and `0.0.0.0` can use the same port, and IPv4 clients never appear with mapped
-        // addresses.
+        // Always use IPv6 only, whatever the system's default. Then `[::]` and `0.0.0.0` can use the same port, and IPv4 clients never
+        // appear with mapped addresses.
         socket.set_only_v6(true)?;
     }
     socket.set_reuse_address(true)?;
@@ -57,28 +57,29 @@ pub fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
     Ok(socket.into())
 }
 
-/// Bytes that wait in the kernel for a slow client. Behind a balancer it would take megabytes, and PINGRESP would wait behind them all.
+/// The maximum unsent bytes that the kernel buffers for a slow client. Without a limit it would buffer megabytes towards a load balancer,
+/// and a PINGRESP would have to wait for all of them.
 const MOST_UNSENT: u32 = 128 << 10;
 
-/// A listening socket, and the last entry that was applied here while its backlog was empty.
+/// A listening socket. It also tracks the last Raft log index that was applied here while its accept queue was empty.
 #[derive(Debug)]
 pub struct TcpAcceptor {
     socket: TcpListener,
     /// A handle to `socket` that bypasses the runtime, because the runtime may learn of new clients late.
     direct: std::net::TcpListener,
-    /// Each client that is accepted from now on has connected after this entry.
+    /// The last log index applied while the accept queue was empty. Every client accepted from now on connected after that entry.
     pub backlog_empty_at: LogIndex,
     /// Clients accepted since the last yield.
     accepted: usize,
-    /// The keepalive for each accepted socket. Zero where they inherit it.
+    /// The TCP keepalive idle time to set on each accepted socket. Zero on systems where sockets inherit it from the listener.
     keepalive: Duration,
 }
 
 impl TcpAcceptor {
-    /// Uses a non-blocking socket.
+    /// Wraps a listening socket, which must be non-blocking.
     ///
     /// # Errors
-    /// The error of the system.
+    /// Fails if the socket cannot be duplicated or registered with the runtime.
     pub fn new(socket: std::net::TcpListener) -> io::Result<Self> {
         system::limit_unsent(&socket, MOST_UNSENT);
         let direct = socket.try_clone()?;

@@ -33,7 +33,8 @@ pub(super) fn memory_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64
     limits.into_iter().filter(|limit| *limit < NO_LIMIT).min()
 }
 
-/// The path of a line such as `4:cpu,memory:/docker/1f` or `0::/user.slice`, if that hierarchy can limit memory.
+/// Parses a line of `/proc/self/cgroup`, such as `4:cpu,memory:/docker/1f` or `0::/user.slice`, into version and path. `None` if that
+/// hierarchy cannot limit memory.
 fn group(line: &str) -> Option<(Version, &str)> {
     let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
     match controllers {
@@ -46,9 +47,9 @@ fn has_memory(list: &str) -> bool {
     list.split(',').any(|name| name == "memory")
 }
 
-/// The way from the root of a mount to the group; `None` if the group is not in that mount.
+/// The path of `group` relative to the mount's `root`. `None` if the group is not in that mount.
 fn below<'a>(group: &'a Path, root: &Path) -> Option<&'a Path> {
-    // In a namespace whose root is the group, the mount may still have the host's path.
+    // In a cgroup namespace the group appears as `/`, while the mount's root may still show the host's path.
     let below = group.strip_prefix(root).ok().or((group == Path::new("/")).then_some(Path::new("")))?;
     below.components().all(|part| part != Component::ParentDir).then_some(below)
 }
@@ -61,7 +62,8 @@ impl Version {
         }
     }
 
-    /// The root and the place of a line such as `40 36 0:36 /docker/1f /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory`.
+    /// Returns the root and the mount point from a `mountinfo` line such as `40 36 0:36 /docker/1f /sys/fs/cgroup/memory rw - cgroup cgroup
+    /// rw,memory`. `None` for a mount that is not this version's memory hierarchy.
     fn mount(self, line: &str) -> Option<(PathBuf, PathBuf)> {
         let (mount, system) = line.split_once(" - ")?;
         let (mut mount, mut system) = (mount.split(' ').skip(3), system.split(' '));
@@ -70,7 +72,7 @@ impl Version {
             (Self::Two, "cgroup2") => true,
             _ => false,
         };
-        // Names of systemd's units have backslashes.
+        // `mountinfo` escapes spaces and backslashes in octal, and the names of systemd units contain backslashes.
         let mut path = || mount.next().map(|text| text.replace("\\040", " ").replace("\\134", "\\").into());
         is_ours.then(|| path().zip(path()))?
     }
@@ -78,7 +80,7 @@ impl Version {
     fn limit(self, directory: &Path, read: &impl Fn(&Path) -> Option<String>) -> Option<u64> {
         let number = |file: &str| read(&directory.join(file))?.trim().parse::<u64>().ok();
         let limits = match self {
-            // The statistics also know the parents that a container cannot see.
+            // `memory.stat` also reflects the limits of parent groups, which a container cannot see.
             Self::One => {
                 let statistics = read(&directory.join("memory.stat")).unwrap_or_default();
                 let line =
@@ -98,7 +100,7 @@ mod tests {
 
     const NONE_IN_ONE: &str = "9223372036854771712\n";
 
-    /// `files` are below `/sys/fs/cgroup`.
+    /// Runs `memory_limit` on a fake file system. The paths in `files` are relative to `/sys/fs/cgroup`.
     fn limit(groups: &str, mounts: &[&str], files: &[(&str, &str)]) -> Option<u64> {
         memory_limit(|path| match path.to_str()? {
             "/proc/self/cgroup" => Some(groups.to_owned()),
@@ -115,14 +117,14 @@ mod tests {
     const TWO: &str = "/ /sys/fs/cgroup rw,nosuid shared:9 - cgroup2 cgroup2 rw";
 
     #[test]
-    fn a_container_with_a_namespace_of_its_own() {
+    fn limit_in_a_cgroup_namespace_is_the_lower_of_memory_max_and_memory_high() {
         assert_eq!(limit("0::/\n", &[TWO], &[("memory.max", "1000\n")]), Some(1000));
         assert_eq!(limit("0::/\n", &[TWO], &[("memory.max", "max\n"), ("memory.high", "max\n")]), None);
         assert_eq!(limit("0::/\n", &[], &[("memory.max", "1000\n"), ("memory.high", "900\n")]), Some(900));
     }
 
     #[test]
-    fn the_lowest_parent_counts_and_no_neighbour() {
+    fn lowest_ancestor_limit_applies_and_sibling_groups_are_ignored() {
         let files = [
             ("pods/memory.max", "3000"),
             ("pods/a/memory.max", "2000"),
@@ -133,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn version_1_beside_version_2() {
+    fn cgroup_v1_limit_is_found_when_v2_is_also_mounted() {
         let mounts = [
             "/ /sys/fs/cgroup/cpu rw - cgroup cgroup rw,cpu",
             "/ /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory",
@@ -151,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_of_version_1_has_its_group_mounted_under_the_hosts_path() {
+    fn cgroup_v1_limit_is_found_when_the_mount_root_is_the_hosts_path() {
         let mounts = ["/a\\134x2db/1f /sys/fs/cgroup/memory ro master:1 - cgroup cgroup rw,cpu,memory"];
         let mut files = vec![("memory/memory.limit_in_bytes", "2000")];
         for groups in ["4:cpu,memory:/a\\x2db/1f", "4:cpu,memory:/a\\x2db/1f/child", "4:cpu,memory:/"] {

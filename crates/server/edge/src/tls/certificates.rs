@@ -1,4 +1,4 @@
-//! All TLS identities of this node, and the task that follows their files.
+//! All TLS identities (certificate and key) of this node, and the task that reloads their files when they change.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -14,7 +14,8 @@ use super::{Config, PemFile, Purpose};
 use crate::file_watch::{FileStamps, RefusedFile};
 use quartet_metrics::Metrics;
 
-/// Pause between two looks: a system call for each file. A renewed certificate is in force after two looks.
+/// The interval at which certificate files are checked for changes, with one system call per file. A renewed certificate takes effect after
+/// two checks.
 const LOOK: Duration = Duration::from_secs(5);
 
 /// Pause in seconds between two warnings about the same certificate.
@@ -33,9 +34,9 @@ pub struct Certificates {
 pub struct Renewal {
     /// The configuration key that names the file.
     pub setting: String,
-    /// The old file in words, usually its validity.
+    /// A description of the replaced certificate or list, usually its validity period.
     pub from: String,
-    /// The certificate that is in use now.
+    /// A description of the certificate or list that is in use now.
     pub to: String,
 }
 
@@ -45,10 +46,10 @@ impl Certificates {
         Self { all: Mutex::default(), ends: Mutex::default(), metrics }
     }
 
-    /// Reads the files of an identity, and follows them from now on.
+    /// Reads the files of a TLS identity, and watches them for changes from now on.
     ///
     /// # Errors
-    /// The first fault found.
+    /// The first problem found in the files.
     pub fn load(&self, config: Config) -> Result<Arc<TlsIdentity>, TlsFileError> {
         let identity = Arc::new(TlsIdentity::load(config)?);
         self.report_end(&identity, ASN1Time::now());
@@ -60,7 +61,7 @@ impl Certificates {
     /// Reads all files again, and returns the replaced ones.
     ///
     /// # Errors
-    /// All faults. Nothing has changed in that case.
+    /// One error for each identity with unusable files. In that case no certificate is replaced.
     pub fn reload(&self) -> Result<Vec<Renewal>, Vec<TlsFileError>> {
         let all = self.all.lock().clone();
         let (mut read, mut faults) = (Vec::new(), Vec::new());
@@ -83,7 +84,7 @@ impl Certificates {
         Err(faults)
     }
 
-    /// The files that cannot be used: the first one of each identity.
+    /// The TLS files that were rejected when last read. Only the first rejected file of each identity is listed.
     pub fn refused(&self) -> Vec<RefusedFile> {
         self.all.lock().iter().flat_map(|identity| identity.watch.refused()).collect()
     }
@@ -100,7 +101,7 @@ impl Certificates {
         expired.map(|identity| identity.config.certificate.setting.clone()).collect()
     }
 
-    /// The versions of the revocation lists in force, by which nodes are compared.
+    /// The digest of each revocation list in use, so that nodes with different lists can be detected.
     pub fn revocation_lists(&self) -> Vec<LoginFile> {
         let version = |identity: &Arc<TlsIdentity>| {
             let setting = identity.config.revocation_list.as_ref()?.setting.clone();
@@ -112,7 +113,7 @@ impl Certificates {
         self.all.lock().iter().filter_map(version).collect()
     }
 
-    /// Follows the files until dropped.
+    /// Periodically reloads changed certificate files, until the future is dropped.
     pub async fn follow(self: Arc<Self>) {
         loop {
             quartet_replica::tick(LOOK).await;
@@ -120,7 +121,7 @@ impl Certificates {
                 continue;
             }
             let all = Arc::clone(&self);
-            // A disk that hangs delays only the next look.
+            // Read on a blocking thread, so that a hanging disk delays only the next check.
             tokio::task::spawn_blocking(move || all.look(ASN1Time::now())).await.ok();
         }
     }

@@ -3,10 +3,11 @@
 use rustls::pki_types::CertificateDer;
 use x509_parser::parse_x509_certificate;
 
-/// Most certificates of a chain. Real ones have three, and CAs may sign each other in a circle.
+/// The maximum number of certificates in a chain. Real chains have about three, but CAs may sign each other in a cycle.
 const LONGEST: usize = 8;
 
-/// Adds those of `others` that lead from the last certificate to its root. The root is left out: clients have it.
+/// Appends the intermediate certificates from `others` that lead from the end of `chain` to its root. The root is left out, because clients
+/// have it.
 pub(super) fn complete(chain: &mut Vec<CertificateDer<'static>>, others: &[CertificateDer<'static>]) {
     while chain.len() < LONGEST
         && let Some((_, wanted)) = chain.last().and_then(names)
@@ -21,7 +22,7 @@ pub(super) fn complete(chain: &mut Vec<CertificateDer<'static>>, others: &[Certi
     }
 }
 
-/// Subject and issuer.
+/// Returns the raw subject and issuer names of a certificate. `None` if it cannot be parsed.
 fn names(certificate: &CertificateDer<'_>) -> Option<(Vec<u8>, Vec<u8>)> {
     let (_, certificate) = parse_x509_certificate(certificate).ok()?;
     Some((certificate.subject().as_raw().to_vec(), certificate.issuer().as_raw().to_vec()))
@@ -44,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn a_chain_ends_below_its_root_or_where_it_would_repeat() {
+    fn completed_chain_omits_the_root_and_stops_at_a_cycle() {
         let [own, low, high, root, stranger, circle] = [
             ("own", "low"),
             ("low", "high"),

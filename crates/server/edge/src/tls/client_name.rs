@@ -10,16 +10,16 @@ use rustls::pki_types::CertificateDer;
 use x509_parser::extensions::GeneralName;
 use x509_parser::parse_x509_certificate;
 
-/// The name of a certificate that identifies the client.
+/// Which name in a client's certificate identifies the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientNameKind {
     /// The common name of the subject.
     Common,
     /// A host name among the subject alternative names.
     Dns,
-    /// A URI among them, as SPIFFE uses it.
+    /// A URI among the subject alternative names, as used by SPIFFE.
     Uri,
-    /// An e-mail address among them.
+    /// An e-mail address among the subject alternative names.
     Email,
 }
 
@@ -29,10 +29,10 @@ pub enum ClientNameError {
     /// The certificate or the encoding of the name is invalid.
     #[error("it cannot be decoded")]
     Malformed,
-    /// The certificate has no name of the kind.
+    /// The certificate has no name of the configured kind.
     #[error("it has no such name")]
     None,
-    /// The certificate has several names of the kind.
+    /// The certificate has several names of the configured kind.
     #[error("it has several such names, and only one is allowed")]
     Several,
     /// The name is empty, too long, or has control characters.
@@ -40,14 +40,15 @@ pub enum ClientNameError {
     Unfit,
 }
 
-/// The longest name in bytes: it is a part of each session's state on every node. An e-mail address has 254 at most, a host 253.
+/// The maximum length of a client's name, in bytes, because every node stores it with the session. An e-mail address has at most 254, a
+/// host name 253.
 const LONGEST: usize = 1024;
 
 impl ClientNameKind {
-    /// Reads the name of this kind.
+    /// Extracts the name of this kind from `certificate`.
     ///
     /// # Errors
-    /// `ClientNameError`.
+    /// Fails unless the certificate has exactly one valid name of this kind.
     pub fn of(self, certificate: &CertificateDer<'_>) -> Result<Utf8String, ClientNameError> {
         let (_, certificate) = parse_x509_certificate(certificate).map_err(|_| ClientNameError::Malformed)?;
         if self == Self::Common {
@@ -60,7 +61,7 @@ impl ClientNameKind {
             (Self::Dns, GeneralName::DNSName(name))
             | (Self::Uri, GeneralName::URI(name))
             | (Self::Email, GeneralName::RFC822Name(name)) => Some(Ok(*name)),
-            // It could be of any kind.
+            // An undecodable name might be of the wanted kind, so reject the certificate.
             (_, GeneralName::Invalid(..)) => Some(Err(ClientNameError::Malformed)),
             _ => None,
         }))
@@ -109,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn exactly_one_name_of_the_kind_is_required() {
+    fn certificate_must_have_exactly_one_valid_name_of_the_configured_kind() {
         let text = |text: &str| text.try_into().expect("ia5");
         let device = certificate(
             Some("Device 7/ü"),

@@ -21,7 +21,7 @@ impl ClusterFiles {
         self.tls(Purpose::Node(name.to_owned()))
     }
 
-    /// The TLS configuration of a command that uses the certificate of a node.
+    /// The TLS configuration of a CLI command that connects with these files.
     pub fn of_operator(&self) -> Config {
         self.tls(Purpose::Operator)
     }
