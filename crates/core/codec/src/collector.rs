@@ -1,4 +1,4 @@
-//! The rules of a stream or a work queue, in commands and in rows.
+//! Encodes the configuration of a stream or a work queue. Log commands and stored rows use the same encoding.
 
 use quartet_broker::{CollectorRules, JobKey, StreamRules, WorkRules};
 
@@ -8,7 +8,7 @@ use crate::writer::Writer;
 
 const STREAM: u8 = 1;
 const QUEUE: u8 = 2;
-/// A queue with [`WorkRules::one_in_doubt`].
+/// The tag of a work queue whose option [`WorkRules::one_in_doubt`] is set.
 const QUEUE_WITH_ONE_IN_DOUBT: u8 = 3;
 
 pub(crate) fn put_rules(out: &mut Writer<'_>, rules: &CollectorRules) {

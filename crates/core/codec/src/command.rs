@@ -1,4 +1,4 @@
-//! The bytes of one command.
+//! Encodes and decodes a single command of the Raft log: one byte for its kind, followed by its fields.
 //!
 //! ```text
 //!   kind(1)  fields
@@ -13,13 +13,14 @@
 //!            of the cluster
 //! ```
 //!
-//! `connection` has the commands of connections, `cluster` those of the cluster, `system` those for `$SYS`, `removal` those of operators.
-//! Acknowledgements of consecutive packet identifiers are one run of four bytes, so that most `Acknowledge` commands have a dozen bytes.
+//! The submodule `connection` encodes the commands of client connections, `cluster` the cluster-level commands, `system` the commands for
+//! `$SYS`, and `removal` the deletions by operators. Acknowledgements of consecutive packet identifiers are run-length encoded in four
+//! bytes, so most `Acknowledge` commands take about a dozen bytes.
 //!
-//! A new kind or field belongs to a new cluster version (`quartet_broker::NEWEST_CLUSTER_VERSION`) and is written only while
-//! [`Broker::cluster_version`](quartet_broker::Broker::cluster_version) says that it is in force: until then nodes of the previous release
-//! read the same log. The version of batches (`batch::VERSION`) stays, since older nodes could not read any batch otherwise. A
-//! node would skip an unknown command of a connection, but stops before that, at the `Upgrade` to a cluster version that it does not know.
+//! A new command kind or field needs a new cluster version (`quartet_broker::NEWEST_CLUSTER_VERSION`). It may be written only once
+//! [`Broker::cluster_version`](quartet_broker::Broker::cluster_version) has reached that version, because until then nodes of the previous
+//! release read the same log. Do not raise `batch::VERSION` for it, or older nodes could not read any batch. An older node would skip an
+//! unknown connection command, but never reaches one: it stops at the `Upgrade` to the unknown cluster version.
 
 mod backlog;
 mod cluster;
@@ -43,7 +44,7 @@ use quartet_broker::{ClusterCommand, ConnectionCommand, Origin, SessionSlot};
 use crate::reader::{Malformed, Reader};
 use crate::writer::Writer;
 
-/// The kinds of commands on the network and on disk. Never reuse a number.
+/// The tag byte of each kind of command, on the network and on disk. Never reuse a number.
 mod kind {
     pub(super) const CONNECT: u8 = 1;
     pub(super) const DISCONNECT: u8 = 2;
@@ -85,7 +86,7 @@ mod kind {
     pub(super) const PUBLISH_BATCH: u8 = 45;
 }
 
-/// Whether an encoded command is a PUBLISH or a relay, the only kinds that may reach thousands of clients.
+/// Whether an encoded command publishes or relays messages, and so may fan out to thousands of clients.
 #[must_use]
 pub fn is_publish(command: &[u8]) -> bool {
     matches!(
@@ -101,7 +102,7 @@ pub fn is_publish(command: &[u8]) -> bool {
     )
 }
 
-/// The session of an encoded PUBLISH or acknowledgement, without decoding the rest.
+/// Reads the session slot from an encoded `Publish` or `Acknowledge` without decoding the whole command. `None` for other commands.
 #[must_use]
 pub fn session_of(command: Bytes) -> Option<SessionSlot> {
     let mut reader = Reader::new("command of a connection", command);
@@ -110,7 +111,7 @@ pub fn session_of(command: Bytes) -> Option<SessionSlot> {
     connection::slot(&mut reader).ok()
 }
 
-/// Whether an encoded command of the cluster may have thousands of items, users or messages.
+/// Whether an encoded cluster command is of a kind that may carry thousands of backlog items, users or messages.
 #[must_use]
 pub fn is_bulky(command: &[u8]) -> bool {
     matches!(
@@ -132,12 +133,13 @@ pub fn is_acknowledge(command: &[u8]) -> bool {
     command.first() == Some(&kind::ACKNOWLEDGE)
 }
 
-/// Whether an encoded command is a PUBLISH or acknowledgements.
+/// Whether an encoded command is a `Publish` or an `Acknowledge`, the commands that make up a QoS handshake.
 pub(crate) fn is_of_handshake(command: &[u8]) -> bool {
     matches!(command, [kind::PUBLISH | kind::ACKNOWLEDGE, ..])
 }
 
-/// Appends the command of a connection to `out`. Only the serial of the connection's id is written.
+/// Appends an encoded connection command to `out`. Of the connection's id it writes only the serial number, because the enclosing segment
+/// has the other parts.
 pub(crate) fn encode_connection_command(command: &ConnectionCommand, out: &mut BytesMut) {
     let out = &mut Writer::new(out);
     match command {
@@ -152,7 +154,7 @@ pub(crate) fn encode_connection_command(command: &ConnectionCommand, out: &mut B
     }
 }
 
-/// Appends a command of the cluster to `out`.
+/// Appends an encoded cluster-level command to `out`.
 pub fn encode_cluster_command(command: &ClusterCommand, out: &mut BytesMut) {
     let out = &mut Writer::new(out);
     match command {
@@ -193,10 +195,10 @@ pub fn encode_cluster_command(command: &ClusterCommand, out: &mut BytesMut) {
     }
 }
 
-/// Decodes the command of a connection, from a numbered segment of `origin`. Its values are slices of `bytes`.
+/// Decodes a connection command from a segment that `origin` proposed. Strings and payloads are slices of `bytes`, not copies.
 ///
 /// # Errors
-/// [`Malformed`], also for a command of the cluster, which has no number.
+/// [`Malformed`] if the bytes are damaged, or hold a cluster command instead of a connection command.
 pub fn decode_connection_command(origin: Origin, bytes: Bytes) -> Result<ConnectionCommand, Malformed> {
     let mut reader = Reader::new("command of a connection", bytes);
     let command = match reader.u8()? {
@@ -217,7 +219,7 @@ pub fn decode_connection_command(origin: Origin, bytes: Bytes) -> Result<Connect
 /// The inverse of [`encode_cluster_command`].
 ///
 /// # Errors
-/// [`Malformed`], also for a command of a connection, which must have a number.
+/// [`Malformed`] if the bytes are damaged, or hold a connection command instead of a cluster command.
 pub fn decode_cluster_command(bytes: Bytes) -> Result<ClusterCommand, Malformed> {
     let mut reader = Reader::new("command of the cluster", bytes);
     let command = cluster::decode(&mut reader)?;

@@ -22,7 +22,7 @@ fn numbered(first: u64, commands: &[ConnectionCommand]) -> NumberedCommands {
 }
 
 #[test]
-fn the_bytes_of_a_batch() {
+fn batch_encodes_to_the_expected_bytes() {
     let mut batch = BatchWriter::new(Timestamp(300), 100);
     batch.cluster(&ClusterCommand::AdvanceTime(AdvanceTime));
     let commands = Bytes::from_static(b"\x01x\x02yz");
@@ -32,7 +32,7 @@ fn the_bytes_of_a_batch() {
 }
 
 #[test]
-fn numbers_are_walked_without_decoding() {
+fn segment_iterates_and_skips_commands_by_number_without_decoding_them() {
     let commands = Bytes::from_static(b"\x01x\x02yz\x00");
     let segment = NumberedCommands { origin: ORIGIN, first: CommandNumber(7), count: 3, commands };
     segment.check().unwrap();
@@ -61,14 +61,14 @@ fn a_segment_whose_lengths_do_not_add_up_is_refused() {
 }
 
 #[test]
-fn another_version_is_refused() {
+fn batch_with_unknown_format_version_is_rejected() {
     let error = BatchReader::new(Bytes::from_static(b"\x02\x01")).unwrap_err();
     assert!(error.to_string().contains("newer release"), "{error}");
 }
 
 proptest! {
     #[test]
-    fn any_batch_comes_back(
+    fn any_batch_round_trips_through_encoding(
         time in any::<u64>(),
         segments in vec((any::<u32>(), vec(connection_command(), 1..5)), 0..4),
         cluster in vec(cluster_command(), 0..3),
@@ -100,7 +100,7 @@ proptest! {
     }
 
     #[test]
-    fn hostile_batches_end(bytes in vec(any::<u8>(), 0..200)) {
+    fn decoding_arbitrary_bytes_as_a_batch_terminates_without_panic(bytes in vec(any::<u8>(), 0..200)) {
         let mut hostile = vec![VERSION];
         hostile.extend(bytes);
         if let Ok(reader) = BatchReader::new(Bytes::from(hostile)) {
@@ -117,7 +117,7 @@ proptest! {
 
 proptest! {
     #[test]
-    fn handshakes_are_told_from_other_commands(commands in vec(connection_command(), 1..3)) {
+    fn has_only_handshakes_is_true_only_for_publish_and_acknowledge_commands(commands in vec(connection_command(), 1..3)) {
         let mut batch = BatchWriter::new(Timestamp(1), 0);
         batch.numbered(&numbered(1, &commands));
         let expected = commands.iter().all(|one| matches!(one, ConnectionCommand::Publish(_) | ConnectionCommand::Acknowledge(_)));

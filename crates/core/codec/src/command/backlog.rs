@@ -1,4 +1,4 @@
-//! Commands for backlogs.
+//! Encodes the log commands that manage backlogs (the on-disk parts of queues), their disk budget, and queue limits.
 //!
 //! ```text
 //!   Refill         count (queue backlog from items)*

@@ -1,4 +1,4 @@
-//! Commands of the cluster. They are harmless when late or repeated, so they have no number.
+//! Encodes cluster-level commands. Unlike connection commands they need no sequence number, because a late or repeated one is harmless.
 
 use quartet_broker::{
     AdvanceTime, Capability, ClusterCommand, Configure, LoadAccess, LogIndex, NEWEST_CLUSTER_VERSION,

@@ -1,4 +1,4 @@
-//! Commands for streams, work queues and delayed messages.
+//! Encodes the log commands for streams, work queues and delayed messages.
 //!
 //! ```text
 //!   History         session backlog from to since last filter count until items

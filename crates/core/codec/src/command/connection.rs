@@ -1,4 +1,4 @@
-//! Commands of connections.
+//! Encodes the log commands that client connections propose.
 //!
 //! ```text
 //!   Connect      serial read-at client-id principal level(1) clean(1) session-expiry receive-maximum
@@ -32,22 +32,22 @@ use crate::registry::{login, put_login};
 use crate::subscription::{filter, pack_options, unpack_options};
 use crate::writer::Writer;
 
-/// Disconnect: a Session Expiry Interval follows.
+/// Flag of the `Disconnect` command: a Session Expiry Interval follows the flags.
 const EXPIRY_FOLLOWS: u8 = 1;
-/// Disconnect: a will is due.
+/// Flag of the `Disconnect` command: the client's will is to be published.
 const WILL_DUE: u8 = 2;
-/// Disconnect: the client has sent DISCONNECT.
+/// Flag of the `Disconnect` command: the client has sent a DISCONNECT packet.
 const BY_CLIENT: u8 = 4;
 
-/// A run of acknowledgements has more than one.
+/// Flag in the header of a run of consecutive acknowledgements: the run has more than one, and the number of further ones follows.
 const RUN: u8 = 1 << 3;
-/// The reason of a run is not success.
+/// Flag in the header of a run of consecutive acknowledgements: a reason code other than Success follows.
 const REASON: u8 = 1 << 4;
 
-/// Replaces the options of a filter that the front end refused.
+/// Written instead of the subscription options if the client's node rejected the filter before proposing it. A reason code follows.
 const REFUSED: u8 = 0xff;
 
-/// Most acknowledgements in one command: the limit of [`Acknowledge`]. Bounds the memory that a run can expand to.
+/// The maximum number of acknowledgements in one [`Acknowledge`] command. It bounds the memory that run-length encoded input can expand to.
 const MAX_ACKS: usize = 65_535;
 
 pub(super) fn put_head(out: &mut Writer<'_>, kind: u8, connection: ConnectionId, session: SessionSlot) {
@@ -252,7 +252,7 @@ fn run_behind(first: Ack, rest: &[Ack]) -> usize {
         .count()
 }
 
-/// The next identifier; 1 after the last, since 0 is not valid.
+/// Returns the next packet identifier. It wraps from 65,535 to 1, because 0 is not valid.
 fn following(packet_id: PacketId) -> PacketId {
     PacketId::new(packet_id.get().wrapping_add(1)).unwrap_or(PacketId::MIN)
 }

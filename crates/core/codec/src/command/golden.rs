@@ -1,4 +1,5 @@
-//! The expected bytes of every command. They are in logs on disk, so a change here is a new format version.
+//! Golden tests with the expected bytes of every command. These bytes are stored in Raft logs, so changing them requires a new format
+//! version.
 
 mod restarts;
 mod tenants;
@@ -174,7 +175,7 @@ fn acknowledge() {
             acks: many,
             reader_window: None,
         }),
-        // A thousand acknowledgements in eleven bytes.
+        // Run-length encoding fits the command with a thousand consecutive acknowledgements into eleven bytes.
         b"\x04\xac\x02\x05\xe8\x07\x09\x00\x01\xe7\x07",
     );
     let acks = vec![
@@ -228,7 +229,7 @@ fn unsubscribe() {
 }
 
 #[test]
-fn commands_of_the_cluster() {
+fn cluster_commands_encode_to_the_expected_bytes() {
     let origin = Origin { node: NodeId(2), boot: Boot(130) };
     golden(ClusterCommand::NodeUp(NodeUp { origin }), b"\x10\x02\x82\x01");
     golden(ClusterCommand::NodeDown(NodeDown { origin }), b"\x11\x02\x82\x01");
@@ -332,7 +333,7 @@ fn commands_of_the_cluster() {
 }
 
 #[test]
-fn commands_of_links() {
+fn link_commands_encode_to_the_expected_bytes() {
     let change =
         |change| ClusterCommand::ChangeLink(ChangeLink { name: text("db"), read_at: LogIndex(5), change });
     let (filters, options) =
@@ -399,7 +400,7 @@ fn commands_of_links() {
 }
 
 #[test]
-fn commands_of_streams_queues_and_delays() {
+fn stream_work_queue_and_delayed_message_commands_encode_to_the_expected_bytes() {
     use quartet_broker::{
         CancelDelayed, CollectorRules, Due, History, HistoryRequest, Mark, PublishDue, StreamRules,
         TopicSignature,
@@ -447,7 +448,7 @@ fn commands_of_streams_queues_and_delays() {
 }
 
 #[test]
-fn commands_of_backlogs() {
+fn backlog_commands_encode_to_the_expected_bytes() {
     let items =
         [5, 7].map(|number| Delivery::new(MessageHandle(number).in_backlog(), QoS::AtLeastOnce, 3)).into();
     let part =
@@ -492,23 +493,23 @@ fn commands_of_backlogs() {
 
 proptest! {
     #[test]
-    fn any_command_comes_back(command in connection_command()) {
+    fn any_connection_command_round_trips_through_encoding(command in connection_command()) {
         let command = Command::from(command);
         prop_assert_eq!(again(&command), command);
     }
 
     #[test]
-    fn any_cluster_command_comes_back(command in cluster_command()) {
+    fn any_cluster_command_round_trips_through_encoding(command in cluster_command()) {
         let command = Command::from(command);
         prop_assert_eq!(again(&command), command);
     }
 
     #[test]
-    fn hostile_bytes_are_refused_or_are_a_command(bytes in proptest::collection::vec(any::<u8>(), 0..64), kind in 0..37_u8) {
+    fn arbitrary_bytes_are_rejected_or_decode_to_a_command_that_round_trips(bytes in proptest::collection::vec(any::<u8>(), 0..64), kind in 0..37_u8) {
         let mut hostile = vec![kind];
         hostile.extend(bytes);
         let hostile = Bytes::from(hostile);
-        // Whatever decodes must encode to bytes that decode to the same.
+        // If the random bytes decode to a command, that command must survive encoding and decoding unchanged.
         let numbered = decode_connection_command(ORIGIN, hostile.clone()).map(Command::from);
         for command in [numbered, decode_cluster_command(hostile).map(Command::from)].into_iter().flatten() {
             prop_assert_eq!(again(&command), command);
@@ -516,13 +517,13 @@ proptest! {
     }
 
     #[test]
-    fn a_changed_command_never_panics(command in connection_command(), at in any::<prop::sample::Index>(), byte in any::<u8>()) {
+    fn decoding_a_corrupted_or_truncated_command_never_panics(command in connection_command(), at in any::<prop::sample::Index>(), byte in any::<u8>()) {
         let mut changed = encoded(&command.clone().into());
         let at = at.index(changed.len());
         changed[at] = byte;
         let bytes = changed.freeze();
         let cut = bytes.slice(..at);
-        // A cut before the trailing fields leaves the command of an older release.
+        // A command truncated just before its optional trailing fields still decodes, as the form that an older release writes.
         if let Ok(older) = decode_connection_command(ORIGIN, cut.clone()) {
             prop_assert_ne!(&older, &command);
             prop_assert!(cut.starts_with(&encoded(&older.into())));
@@ -532,7 +533,7 @@ proptest! {
 }
 
 #[test]
-fn false_counts_reserve_no_memory() {
+fn command_with_huge_element_count_is_rejected_without_allocating_for_it() {
     // An acknowledge that claims 2^60 acknowledgements, a subscribe that claims 2^40 filters.
     let acknowledge = b"\x04\x01\x01\xff\xff\xff\xff\xff\xff\xff\xff\x0f";
     let subscribe = b"\x05\x01\x01\x00\x09\x00\xff\xff\xff\xff\xff\x1f";
@@ -542,7 +543,7 @@ fn false_counts_reserve_no_memory() {
 }
 
 #[test]
-fn relays() {
+fn relay_command_encodes_to_the_expected_bytes() {
     use quartet_broker::{Partition, PublishedBy, Relay, RelaySink, RelaySource, RelayStep};
     let message = Message {
         topic: "t".try_into().expect("valid"),
@@ -575,7 +576,7 @@ fn relays() {
 }
 
 #[test]
-fn a_connect_with_a_login_or_grants() {
+fn connect_with_login_or_token_grants_encodes_to_the_expected_bytes() {
     use quartet_broker::{Login, SecretId};
     let connect = Connect {
         connection: CONNECTION,
@@ -609,7 +610,7 @@ fn a_connect_with_a_login_or_grants() {
 }
 
 #[test]
-fn changes_of_the_registry() {
+fn user_ban_and_token_changes_encode_to_the_expected_bytes() {
     use quartet_broker::RegistryChange::{
         AddToken, EditUsers, Failed, Record, RemoveToken, RemoveUser, SignOut, Unban,
     };

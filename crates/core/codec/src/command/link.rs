@@ -1,4 +1,4 @@
-//! Commands that link the cluster with other programs.
+//! Encodes the log commands for links (bridges to other systems), for idempotent publishing, and for reports of refused clients.
 //!
 //! ```text
 //!   ChangeLink      name read-at change(1: 1 define, 2 pause, 3 resume, 4 remove, 5 skip, 6 collect, 7 jobs, 8 note)
@@ -111,7 +111,7 @@ pub(super) fn take_link(reader: &mut Reader) -> Result<TakeLink, Malformed> {
     })
 }
 
-/// The scopes of keys.
+/// The tag bytes of `KeyScope`, the namespace of an idempotency key.
 const HTTP: u8 = 1;
 const UNKEYED: u8 = 2;
 const MQTT: u8 = 3;
@@ -151,7 +151,7 @@ pub(super) fn publish_key(reader: &mut Reader) -> Result<PublishKey, Malformed> 
     reader.take(16)?[..].try_into().map(PublishKey).map_err(|_| reader.malformed("ends early"))
 }
 
-/// Before cluster version 6, all keys were those of HTTP.
+/// Writes the scope of an idempotency key. `Earlier` is written as `Http`, because before cluster version 6 all keys came from HTTP.
 pub(super) fn put_key_scope(out: &mut Writer<'_>, scope: &KeyScope) {
     match scope {
         KeyScope::Earlier | KeyScope::Http => out.u8(HTTP),

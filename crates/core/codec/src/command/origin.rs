@@ -1,4 +1,4 @@
-//! The node and the boot that a command of the cluster names.
+//! Encodes the `Origin` field of cluster commands: a node id and a boot number, which identifies one run of that node's process.
 
 use quartet_broker::{Boot, NodeId, Origin};
 

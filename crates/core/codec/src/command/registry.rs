@@ -1,4 +1,4 @@
-//! The command that changes the registry.
+//! Encodes `ChangeRegistry`, the log command that changes users, tenants, bans, API tokens and the audit trail.
 //!
 //! ```text
 //!   ChangeRegistry   request(8) valid-until asked-at [deed] kind(1) fields

@@ -1,4 +1,4 @@
-//! The command with which the runner of a link moves messages.
+//! Encodes `Relay`, the log command with which the task that runs a link (a bridge to another system) moves messages inside the cluster.
 //!
 //! ```text
 //!   Relay   serial slot count step*

@@ -1,4 +1,4 @@
-//! Commands with which operators remove something.
+//! Encodes the log commands with which operators end a session or remove retained messages.
 //!
 //! ```text
 //!   EndSession       client-id last-connect
@@ -33,7 +33,7 @@ pub(super) fn put_remove_retained(out: &mut Writer<'_>, command: &RemoveRetained
 }
 
 pub(super) fn remove_retained(reader: &mut Reader) -> Result<RemoveRetained, Malformed> {
-    // The shortest message has a length, a topic of one byte, and a number.
+    // Each list element takes at least 3 bytes: the topic's length, a one-byte topic, and the message number.
     let messages = reader.list(3, |reader| Ok((reader.topic()?, reader.u64()?)))?;
     Ok(RemoveRetained { messages })
 }

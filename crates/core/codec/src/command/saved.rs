@@ -1,4 +1,4 @@
-//! The command that publishes the messages that were saved from a lost site.
+//! Encodes `PublishSaved`, the log command that publishes messages recovered from a lost site (a failed location of the cluster).
 //!
 //! ```text
 //!   PublishSaved   node boot serial valid-until count (place(16) [key(16) scope] is-judged message)*

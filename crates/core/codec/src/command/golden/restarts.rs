@@ -1,4 +1,5 @@
-//! What cluster version 6 adds to commands for programs that restart. Each addition is shown beside the older form.
+//! Golden tests for the command fields that cluster version 6 adds to support restarting clients, such as idempotency keys and message ids.
+//! Each test compares the new encoding with the older one.
 
 use core::num::{NonZeroU16, NonZeroU64};
 
@@ -28,7 +29,7 @@ fn appends(older: impl Into<Command>, newer: impl Into<Command>, tail: &[u8]) {
 }
 
 #[test]
-fn a_key_follows_the_dup_flag() {
+fn idempotency_key_of_publish_is_encoded_after_the_dup_flag() {
     let publish = |key| {
         let (connection, session, packet_id, verdict) =
             (CONNECTION, SESSION, Some(id(1)), PublishVerdict::Admit);
@@ -46,7 +47,7 @@ fn a_key_follows_the_dup_flag() {
 }
 
 #[test]
-fn a_window_follows_the_acknowledgements() {
+fn reader_window_is_encoded_at_the_end_of_the_acknowledge_command() {
     let acknowledge = |most| {
         let reader_window = NonZeroU16::new(most);
         ConnectionCommand::Acknowledge(Acknowledge {
@@ -60,7 +61,7 @@ fn a_window_follows_the_acknowledgements() {
 }
 
 #[test]
-fn a_memory_mark_follows_the_room() {
+fn memory_field_is_encoded_at_the_end_of_the_capacity_report() {
     let report = |memory| {
         ClusterCommand::ReportRoom(ReportRoom {
             origin: ORIGIN,
@@ -74,7 +75,7 @@ fn a_memory_mark_follows_the_room() {
 }
 
 #[test]
-fn a_scope_stands_before_a_request() {
+fn idempotency_key_scope_is_encoded_before_the_publish_once_fields() {
     let request = |scope| Command::from(ClusterCommand::PublishOnce(publish_once(scope)));
     let scopes: [(KeyScope, &[u8]); 3] = [
         (KeyScope::Http, b"\x2A\x01"),
@@ -87,7 +88,7 @@ fn a_scope_stands_before_a_request() {
 }
 
 #[test]
-fn a_batch_has_requests_with_a_flag_for_their_login() {
+fn publish_batch_encodes_a_presence_flag_for_the_login_of_each_message() {
     let once = publish_once(KeyScope::Http);
     let one = &encoded(&ClusterCommand::PublishOnce(once.clone()).into())[1..];
     let messages = vec![PublishOnce { login: Some(Default::default()), ..once.clone() }, once];
@@ -98,7 +99,7 @@ fn a_batch_has_requests_with_a_flag_for_their_login() {
 }
 
 #[test]
-fn an_id_follows_its_message_and_has_the_highest_flag() {
+fn message_id_is_encoded_after_the_message_and_sets_the_highest_flag_bit() {
     let bytes = |id| {
         let mut bytes = BytesMut::new();
         crate::message::put_message(

@@ -1,4 +1,4 @@
-//! What tenants add to commands.
+//! Golden tests for the encoding of tenants in log commands.
 
 use quartet_broker::{
     ApiToken, ChangeRegistry, Expects, KeyScope, Login, Quota, RegistryChange, TenantEdit, UserEdit,
@@ -23,7 +23,7 @@ fn golden_change(change: RegistryChange, bytes: &[&[u8]]) {
 }
 
 #[test]
-fn changes_of_tenants() {
+fn commands_that_edit_or_remove_tenants_encode_to_the_expected_bytes() {
     let whole = TenantEdit {
         name: "a".into(),
         expects: Expects::Absent,
@@ -39,7 +39,7 @@ fn changes_of_tenants() {
 }
 
 #[test]
-fn users_and_tokens_with_a_tenant() {
+fn users_and_tokens_with_a_tenant_encode_to_the_expected_bytes() {
     let edit = |tenant| UserEdit { name: "u".into(), tenant: Some(tenant), ..UserEdit::default() };
     golden_change(
         RegistryChange::EditUsers(vec![edit(Some(TENANT)), edit(None)]),
@@ -55,7 +55,7 @@ fn users_and_tokens_with_a_tenant() {
 }
 
 #[test]
-fn a_request_over_http_has_its_tenant_in_its_login() {
+fn http_publish_encodes_its_tenant_at_the_start_of_the_login_field() {
     let [plain, of_tenant] = [None, Some(TENANT)].map(|tenant| {
         let login = Some(Login { tenant, ..Login::default() }.into());
         Command::from(ClusterCommand::PublishOnce(PublishOnce {
