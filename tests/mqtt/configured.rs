@@ -1,5 +1,5 @@
-//! What a configuration changes in the protocol: the granted keep alive, the largest packet, topic aliases, and the
-//! longest life of a session. The protocol cases run with the usual configuration.
+//! Tests configured limits that clients see in the protocol: Server Keep Alive, Maximum Packet Size, topic aliases, and the maximum session
+//! expiry. The cases in `protocol` run with the default configuration.
 
 use std::time::Duration;
 
@@ -22,11 +22,11 @@ maximum_session_expiry = "3s"
 session_expiry_before_v5 = "2s"
 "#;
 
-/// Longer than any of these spans on a loaded machine.
+/// The test's timeout: longer than any keep alive or session expiry configured here, even on a loaded machine.
 const LATEST: Duration = Duration::from_secs(40);
 
 #[test]
-fn limits_are_told_and_kept() -> Result<()> {
+fn configured_limits_are_announced_in_connack_and_enforced() -> Result<()> {
     story(LIMIT, async {
         let options = ClusterOptions { toml: CONFIGURATION.to_owned(), ..ClusterOptions::default() };
         let cluster = Cluster::start_with(options).await?;
@@ -48,9 +48,9 @@ fn told(client: &Client, property: u8) -> Option<u32> {
     client.connack().and_then(|connack| connack.connack_number(property))
 }
 
-/// The server's keep alive replaces a longer one or none; CONNACK tells it and the server enforces it
-/// `[MQTT-3.2.2-21]`. A shorter one stays the client's `[MQTT-3.2.2-22]`. Earlier versions cannot be told, so their own
-/// holds.
+/// If a client asks for no keep alive, or for more than the maximum, the server announces its own in CONNACK and enforces it
+/// `[MQTT-3.2.2-21]`. A shorter keep alive is accepted `[MQTT-3.2.2-22]`. Clients before 5.0 cannot be told, so they keep the value that
+/// they asked for.
 async fn the_servers_keep_alive(addresses: &[std::net::SocketAddr]) -> Result<()> {
     let connect =
         |version, keep_alive| Connect { keep_alive, ..Connect::clean(version, unique("keep-alive")) };
@@ -63,7 +63,7 @@ async fn the_servers_keep_alive(addresses: &[std::net::SocketAddr]) -> Result<()
         let lasted = since.elapsed();
         ensure!(reason == Some(0x8d), "asked for {asked} s, closed with {reason:02x?}");
         ensure!(lasted >= Duration::from_secs(u64::from(asked.clamp(1, 2))), "closed after {lasted:?}");
-        // From the CONNECT on it is one and a half times the granted one, far less than the 90 s of 60.
+        // The timeout is 1.5 times the granted keep alive, far less than the 90 s that the requested 60 s would give.
         ensure!(lasted < LATEST, "closed after {lasted:?}");
         Ok(())
     }));
@@ -75,14 +75,15 @@ async fn the_servers_keep_alive(addresses: &[std::net::SocketAddr]) -> Result<()
     tokio::try_join!(closed, stays).map(drop)
 }
 
-/// CONNACK tells the largest packet and the number of messages in flight; more gets 0x95 and 0x93 `[MQTT-3.2.2-15]`.
+/// CONNACK announces Maximum Packet Size and Receive Maximum. A client that exceeds them is disconnected with 0x95 and 0x93 respectively
+/// `[MQTT-3.2.2-15]`.
 async fn the_servers_packet_size(addresses: &[std::net::SocketAddr]) -> Result<()> {
     for version in [Version::V311, Version::V5] {
         let v5 = version.is_v5();
         let mut client = Client::connect(addresses[1], &Connect::clean(version, unique("size"))).await?;
         ensure!(!v5 || told(&client, 0x27) == Some(1024), "told {:?}", told(&client, 0x27));
         ensure!(!v5 || told(&client, 0x21) == Some(3), "told {:?}", told(&client, 0x21));
-        // A PUBLISH has six or seven bytes beside topic and payload, with a Remaining Length of two.
+        // The size of the PUBLISH without its payload: six or seven bytes, given that its Remaining Length takes two.
         let rest = frame::publish(version, "t", "", 0, None, false).len() + 1;
         client.send(&frame::publish(version, "t", vec![b'x'; 1024 - rest], 0, None, false)).await?;
         client.ping().await?;
@@ -99,7 +100,8 @@ async fn the_servers_packet_size(addresses: &[std::net::SocketAddr]) -> Result<(
     Ok(())
 }
 
-/// If no alias is allowed, CONNACK has none, and every alias is invalid `[MQTT-3.2.2-17]` `[MQTT-3.2.2-18]`.
+/// With `topic_alias_maximum = 0`, CONNACK offers no topic aliases, and using one closes the connection `[MQTT-3.2.2-17]`
+/// `[MQTT-3.2.2-18]`.
 async fn no_aliases(addresses: &[std::net::SocketAddr]) -> Result<()> {
     let mut client = Client::connect(addresses[0], &Connect::clean(Version::V5, unique("alias"))).await?;
     ensure!(told(&client, 0x22).is_none_or(|maximum| maximum == 0), "told {:?}", told(&client, 0x22));
@@ -109,10 +111,10 @@ async fn no_aliases(addresses: &[std::net::SocketAddr]) -> Result<()> {
     Ok(())
 }
 
-/// A longer expiry is reduced to the largest, which CONNACK tells; a shorter one is granted. A session of 3.1.1 lives
-/// as long as the settings say (3.2.2.3.2) `[MQTT-4.1.0-2]`.
+/// A session expiry above the configured maximum is reduced to it, as CONNACK reports; a shorter one is granted. A 3.1.1 session expires
+/// after `session_expiry_before_v5` (3.2.2.3.2) `[MQTT-4.1.0-2]`.
 async fn the_longest_expiry(addresses: &[std::net::SocketAddr]) -> Result<()> {
-    // The settings are an entry of the log, soon after the cluster is formed.
+    // Wait for the settings to take effect: they are committed through the log shortly after the cluster has formed.
     let asks = Connect { session_expiry: Some(60), ..Connect::clean(Version::V5, unique("asks")) };
     eventually("the settings are in force", LATEST, || async {
         let client = Client::connect(addresses[0], &asks).await?;
@@ -120,14 +122,14 @@ async fn the_longest_expiry(addresses: &[std::net::SocketAddr]) -> Result<()> {
     })
     .await?;
     let topic = unique("expiry");
-    // A client of 3.1.1 keeps the keep alive that it asks for: none.
+    // The watcher uses 3.1.1, so that the server cannot impose its short keep alive on it.
     let mut watcher =
         Client::connect(addresses[0], &Connect::clean(Version::V311, unique("watcher"))).await?;
     watcher.subscribe(1, &[(&topic, 1)]).await?;
     let old = Connect::kept(Version::V311, unique("old"));
     Client::connect(addresses[1], &old).await?.reset()?;
     for (asked, granted, seconds) in [(u32::MAX, Some(3), 3), (60, Some(3), 3), (1, None, 1)] {
-        // Its will is published when the session ends.
+        // A will with a long delay is published when the session ends, which makes the expiry observable.
         let will = Will { delay: 3600, ..Will::new(&topic, "the end", 1) };
         let connect = Connect {
             session_expiry: Some(asked),
@@ -140,12 +142,12 @@ async fn the_longest_expiry(addresses: &[std::net::SocketAddr]) -> Result<()> {
         client.reset()?;
         let packet = watcher.next(LATEST).await?;
         ensure!(matches!(packet, Event::Packet(Packet::Publish(_))), "{packet:?} in place of the will");
-        // The watcher answers no PUBLISH; its window is far from full.
+        // The watcher need not acknowledge the wills, because they are too few to fill its in-flight window.
         ensure!(since.elapsed() >= Duration::from_secs(seconds), "ended after {:?}", since.elapsed());
         let client = Client::connect(addresses[0], &Connect { will: None, ..connect }).await?;
         ensure!(!client.session_present(), "the session of {asked} s is there after its end");
     }
-    // The watcher was connected before two sessions that lived for three seconds each.
+    // The 3.1.1 session must have expired: since its client left, two sessions of three seconds each have run out.
     let client = Client::connect(addresses[2], &old).await?;
     ensure!(!client.session_present(), "a session of 3.1.1 outlived what the settings say");
     Ok(())

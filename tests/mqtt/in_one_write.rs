@@ -1,19 +1,19 @@
-//! CONNECT, PUBLISH and DISCONNECT in one write, and the socket is closed: scripts with netcat, modems and sleeping
-//! sensors do this. [MQTT-3.1.4-5] allows clients to send before CONNACK, so everything counts.
+//! Clients that send CONNECT, PUBLISH and DISCONNECT in one write and then close the socket, as netcat scripts, modems and sleeping sensors
+//! do. [MQTT-3.1.4-5] allows clients to send before CONNACK, so every packet must be processed.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{BOTH, Client, Cluster, Connect, LIMIT, Version, frame, story, unique};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// How a client ends.
+/// How the client ends its connection after the PUBLISH.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum End {
-    /// DISCONNECT, and the socket is closed.
+    /// The client sends DISCONNECT and closes the socket.
     Goodbye,
-    /// The socket is closed.
+    /// The client closes the socket without DISCONNECT.
     Closed,
-    /// It sends nothing more, and reads answers until the node closes.
+    /// The client half-closes the socket, and reads responses until the node closes it.
     Half,
 }
 
@@ -53,9 +53,9 @@ async fn say_as(
     Ok(())
 }
 
-/// Each message arrives once, in each version, at each QoS, however its client ends.
+/// Each message arrives once, for each MQTT version, each QoS and each way of closing the connection.
 #[test]
-fn everything_in_one_write_arrives() -> Result<()> {
+fn publish_sent_with_connect_in_one_write_arrives_although_the_socket_closes() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let topic = unique("once");
@@ -77,9 +77,9 @@ fn everything_in_one_write_arrives() -> Result<()> {
     })
 }
 
-/// One client does this several times, each time as soon as the message before has arrived.
+/// One client repeatedly sends CONNECT, PUBLISH and DISCONNECT in one write, each time as soon as its previous message has arrived.
 #[test]
-fn one_after_the_other() -> Result<()> {
+fn repeated_single_write_connections_of_one_client_lose_no_message() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let topic = unique("sensor");

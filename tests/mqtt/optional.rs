@@ -18,7 +18,7 @@ fn publish(topic: &str, payload: &[u8], qos: u8, id: u16) -> Vec<u8> {
 }
 
 #[test]
-fn what_a_configuration_turns_on() -> Result<()> {
+fn response_information_payload_format_check_and_alias_limit_can_be_configured() -> Result<()> {
     story(LIMIT, async {
         let options = ClusterOptions { toml: TOML.to_owned(), ..ClusterOptions::default() };
         let cluster = Cluster::start_with(options).await?;
@@ -30,7 +30,7 @@ fn what_a_configuration_turns_on() -> Result<()> {
     })
 }
 
-/// [MQTT-3.1.2-28], section 4.10.1.
+/// CONNACK carries Response Information only if the client requests it and its id has no wildcard ([MQTT-3.1.2-28], section 4.10.1).
 async fn tells_where_to_reply(cluster: &Cluster, node: usize) -> Result<()> {
     for (asks, id) in [(true, unique("asks")), (false, unique("silent")), (true, unique("wild/#"))] {
         let more_properties = vec![0x19, u8::from(asks)];
@@ -43,8 +43,8 @@ async fn tells_where_to_reply(cluster: &Cluster, node: usize) -> Result<()> {
     Ok(())
 }
 
-/// Sections 3.3.2.3.2 and 3.1.3.2.3: 0x99 in the answer to a PUBLISH, whose packet identifier is free again
-/// [MQTT-4.3.3-9]; nothing at QoS 0; CONNACK for a will. Nobody gets such a message.
+/// A payload that claims to be UTF-8 and is not is never delivered (sections 3.3.2.3.2 and 3.1.3.2.3). PUBACK or PUBREC carries 0x99, which
+/// frees the packet identifier [MQTT-4.3.3-9]. QoS 0 gets no response, and such a will is rejected in CONNACK.
 async fn refuses_what_is_not_utf8(cluster: &Cluster) -> Result<()> {
     let topic = unique("text");
     let mut subscriber =
@@ -64,7 +64,7 @@ async fn refuses_what_is_not_utf8(cluster: &Cluster) -> Result<()> {
     ensure!(code < 0x80, "PUBREC 0x{code:02x}");
     publisher.send(&frame::pubrel(7)).await?;
     publisher.receive_ack(AckKind::PubComp, 7).await?;
-    // Without the indicator, any bytes are allowed.
+    // Without the Payload Format Indicator, any payload is accepted.
     publisher.publish(&topic, b"\xc3\x28", 1, 8).await?;
     let first = subscriber.receive_publish().await?;
     ensure!(first.payload == "Grüße".as_bytes(), "{first}");

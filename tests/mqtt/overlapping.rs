@@ -6,7 +6,7 @@ use quartet_tests::{Client, Cluster, Connect, LIMIT, PropertyValue, Version, Wil
 
 const SUBSCRIPTION_IDENTIFIER: u8 = 0x0b;
 
-/// Filter below the test's own topic, identifier, QoS.
+/// The overlapping subscriptions, as (filter below the test's topic, Subscription Identifier, QoS).
 const INPUTS: [(&str, Option<u8>, u8); 5] =
     [("power", Some(1), 1), ("#", Some(2), 2), ("+", Some(3), 0), ("+/#", None, 1), ("power/#", Some(2), 0)];
 
@@ -21,7 +21,7 @@ async fn subscribed(address: std::net::SocketAddr, connect: &Connect, topic: &st
     Ok(client)
 }
 
-/// The copies of one message: identifiers and QoS.
+/// Receives `count` copies of one message. Returns the Subscription Identifiers and the QoS of each copy, sorted.
 async fn copies(client: &mut Client, payload: &str, count: usize) -> Result<Vec<(Vec<u32>, u8)>> {
     let mut copies = Vec::new();
     for _ in 0..count {
@@ -39,7 +39,7 @@ async fn copies(client: &mut Client, payload: &str, count: usize) -> Result<Vec<
 }
 
 #[test]
-fn each_input_has_its_copy_on_every_way() -> Result<()> {
+fn overlapping_subscriptions_get_one_copy_per_subscription_identifier() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let topic = unique("plant");
@@ -50,7 +50,8 @@ fn each_input_has_its_copy_on_every_way() -> Result<()> {
             let will = Will::new(&power, "will", 1);
             let will = Connect { will: Some(will), ..Connect::clean(Version::V5, unique("meter")) };
             let mut meter = Client::connect(cluster.address(node), &will).await?;
-            // Through the log, so that this node knows the subscriptions before QoS 0 passes beside it.
+            // Publish at QoS 2 first. It goes through the log, so this node knows the subscriptions before it routes QoS 0, which bypasses
+            // the log.
             meter.publish(&power, "2", 2, 1).await?;
             let expected = [(vec![], 1), (vec![1], 1), (vec![2], 2), (vec![3], 0)];
             ensure!(copies(&mut flows, "2", 4).await? == expected, "QoS 2 through node {node}");
@@ -65,7 +66,7 @@ fn each_input_has_its_copy_on_every_way() -> Result<()> {
         }
         flows.silence().await?;
 
-        // For an absent session each copy is queued and counted.
+        // For an offline session, each copy is queued and counted as a separate message.
         flows.reset()?;
         cluster.has_left(&connect.client_id).await?;
         let mut meter =
@@ -77,7 +78,7 @@ fn each_input_has_its_copy_on_every_way() -> Result<()> {
         let expected = [(vec![], 1), (vec![1], 1), (vec![2], 1)];
         ensure!(copies(&mut flows, "kept", 3).await? == expected, "after a resume elsewhere");
 
-        // Like a cluster that was formed before the setting existed.
+        // With the setting off, as in clusters formed before it existed, the client gets one copy with all identifiers.
         cluster.run(2, &["settings", "set", "copy_for_each_identifier=false"]).await?.expect_code(0)?;
         let mut meter =
             Client::connect(cluster.address(2), &Connect::clean(Version::V5, unique("p"))).await?;

@@ -34,10 +34,11 @@ fn four_identifiers_at_full_speed_across_failovers() -> Result<()> {
 /// A publisher uses all 65,535 identifiers and begins again; so does the broker towards the subscriber. [`Subscriber`]
 /// fails if an identifier is used while it is held `[MQTT-2.2.1-4]`.
 #[test]
-fn all_identifiers_wrap() -> Result<()> {
+fn packet_identifiers_wrap_around_without_losing_or_duplicating_messages() -> Result<()> {
     story(LIMIT, async {
         const COUNT: u64 = 66_000;
-        /// Below the broker's Receive Maximum, so that the publisher is never delayed.
+        /// The number of messages that the publisher keeps in flight. It is below the broker's Receive Maximum, so that the publisher is
+        /// never delayed.
         const WINDOW: usize = 500;
         let cluster = Cluster::start().await?;
         let topic = unique("wrap");
@@ -73,8 +74,8 @@ fn all_identifiers_wrap() -> Result<()> {
     })
 }
 
-/// A persistent session without a Receive Maximum gets 20,000 queued messages in order, without a doubled identifier;
-/// half-way it changes its node.
+/// A persistent session without a Receive Maximum gets 20,000 queued messages in order, and no packet identifier is in use twice at once.
+/// Halfway through, the client moves to another node.
 #[test]
 fn a_long_queue_drains() -> Result<()> {
     story(LIMIT, async {

@@ -18,8 +18,8 @@ pub(crate) const CASES: &[Case] = cases![
         a_refused_message_is_completed;
 ];
 
-/// An acknowledgement of the wrong kind closes the connection or is ignored; the message stays owed `[MQTT-4.3.2-3]` `[MQTT-4.3.3-3]`
-/// `[MQTT3-4.3.2-1]` `[MQTT3-4.3.3-1]`.
+/// An acknowledgement of the wrong kind closes the connection or is ignored. Either way, the message is resent after a reconnect
+/// `[MQTT-4.3.2-3]` `[MQTT-4.3.3-3]` `[MQTT3-4.3.2-1]` `[MQTT3-4.3.3-1]`.
 async fn a_wrong_acknowledgement_has_no_effect(stage: Stage) -> Result<()> {
     for (granted, wrong) in [(2, 0x40), (1, 0x50), (2, 0x70), (1, 0x70)] {
         let topic = unique("misplaced");
@@ -42,7 +42,8 @@ async fn a_wrong_acknowledgement_has_no_effect(stage: Stage) -> Result<()> {
             answered |= matches!(packet, Packet::Ack { .. });
         }
         if answered && wrong == 0x50 {
-            // The unknown PUBREC was answered with PUBREL, as section 4.3.3 allows; the message stays owed.
+            // The unknown PUBREC was answered with PUBREL, as section 4.3.3 allows. Completing that exchange must not acknowledge the
+            // message.
             subscriber.send_regardless(&frame::pubcomp(id)).await;
         }
         let mut subscriber = stage.connect(&connect).await?;
@@ -87,7 +88,7 @@ async fn identifiers_of_both_sides_are_independent(stage: Stage) -> Result<()> {
     client.receive_ack(AckKind::PubRel, first).await?;
     stage.step([&mut client]).await?;
     if stage.way() == Way::Moved {
-        // The session was resumed, so the PUBREL is owed again.
+        // The session was resumed on another node, so the broker resends the PUBREL.
         client.receive_ack(AckKind::PubRel, first).await?;
     }
     client.send(&frame::subscribe(stage.version(), first, &[("elsewhere/too", 1)])).await?;
@@ -123,7 +124,7 @@ async fn an_identifier_in_flight_is_not_reused(stage: Stage) -> Result<()> {
             return Err(subscriber.fault(format!("{publish} though {other} is unfinished")));
         }
         while held.len() > 10 {
-            // Pseudo-random, the same in each run.
+            // Pick the next message to acknowledge pseudo-randomly, in the same order in every run.
             seed = seed.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
             let place = (seed >> 16) as usize % held.len();
             let id = held.keys().nth(place).copied().context("none is held")?;
@@ -135,7 +136,7 @@ async fn an_identifier_in_flight_is_not_reused(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Before 5.0 an acknowledgement has two bytes; one of three or more ends the connection.
+/// Before 5.0, the body of an acknowledgement is exactly two bytes. A longer body closes the connection.
 async fn acknowledgements_have_two_bytes(stage: Stage) -> Result<()> {
     for first in [0x40, 0x50, 0x62, 0x70] {
         for end in [&[0][..], &[0, 0]] {
@@ -188,8 +189,8 @@ async fn a_reason_code_of_another_packet_is_refused(stage: Stage) -> Result<()> 
     Ok(())
 }
 
-/// A message that the subscriber refuses (PUBACK or PUBREC with 0x80 and more) is completed: its place is free, it never comes again, and
-/// no PUBREL follows `[MQTT-4.4.0-2]` `[MQTT-4.3.3-4]`.
+/// A message that the subscriber rejects (PUBACK or PUBREC with 0x80 or above) is complete: its in-flight slot is freed, it is never
+/// resent, and no PUBREL follows `[MQTT-4.4.0-2]` `[MQTT-4.3.3-4]`.
 async fn a_refused_message_is_completed(stage: Stage) -> Result<()> {
     for (qos, first, code) in [(1, 0x40, 0x80), (1, 0x40, 0x97), (2, 0x50, 0x83), (2, 0x50, 0x87)] {
         let topic = unique("refused");

@@ -1,8 +1,8 @@
 //! Tests bytes that no client should send. Each input must close its own connection, with the standard's reason code or without a packet,
 //! have no effect, and disturb no other client.
 //!
-//! A case has a table of inputs. Each is tried on a separate connection, many at once; in `moved` each of these is a resumed session. All
-//! failures are reported together.
+//! A test case passes in a table of invalid inputs. Each is sent on its own connection, many concurrently. In the `moved` mode (after a
+//! node is killed), each connection resumes a session. All failures are reported together.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,11 +13,11 @@ use tokio::task::JoinSet;
 
 use crate::stage::Stage;
 
-/// Malformed Packet.
+/// Expects the reason code Malformed Packet.
 pub(crate) const MALFORMED: &[u8] = &[0x81];
-/// Protocol Error.
+/// Expects the reason code Protocol Error.
 pub(crate) const PROTOCOL_ERROR: &[u8] = &[0x82];
-/// The standard does not say clearly which of the two applies.
+/// Accepts Malformed Packet or Protocol Error, for inputs where the standard does not say clearly which applies.
 pub(crate) const EITHER: &[u8] = &[0x81, 0x82];
 
 /// Number of connections that are tried at once.
@@ -40,7 +40,7 @@ impl Broken {
     }
 }
 
-/// Sends each input on a connected client.
+/// Sends each invalid input on its own established MQTT connection, and checks that the broker closes it.
 pub(crate) async fn each_closes(stage: Stage, table: Vec<Broken>) -> Result<()> {
     let stage = Arc::new(stage);
     let mut connecting = JoinSet::new();

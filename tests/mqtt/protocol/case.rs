@@ -8,33 +8,34 @@ use quartet_tests::Version;
 
 use crate::stage::Stage;
 
-/// The function of a case, run on its own stage. It stays on one thread, which saves the compiler hundreds of proofs of `Send`.
+/// The async function of a test case, which gets its own `Stage` (its access to the cluster). The future is not `Send`, which saves the
+/// compiler hundreds of proofs.
 pub(crate) type Play = fn(Stage) -> Pin<Box<dyn Future<Output = Result<()>>>>;
 
 /// A test case for one behaviour.
 #[derive(Clone, Copy)]
 pub(crate) struct Case {
-    /// The name of its function.
+    /// The name of the case's function, which becomes part of the test name.
     pub(crate) name: &'static str,
     /// The case runs once for each version.
     pub(crate) versions: &'static [Version],
     pub(crate) play: Play,
 }
 
-/// MQTT 3.1 alone.
+/// For cases that run only with MQTT 3.1.
 pub(crate) const V31: &[Version] = &[Version::V31];
-/// MQTT 5.0 alone.
+/// For cases that run only with MQTT 5.0.
 pub(crate) const V5: &[Version] = &[Version::V5];
-/// MQTT 3.1.1 alone.
+/// For cases that run only with MQTT 3.1.1.
 pub(crate) const V311: &[Version] = &[Version::V311];
-/// 3.1 and 3.1.1.
+/// For cases that run with MQTT 3.1 and 3.1.1.
 pub(crate) const BEFORE_V5: &[Version] = &[Version::V31, Version::V311];
-/// 3.1.1 and 5.0.
+/// For cases that run with MQTT 3.1.1 and 5.0.
 pub(crate) const BOTH: &[Version] = &[Version::V311, Version::V5];
-/// All three.
+/// For cases that run with all three MQTT versions.
 pub(crate) const ALL: &[Version] = &[Version::V31, Version::V311, Version::V5];
 
-/// The list of a section: `cases![BOTH: first, second; V5: third]`.
+/// Builds a module's list of test cases from function names, grouped by MQTT versions: `cases![BOTH: first, second; V5: third]`.
 macro_rules! cases {
     ($($versions:ident: $($name:ident),+ $(,)?);+ $(;)?) => {
         &[$($($crate::case::Case {

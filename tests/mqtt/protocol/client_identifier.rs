@@ -12,7 +12,7 @@ pub(crate) const CASES: &[Case] = cases![
     V5: a_client_without_an_identifier_is_assigned_one, assigned_identifiers_are_unique, other_clients_are_assigned_no_identifier;
 ];
 
-/// Assigned Client Identifier.
+/// The property id of Assigned Client Identifier.
 const ASSIGNED: u8 = 0x12;
 
 /// 1 to 23 characters of 0-9, a-z and A-Z are accepted, and every connection finds the session of its identifier `[MQTT-3.1.3-5]`
@@ -31,14 +31,14 @@ async fn one_to_twenty_three_characters_are_accepted(stage: Stage) -> Result<()>
     for length in [10, 22, 23] {
         stage.connect(&Connect { client_id: random(length), ..stage.clean("") }).await?.ping().await?;
     }
-    // Cases of other versions use this identifier too, so the session may be taken over at any time.
+    // Concurrent cases may use the same one-letter identifier and take the session over, so only the connect is checked.
     let letter = char::from(b'a' + stage.version().level()).to_string();
     drop(stage.connect(&Connect { client_id: letter, ..stage.clean("") }).await?);
     Ok(())
 }
 
-/// More than 23 bytes and other characters may be refused; this broker accepts them, and their sessions are found again `[MQTT-3.1.3-2]`
-/// `[MQTT3-3.1.3-2]`.
+/// The standard lets a broker reject client ids that are longer than 23 bytes or not alphanumeric. This broker accepts them, and their
+/// sessions can be resumed `[MQTT-3.1.3-2]` `[MQTT3-3.1.3-2]`.
 async fn unusual_identifiers_are_accepted(stage: Stage) -> Result<()> {
     if !stage.is_ours() {
         return Ok(());
@@ -115,7 +115,8 @@ async fn a_client_without_an_identifier_is_assigned_one(stage: Stage) -> Result<
             stage.step([]).await?;
             let again = Connect { client_id, clean: false, ..connect };
             let client = stage.connect(&again).await?;
-            // If the old connection has not ended yet, the new one takes its session over.
+            // With an expiry of 0 nothing can be asserted: if the old connection has not ended yet, the new one still takes over its
+            // session.
             let found = expiry == 60;
             ensure!(!found || client.session_present(), "the session of `{}` is gone", again.client_id);
             let given = client.connack().and_then(|connack| connack.text(ASSIGNED));

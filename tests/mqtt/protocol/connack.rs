@@ -17,7 +17,7 @@ pub(crate) const CASES: &[Case] = cases![
         a_connack_that_does_not_fit_is_a_close;
 ];
 
-/// A connection that uses every packet gets one CONNACK, before anything else and with code zero `[MQTT-3.2.0-1]` `[MQTT-3.2.0-2]`
+/// A client that uses every packet type gets exactly one CONNACK, as its first packet and with code zero `[MQTT-3.2.0-1]` `[MQTT-3.2.0-2]`
 /// `[MQTT3-3.2.0-1]` `[MQTT-3.1.4-5]` `[MQTT3-3.1.4-4]`.
 async fn there_is_one_connack(stage: Stage) -> Result<()> {
     let connect = stage.kept("life");
@@ -32,7 +32,7 @@ async fn there_is_one_connack(stage: Stage) -> Result<()> {
         client.send(&connect.bytes()).await?;
         match client.next(DEADLINE).await? {
             Event::Packet(Packet::ConnAck { code: 0, .. }) => break client,
-            // A node that has not heard of the last connection yet closes without a packet.
+            // Retry: a node that has not yet heard of the client's previous connection closes without a packet.
             Event::Closed if since.elapsed() < DEADLINE => {}
             other => return Err(client.fault(format!("{other:?} came first"))),
         }
@@ -107,9 +107,9 @@ async fn an_empty_identifier_is_refused(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Only properties of CONNACK occur, each at most once (the harness's decoder checks that); Maximum QoS is 0 or 1 if present, and Receive
-/// Maximum and Maximum Packet Size are not 0. A client that named no method gets none `[MQTT-3.2.2-8]` `[MQTT-4.12.0-6]`. This broker
-/// supports all optional features and sets no keep alive.
+/// CONNACK has only the properties allowed in it, each at most once (the harness's decoder checks that). Maximum QoS is 0 or 1 if present,
+/// and Receive Maximum and Maximum Packet Size are not 0. A client that sent no Authentication Method gets none `[MQTT-3.2.2-8]`
+/// `[MQTT-4.12.0-6]`. This broker supports all optional features and sets no Server Keep Alive.
 async fn the_properties_of_connack_are_valid(stage: Stage) -> Result<()> {
     const MAXIMUM_QOS: u8 = 0x24;
     const SERVER_KEEP_ALIVE: u8 = 0x13;
@@ -186,7 +186,7 @@ async fn a_refusal_is_a_connack_or_a_close(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// A client whose maximum is smaller than its CONNACK gets none `[MQTT-3.1.2-24]`.
+/// If the CONNACK would exceed the client's Maximum Packet Size, the connection is closed without one `[MQTT-3.1.2-24]`.
 async fn a_connack_that_does_not_fit_is_a_close(stage: Stage) -> Result<()> {
     stage.step([]).await?;
     for maximum in [1, 4] {

@@ -1,4 +1,4 @@
-//! CONNECT: it comes first and once, and invalid ones are refused.
+//! Tests that CONNECT must be the first packet, may be sent only once, and is rejected if invalid.
 
 use std::time::Duration;
 
@@ -32,8 +32,8 @@ fn name(version: Version) -> &'static [u8] {
     if version == Version::V31 { b"MQIsdp" } else { b"MQTT" }
 }
 
-/// Any other first packet, or bytes that are not MQTT, close the connection without a CONNACK and without effect `[MQTT-3.1.0-1]`
-/// `[MQTT3-3.1.0-1]`.
+/// A first packet other than CONNECT, or bytes that are not MQTT, close the connection without a CONNACK and without effect
+/// `[MQTT-3.1.0-1]` `[MQTT3-3.1.0-1]`.
 async fn connect_comes_first(stage: Stage) -> Result<()> {
     let version = stage.version();
     let mut table = vec![
@@ -74,7 +74,7 @@ async fn connect_comes_once(stage: Stage) -> Result<()> {
         let mut client = stage.connect(&first).await?;
         stage.step([&mut client]).await?;
         if stage.is_moved() {
-            // The move also ended the connection without DISCONNECT.
+            // Killing the client's node ended its first connection without DISCONNECT, which has already published the will once.
             ensure!(watcher.receive_publish().await?.payload == b"will", "no will of the first connection");
         }
         let second = if same { Connect { will: None, ..first } } else { stage.kept("other") };
@@ -92,7 +92,7 @@ async fn connect_comes_once(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// The session that a second CONNECT names is unchanged `[MQTT-3.1.0-2]` `[MQTT3-3.1.0-2]`.
+/// A second CONNECT on a connection, with another client's id, does not affect that client's session `[MQTT-3.1.0-2]` `[MQTT3-3.1.0-2]`.
 async fn a_second_connect_leaves_another_session_alone(stage: Stage) -> Result<()> {
     let topic = unique("alone");
     let other = stage.kept("other");
@@ -215,8 +215,8 @@ async fn a_wrong_protocol_name_is_refused(stage: Stage) -> Result<()> {
     each_is_refused(stage, table).await
 }
 
-/// 3.1.1 answers an unknown level with return code 1 and Session Present 0, and closes `[MQTT3-3.1.2-2]` `[MQTT3-3.2.2-4]`
-/// `[MQTT3-3.2.2-5]`. Level 3 belongs to another protocol name.
+/// In 3.1.1, an unknown protocol level gets return code 1 and Session Present 0, and the connection is closed `[MQTT3-3.1.2-2]`
+/// `[MQTT3-3.2.2-4]` `[MQTT3-3.2.2-5]`. Level 3 is wrong too, because it requires the protocol name `MQIsdp`.
 async fn a_wrong_level_is_answered_with_return_code_1(stage: Stage) -> Result<()> {
     stage.step([]).await?;
     for level in [0, 3, 6, 127, 0x86] {
@@ -229,7 +229,7 @@ async fn a_wrong_level_is_answered_with_return_code_1(stage: Stage) -> Result<()
     Ok(())
 }
 
-/// 5.0 leaves the form of the refusal open; the client is closed in any case `[MQTT-3.1.2-2]`.
+/// An unknown protocol level closes the connection. MQTT 5.0 leaves open whether a CONNACK is sent first `[MQTT-3.1.2-2]`.
 async fn a_wrong_level_is_refused(stage: Stage) -> Result<()> {
     let own = frame::field(unique("level"));
     let level = |level| {
@@ -259,7 +259,7 @@ async fn nothing_after_a_refused_connect_is_processed(stage: Stage) -> Result<()
     stage.step([]).await?;
     let own = frame::field(unique("refused"));
     let level = version.level();
-    // 3.1 ignores the QoS of an absent will, but requires a user name for a password.
+    // Choose invalid connect flags: a Will QoS without a will or, because 3.1 ignores that, a password without a user name.
     let flags = if version == Version::V31 { 0x42 } else { 0x0a };
     let refused = [
         connect(version, name(version), level, flags, &own),
@@ -286,7 +286,8 @@ async fn nothing_after_a_refused_connect_is_processed(stage: Stage) -> Result<()
     late.silence().await
 }
 
-/// A connection without CONNECT, or with half of one, is closed after the time limit (3.1). Hundreds of them do not keep other clients out.
+/// A connection that sends no CONNECT, or only part of one, is closed after the timeout (section 3.1). Meanwhile other clients can still
+/// connect.
 async fn silent_connections_are_closed(stage: Stage) -> Result<()> {
     if !stage.is_ours() {
         return Ok(());

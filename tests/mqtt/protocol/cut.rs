@@ -1,7 +1,7 @@
 //! The ways in which a client loses its connection and resumes its session.
 //!
-//! A case about an interrupted step repeats itself for each [`Cut`]. In `home` and `round_robin` only the connection is lost, in three
-//! ways; in `moved` its node dies.
+//! A case that interrupts a handshake repeats for each [`Cut`]. In the modes `home` and `round_robin` only the connection is lost, in three
+//! ways. In the mode `moved` the client's node is killed.
 
 use anyhow::{Context as _, Result, ensure};
 use quartet_tests::{Client, Connect, DEADLINE};
@@ -22,7 +22,7 @@ pub(crate) enum Cut {
 }
 
 impl Stage {
-    /// The cuts that a case must test.
+    /// Returns the kinds of connection loss that a case must test in the current mode.
     pub(crate) fn cuts(&self) -> &'static [Cut] {
         match self.way() {
             Way::Home | Way::RoundRobin => &[Cut::Fin, Cut::Reset, Cut::TakenOver],
@@ -35,7 +35,7 @@ impl Stage {
     ///
     /// # Errors
     ///
-    /// The client is refused, its session is missing, or the old connection survives the new one.
+    /// Fails if the client is rejected, its session is missing, or the old connection stays open after the takeover.
     pub(crate) async fn cut(&self, cut: Cut, client: Client, connect: &Connect) -> Result<Client> {
         let mut half_open = None;
         match cut {

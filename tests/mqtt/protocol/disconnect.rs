@@ -50,7 +50,7 @@ async fn nothing_after_disconnect_is_processed(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// With flags, DISCONNECT is malformed and no normal end: the will is published `[MQTT-3.14.1-1]` `[MQTT3-3.14.1-1]` `[MQTT-3.1.2-8]`
+/// A DISCONNECT with header flags set is malformed, so the will is published `[MQTT-3.14.1-1]` `[MQTT3-3.14.1-1]` `[MQTT-3.1.2-8]`
 /// `[MQTT3-3.1.2-8]`.
 async fn a_malformed_disconnect_publishes_the_will(stage: Stage) -> Result<()> {
     let topic = unique("malformed");
@@ -58,7 +58,7 @@ async fn a_malformed_disconnect_publishes_the_will(stage: Stage) -> Result<()> {
     let mut client = stage.connect(&with_will(&stage, &topic)).await?;
     stage.step([&mut client]).await?;
     watcher.subscribe(1, &[(&topic, 1)]).await?;
-    // 3.1 does not use the flags.
+    // MQTT 3.1 ignores the header flags, so its DISCONNECT is made malformed with an extra byte.
     let malformed: &[u8] = if stage.version() == Version::V31 { &[0xe0, 1, 0] } else { &[0xe1, 0] };
     client.send(malformed).await?;
     let told = client.closed().await?;
@@ -67,7 +67,7 @@ async fn a_malformed_disconnect_publishes_the_will(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Reason 0x04 asks for the will (3.14.2.1), as every end that is not normal: it is published once and then deleted `[MQTT-3.1.2-8]`
+/// DISCONNECT with reason 0x04 (section 3.14.2.1) or with an error code publishes the will once, and then deletes it `[MQTT-3.1.2-8]`
 /// `[MQTT-3.1.2-10]`.
 async fn a_disconnect_with_will_publishes_it(stage: Stage) -> Result<()> {
     for code in [0x04, 0x80, 0x81, 0x97] {
