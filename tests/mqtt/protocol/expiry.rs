@@ -20,10 +20,10 @@ pub(crate) const CASES: &[Case] = cases![
     ALL: a_session_is_resumed_by_any_version;
 ];
 
-/// A delay longer than any test.
+/// A will delay, in seconds, that is longer than any test.
 const NEVER: u32 = 3600;
 
-/// A session with this expiry, and a watcher that sees its end.
+/// Returns a CONNECT with this session expiry and a delayed will, and a subscriber that receives the will when the session ends.
 async fn session(stage: &Stage, expiry: Option<u32>) -> Result<(Connect, Client)> {
     let topic = unique("expiry");
     let mut watcher = stage.connect_safely(&stage.clean("watcher")).await?;
@@ -32,8 +32,8 @@ async fn session(stage: &Stage, expiry: Option<u32>) -> Result<(Connect, Client)
     Ok((Connect { will: Some(will), session_expiry: expiry, ..stage.kept("expiry") }, watcher))
 }
 
-/// Waits for the end of a session that was left at `since`. It must not come before `seconds` have passed, and leave nothing of the
-/// session.
+/// Waits for the expiry of a session whose client left at `since`. Fails if it expires in less than `seconds`, or can still be resumed
+/// afterwards.
 async fn ends(
     stage: &Stage,
     connect: Connect,
@@ -49,7 +49,7 @@ async fn ends(
     Ok(())
 }
 
-/// Whether the session exists. It is kept.
+/// Connects without Clean Start and returns Session Present. This leaves a session behind.
 async fn is_there(stage: &Stage, connect: Connect) -> Result<bool> {
     let connect = Connect { clean: false, session_expiry: Some(600), will: None, ..connect };
     Ok(stage.connect(&connect).await?.session_present())
@@ -72,7 +72,7 @@ async fn a_session_without_expiry_ends_with_its_connection(stage: Stage) -> Resu
     Ok(())
 }
 
-/// With an expiry it is kept for that time after its connection closed, and then deleted with its subscriptions `[MQTT-3.1.2-23]`
+/// A session is kept for its expiry interval after its connection closes, and is then deleted with its subscriptions `[MQTT-3.1.2-23]`
 /// `[MQTT-4.1.0-1]` `[MQTT-4.1.0-2]`.
 async fn a_session_ends_when_its_expiry_has_passed(stage: Stage) -> Result<()> {
     let (connect, mut watcher) = session(&stage, Some(3)).await?;
@@ -81,11 +81,11 @@ async fn a_session_ends_when_its_expiry_has_passed(stage: Stage) -> Result<()> {
     client.subscribe(1, &[(&topic, 1)]).await?;
     stage.step([&mut client]).await?;
     if stage.is_moved() {
-        // The move ended the connection but not the session, so the will waits.
+        // Killing the node ended the connection but not the session, so the delayed will is not published yet.
         client.ping().await?;
     }
     drop(client);
-    // The client is back long before the end: everything is there.
+    // Reconnect long before the expiry: the session and its subscription must still exist.
     let mut client = stage.connect(&connect).await?;
     ensure!(!client.lacks_session(), "gone before its end");
     client.publish(&topic, "still subscribed", 1, 1).await?;
@@ -98,14 +98,14 @@ async fn a_session_ends_when_its_expiry_has_passed(stage: Stage) -> Result<()> {
     client.silence().await
 }
 
-/// The time also starts if the node of the connection dies.
+/// The session expiry interval also starts when the client's node dies.
 async fn a_session_expires_after_the_death_of_its_node(stage: Stage) -> Result<()> {
     let (connect, mut watcher) = session(&stage, Some(2)).await?;
     let client = stage.connect(&connect).await?;
     stage.step([]).await?;
     let since = Instant::now();
     drop(client);
-    // In `moved` the connection ended earlier.
+    // If the node was killed, the connection ended before `since`, so no minimum lifetime can be checked.
     ends(&stage, connect, &mut watcher, since, if stage.is_moved() { 0 } else { 2 }).await
 }
 
@@ -124,7 +124,7 @@ async fn the_expiry_starts_when_the_connection_closes(stage: Stage) -> Result<()
     ends(&stage, short, &mut watcher, since, 2).await
 }
 
-/// 0xFFFFFFFF means no end, unless CONNACK has a lower value (3.1.2.11.2).
+/// A Session Expiry Interval of 0xFFFFFFFF means that the session never expires, unless CONNACK has a lower value (3.1.2.11.2).
 async fn the_longest_expiry_keeps_a_session(stage: Stage) -> Result<()> {
     let connect = Connect { session_expiry: Some(u32::MAX), ..stage.kept("ever") };
     let mut client = stage.connect(&connect).await?;
@@ -136,12 +136,13 @@ async fn the_longest_expiry_keeps_a_session(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// The value in DISCONNECT replaces the earlier one `[MQTT-3.1.2-23]` `[MQTT-4.1.0-2]`; 0 ends the session at once (3.14.2.2.2).
+/// A Session Expiry Interval in DISCONNECT replaces the one from CONNECT `[MQTT-3.1.2-23]` `[MQTT-4.1.0-2]`; 0 ends the session at once
+/// (3.14.2.2.2).
 async fn disconnect_changes_the_expiry(stage: Stage) -> Result<()> {
     let leave = |client: Client, expiry: u32| async move {
         let mut client = client;
         let property = [&[0x11][..], &expiry.to_be_bytes()].concat();
-        // With 0x04 the will is kept, and shows the end.
+        // Reason 0x04 keeps the will, whose publication shows when the session ends.
         let body = [&[0x04][..], &frame::properties(&property)].concat();
         let since = Instant::now();
         client.send(&frame::packet(0xe0, &body)).await?;
@@ -155,7 +156,7 @@ async fn disconnect_changes_the_expiry(stage: Stage) -> Result<()> {
         let since = leave(client, seconds).await?;
         ends(&stage, connect, &mut watcher, since, u64::from(seconds)).await?;
     }
-    // Longer than before: this session must outlive one with the old value.
+    // DISCONNECT can also extend the expiry: such a session must outlive one that keeps the original 2 s.
     let (longer, _) = session(&stage, Some(2)).await?;
     let (shorter, mut watcher) = session(&stage, Some(2)).await?;
     leave(stage.connect(&longer).await?, u32::MAX).await?;
@@ -184,7 +185,7 @@ async fn disconnect_cannot_add_an_expiry(stage: Stage) -> Result<()> {
 
 /// Each CONNECT sets the expiry anew: shorter, longer, or none (3.1.2.11.2) `[MQTT-3.1.2-23]` `[MQTT-4.1.0-2]`.
 async fn the_last_connect_sets_the_expiry(stage: Stage) -> Result<()> {
-    // Longer: created with 2 s, taken over with 600.
+    // Extend the expiry: a session with 2 s is taken over by a CONNECT with 600 s.
     let (longer, _) = session(&stage, Some(600)).await?;
     let mut first = stage.connect(&longer).await?;
     stage.step([&mut first]).await?;

@@ -30,7 +30,7 @@ async fn broken_subscriptions_close(stage: Stage) -> Result<()> {
     let options: &[u8] = match version {
         Version::V5 => &[0x03, 0x07, 0x30, 0x31, 0x40, 0x80, 0xc1],
         Version::V311 => &[0x03, 0x04, 0x08, 0x10, 0x80, 0xfc],
-        // 3.1 uses only the QoS.
+        // MQTT 3.1 reads only the QoS bits of the options, so only QoS 3 is invalid.
         Version::V31 => &[0x03, 0xff],
     };
     for options in options {
@@ -59,7 +59,8 @@ async fn broken_unsubscriptions_close(stage: Stage) -> Result<()> {
     each_closes(stage, table).await
 }
 
-/// Ten thousand levels, strings of maximum length and thousands of properties are accepted or refused quickly, and no other client waits.
+/// Packets with ten thousand topic levels, strings of maximum length or thousands of properties are accepted or rejected quickly, and block
+/// no other client.
 async fn large_packets_do_no_harm(stage: Stage) -> Result<()> {
     let version = stage.version();
     let name = unique("large");

@@ -24,7 +24,8 @@ fn id(publish: &Publish) -> Result<u16> {
     publish.id.with_context(|| format!("{publish} has no identifier"))
 }
 
-/// A subscriber with this Receive Maximum, and a publisher on a node that is not killed; the step is done.
+/// Returns a subscriber with this Receive Maximum, and a publisher on a node that is not killed. Already calls `Stage::step`, where the
+/// subscriber's node may be killed.
 async fn pair(stage: &Stage, topic: &str, receive_maximum: Option<u16>, qos: u8) -> Result<(Client, Client)> {
     let connect = Connect { receive_maximum, ..stage.kept("subscriber") };
     let mut subscriber = stage.connect(&connect).await?;
@@ -51,7 +52,7 @@ async fn the_clients_receive_maximum_is_kept(stage: Stage) -> Result<()> {
         subscriber.silence().await.with_context(|| format!("over Receive Maximum {maximum}"))?;
         let mut came = vec![String::from_utf8(held[0].payload.clone())?];
         if qos == 2 {
-            // PUBREC alone frees no place.
+            // PUBREC alone frees no in-flight slot; only PUBCOMP does.
             let id = id(&held[0])?;
             subscriber.send(&frame::pubrec(id)).await?;
             subscriber.receive_ack(AckKind::PubRel, id).await?;
@@ -72,8 +73,8 @@ async fn the_clients_receive_maximum_is_kept(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Messages that wait only for their PUBCOMP keep their places when others are published, though nothing is queued `[MQTT-3.3.4-9]`
-/// `[MQTT-4.9.0-2]`.
+/// Messages that only await their PUBCOMP still count against Receive Maximum, even when a new message finds the queue empty
+/// `[MQTT-3.3.4-9]` `[MQTT-4.9.0-2]`.
 async fn a_released_message_holds_its_place(stage: Stage) -> Result<()> {
     let topic = unique("released");
     let (mut subscriber, mut publisher) = pair(&stage, &topic, Some(2), 2).await?;
@@ -132,7 +133,8 @@ async fn nothing_else_waits_for_the_window(stage: Stage) -> Result<()> {
     subscriber.silence().await.context("a second message at Receive Maximum 1")
 }
 
-/// Too many acknowledgements do not enlarge the window `[MQTT-4.9.0-1]` `[MQTT-4.9.0-2]`.
+/// Duplicate PUBACKs, and PUBACKs for unknown identifiers, do not let the broker exceed the client's Receive Maximum `[MQTT-4.9.0-1]`
+/// `[MQTT-4.9.0-2]`.
 async fn extra_acknowledgements_do_not_enlarge_the_window(stage: Stage) -> Result<()> {
     let topic = unique("surplus");
     let (mut subscriber, mut publisher) = pair(&stage, &topic, Some(2), 1).await?;
@@ -151,8 +153,8 @@ async fn extra_acknowledgements_do_not_enlarge_the_window(stage: Stage) -> Resul
     subscriber.silence().await.context("over Receive Maximum 2")
 }
 
-/// After a resume, unfinished messages come first and count; the rest of the window is for the queue `[MQTT-3.3.4-9]` `[MQTT-4.4.0-1]`
-/// `[MQTT-4.9.0-1]`.
+/// After a reconnect, unacknowledged messages are resent first and count against Receive Maximum. Queued messages fill the remaining slots
+/// `[MQTT-3.3.4-9]` `[MQTT-4.4.0-1]` `[MQTT-4.9.0-1]`.
 async fn a_resume_fills_the_window_first(stage: Stage) -> Result<()> {
     for cut in stage.cuts() {
         let topic = unique("resume");
@@ -193,7 +195,7 @@ async fn the_brokers_receive_maximum_is_enforced(stage: Stage) -> Result<()> {
     let mut client = stage.connect(&stage.kept("publisher")).await?;
     stage.step([&mut client]).await?;
     let maximum = client.connack().and_then(|connack| connack.connack_number(RECEIVE_MAXIMUM));
-    // Without a limit there are not enough identifiers to exceed it.
+    // A Receive Maximum of 65,535 (the default) cannot be exceeded, because there are no more packet identifiers.
     let Some(maximum @ ..65_535) = maximum else { return Ok(()) };
     let maximum = u16::try_from(maximum)?;
     let topic = unique("flood");
@@ -206,7 +208,7 @@ async fn the_brokers_receive_maximum_is_enforced(stage: Stage) -> Result<()> {
             "PUBLISH {id} of {maximum} was refused"
         );
     }
-    // A held identifier may be sent again without taking another place.
+    // Resending a PUBLISH whose identifier is still unreleased does not count against Receive Maximum again.
     client.send(&frame::publish(Version::V5, &topic, [], 2, Some(1), true)).await?;
     client.receive_ack(AckKind::PubRec, 1).await?;
     client.send(&frame::publish(Version::V5, &topic, [], 2, Some(maximum + 1), false)).await?;
@@ -216,7 +218,7 @@ async fn the_brokers_receive_maximum_is_enforced(stage: Stage) -> Result<()> {
 /// A 3.1.1 client, which has no Receive Maximum, never answers: the number of messages in flight to it is limited, its own packets are
 /// answered, and other subscribers get everything.
 async fn a_client_that_never_answers_is_bounded(stage: Stage) -> Result<()> {
-    /// More than this broker has in flight to one client.
+    /// The number of messages to publish: more than this broker keeps in flight to one client.
     const COUNT: u16 = 1100;
     const IN_FLIGHT: usize = 1024;
     const WINDOW: usize = 100;
@@ -237,7 +239,7 @@ async fn a_client_that_never_answers_is_bounded(stage: Stage) -> Result<()> {
         let publish = quick.take().await?;
         ensure!(publish.payload == number.to_string().as_bytes(), "{publish} in place of {number}");
     }
-    // Its SUBACK follows everything that was in flight.
+    // Use a SUBACK as an end marker: it arrives after all messages that were in flight.
     mute.send(&frame::subscribe(Version::V311, 2, &[("elsewhere", 0)])).await?;
     let mut came = 0;
     loop {
@@ -265,9 +267,9 @@ async fn a_slow_subscriber_delays_no_other_client(stage: Stage) -> Result<()> {
     quick.subscribe(1, &[(&topic, 1)]).await?;
     let mut publisher = Publisher::new(stage.kept("publisher"));
     publisher.join(stage.safe_address()).await?;
-    // More than socket buffers hold.
+    // Together, these payloads are more than the socket buffers hold.
     let payload = vec![b'x'; 20_000];
-    // A window at a time: one by one, a slow machine would reach the broker's limit for a client that does not read.
+    // Publish in batches. One by one, a slow machine would take so long that the broker disconnects the subscriber that does not read.
     for _ in (0..count).step_by(WINDOW) {
         for _ in 0..WINDOW {
             publisher.publish(&topic, &payload, 1).await?;
@@ -277,7 +279,7 @@ async fn a_slow_subscriber_delays_no_other_client(stage: Stage) -> Result<()> {
             quick.take().await?;
         }
     }
-    // It starts to read now; each identifier comes once.
+    // The slow subscriber now starts to read. It must see each packet identifier only once.
     slow.catch_up().await?;
     let mut identifiers = Vec::new();
     while let Event::Packet(packet) = slow.next(Duration::ZERO).await? {

@@ -1,4 +1,4 @@
-//! The fixed header, and packets in the stream of bytes.
+//! Tests the fixed header, and how the byte stream is split into packets.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{AckKind, Client, Connect, Packet, Version, Will, frame, size, unique};
@@ -46,7 +46,7 @@ async fn flags_of_the_fixed_header_are_checked(stage: Stage) -> Result<()> {
     let mut table = Vec::new();
     for (first, body) in bodies(stage.version()).into_iter().filter(|(first, _)| first >> 4 != 3) {
         for flags in (0..16).filter(|flags| *flags != first & 0x0f) {
-            // In 3.1 these packets have QoS 1 and use no other bit.
+            // In MQTT 3.1 only the QoS bits of PUBREL, SUBSCRIBE and UNSUBSCRIBE are checked. All other flag bits are unused.
             let used = if matches!(first, 0x62 | 0x82 | 0xa2) { 0x06 } else { 0 };
             if stage.version() == Version::V31 && flags & used == first & used {
                 continue;
@@ -71,7 +71,8 @@ async fn a_remaining_length_has_four_bytes_at_most(stage: Stage) -> Result<()> {
     each_closes(stage, table).await
 }
 
-/// A number in more bytes than it needs is malformed `[MQTT-1.5.5-1]`: as Remaining Length, property length and Subscription Identifier.
+/// A Variable Byte Integer that uses more bytes than it needs is malformed `[MQTT-1.5.5-1]`, whether it is a Remaining Length, a property
+/// length or a Subscription Identifier.
 async fn lengths_are_written_in_their_shortest_form(stage: Stage) -> Result<()> {
     let mut table = vec![
         Broken::new("a property length", frame::packet(0x30, &[0, 1, b't', 0x80, 0x00]), MALFORMED),
@@ -146,7 +147,7 @@ async fn packets_of_a_server_close(stage: Stage) -> Result<()> {
 async fn fields_cut_short_close(stage: Stage) -> Result<()> {
     let mut table = Vec::new();
     for (first, body) in bodies(stage.version()) {
-        // Each of these is complete only at its end; DISCONNECT and PINGREQ have no fields.
+        // Every proper prefix of a body is incomplete. DISCONNECT and PINGREQ have empty bodies, so they add no input.
         for end in 0..body.len() {
             let bytes = frame::packet(first, &body[..end]);
             table.push(Broken::new(format!("{bytes:02x?}"), bytes, EITHER));
@@ -160,7 +161,7 @@ async fn bytes_after_the_end_close(stage: Stage) -> Result<()> {
     let v5 = stage.is_v5();
     let mut table = Vec::new();
     for (first, body) in bodies(stage.version()).into_iter().filter(|(first, _)| first >> 4 != 3) {
-        // In 5.0 three bytes would be a reason and properties, which have their own ends.
+        // In 5.0, acknowledgements and DISCONNECT may end with a reason code and a property length, so only a third byte is surplus.
         let tail: &[u8] = match first {
             0x40 | 0x50 | 0x62 | 0x70 | 0xe0 if v5 => &[0, 0, 0],
             0xf0 => &[0],
@@ -172,7 +173,7 @@ async fn bytes_after_the_end_close(stage: Stage) -> Result<()> {
     each_closes(stage, table).await
 }
 
-/// TCP keeps no borders between packets: cut in two at any byte, sent byte by byte, or all at once, they are the same `[MQTT-4.2-1]`
+/// Packets are parsed alike however TCP splits them: in two at any byte, byte by byte, or all in one write `[MQTT-4.2-1]`
 /// `[MQTT3-7.1.1-1]`.
 async fn a_packet_is_the_same_however_it_is_cut(stage: Stage) -> Result<()> {
     let version = stage.version();
@@ -208,7 +209,7 @@ async fn a_packet_is_the_same_however_it_is_cut(stage: Stage) -> Result<()> {
     all_is_answered(&mut client).await
 }
 
-/// Checks the answers to the five packets.
+/// Checks the responses to the test's SUBSCRIBE, two PUBLISHes, PUBREL and PINGREQ, and that both messages are delivered.
 async fn all_is_answered(client: &mut Client) -> Result<()> {
     ensure!(client.receive_suback(1).await? == [2], "not subscribed");
     ensure!(client.receive_ack(AckKind::PubAck, 2).await? == 0, "not published at QoS 1");
@@ -222,10 +223,10 @@ async fn all_is_answered(client: &mut Client) -> Result<()> {
     Ok(())
 }
 
-/// The same for a CONNECT with all fields, which are read in order. If its Remaining Length is too short, it is malformed `[MQTT-3.1.3-1]`
-/// `[MQTT3-3.1.3-1]` `[MQTT-3.1.4-1]` `[MQTT3-3.1.4-1]`.
+/// A CONNECT with all optional fields, which are read in order, is accepted however TCP splits it. If its Remaining Length is too short, it
+/// is malformed `[MQTT-3.1.3-1]` `[MQTT3-3.1.3-1]` `[MQTT-3.1.4-1]` `[MQTT3-3.1.4-1]`.
 async fn connect_is_the_same_however_it_is_cut(stage: Stage) -> Result<()> {
-    // Different identifiers of the same length.
+    // Each call builds a CONNECT with a new client id of the same length.
     let whole = || {
         let connect = Connect {
             will: Some(Will { delay: 1, ..Will::new("will/topic", "will", 1) }),
@@ -237,7 +238,7 @@ async fn connect_is_the_same_however_it_is_cut(stage: Stage) -> Result<()> {
         connect.bytes()
     };
     let bytes = whole();
-    // A Remaining Length of one byte ends at 2.
+    // The body starts at offset 2, because the Remaining Length takes one byte.
     let short = |end: usize| Broken::new(format!("{end} bytes"), frame::packet(0x10, &bytes[2..end]), EITHER);
     let mut table: Vec<Broken> = (2..bytes.len()).map(short).collect();
     table.push(Broken::new("one byte more", frame::packet(0x10, &[&bytes[2..], &[0]].concat()), EITHER));

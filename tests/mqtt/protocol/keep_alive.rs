@@ -43,7 +43,7 @@ async fn a_silent_client_is_closed(stage: Stage) -> Result<()> {
     let since = Instant::now();
     silent.send(&frame::pingreq()).await?;
     let told = loop {
-        // A message to the silent client.
+        // Messages to the silent client must not reset its keep-alive timer.
         watcher.publish(&topic, "still here", 0, 0).await?;
         match silent.next(Duration::from_millis(300)).await? {
             Event::Closed => break None,
@@ -56,15 +56,15 @@ async fn a_silent_client_is_closed(stage: Stage) -> Result<()> {
     ensure!(since.elapsed() >= Duration::from_secs(2), "closed after {:?}", since.elapsed());
     ensure!(told == stage.is_v5().then_some(0x8d), "told {told:02x?}");
     silent.closed().await?;
-    // The connection that was moved had no DISCONNECT either.
+    // If the client's node was killed, its first connection also ended without DISCONNECT, so there are two wills.
     for _ in 0..1 + u8::from(stage.is_moved()) {
         ensure!(watcher.receive_publish().await?.payload == b"will", "no will");
     }
     Ok(())
 }
 
-/// Any packet counts, also PUBLISH at QoS 0: a client that sends one in time stays, and so does its session, however short its expiry
-/// `[MQTT-3.1.2-22]` `[MQTT3-3.1.2-24]` `[MQTT-4.1.0-1]` `[MQTT3-4.1.0-2]`.
+/// Any packet resets the keep-alive timer, even a QoS 0 PUBLISH. The client stays connected and keeps its session, however short the
+/// session expiry `[MQTT-3.1.2-22]` `[MQTT3-3.1.2-24]` `[MQTT-4.1.0-1]` `[MQTT3-4.1.0-2]`.
 async fn a_client_that_sends_packets_stays_connected(stage: Stage) -> Result<()> {
     let expiry = if stage.is_moved() { 60 } else { 1 };
     let connect = Connect { keep_alive: 5, session_expiry: Some(expiry), ..stage.kept("talks") };
@@ -87,7 +87,7 @@ async fn a_client_that_sends_packets_stays_connected(stage: Stage) -> Result<()>
             Event::Packet(Packet::Ack { kind: AckKind::PubAck, id: 1, code: ..0x80, .. }) => {
                 is_acknowledged = true
             }
-            // A slow log can take longer than the Keep Alive.
+            // Keep sending while waiting, because a slow commit can take longer than the Keep Alive.
             Event::Quiet => {
                 client.send(&frame::publish(stage.version(), "talks", "x", 0, None, false)).await?
             }
@@ -97,7 +97,7 @@ async fn a_client_that_sends_packets_stays_connected(stage: Stage) -> Result<()>
     Ok(())
 }
 
-/// Each byte of a slow, large packet counts, and a client that stops inside a packet is closed.
+/// Each byte of a slowly sent packet resets the keep-alive timer. A client that stalls in the middle of a packet is disconnected.
 async fn the_bytes_of_a_packet_count(stage: Stage) -> Result<()> {
     let mut client = stage.connect(&Connect { keep_alive: 2, ..stage.kept("slow") }).await?;
     stage.step([&mut client]).await?;
@@ -111,7 +111,7 @@ async fn the_bytes_of_a_packet_count(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Keep Alive 0 turns it off: a silent client stays.
+/// Keep Alive 0 disables the timeout: a silent client stays connected.
 async fn keep_alive_0_turns_it_off(stage: Stage) -> Result<()> {
     let mut client = stage.connect(&Connect { keep_alive: 0, ..stage.kept("for ever") }).await?;
     stage.step([&mut client]).await?;

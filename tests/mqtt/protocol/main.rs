@@ -1,4 +1,4 @@
-//! Tests the protocol, one behaviour at a time, in three ways.
+//! MQTT conformance tests. Each case runs in three modes: on one node, across nodes, and across the death of a node.
 //!
 //! A case tests one behaviour: the bytes that a client sends, and what must follow. It runs in every version of MQTT that it concerns, and
 //! in three ways:
@@ -10,15 +10,15 @@
 //!                 with -9, and they resume their sessions on the others
 //! ```
 //!
-//! So a rule that holds on one node but not across nodes, or not in a resumed session, fails under its own name:
-//! `moved::qos2::pubrel_is_answered::v5`. One cluster serves all cases that kill nothing. Another serves the moved ones, and a single kill
-//! serves all of them that wait ([`moves`]).
+//! A rule that holds on one node, but not across nodes or in a resumed session, fails under its own test name, such as
+//! `moved::qos2::pubrel_is_answered::v5`. All cases that kill no node share one cluster. The `moved` cases share another, where one kill
+//! serves all cases that are waiting for it ([`moves`]).
 //!
 //! To add a case, write `async fn name(mut stage: Stage) -> Result<()>` in the file of its section, cite the statements that it tests in
 //! its documentation, and name it in the file's `CASES`. Connect through the stage, and call [`Stage::step`](stage::Stage::step) once,
 //! right before the important step.
 //!
-//! `QUARTET_TEST_BROKERS=HOST:PORT,…` runs the cases on brokers that are already running; then none is moved.
+//! `QUARTET_TEST_BROKERS=HOST:PORT,…` runs the cases on brokers that are already running, and skips the mode that kills nodes.
 //! `QUARTET_TEST_TENANTS=1` runs each case twice at once, as two [`tenants`].
 
 mod acknowledgements;
@@ -70,10 +70,11 @@ use libtest_mimic::{Arguments, Failed, Trial};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use stage::Theatre;
 
-/// Cases that run at once. Mostly they wait, and one kill serves all that are moved at that time.
+/// The number of cases that run concurrently. It is high because cases mostly wait, and because concurrent failover cases share one node
+/// kill.
 const AT_ONCE: usize = 64;
 
-/// All sections of the tests.
+/// The name and the test cases of each module.
 const SECTIONS: &[(&str, &[Case])] = &[
     ("strings", strings::CASES),
     ("framing", framing::CASES),
@@ -122,7 +123,7 @@ fn main() -> Result<ExitCode> {
     Ok(conclusion.exit_code())
 }
 
-/// Sorted by way, so that the cases of one way run together.
+/// Builds one test for each mode (`Way`), case and MQTT version. They are ordered by mode, so that the cases of one mode run together.
 fn trials(theatre: &Arc<Theatre>) -> Vec<Trial> {
     let mut trials = Vec::new();
     for way in theatre.ways() {

@@ -1,4 +1,5 @@
-//! Message Expiry Interval: it decreases while a message waits, the rest is forwarded, and expired messages that were not sent are dropped.
+//! Tests the Message Expiry Interval: it counts down while a message waits, subscribers get the remaining time, and messages that expire
+//! before they are sent are dropped.
 
 use std::time::Duration;
 
@@ -29,7 +30,7 @@ async fn publish(client: &mut Client, topic: &str, payload: &str, retain: bool, 
     Ok(())
 }
 
-/// The remaining interval in a message.
+/// Returns the Message Expiry Interval of a received PUBLISH, in seconds, if it has one.
 fn remains(publish: &Publish) -> Option<u32> {
     publish.properties.iter().find(|property| property.id == MESSAGE_EXPIRY).and_then(|p| match p.value {
         PropertyValue::Number(number) => Some(number),
@@ -112,7 +113,7 @@ async fn without_an_interval_nothing_expires(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// With an interval of 0 a message is delivered at once or not at all, and has at most 0 left.
+/// A message with an expiry interval of 0 is either delivered at once, with an interval of 0, or not at all.
 async fn an_interval_of_zero(stage: Stage) -> Result<()> {
     let topic = unique("zero");
     let mut client = stage.connect(&stage.kept("s")).await?;
@@ -149,7 +150,7 @@ async fn messages_expire_for_3_1_1_clients_too(stage: Stage) -> Result<()> {
     client.silence().await
 }
 
-/// A message that expires while the window is full is dropped, and its place is not lost `[MQTT-3.3.2-5]`.
+/// A message that expires while the in-flight window is full is dropped, and the next message gets the free slot `[MQTT-3.3.2-5]`.
 async fn a_message_that_expires_in_a_full_window_frees_its_place(stage: Stage) -> Result<()> {
     let topic = unique("window");
     let connect = Connect { receive_maximum: Some(1), ..stage.kept("s") };
@@ -173,7 +174,7 @@ async fn a_message_that_expires_in_a_full_window_frees_its_place(stage: Stage) -
     client.silence().await
 }
 
-/// A retained message has the remaining interval, and is deleted when it is over `[MQTT-3.3.2-5]` `[MQTT-3.3.2-6]`.
+/// A retained message is delivered with its remaining expiry interval, and is deleted when it expires `[MQTT-3.3.2-5]` `[MQTT-3.3.2-6]`.
 async fn a_retained_message_expires(stage: Stage) -> Result<()> {
     let root = unique("retained");
     let mut publisher = stage.connect(&stage.kept("p")).await?;
@@ -206,7 +207,7 @@ async fn a_wills_interval_begins_when_it_is_published(stage: Stage) -> Result<()
     let mut client = stage.connect(&Connect { will: Some(will), ..stage.kept("s") }).await?;
     stage.step([]).await?;
     sleep(Duration::from_secs(2)).await;
-    // In `moved` its node is already dead, which publishes the will.
+    // Disconnect with the will. In the `moved` mode the send may fail: the client's node is already dead, which also publishes the will.
     client.send_regardless(&[0xe0, 1, 0x04]).await;
     let publish = watcher.take().await?;
     let left = remains(&publish);

@@ -14,10 +14,11 @@ pub(crate) const CASES: &[Case] = cases![
     ALL: the_other_version_gets_the_same_message;
 ];
 
-/// Payload Format Indicator, Content Type, Response Topic and Correlation Data.
+/// The ids of the properties that occur at most once: Payload Format Indicator, Content Type, Response Topic and Correlation Data.
 const ONCE: [u8; 4] = [0x01, 0x03, 0x08, 0x09];
 
-/// One of each, and thirty User Properties with repeated and empty names and values.
+/// Encodes every PUBLISH property that must be forwarded unaltered, including thirty User Properties with repeated and empty names and
+/// values.
 pub(crate) fn every_property() -> Vec<u8> {
     let binary: Vec<u8> = (0..=255).collect();
     let mut bytes = vec![0x01, 1];
@@ -95,7 +96,7 @@ async fn properties_pass_unaltered(stage: Stage) -> Result<()> {
         let publish = client.take().await.context(way)?;
         ensure!(publish.payload == payload, "{way}: {publish}");
         ensure!(publish.retain == (way == "retained"), "{way}: {publish}");
-        // A queued message may have been sent to a connection that had just ended.
+        // A queued message may have DUP set too, if it was first sent to a connection that had just ended.
         ensure!(publish.dup == (way == "sent again") || way == "queued", "{way}: {publish}");
         judge(&publish).context(way)?;
     }
@@ -161,7 +162,8 @@ async fn a_payload_format_is_passed_on_unchecked(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Messages between versions are the same: an older client gets no properties, and messages from one have none.
+/// Payload and QoS are unchanged between clients of different MQTT versions. Clients before 5.0 get no properties, and their messages have
+/// none.
 async fn the_other_version_gets_the_same_message(stage: Stage) -> Result<()> {
     let topic = unique("versions");
     let version = stage.version();

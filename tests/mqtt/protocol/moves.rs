@@ -1,6 +1,6 @@
-//! The cluster whose nodes are killed for the moved cases.
+//! The cluster for test cases in the `moved` mode, in which the clients' node is killed and they resume on another.
 //!
-//! A kill takes a second, and there are hundreds of cases. So all cases that are running share one:
+//! Killing a node takes a second, and there are hundreds of cases, so all running cases share one kill:
 //!
 //! ```text
 //!   enter ──► begins on the home node ──► step: waits ──┐
@@ -21,7 +21,7 @@ use anyhow::{Result, anyhow};
 use quartet_tests::Cluster;
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
-/// How long all cases must wait before the kill, because the runner may be starting others.
+/// The delay between all running cases being ready and the node kill, because the test runner may still be starting more cases.
 const GATHERING: Duration = Duration::from_millis(250);
 
 /// The cluster, and the cases that are running on it.
@@ -32,11 +32,11 @@ struct Shared {
     cluster: AsyncMutex<Option<Cluster>>,
     addresses: Vec<SocketAddr>,
     round: Mutex<Round>,
-    /// The number of kills, or why there will be no more.
+    /// The number of node kills so far, or the error that prevents further kills.
     kills: watch::Sender<Result<usize, String>>,
 }
 
-/// The running cases.
+/// Counts the running test cases, and those among them that wait for the next node kill.
 #[derive(Default)]
 struct Round {
     active: usize,
@@ -60,7 +60,7 @@ impl Moves {
         })))
     }
 
-    /// Lets a case enter, on the present home node.
+    /// Registers a test case and assigns it the node that will be killed next. Waits if a kill is in progress.
     pub(crate) async fn enter(&self) -> Place {
         let mut kills = self.0.kills.subscribe();
         loop {
@@ -86,7 +86,7 @@ impl Moves {
         drop(self.0.cluster.lock().await.take());
     }
 
-    /// Checks whether all cases wait. If they still do a moment later, the node is killed.
+    /// Spawns a task that kills the node if, after `GATHERING`, all running cases are waiting for the kill and none has started or ended.
     fn look(&self) {
         let moves = self.clone();
         tokio::spawn(async move {
@@ -126,12 +126,12 @@ impl Shared {
     }
 }
 
-/// A case in the cluster. It leaves when this is dropped.
+/// A running test case's registration with the shared cluster. Dropping it unregisters the case.
 pub(crate) struct Place {
     moves: Moves,
     /// The node that is killed for this case.
     home: usize,
-    /// The number of kills before it entered.
+    /// The number of node kills before this case started.
     kills: usize,
     turn: AtomicUsize,
     waits: AtomicBool,
@@ -142,12 +142,12 @@ impl Place {
         self.moves.0.kills.borrow().as_ref().is_ok_and(|kills| *kills > self.kills)
     }
 
-    /// The home node; after the kill the other nodes in turn.
+    /// Returns the address for the case's next connection: its first node until that is killed, then the other nodes in turn.
     pub(crate) fn address(&self) -> SocketAddr {
         if self.is_killed() { self.safe_address() } else { self.moves.0.addresses[self.home] }
     }
 
-    /// A node that is not killed; each call returns the next.
+    /// Returns the address of a node that is not killed for this case. Successive calls rotate through those nodes.
     pub(crate) fn safe_address(&self) -> SocketAddr {
         let addresses = &self.moves.0.addresses;
         let others = addresses.len() - 1;
@@ -155,7 +155,7 @@ impl Place {
         addresses[(self.home + 1 + turn) % addresses.len()]
     }
 
-    /// Waits until the home node is killed; returns at once if it has been.
+    /// Waits until the node on which this case started has been killed. Returns at once if that has already happened.
     pub(crate) async fn node_is_killed(&self) -> Result<()> {
         if self.is_killed() {
             return Ok(());
@@ -180,7 +180,7 @@ impl Drop for Place {
             let mut round = self.moves.0.round();
             round.active -= 1;
             round.changes += 1;
-            // This case gave up waiting.
+            // The case was dropped while it waited for the node kill, so stop counting it as waiting.
             if self.waits.load(Ordering::Relaxed) && !round.killing && !self.is_killed() {
                 round.waiting -= 1;
             }

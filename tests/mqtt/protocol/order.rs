@@ -16,17 +16,17 @@ pub(crate) const CASES: &[Case] = cases![
         a_queue_comes_before_new_messages;
 ];
 
-/// The QoS and number in a message of these cases.
+/// Parses a payload of the form `QOS-NUMBER`.
 fn parse(payload: &[u8]) -> Result<(u8, u64)> {
     let text = std::str::from_utf8(payload)?;
     let (qos, number) = text.split_once('-').with_context(|| format!("a payload `{text}`"))?;
     Ok((qos.parse()?, number.parse()?))
 }
 
-/// Messages at QoS 0, 1 and 2 go to one topic in turn, with many in flight. Each subscriber gets those of each QoS in order, and all of QoS
-/// 1 and 2 that it subscribed to at such a QoS `[MQTT-4.6.0-5]` `[MQTT-4.6.0-6]` `[MQTT3-4.6.0-5]` `[MQTT3-4.6.0-6]` `[MQTT-4.5.0-1]`
-/// `[MQTT3-4.5.0-1]`. QoS 0 messages of the publisher's second connection may overtake those of the first, because they do not go through
-/// the log and come from another node.
+/// Messages at QoS 0, 1 and 2 go to one topic in turn, with many in flight. Each subscriber gets the messages of each QoS in order, and one
+/// that was granted QoS 1 or 2 misses no QoS 1 or 2 message `[MQTT-4.6.0-5]` `[MQTT-4.6.0-6]` `[MQTT3-4.6.0-5]` `[MQTT3-4.6.0-6]`
+/// `[MQTT-4.5.0-1]` `[MQTT3-4.5.0-1]`. QoS 0 messages of the publisher's second connection may overtake those of the first, because they
+/// bypass the log and come from another node.
 async fn each_qos_arrives_in_order(stage: Stage) -> Result<()> {
     const WINDOW: usize = 40;
     let count = size(60, 10_000);
@@ -53,7 +53,7 @@ async fn each_qos_arrives_in_order(stage: Stage) -> Result<()> {
         publisher.finish_down_to(WINDOW).await?;
     }
     publisher.finish_down_to(0).await?;
-    // Marks the end of all messages at QoS 1 and 2.
+    // Publish an end marker at QoS 1 and at QoS 2, so that the subscribers know when to stop.
     for (qos, id) in [(1, 60_000), (2, 60_001)] {
         publisher.client()?.publish(&topic, format!("{qos}-{}", count + 1), qos, id).await?;
     }
@@ -63,7 +63,7 @@ async fn each_qos_arrives_in_order(stage: Stage) -> Result<()> {
             let numbers: Vec<u64> = came.iter().filter(|(of, _)| *of == qos).map(|(_, n)| *n).collect();
             let mut first = numbers.clone();
             if qos == 1 {
-                // A message that the publisher sends again is new; only first arrivals must be in order.
+                // A QoS 1 message that the publisher resends may arrive twice, so only first arrivals must be in order.
                 let mut seen = BTreeSet::new();
                 first.retain(|number| seen.insert(*number));
             }
@@ -83,7 +83,7 @@ async fn each_qos_arrives_in_order(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Collects everything up to the last messages of QoS 1 and of QoS 2.
+/// Receives messages until number `last` has arrived for both QoS 1 and QoS 2. Returns each message's (QoS, number).
 async fn until(mut subscriber: Client, last: u64) -> Result<Vec<(u8, u64)>> {
     let mut came = Vec::new();
     let mut open = BTreeSet::from([(1, last), (2, last)]);
