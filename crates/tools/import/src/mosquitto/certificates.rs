@@ -1,4 +1,5 @@
-//! Files of certificates and keys. They are renewed in place, so a node on this machine follows them; others get copies.
+//! Imports certificate and key files. Such files are renewed in place, so a node on this machine uses the originals. Nodes on other
+//! machines get copies.
 
 use std::path::PathBuf;
 
@@ -11,7 +12,8 @@ use super::{Import, LARGEST_FILE, Placement};
 use crate::Outcome;
 pub(super) use crate::machine::CertificateHolder;
 
-/// Carries over the file that a line names for `what`. Returns the path for the configuration: its own, or `name` for a copy.
+/// Imports the file that `line` names; `what` describes it in the report. Returns the path for `quartet.toml`: the original path, or `name`
+/// if the file is copied.
 pub(super) fn carry(
     line: &Line,
     what: &str,
@@ -38,7 +40,8 @@ pub(super) fn carry(
     Ok(text.to_owned())
 }
 
-/// Carries over the CAs in `bytes` (see [`authorities`]), and returns their path for the configuration. A node follows no directory.
+/// Imports the CA certificates in `bytes` (see [`authorities`]), and returns their path for `quartet.toml`. CAs from a directory are always
+/// copied into one file, because a node cannot use a directory.
 pub(super) fn carry_authorities(
     named: [Option<&Line>; 2],
     bytes: Vec<u8>,
@@ -57,14 +60,14 @@ pub(super) fn carry_authorities(
     Ok(name)
 }
 
-/// Says so if the first certificate in a file is one that TLS libraries refuse.
+/// Adds a report note to `line` if TLS libraries would reject the first certificate in `file`.
 pub(super) fn note_defect(line: &Line, file: &[u8], holder: CertificateHolder, import: &Import<'_>) {
     if let Some(defect) = all_in(file).first().and_then(|own| import.machine.defect(&own.contents, holder)) {
         line.say(Outcome::Differs, format!("{defect}; then import again"));
     }
 }
 
-/// The CAs in a file and in a directory; `None` if neither is named.
+/// Reads the CA certificates of a `cafile` line and a `capath` line into one PEM text. `None` if neither supplies any.
 pub(super) fn authorities(
     [file, directory]: [Option<&Line>; 2],
     import: &Import<'_>,
@@ -87,8 +90,8 @@ pub(super) fn authorities(
     Ok(all)
 }
 
-/// Whether OpenSSL takes a server's chain from the CAs: its file has only its own certificate, whose issuer is among them and
-/// is no root.
+/// Whether the server's certificate file relies on OpenSSL to complete the chain from the CA file. That is so if `file` holds a single
+/// certificate whose issuer is an intermediate CA in `authorities`.
 pub(super) fn lacks_chain(file: &[u8], authorities: &[u8]) -> bool {
     let own = all_in(file);
     let Some((_, wanted)) = own.first().filter(|_| own.len() == 1).and_then(names) else { return false };
@@ -98,7 +101,7 @@ pub(super) fn lacks_chain(file: &[u8], authorities: &[u8]) -> bool {
         .any(|(subject, issuer)| subject == wanted && issuer != subject)
 }
 
-/// Subject and issuer.
+/// Returns the raw subject and issuer names of a certificate, or `None` if it cannot be parsed.
 pub(super) fn names(pem: &Pem) -> Option<(Vec<u8>, Vec<u8>)> {
     let certificate = pem.parse_x509().ok()?;
     Some((certificate.subject().as_raw().to_vec(), certificate.issuer().as_raw().to_vec()))

@@ -3,14 +3,14 @@
 //! ```text
 //!   magic(15) unused(4) version(4)       then records: kind(4) length(4) fixed part, strings, …
 //! ```
-//! Lengths are big-endian. Ids of messages and times have the byte order of the machine. The fixed parts are C structures, whose padding
-//! depends on the machine too, so the strings of clients and subscriptions are found from the end of their record.
+//! Lengths are big-endian, but message ids and times have the byte order of the machine that wrote the file. The fixed parts are C structs
+//! with machine-dependent padding, so the strings of client and subscription records are located from the end of the record.
 
 use bytes::{Buf, Bytes};
 
 const MAGIC: &[u8] = b"\x00\xb5\x00mosquitto db";
 
-/// This many zero bytes in a row cannot be the header of a record.
+/// The size of a record header in bytes. No header is all zeros, so this many trailing zeros can indicate a zero-filled end of the file.
 const ZEROS: usize = 8;
 
 /// Whether a file that begins with these bytes is a database of Mosquitto.
@@ -21,7 +21,7 @@ pub fn is_database(start: &[u8]) -> bool {
 
 #[derive(Debug)]
 pub(super) enum Record {
-    /// Whether Mosquitto wrote the file when it stopped.
+    /// The header record. `is_final` says whether Mosquitto wrote the file at shutdown rather than while running.
     Head {
         is_final: bool,
     },
@@ -37,9 +37,9 @@ pub(super) enum Record {
 
 #[derive(Debug)]
 pub(super) struct StoredMessage {
-    /// Ids count up.
+    /// The id by which other records refer to this message. Newer messages have higher ids.
     pub(super) id: u64,
-    /// Seconds since 1970; 0: never.
+    /// When the message expires, in seconds since 1970. 0 means never.
     pub(super) expires_at: u64,
     pub(super) qos: u8,
     pub(super) retain: bool,
@@ -67,7 +67,7 @@ pub(super) enum Step {
     Queued,
     /// The message may have been sent.
     Sent,
-    /// The client has sent PUBREC.
+    /// A QoS 2 message from the client that awaits PUBREL. Mosquitto only routes it when the PUBREL arrives.
     Received,
     /// From the client. Mosquitto routes it at PUBREL.
     Unreleased,
@@ -86,9 +86,9 @@ pub(super) struct StoredSubscription {
 #[derive(Debug)]
 pub(super) struct StoredClient {
     pub(super) client_id: Bytes,
-    /// Empty if it has none, or if the file's is not reliable.
+    /// The client's user name. Empty if the client has none, or if the stored name is unreliable (see `Leftovers`).
     pub(super) user: Bytes,
-    /// The port of its listener, if the file has a reliable one.
+    /// The port of the listener that the client used. `None` if the stored port is missing or unreliable.
     pub(super) port: Option<u16>,
     pub(super) session_expiry: u32,
     pub(super) last_packet_id: u16,
@@ -108,7 +108,8 @@ pub(super) fn read(mut file: Bytes) -> Result<Vec<Record>, String> {
         Some(version) => return Err(format!("its format {version} is newer than this program knows")),
     };
     let (mut records, mut leftovers) = (Vec::new(), Leftovers::default());
-    // The start of the last record before the zeros at the end. They may have replaced its own end.
+    // The offset of the last record that starts before the file's trailing zeros. The zeros may have overwritten that record's end, so only
+    // the bytes before it are known to be intact.
     let mut sound = length - file.len();
     while !file.is_empty() {
         let at = length - file.len();
@@ -182,7 +183,7 @@ fn subscription(body: &mut Bytes) -> Option<StoredSubscription> {
 
 fn client(body: &mut Bytes, version: u32, leftovers: &mut Leftovers) -> Option<StoredClient> {
     let mut fixed = take(body, if version == 5 { 16 } else { 20 })?;
-    // The time of the expiry is not kept up to date for connected clients.
+    // Skip the session's expiry time, which Mosquitto does not keep up to date for connected clients.
     fixed.advance(8);
     let (session_expiry, last_packet_id, client_id) = (fixed.get_u32(), fixed.get_u16(), fixed.get_u16());
     let (port, user) = if version == 5 { (0, 0) } else { (fixed.get_u16(), fixed.get_u16()) };
@@ -196,18 +197,20 @@ fn client(body: &mut Bytes, version: u32, leftovers: &mut Leftovers) -> Option<S
     })
 }
 
-/// Mosquitto 2.0.11 writes the name of the client before for a client without one, with the bytes of its length swapped. So the first such
-/// client gets that name and the memory behind it, and the second gets exactly that name.
+/// Detects stale values in client records, caused by a bug in Mosquitto 2.0.11. For a client without a user name, it writes the previous
+/// client's name with a byte-swapped length. So the first such client gets that name plus the memory after it, and the second gets exactly
+/// that name.
 #[derive(Default)]
 struct Leftovers {
-    /// The name in the record before, if other bytes followed it.
+    /// The user name in the previous client record, if stray memory followed it there.
     overrun: Option<Bytes>,
-    /// The port in the record before.
+    /// The listener port in the previous client record.
     port: u16,
 }
 
 impl Leftovers {
-    /// The port is beside that length in the record, so the one before with its bytes swapped is not trusted either.
+    /// Returns `port` unless it is 0 or the previous record's port with its bytes swapped. The port is stored next to the user name's
+    /// length, so the same Mosquitto bug may affect it.
     fn port(&mut self, port: u16) -> Option<u16> {
         let before = std::mem::replace(&mut self.port, port);
         (port != 0 && port != before.swap_bytes()).then_some(port)
@@ -220,7 +223,8 @@ impl Leftovers {
     }
 }
 
-/// A number in the byte order of its machine. Ids and times are far smaller in the right order than in the wrong one.
+/// Reads a `u64` in the unknown byte order of the machine that wrote it. Takes the smaller of the two readings, because ids and times are
+/// far smaller in the right order.
 fn native(bytes: &mut Bytes) -> Option<u64> {
     let number = bytes.try_get_u64().ok()?;
     Some(number.min(number.swap_bytes()))

@@ -1,11 +1,11 @@
-//! What devices may notice although no line of the configuration speaks of it.
+//! Report notes on differences from Mosquitto's default behaviour, which clients may notice although no configuration line mentions them.
 
 use super::Import;
 use super::lines::Section;
 use super::security::Security;
 use crate::Outcome;
 
-/// The heading of these notes.
+/// The heading under which the import report lists the notes on Mosquitto's defaults.
 pub(super) const PLACE: &str = "defaults of Mosquitto";
 
 pub(super) const OVERLAP: &str = "a client whose subscriptions overlap gets one copy of a message, or one for each subscription identifier";
@@ -16,7 +16,7 @@ pub(super) const NOTIFICATIONS: &str = "a link publishes no state under $SYS; wr
 pub(super) const CIPHERS: &str = "TLS 1.2 needs ECDHE with AES-GCM or ChaCha20. A device that has only CBC or RSA key exchange \
                                   (AES128-SHA, ECDHE-RSA-AES128-SHA256), or only TLS 1.1, is refused: update it, or end its TLS in a proxy";
 
-/// Adds the notes that apply to the clients of these listeners.
+/// Adds report notes on the defaults of Mosquitto that affect clients. `has_tls` says whether any imported listener uses TLS.
 pub(super) fn of_clients(general: &Section<'_>, security: &Security, has_tls: bool, import: &mut Import<'_>) {
     let lacks = |option| general.get(option).is_none();
     let has_users = security.has_passwords() || has_tls;

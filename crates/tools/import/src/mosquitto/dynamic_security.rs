@@ -1,7 +1,8 @@
-//! The file of Mosquitto's plugin for dynamic security: clients become users, and their roles become the ACL.
+//! Imports the JSON file of Mosquitto's dynamic security plugin: its clients become users, and their roles become the ACL.
 //!
-//! There the first rule that matches decides, over a client's roles and then those of its groups. Here a denial wins, whichever group has
-//! it. So clients with the same roles in the same order get one group, whose rules are worked out for that order (`roles.rs`).
+//! In the plugin the first matching rule decides, going through a client's roles and then the roles of its groups. In Quartet a denial
+//! wins, whichever group has it. So clients with the same roles in the same order share one ACL group, whose rules are computed for that
+//! order (`roles.rs`).
 
 mod roles;
 
@@ -19,20 +20,20 @@ use crate::pattern::is_plain;
 use crate::{Outcome, installation};
 use roles::Roles;
 
-/// The clients that get one group.
+/// A set of clients that have the same roles in the same order, and therefore share one ACL group.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Class<'a> {
-    /// The clients' own roles and their groups, in words.
+    /// The base name of the ACL group: the names of the clients' own roles and of their groups, joined with `+`.
     label: String,
     roles: Vec<&'a str>,
-    /// Whether `%u` cannot stand for their names here.
+    /// Whether the clients' user names are empty or contain special characters, so that Quartet's `%u` may not match them.
     has_odd_names: bool,
 }
 
 /// Writes the ACL, and returns the users.
 ///
 /// # Errors
-/// The text is no such file, or has more rules than an ACL takes.
+/// Fails if the text is not a dynamic security file, or needs more rules than an ACL can hold.
 pub(super) fn translate(path: &Path, text: &str, import: &mut Import<'_>) -> Result<Vec<UserEdit>, String> {
     let place = path.display().to_string();
     let file: Value = serde_json::from_str(text)
@@ -151,13 +152,13 @@ fn user<'a>(
     })
 }
 
-/// `groups` has each group with the entry of this client in it.
+/// Determines a client's `Class` from its roles and groups. `groups` holds a pair (membership entry, group) for each group of the client.
 fn class<'a>(user: &str, client: &'a Value, mut groups: Vec<(&'a Value, &'a Value)>) -> Class<'a> {
     groups.sort_by_key(|(member, group)| (-priority(member), name(group, "groupname")));
     let own = role_names(client);
     let parts: Vec<&str> =
         own.iter().copied().chain(groups.iter().map(|(_, group)| name(group, "groupname"))).collect();
-    // `#` is for the numbers of labels that are alike.
+    // Replace `#`, which is reserved for the numeric suffix that distinguishes equal labels.
     let label = parts.join("+").replace(|character: char| character.is_control() || character == '#', "-");
     Class {
         label: if label.is_empty() { "default".to_owned() } else { label },

@@ -1,4 +1,4 @@
-//! The options of the broker as a whole: limits, settings, and the place of the database.
+//! Translates Mosquitto's broker-wide options: limits, settings, and the location of the database.
 
 use std::path::Path;
 
@@ -7,13 +7,13 @@ use super::state::Source;
 use super::{Import, defaults};
 use crate::Outcome;
 
-/// Mosquitto's default of `max_inflight_messages`. Its bridges, and small devices, rely on it.
+/// Mosquitto's default for `max_inflight_messages`. The import keeps this limit, because Mosquitto's bridges and small devices rely on it.
 const INFLIGHT: i64 = 20;
 
 /// The largest packet of MQTT, in bytes.
 const LARGEST_PACKET: i64 = (256 << 20) - 1;
 
-/// Bytes for topic and properties, where Mosquitto limited the payload alone.
+/// The bytes added for topic and properties when Mosquitto's payload limit (`message_size_limit`) is converted into a packet size limit.
 const BESIDE_PAYLOAD: i64 = 4096;
 
 pub(super) fn translate(general: &Section<'_>, import: &mut Import<'_>) -> Result<(), String> {
@@ -53,7 +53,8 @@ pub(super) fn translate(general: &Section<'_>, import: &mut Import<'_>) -> Resul
     packet_size(general, import)
 }
 
-/// The limits of queues. Mosquitto's bridges have them too, and drop the newest message where a link would refuse its publisher.
+/// Translates `max_queued_messages` and `max_queued_bytes`. Links are set to treat a full queue like sessions do: Mosquitto's bridges drop
+/// the newest message at these limits, whereas a link would by default reject the publisher.
 fn queues(general: &Section<'_>, import: &mut Import<'_>) -> Result<(), String> {
     let written = |option| {
         let Some(line) = general.get(option) else { return Ok(None) };
@@ -74,7 +75,8 @@ fn queues(general: &Section<'_>, import: &mut Import<'_>) -> Result<(), String> 
     Ok(())
 }
 
-/// A line with its limit. Where it says that there is none, Quartet keeps its default.
+/// Returns the line that sets `option`, with its limit. `None` if the line is absent or means "unlimited"; Quartet then keeps the default
+/// of `section.key`.
 fn limit<'a>(
     general: &Section<'a>,
     option: &str,
@@ -106,7 +108,7 @@ fn packet_size(general: &Section<'_>, import: &mut Import<'_>) -> Result<(), Str
     Ok(())
 }
 
-/// A number with s, h, d, w, m or y, in Quartet's units.
+/// Converts a Mosquitto duration (a number followed by s, h, d, w, m or y) into Quartet's notation.
 fn expiration(line: &Line) -> Result<String, String> {
     const HOUR: u64 = 3600;
     const DAY: u64 = 24 * HOUR;

@@ -1,7 +1,7 @@
-//! The files of the plugin mosquitto-go-auth.
+//! Imports the password and ACL files of the plugin mosquitto-go-auth.
 //!
-//! Its ACL looks like Mosquitto's, but there every denial wins, `topic` lines before the first user are for everybody, and a leading
-//! wildcard matches `$…` too.
+//! The plugin's ACL file looks like Mosquitto's, with three differences: every denial wins, `topic` lines before the first `user` line
+//! apply to everybody, and a leading wildcard also matches `$…` topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -16,7 +16,7 @@ use super::plugins::option_name;
 use super::{Import, access_list};
 use crate::{Outcome, installation};
 
-/// The beginnings of the options that keep nobody out.
+/// The name prefixes of the go-auth options that do not restrict any client's access.
 const HARMLESS: [&str; 9] = [
     "log_",
     "cache",
@@ -29,7 +29,7 @@ const HARMLESS: [&str; 9] = [
     "disable_superuser",
 ];
 
-/// The plugin with its backend `files` alone.
+/// The configuration of a go-auth plugin whose only backend is `files`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct GoAuth<'a> {
     pub(super) passwords: &'a Line,
@@ -46,10 +46,10 @@ struct Rule {
 }
 
 impl<'a> GoAuth<'a> {
-    /// `None` if the plugin has other backends, or options that may keep clients out.
+    /// Parses the plugin's option lines. `None` if it has a backend other than `files`, or options that may restrict access.
     pub(super) fn of(lines: Vec<&'a Line>) -> Option<Self> {
         let named = || lines.iter().filter_map(|line| Some((option_name(line)?, *line)));
-        // The backend's own option comes before the general one.
+        // An option with the backend's prefix `files_` takes precedence over the same option without it.
         let option = |name: &str| {
             named()
                 .rfind(|(own, _)| own.strip_prefix("files_") == Some(name))
@@ -73,7 +73,7 @@ impl<'a> GoAuth<'a> {
         })
     }
 
-    /// The users that can connect. The last line of a user counts.
+    /// Parses go-auth's password file into the users that can connect. If a user has several lines, the last one applies.
     pub(super) fn users(self, path: &Path, text: &str, import: &mut Import<'_>) -> Vec<UserEdit> {
         let mut lines = BTreeMap::new();
         for (number, line) in (1..).zip(text.lines()).filter(|(_, line)| !is_blank(line)) {
@@ -89,7 +89,7 @@ impl<'a> GoAuth<'a> {
         }
         let users = lines.into_iter().filter_map(|(name, (number, hash))| {
             let hash = self.hash(hash).ok_or("its hash is not of the configured hasher");
-            // Mosquitto denies such a user everything, before it asks the plugin.
+            // Mosquitto denies everything to a user whose name contains `+` or `#`, before it asks the plugin.
             let hash =
                 hash.and_then(
                     |hash| if name.contains(['+', '#']) { Err("its name has + or #") } else { Ok(hash) },
@@ -108,14 +108,14 @@ impl<'a> GoAuth<'a> {
         users.collect()
     }
 
-    /// The hash as in a password file of Quartet.
+    /// Converts a go-auth password hash into the format of Quartet's password file. `None` if it does not match the configured hasher.
     fn hash(self, text: &str) -> Option<String> {
         match (self.hasher, &text.split('$').collect::<Vec<_>>()[..]) {
             ("pbkdf2", ["PBKDF2", function @ ("sha512" | "sha256"), iterations, salt, hash]) => {
                 let salt = if self.has_salts_as_text { STANDARD.encode(salt) } else { (*salt).to_owned() };
                 Some(format!("$emqx$pbkdf2-{function}${iterations}${salt}${hash}"))
             }
-            // `2y` is another name of `2b`.
+            // The bcrypt versions `2y` and `2b` are the same algorithm.
             ("bcrypt", ["", "2a" | "2b" | "2y", _, _]) => Some(text.replacen("$2y$", "$2b$", 1)),
             ("argon2id", ["", "argon2id", ..]) => Some(text.to_owned()),
             _ => None,
@@ -127,10 +127,10 @@ fn is_blank(line: &str) -> bool {
     line.trim().is_empty() || line.starts_with('#')
 }
 
-/// Writes the ACL in Mosquitto's format, which has names inside levels.
+/// Translates go-auth's ACL file. The result uses Mosquitto's ACL format, which supports `%u` and `%c` inside a topic level.
 ///
 /// # Errors
-/// A line that go-auth would refuse.
+/// Fails on a line that go-auth would reject, or whose topic filter is invalid.
 pub(super) fn access_list(
     path: &Path,
     text: &str,
@@ -176,7 +176,8 @@ pub(super) fn access_list(
     };
     let mut list: String = general.iter().map(|rule| line("pattern", rule)).collect();
     for (user, rules) in &own {
-        // Here the rules of a user come before patterns, so it needs the general denials as its own.
+        // In Mosquitto's ACL format a user's own rules take precedence over patterns, so repeat the general denials among this user's
+        // rules.
         let denials = general.iter().filter(|rule| rule.access == "deny").map(|rule| for_user(rule, user));
         list += &format!("\nuser {user}\n");
         list.extend(rules.iter().cloned().chain(denials).map(|rule| line("topic", &rule)));
@@ -203,7 +204,7 @@ fn rule(text: &str) -> Option<Rule> {
     Some(Rule { access, topic: topic.trim().to_owned() }).filter(|rule| !rule.topic.is_empty())
 }
 
-/// A general denial for one user. It takes in all client ids.
+/// Specializes a general denial for one user. `%u` becomes the user's name, and a level with `%c` becomes `+`, which covers all client ids.
 fn for_user(rule: &Rule, user: &str) -> Rule {
     let levels = rule
         .topic
@@ -212,7 +213,8 @@ fn for_user(rule: &Rule, user: &str) -> Rule {
     Rule { topic: levels.collect::<Vec<_>>().join("/"), ..*rule }
 }
 
-/// The topic of a rule. A denial with a leading wildcard is also for each of these first levels.
+/// Returns the filters to write for a rule. A denial with a leading wildcard is repeated for each `$…` first level in `dollars`, because
+/// go-auth's wildcards match those too.
 fn with_dollars(rule: &Rule, dollars: &BTreeSet<&str>) -> Vec<String> {
     let rest = if rule.topic == "#" { Some("/#") } else { rule.topic.strip_prefix('+') };
     let more = rest

@@ -6,25 +6,25 @@ use std::path::Path;
 use super::{Import, options, plugins};
 use crate::{Machine, Outcome};
 
-/// Largest file, in bytes. Mosquitto's own example, with all its comments, has 40 kB.
+/// The maximum size of a configuration file, in bytes. Mosquitto's own example, with all its comments, has 40 kB.
 const LARGEST: u64 = 4 << 20;
 
-/// A line with an option.
+/// One `option value` line of Mosquitto's configuration.
 #[derive(Debug)]
 pub(super) struct Line {
-    /// File and number.
+    /// The file name and line number, as `file:number`.
     pub(super) place: String,
-    /// Which file has it: 0 is the main one.
+    /// The index of the file that contains the line: 0 for the main file, higher for included files.
     pub(super) file: usize,
     pub(super) option: String,
-    /// The rest of the line.
+    /// The text after the option's name.
     pub(super) value: String,
-    /// What became of the line, if that depends on more than its option.
+    /// The report note that a translation step has set for this line. If `None`, the standard note for the option is used.
     said: RefCell<Option<(Outcome, String)>>,
 }
 
 impl Line {
-    /// Notes what became of the line, in place of an earlier note.
+    /// Sets the line's note in the import report, replacing any earlier note.
     pub(super) fn say(&self, outcome: Outcome, text: impl Into<String>) {
         self.said.replace(Some((outcome, text.into())));
     }
@@ -33,7 +33,8 @@ impl Line {
         self.said.take().unwrap_or_else(|| options::note(self))
     }
 
-    /// The line's text without secrets. Options of plugins may have any.
+    /// The line's text for the report, with secret values hidden. Most values of plugin options are hidden, because any of them may be a
+    /// secret.
     pub(super) fn shown(&self) -> String {
         let is_secret = match plugins::option_name(self) {
             Some(name) => {
@@ -52,7 +53,7 @@ impl Line {
         format!("{}: {}: {why}", self.place, self.option.escape_debug())
     }
 
-    /// Mosquitto ignores what follows a number or a truth value.
+    /// Returns the first word of the value. Mosquitto ignores whatever follows a number or a boolean.
     pub(super) fn word(&self) -> &str {
         self.value.split_whitespace().next().unwrap_or_default()
     }
@@ -85,7 +86,7 @@ impl<'a> Section<'a> {
         self.0.iter().copied()
     }
 
-    /// The line that counts: the last one with any of these names of an option.
+    /// Returns the last line that sets any of the options in `names`, which is the line that takes effect.
     pub(super) fn any(&self, names: &[&str]) -> Option<&'a Line> {
         self.lines().rfind(|line| names.contains(&line.option.as_str()))
     }
@@ -94,7 +95,7 @@ impl<'a> Section<'a> {
         self.any(&[option])
     }
 
-    /// The line that turns an option on.
+    /// Returns the line that sets the boolean `option`, if its value is true.
     pub(super) fn turned_on(&self, option: &str) -> Result<Option<&'a Line>, String> {
         self.get(option).map_or(Ok(None), |line| Ok(line.is_true()?.then_some(line)))
     }
@@ -108,7 +109,7 @@ pub(super) fn read(file: &Path, import: &Import<'_>) -> Result<Vec<Line>, String
             let directory = import.find(&line.value);
             let mut files = import.machine.files(&directory).map_err(|why| line.fault(&why))?;
             files.retain(|file| file.as_os_str().as_encoded_bytes().ends_with(b".conf"));
-            // Mosquitto's order: A, a, B, b.
+            // Sort the included files by name as Mosquitto does: A, a, B, b.
             files.sort_by_cached_key(|file| {
                 let name = file.as_os_str().as_encoded_bytes();
                 name.iter().map(|letter| (letter.to_ascii_uppercase(), *letter)).collect::<Vec<_>>()
@@ -132,9 +133,9 @@ pub(super) fn read(file: &Path, import: &Import<'_>) -> Result<Vec<Line>, String
     Ok(all)
 }
 
-/// The text of one of Mosquitto's files, whose comments may have any encoding.
+/// Decodes one of Mosquitto's files as text. Invalid UTF-8 is tolerated in comment lines, which may have any encoding.
 pub(super) fn text(path: &Path, bytes: Vec<u8>, machine: &dyn Machine) -> Result<String, String> {
-    // UTF-16 has zeros.
+    // Zero bytes indicate UTF-16, which must be decoded as a whole rather than line by line.
     if bytes.contains(&0) {
         return machine.text(path, bytes);
     }

@@ -1,4 +1,5 @@
-//! Listeners: which of them are carried over, and with which keys. One that would allow more here is left out.
+//! Decides which of Mosquitto's listeners are imported, and with which configuration keys. A listener that would grant more access in
+//! Quartet is left out.
 
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -14,7 +15,8 @@ use super::{Import, access_list, defaults, leave_out, limits, mounted_rules};
 use crate::Outcome;
 use crate::installation::{Keys, Listener};
 
-/// Options that keep clients out in a way that Quartet lacks. A listener without them would be open.
+/// Listener options that restrict access in a way that cannot be imported, each with advice for the user. Such a listener is left out,
+/// because it would be open without the option.
 const GUARDS: [(&str, &str); 2] = [
     ("psk_hint", "there is no TLS with pre-shared keys; give the clients certificates or passwords"),
     ("enable_proxy_protocol", "add it with proxy_protocol, and name your balancers in trusted_proxies"),
@@ -75,7 +77,8 @@ pub(super) fn translate<'a>(
     Ok((security, mounts))
 }
 
-/// The listeners that Mosquitto opens. Some options before the first `listener` line of a file make one on port 1883.
+/// Returns the listeners that Mosquitto opens. Certain options before a file's first `listener` line create an implicit listener on
+/// port 1883.
 fn opened<'a>(sections: &'a Sections<'a>) -> impl Iterator<Item = &'a Section<'a>> {
     let default = &sections.default_listener;
     let is_taken = sections
@@ -100,7 +103,7 @@ fn opened<'a>(sections: &'a Sections<'a>) -> impl Iterator<Item = &'a Section<'a
     has_default.then_some(default).into_iter().chain(&sections.listeners)
 }
 
-/// Whether every Mosquitto 2 opens a listener for this line, if it stands before the first one.
+/// Whether this line, placed before the first `listener` line, makes every release of Mosquitto 2 open the default listener.
 fn opens_default(line: &Line) -> bool {
     match line.option.as_str() {
         "max_connections" => line.limit().is_ok_and(|limit| limit.is_some()),
@@ -118,7 +121,8 @@ fn opens_default(line: &Line) -> bool {
     }
 }
 
-/// The line for which a listener is left out, whoever may use it.
+/// Finds a line that prevents importing the listener regardless of its access rules, such as a Unix socket. Returns the line and the
+/// reason.
 fn obstacle<'a>(listener: &Section<'a>) -> Option<(&'a Line, &'static str)> {
     let guard = GUARDS.into_iter().find_map(|(option, why)| Some((listener.get(option)?, why)));
     let socket = listener.get("listener").filter(|line| line.word() == "0");
@@ -128,13 +132,14 @@ fn obstacle<'a>(listener: &Section<'a>) -> Option<(&'a Line, &'static str)> {
         .or(other.map(|line| (line, "a listener speaks MQTT or WebSocket")))
 }
 
-/// The listeners that can share one password file and one ACL. One that lets nobody in would let in the users of the others.
+/// Keeps the listeners that can share one password file and one ACL. A listener that admits nobody is left out, because in Quartet it would
+/// admit the users of the other listeners.
 fn sharing<'a>(
     mut listeners: Vec<OldListener<'a>>,
     security: &mut Security,
     import: &mut Import<'_>,
 ) -> Result<Vec<OldListener<'a>>, String> {
-    // The first ACL becomes the shared one, and only tenants can have another.
+    // Handle listeners without a tenant first: the first ACL file seen becomes the shared ACL, and only tenants can have a different one.
     listeners.sort_by_key(|listener| listener.rules.tenant.is_some());
     let mut kept = Vec::new();
     for listener in listeners {
@@ -169,7 +174,8 @@ fn sharing<'a>(
     Ok(if kept.is_empty() { closed(kept, import) } else { kept })
 }
 
-/// Keeps listeners none of which may let anybody in, for users that are added later.
+/// Handles the case that no listener may admit anybody. The listeners are kept with an empty set of users, so that users can be added
+/// later.
 fn closed<'a>(listeners: Vec<OldListener<'a>>, import: &mut Import<'_>) -> Vec<OldListener<'a>> {
     import.installation.set_users([]);
     for guard in listeners.iter().flat_map(|listener| &listener.rules.guards) {
@@ -193,14 +199,14 @@ impl<'a> OldListener<'a> {
         self.lines.any(&["listener", "port", "bind_address"])
     }
 
-    /// Whether the listener lets anybody in, by rules that Quartet has too.
+    /// Whether the listener admits any client, and uses only access checks that Quartet also has.
     fn lets_in(&self) -> bool {
         let Rules { passwords, guards, is_open, .. } = &self.rules;
         guards.is_empty()
             && (*is_open || !passwords.is_empty() || self.tls.is_some_and(|tls| tls.identity.is_some()))
     }
 
-    /// The line for which its clients could have more rights here.
+    /// Finds a line that could give this listener's clients more rights in Quartet than in Mosquitto. Returns the line and the reason.
     fn obstacle(&self) -> Result<Option<(&'a Line, &'static str)>, String> {
         let Rules { passwords, access_lists, is_open, .. } = &self.rules;
         let trusts_names =
@@ -213,7 +219,7 @@ impl<'a> OldListener<'a> {
         Ok(self.tls.and_then(|tls| tls.obstacle(&self.rules)).or(as_id.map(|line| (line, why))))
     }
 
-    /// Adds a listener for each of its addresses.
+    /// Adds one Quartet listener for each address of this Mosquitto listener.
     fn add(
         &self,
         sections: &Sections<'_>,
@@ -238,7 +244,8 @@ impl<'a> OldListener<'a> {
             keys.push(("use_username_as_client_id", true.into()));
             line.say(Outcome::Same, "use_username_as_client_id = true");
         }
-        // In Mosquitto the ACL alone decides about `$SYS`, which is below no mount point.
+        // Without a tenant, set `sys = "allow"`, because in Mosquitto only the ACL restricts `$SYS`. Clients under a mount point could not
+        // reach `$SYS`.
         keys.push(rules.tenant.map_or(("sys", "allow".into()), |tenant| ("tenant", tenant.into())));
         let is_confined = lacks_interface || (sections.is_local_only() && lines.lines().any(opens_default));
         let is_unset = sections.per_listener

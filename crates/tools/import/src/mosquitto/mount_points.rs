@@ -23,13 +23,14 @@ pub(super) fn obstacle<'a>(listener: &Section<'a>) -> Option<(&'a Line, String)>
     Some((line, why))
 }
 
-/// Where the listeners that are carried over put their clients. A tenant of `None` stands for the listeners without a mount point.
+/// Records which tenants the imported listeners assign to their clients. The tenant `None` stands for listeners without a mount point.
 #[derive(Debug, Default)]
 pub(super) struct Mounts<'a> {
-    /// Listeners on different addresses may share a port.
+    /// The tenants of the listeners on each port. There can be several, because listeners on different addresses may share a port.
     pub(super) by_port: BTreeMap<u16, BTreeSet<Option<&'a str>>>,
     pub(super) all: BTreeSet<Option<&'a str>>,
-    /// Whether tenants keep their topics that begin with `$`. They move from `acme/$x` to `$x/acme`, which an ACL gives to other clients.
+    /// Whether tenants keep their topics that begin with `$`. This is only so without an ACL: the topics move from `acme/$x` to `$x/acme`,
+    /// which an ACL may grant to other clients.
     pub(super) has_dollar_topics: bool,
 }
 

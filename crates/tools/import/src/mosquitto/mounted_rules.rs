@@ -1,7 +1,8 @@
-//! Rewrites the ACL for mount points. Mosquitto judges `acme/hall/1`; here the ACL judges the `hall/1` that the client sees.
+//! Rewrites the ACL for mount points. With the mount point `acme/`, Mosquitto checks the topic `acme/hall/1`, whereas Quartet checks
+//! `hall/1`, the topic that the client sees.
 //!
-//! The list stays as it is for clients without a tenant. Each tenant gets the rules that reach below its mount point, without their
-//! first level. An allowance that has no such form is left out. A denial that has none keeps the tenant from being imported.
+//! The ACL is unchanged for clients without a tenant. Each tenant gets the rules that match topics under its mount point, with their first
+//! level removed. An allow rule that cannot be rewritten is left out. If a deny rule cannot be rewritten, the tenant is not imported.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,7 @@ use super::security::Security;
 use crate::Outcome;
 use crate::installation::ACCESS_LIST;
 
-/// The rights of a tenant whose listeners have no ACL, while others have one.
+/// The ACL for a tenant whose listeners had no ACL file although other listeners had one. It allows everything.
 const ALLOW_ALL: &str = "pattern readwrite #";
 
 /// Rewrites the installation's ACL for the listeners with these tenants. Returns the tenants for which that fails, with the reason.
@@ -32,7 +33,7 @@ pub(super) fn translate<'a>(
     let format = shared.format().filter(|_| !shared.is_empty()).unwrap_or(Format::Mosquitto);
     let mut text = match format {
         _ if shared.is_empty() || !tenants.contains(&None) => String::new(),
-        // With its comments.
+        // Copy the original text, so that the ACL file's comments are kept.
         Format::Mosquitto => format!("{}\n{}", Scope::NoTenant, shared.text()),
         Format::Quartet => section(&Scope::NoTenant, shared.rules(), format),
     };
@@ -73,7 +74,7 @@ fn parse(text: &str) -> Result<AccessList, String> {
     Err(format!("the ACL cannot be rewritten for a tenant ({problem}); correct it and import again"))
 }
 
-/// The rules of a list as they hold for what a tenant's clients see.
+/// Returns the rules of `list` that match topics under the tenant's mount point, with the mount point removed from their filters.
 fn rules_below(tenant: &str, list: &AccessList, import: &mut Import<'_>) -> Result<Vec<Rule>, String> {
     let (mut rules, lines) = (Vec::new(), Vec::from_iter(list.text().split('\n').map(str::trim)));
     for mut rule in list.rules() {
@@ -98,7 +99,8 @@ fn rules_below(tenant: &str, list: &AccessList, import: &mut Import<'_>) -> Resu
     Ok(rules)
 }
 
-/// What a rule matches below a mount point, if anything. The error says why no filter can express that.
+/// Returns the rule's filter relative to the tenant's mount point, or `None` if the rule is irrelevant there. The error says why the rule
+/// cannot be rewritten.
 fn filter_below<'a>(tenant: &str, rule: &'a Rule) -> Result<Option<&'a str>, &'static str> {
     let (first, rest) = rule.filter.split_once('/').unwrap_or((&rule.filter, ""));
     let name_at = ["%u", "%c"].into_iter().filter_map(|name| first.find(name)).min();
@@ -113,7 +115,7 @@ fn filter_below<'a>(tenant: &str, rule: &'a Rule) -> Result<Option<&'a str>, &'s
     } else if rest.starts_with('$') && rule.allows() {
         Err("its topic $x/y would be $x/TENANT/y to other clients; check their rules, then add this one")
     } else if rest.starts_with('$') {
-        // Nothing allows these topics.
+        // This denial is not needed, because no rewritten rule allows a tenant any `$` topic.
         Ok(None)
     } else if rest.starts_with(char::is_whitespace) {
         Err("its topic would begin with a space; write + for that level and import again")
@@ -122,7 +124,8 @@ fn filter_below<'a>(tenant: &str, rule: &'a Rule) -> Result<Option<&'a str>, &'s
     }
 }
 
-/// The lines that give a scope these rules. In Mosquitto's format those for anonymous clients come first, as in the file that had them.
+/// Formats `rules` as the ACL lines of one scope, such as a tenant. In Mosquitto's format the rules for anonymous clients come first, as in
+/// the original file.
 fn section(scope: &Scope, rules: Vec<Rule>, format: Format) -> String {
     let mut text = match format {
         _ if rules.is_empty() => return String::new(),

@@ -1,8 +1,9 @@
-//! Gives the tenants their part of the database. Its topics and filters have the mount point already, and its client ids do not.
+//! Assigns the sessions and retained messages of `mosquitto.db` to tenants. The stored topics and filters already include the mount point,
+//! but the client ids do not.
 //!
-//! The port of a session's listener says whose it is. Mosquitto forgets that port when it restarts while the client is away; then the
-//! session's topics say it. If they fit a tenant's client and also one without a tenant, each gets the session, as either could resume it
-//! in Mosquitto.
+//! The stored listener port determines a session's tenant. Mosquitto forgets that port if it restarts while the client is offline; the
+//! tenant is then inferred from the session's topics. If they fit both a tenant's client and a client without a tenant, each gets a copy of
+//! the session, because either could resume it in Mosquitto.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,10 +14,10 @@ use super::mount_points::Mounts;
 use crate::Outcome;
 use crate::note::Notes;
 
-/// Most client ids or topics that a note names.
+/// The maximum number of client ids or topics that one report note lists.
 const NAMED: usize = 20;
 
-/// Something to tell about a session or a retained message.
+/// A problem in assigning a session or retained message to a tenant, for the import report.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Remark {
     Copied,
@@ -58,7 +59,8 @@ impl Remark {
     }
 }
 
-/// `ports` has the listener of each client id, where the database knows it. `place` names the database.
+/// Assigns the imported sessions and retained messages to their tenants. `ports` maps client ids to their listener's port, where known.
+/// `place` names the database in the report.
 pub(super) fn translate(
     state: &mut ImportedState,
     ports: &BTreeMap<String, u16>,
@@ -75,7 +77,8 @@ pub(super) fn translate(
         for tenant in mover.tenants_of(&session, ports.get(session.client_id.as_str())) {
             let Some(placed) = mover.session(session.clone(), tenant) else { continue };
             state.sessions.push(placed);
-            // A copy holds the identifiers too, but their messages are routed once.
+            // A second copy of the session keeps the unreleased QoS 2 packet ids but not their messages, so that each message is routed
+            // only once.
             session.traffic.unreleased.iter_mut().for_each(|(_, message)| *message = None);
         }
     }
@@ -90,7 +93,8 @@ pub(super) fn translate(
 struct Mover<'a> {
     mounts: &'a Mounts<'a>,
     messages: &'a mut Vec<Message>,
-    /// The copies of messages whose topic changes. Receivers without a tenant keep the originals.
+    /// Maps a message's index to the index of its copy, for messages whose topic changes for a tenant. Receivers without a tenant keep the
+    /// original.
     moved: BTreeMap<usize, usize>,
     remarks: BTreeMap<Remark, Vec<String>>,
 }
@@ -100,10 +104,11 @@ impl<'a> Mover<'a> {
         self.remarks.entry(remark).or_default().push(name.to_owned());
     }
 
-    /// The one or two tenants that get a session.
+    /// Returns the tenant that the session belongs to, where `None` means no tenant. Returns two entries if the session fits both a tenant
+    /// and no tenant.
     fn tenants_of(&mut self, session: &ImportedSession, port: Option<&u16>) -> Vec<Option<&'a str>> {
         let possible = port.map_or(Some(&self.mounts.all), |port| self.mounts.by_port.get(port));
-        // Its listener is left out.
+        // If no imported listener has the session's port, the session gets no tenant.
         let Some(possible) = possible else { return vec![None] };
         if port.is_some() && possible.len() == 1 {
             return possible.iter().copied().collect();
@@ -163,7 +168,8 @@ impl<'a> Mover<'a> {
         }
     }
 
-    /// What the tenant's clients call a topic or filter. Below a mount point, `$share/…` was a filter like any other.
+    /// Strips the mount point from a topic or filter, giving the form that the tenant's clients use. `None` if the tenant cannot have it.
+    /// That includes `$share/…`, which under a mount point was an ordinary filter.
     fn seen<'t>(&self, tenant: Namespace<'_>, mounted: &'t str) -> Option<&'t str> {
         let seen = mounted.strip_prefix(tenant.0)?.strip_prefix('/')?;
         (!seen.starts_with('$') || (self.mounts.has_dollar_topics && !is_reserved(seen.bytes())))
@@ -174,7 +180,8 @@ impl<'a> Mover<'a> {
         tenant.stored_filter(&self.seen(tenant, mounted.as_str())?.try_into().ok()?)
     }
 
-    /// The message with the topic under which the tenant has it.
+    /// Returns the index of the message with the tenant's stored form of its topic, making a copy if the topic changes. `None` if the
+    /// tenant cannot have the topic.
     fn message(&mut self, tenant: Namespace<'_>, index: usize) -> Option<usize> {
         let message = &self.messages[index];
         let topic =

@@ -1,4 +1,5 @@
-//! Certificates of clients that Mosquitto takes and a node refuses. Copies of them often lie beside their CA.
+//! Looks for client certificates that Mosquitto accepts but Quartet rejects. Copies of client certificates are often stored next to their
+//! CA.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,21 +9,22 @@ use super::certificates::{self, CertificateHolder};
 use super::lines::Section;
 use crate::Outcome;
 
-/// For the certificates that are not on this machine.
+/// The report's general warning, for client certificates that are not on this machine and so cannot be checked.
 pub(super) const WARNING: &str = "Certificates of X.509 version 1, which `openssl x509 -req` makes without -extfile, are refused; so \
     are those with SHA-1, with an RSA key below 2048 bits, or with CA:TRUE. Before the move, check one of each kind of device with \
     `quartet cert show FILE`: it says how to sign it again";
 
-/// Most files that are read for one listener: a few seconds.
+/// The maximum number of files to examine for one listener. Reading them takes a few seconds.
 const MOST_FILES: usize = 10_000;
 
-/// Most certificates that are named for one listener. The remedy is the same for all.
+/// The maximum number of rejected certificates that the report lists for one listener. The remedy is the same for all.
 const MOST_NAMED: usize = 20;
 
-/// Largest file, in bytes. A certificate with its chain has a few thousand.
+/// The maximum size of a file to examine, in bytes. A certificate with its chain has a few thousand bytes.
 const LARGEST: u64 = 64 << 10;
 
-/// Adds a note for each such certificate near the listener's files that one of `authorities` has issued. `own` is the listener's.
+/// Adds a report note for each client certificate near the listener's files that one of `authorities` issued and that Quartet would reject.
+/// `own` is the listener's server certificate, which is skipped.
 pub(super) fn name(listener: &Section<'_>, own: &[u8], authorities: &[u8], import: &mut Import<'_>) {
     let issuers: BTreeSet<_> = certificates::all_in(authorities)
         .iter()
@@ -32,7 +34,7 @@ pub(super) fn name(listener: &Section<'_>, own: &[u8], authorities: &[u8], impor
     let own = certificates::all_in(own);
     let mut found = Vec::new();
     for path in nearby(listener, import).into_iter().take(MOST_FILES) {
-        // Keys, and files of other users, may lie there too.
+        // Ignore unreadable files: the directory may also hold private keys and files of other users.
         let all = certificates::all_in(&import.machine.bytes(&path, LARGEST).unwrap_or_default());
         let Some(first) = all.first().filter(|first| own.iter().all(|own| own.contents != first.contents))
         else {
@@ -56,7 +58,7 @@ pub(super) fn name(listener: &Section<'_>, own: &[u8], authorities: &[u8], impor
         .collect();
     notes.extend((more > 0).then(|| (format!("{more} more"), "their clients are refused too".to_owned())));
     for (original, text) in notes {
-        // Listeners share their CA.
+        // Several listeners may share a CA, so avoid reporting a certificate twice.
         if import.notes.0.iter().all(|note| note.original != original) {
             import.notes.add("old certificates", original, Outcome::Differs, text);
         }

@@ -1,7 +1,7 @@
-//! The rules of an ACL for a row of roles.
+//! Translates an ordered list of roles of Mosquitto's dynamic security plugin into ACL rules.
 //!
-//! A client gets a message if it may subscribe to its topic, and may receive it. Where a list cannot say the same, an allowance becomes
-//! narrower and a denial becomes wider.
+//! In Mosquitto a client gets a message only if it may both subscribe to the topic and receive it. Where Quartet's ACL cannot express a
+//! rule exactly, an allow rule is made narrower and a deny rule is made wider.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,17 +14,17 @@ use super::{items, name};
 use crate::first_match::{self, Budget, Entry, TooMany};
 use crate::pattern::common;
 
-/// The roles of a file.
+/// The roles and default rights defined in a dynamic security file.
 pub(super) struct Roles<'a> {
     by_name: BTreeMap<&'a str, &'a Value>,
     defaults: &'a Value,
-    /// From Mosquitto 2.1 on, `%u` and `%c` stand for names.
+    /// Whether the file comes from Mosquitto 2.1 or later, where `%u` and `%c` in rules stand for the user name and the client id.
     has_patterns: bool,
-    /// Rules that work otherwise, and how.
+    /// For the report: each rule whose translation behaves differently, with an explanation.
     pub(super) remarks: BTreeSet<(String, &'static str)>,
 }
 
-/// One line of the list, without its subject.
+/// One line of the generated ACL, without its subject.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rule {
     is_publish: bool,
@@ -34,7 +34,7 @@ pub(super) struct Rule {
 
 impl Rule {
     pub(super) fn line(&self, subject: &RuleSubject) -> String {
-        // A name is written like a filter, with quotation marks where it needs them.
+        // An ACL quotes filters in the same way as user names, so reuse the formatting of `RuleSubject::User`.
         let filter = RuleSubject::User(self.filter.clone()).to_string();
         let (verb, right) = (
             if self.denies { "deny " } else { "allow" },
@@ -94,7 +94,8 @@ impl<'a> Roles<'a> {
         Ok(rules)
     }
 
-    /// The rules of these kinds and their default, as entries of which a denial wins.
+    /// Collects the roles' rules whose `acltype` is in `kinds`, followed by the default access named `default`. Converts them from
+    /// first-match order into entries where a denial wins.
     fn decided(
         &mut self,
         roles: &[&Value],
@@ -121,7 +122,7 @@ impl<'a> Roles<'a> {
                 let mut rules: Vec<_> = items(&role["acls"])
                     .filter(|rule| name(rule, "acltype").eq_ignore_ascii_case(kind))
                     .collect();
-                // Mosquitto's order among equal priorities is not defined.
+                // Sort by descending priority. Mosquitto's order among equal priorities is undefined, so put denials first.
                 rules.sort_by_key(|rule| {
                     (Reverse(rule["priority"].as_i64().unwrap_or(0)), rule["allow"] == true)
                 });
@@ -177,7 +178,8 @@ impl<'a> Roles<'a> {
     }
 }
 
-/// The filter of a rule here, or why it is left out. `has_names` is whether `%u` and `%c` mean the same here.
+/// Translates a rule's topic into an ACL filter, or returns why the rule is left out. `has_names` says whether `%u` and `%c` mean the same
+/// in Quartet as in the rule.
 fn filter(topic: &str, allows: bool, has_names: bool, has_denied: bool) -> Result<String, &'static str> {
     let topic = match topic.strip_prefix("$share/").map(|rest| rest.split_once('/')) {
         Some(Some((_, topic))) if allows && !has_denied => topic,
@@ -191,7 +193,7 @@ fn filter(topic: &str, allows: bool, has_names: bool, has_denied: bool) -> Resul
         Some(_) if allows => {
             return Err("left out: Mosquitto takes this %u or %c as plain text, which an ACL cannot say");
         }
-        // A name may have several levels.
+        // Deny everything from the placeholder's level on, because a name that contains `/` spans several levels.
         Some(at) => topic.split('/').take(at).chain(["#"]).collect::<Vec<_>>().join("/"),
     };
     TopicFilter::try_from(filter.as_str())
