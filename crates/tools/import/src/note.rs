@@ -1,11 +1,11 @@
-//! What became of one line, rule or record of the other broker.
+//! The notes of the import report. Each says how one line, rule or record of the old broker was translated.
 
 /// One line of the report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Note {
     /// Where the imported item is: a file with its line, or a table.
     pub place: String,
-    /// What stands there, without secrets.
+    /// The item as the old broker had it, with secrets removed.
     pub original: String,
     /// How well the item was carried over.
     pub outcome: Outcome,
@@ -36,7 +36,7 @@ impl Notes {
         outcome: Outcome,
         text: impl AsRef<str>,
     ) {
-        // Clients choose names and topics, and notes go to a terminal.
+        // Replace control characters, because notes are printed to a terminal and contain names and topics that clients chose.
         let shown = |text: &str| text.replace(char::is_control, "\u{fffd}");
         self.0.push(Note {
             place: shown(place),

@@ -1,10 +1,10 @@
-//! Compares the filters of rules, with `%u` and `%c`, as sets of topics.
+//! Set operations on the topic filters of access rules, which may contain the placeholders `%u` (user name) and `%c` (client id).
 
 use std::borrow::Cow;
 
 use quartet_acl::RuleSubject;
 
-/// Whether `%u` or `%c` stands for this name at every level.
+/// Whether `name` is non-empty and free of special characters, so that it can replace `%u` or `%c` at any topic level.
 pub(crate) fn is_plain(name: &str) -> bool {
     !name.is_empty() && !name.contains(['/', '+', '#', '%', '$']) && !name.contains(char::is_control)
 }
@@ -13,7 +13,7 @@ fn is_name(level: &str) -> bool {
     matches!(level, "%u" | "%c")
 }
 
-/// The filter as it holds for one user or client.
+/// Replaces `%u` or `%c` in `filter` with the subject's user name or client id, unless that name has special characters.
 pub(crate) fn for_subject<'a>(filter: &'a str, subject: &RuleSubject) -> Cow<'a, str> {
     match subject {
         RuleSubject::User(name) if filter.contains("%u") && is_plain(name) => {
@@ -24,7 +24,7 @@ pub(crate) fn for_subject<'a>(filter: &'a str, subject: &RuleSubject) -> Cow<'a,
     }
 }
 
-/// The topics that both filters match for every client; `None` if there are none.
+/// Returns a filter for the topics that both filters match, whatever the client's `%u` and `%c` are. `None` if there are no such topics.
 pub(crate) fn common(one: &str, other: &str) -> Option<String> {
     let is_dollar = |filter: &str| filter.starts_with('$');
     let agree = |(one, other): (&str, &str)| {
@@ -34,9 +34,9 @@ pub(crate) fn common(one: &str, other: &str) -> Option<String> {
     overlap(one, other).filter(|_| is_certain)
 }
 
-/// A part of `denied` that has all its topics in `allowed`; `None` if there are none.
+/// Narrows the filter `denied` to a filter that still covers every topic that it shares with `allowed`. `None` if they share no topic.
 ///
-/// Releases of EMQX differ in whether a leading wildcard matches `$…`. So it does in a denial, and does not in an allowance.
+/// Releases of EMQX differ in whether a leading wildcard matches `$…` topics. To be safe, it matches them in `denied` but not in `allowed`.
 pub(crate) fn overlap(denied: &str, allowed: &str) -> Option<String> {
     if denied.starts_with('$') && !allowed.starts_with('$') {
         return None;

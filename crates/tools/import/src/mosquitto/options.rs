@@ -1,4 +1,4 @@
-//! The options of Mosquitto: what each belongs to, and the notes of those that become no key.
+//! The table of Mosquitto's options: the scope of each, and the report notes for options that have no Quartet configuration key.
 
 use std::collections::BTreeMap;
 
@@ -7,24 +7,24 @@ use super::{defaults, plugins};
 use crate::Outcome;
 use Counterpart::{Differs, Missing, Only, Same, Translated};
 
-/// What an option belongs to.
+/// The part of Mosquitto's configuration that an option applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
     General,
     Listener,
-    /// To the listener with `per_listener_settings`, else to all.
+    /// A security option. It applies to one listener if `per_listener_settings` is on, and otherwise to all listeners.
     Security,
     Bridge,
 }
 
 #[derive(Clone, Copy)]
 enum Counterpart {
-    /// Another file of this folder writes the note.
+    /// Another module translates the option and writes its report note.
     Translated,
     Same(&'static str),
     Differs(&'static str),
     Missing(&'static str),
-    /// Quartet always does what this value says.
+    /// Quartet always behaves as if the option had the value in the first field. The second field is the report note for any other value.
     Only(&'static str, &'static str),
 }
 
@@ -128,7 +128,7 @@ pub(super) fn scope(line: &Line) -> Option<Scope> {
     find(line).map(|(scope, _)| scope)
 }
 
-/// The note of a line that no translation has used.
+/// Returns the standard report note for a line, used if no translation step has set one.
 pub(super) fn note(line: &Line) -> (Outcome, String) {
     let is = |value: &str| line.word() == value || line.is_true().is_ok_and(|is| is.to_string() == value);
     let (outcome, text) = match find(line).map(|(_, counterpart)| counterpart) {
@@ -144,11 +144,11 @@ pub(super) fn note(line: &Line) -> (Outcome, String) {
     (outcome, text.to_owned())
 }
 
-/// The lines by what they belong to.
+/// The lines of Mosquitto's configuration, grouped into general options, listeners and bridges.
 #[derive(Debug, Default)]
 pub(super) struct Sections<'a> {
     pub(super) general: Section<'a>,
-    /// The lines of the listener that no `listener` line begins.
+    /// The lines of Mosquitto's implicit default listener, which has no `listener` line.
     pub(super) default_listener: Section<'a>,
     pub(super) listeners: Vec<Section<'a>>,
     pub(super) bridges: Vec<Section<'a>>,
@@ -159,7 +159,7 @@ pub(super) struct Sections<'a> {
 impl<'a> Sections<'a> {
     pub(super) fn new(lines: &'a [Line]) -> Result<Self, String> {
         let mut sections = Self::default();
-        // The listener that each file has begun last. An included file does not continue that of another.
+        // Maps each file to its most recent listener. Options in an included file never belong to a listener of another file.
         let mut current = BTreeMap::new();
         for line in lines {
             let option = line.option.as_str();

@@ -1,4 +1,4 @@
-//! The users of a `password_file`, without the lines that Mosquitto passes over.
+//! Imports the users of Mosquitto's `password_file`, skipping the lines that Mosquitto ignores.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,14 +8,14 @@ use quartet_broker::UserEdit;
 use super::Import;
 use crate::{Outcome, installation};
 
-/// The beginnings of the hashes that Mosquitto knows.
+/// The prefixes of the password hash formats that Mosquitto supports.
 const HASHES: [&str; 3] = ["$6$", "$7$", "$argon2"];
 
-/// Up to so many users, Mosquitto takes the last line of a user that has several. Beyond, its hash table may have grown, and then it
-/// takes any.
+/// In a file with at most this many users, Mosquitto uses the last line of a user who is listed twice. With more users its hash table may
+/// have been resized, and it may use any of the lines.
 const ORDERED_USERS: usize = 64;
 
-/// The users that can connect by the text of the file at `path`.
+/// Parses `text`, the password file at `path`, into the users that can connect.
 pub(super) fn translate(path: &Path, text: &str, import: &mut Import<'_>) -> Vec<UserEdit> {
     let mut lines_of: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
     for (number, line) in (1..).zip(text.lines()) {
@@ -25,7 +25,7 @@ pub(super) fn translate(path: &Path, text: &str, import: &mut Import<'_>) -> Vec
     }
     let mut users = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
-        // The line itself may be a secret.
+        // The report never quotes the whole line, because it may contain a password.
         let (original, outcome, why) = match entry(line) {
             None if line.trim().is_empty() || is_comment(line) => continue,
             None => ("a line without a user".to_owned(), Outcome::Same, "left out, as by Mosquitto"),
@@ -58,7 +58,7 @@ fn is_comment(line: &str) -> bool {
     line.trim_start().starts_with('#')
 }
 
-/// User and hash. Mosquitto ignores what follows a second colon.
+/// Splits a line into user name and hash. As in Mosquitto, anything after a second colon is ignored.
 fn entry(line: &str) -> Option<(&str, &str)> {
     let mut parts = line.split(':').map(str::trim);
     parts.next().zip(parts.next()).filter(|(user, _)| !user.is_empty() && !is_comment(line))

@@ -1,5 +1,5 @@
-//! Plugins. Two of Mosquitto 2.1 only read a password file or an ACL, and two keep nobody out. Dynamic security and the files
-//! of go-auth are translated. Any other may be a guard.
+//! Classifies Mosquitto's plugins. The password-file and ACL-file plugins of Mosquitto 2.1, dynamic security, and go-auth with files are
+//! translated. The SQLite and Sparkplug plugins do not restrict access. Any other plugin is assumed to restrict it.
 
 use super::go_auth::GoAuth;
 use super::lines::Line;
@@ -8,7 +8,7 @@ use crate::Outcome;
 /// The options that load a plugin.
 const LOADS: [&str; 4] = ["plugin", "auth_plugin", "global_plugin", "plugin_load"];
 
-/// What a plugin does to clients.
+/// How a plugin affects the authentication and authorization of clients.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Effect<'a> {
     /// The plugin checks passwords by the file that this line names.
@@ -17,7 +17,7 @@ pub(super) enum Effect<'a> {
     AccessList(&'a Line),
     /// The plugin has users and rights of its own.
     Store(UserStore<'a>),
-    /// The plugin keeps nobody out.
+    /// The plugin does not restrict access.
     None,
     Unknown,
 }
@@ -25,13 +25,13 @@ pub(super) enum Effect<'a> {
 /// A plugin with users and rights of its own.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum UserStore<'a> {
-    /// With the line that names its file.
+    /// The dynamic security plugin, with the configuration line that names its JSON file.
     DynamicSecurity(&'a Line),
     GoAuth(GoAuth<'a>),
 }
 
 impl<'a> UserStore<'a> {
-    /// The lines that name its users and its rights.
+    /// Returns the configuration lines that name the plugin's user file and, if it has one, its file of access rules.
     pub(super) fn files(self) -> (&'a Line, Option<&'a Line>) {
         match self {
             Self::DynamicSecurity(file) => (file, Some(file)),
@@ -90,7 +90,7 @@ impl<'a> Plugins<'a> {
         plugins
     }
 
-    /// The effect of a line on the listeners that it is for; `None` if it puts no plugin to use.
+    /// Returns the effect of the plugin that `line` activates. `None` if the line activates no plugin.
     pub(super) fn used_by(&self, line: &Line) -> Option<Effect<'a>> {
         let is_loaded_by = |load: &Line| match line.option.as_str() {
             "plugin_use" => load.option == "plugin_load" && load.word() == line.word(),

@@ -1,4 +1,4 @@
-//! The lines that decide who may use one listener of Mosquitto, wherever they stand.
+//! Collects the lines that control access to one Mosquitto listener, from anywhere in the configuration.
 
 use super::lines::{Line, Section};
 use super::mount_points;
@@ -6,22 +6,22 @@ use super::options::Sections;
 use super::plugins::{Effect, Plugins, UserStore};
 use crate::Outcome;
 
-/// The rules of one listener.
+/// The authentication and authorization settings of one Mosquitto listener.
 #[derive(Debug, Default)]
 pub(super) struct Rules<'a> {
-    /// The lines that name password files: an option, and those of plugins.
+    /// The lines that name password files: `password_file`, and options of plugins.
     pub(super) passwords: Vec<&'a Line>,
-    /// The lines that name ACL files: an option, and those of plugins.
+    /// The lines that name ACL files: `acl_file`, and options of plugins.
     pub(super) access_lists: Vec<&'a Line>,
-    /// The plugin that reads those files in its own way.
+    /// The plugin (dynamic security or go-auth) whose own format the password and ACL files have, if any.
     pub(super) store: Option<UserStore<'a>>,
-    /// Lines that may keep clients out in a way that Quartet lacks.
+    /// Lines that may restrict access in a way that Quartet does not support, such as an unknown plugin.
     pub(super) guards: Vec<&'a Line>,
     /// The line that decides about anonymous clients.
     pub(super) anonymous: Option<&'a Line>,
     /// Whether clients need no credentials.
     pub(super) is_open: bool,
-    /// The tenant that its mount point becomes.
+    /// The tenant that the listener's `mount_point` is translated into.
     pub(super) tenant: Option<&'a str>,
 }
 
@@ -40,7 +40,8 @@ impl<'a> Rules<'a> {
             store: None,
             tenant: mount_points::tenant(listener),
             anonymous,
-            // Mosquitto's mode for this machine alone needs no credentials, also beside a password file.
+            // With no listener configured, Mosquitto serves only the local machine and by default admits anonymous clients, even with a
+            // password file.
             is_open: anonymous.map_or(Ok(sections.is_local_only()), Line::is_true)?,
         };
         let mut stores = Vec::new();
@@ -62,14 +63,15 @@ impl<'a> Rules<'a> {
                 let (passwords, access_list) = store.files();
                 (rules.passwords, rules.access_lists, rules.store) =
                     (vec![passwords], Vec::from_iter(access_list), Some(store));
-                // go-auth refuses clients without a name itself.
+                // The go-auth plugin rejects clients without a user name, even if `allow_anonymous` is on.
                 rules.is_open &= matches!(store, UserStore::DynamicSecurity(_));
             }
-            // Mosquitto asks several sources in an order that has changed between its releases.
+            // A plugin combined with other sources of users or rights is not translated, because the order in which Mosquitto consults them
+            // differs between releases.
             _ => rules.guards.extend(stores.iter().map(|(line, _)| *line)),
         }
         for line in rules.passwords.iter().chain(&rules.access_lists) {
-            // Until a listener that is carried over says otherwise.
+            // This note is provisional. It is replaced if an imported listener uses the file.
             line.say(Outcome::Missing, "no listener with this file lets anybody in; see their notes");
         }
         Ok(rules)

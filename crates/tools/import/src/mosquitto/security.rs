@@ -18,18 +18,18 @@ struct SharedFile {
 }
 
 impl SharedFile {
-    /// Whether a line names this file, or an equal one.
+    /// Whether `line` names this file, or a file with the same content.
     fn is_named_by(&self, line: &Line, import: &Import<'_>) -> Result<bool, String> {
         Ok(self.path == import.find(&line.value) || self.text == import.text(line)?)
     }
 }
 
-/// What all listeners share.
+/// The users and the ACL that all imported listeners share.
 #[derive(Debug, Default)]
 pub(super) struct Security {
     passwords: Option<SharedFile>,
     access_list: Option<SharedFile>,
-    /// The tenants whose listeners have an ACL, with its text if it is not the shared one.
+    /// The tenants whose listeners have an ACL file. The value is that file's text, or `None` if the tenant uses the shared ACL.
     pub(super) tenant_lists: BTreeMap<String, Option<String>>,
     /// Whether the password file and the ACL come from a plugin with users and rights of its own.
     has_store: bool,
@@ -40,14 +40,15 @@ pub(super) struct Security {
 }
 
 impl Security {
-    /// Makes the files of a listener the shared ones, where there are none yet. If it has other files, nothing changes, and the line of
-    /// one is returned.
+    /// Imports a listener's password and ACL files as the shared files, if there are none yet. If one of its files conflicts with a shared
+    /// file, imports nothing and returns the line that names it.
     pub(super) fn share<'a>(
         &mut self,
         rules: &Rules<'a>,
         import: &mut Import<'_>,
     ) -> Result<Option<&'a Line>, String> {
-        // One file means other rights in a plugin.
+        // Files read by a plugin with its own users cannot be mixed with files read by Mosquitto itself, because the same text can grant
+        // different rights.
         let is_other_kind =
             rules.store.is_some() != self.has_store && (self.has_passwords() || self.has_access_list());
         if let Some(line) = rules.passwords.iter().chain(&rules.access_lists).next().filter(|_| is_other_kind)
@@ -118,7 +119,7 @@ impl Security {
         Ok(None)
     }
 
-    /// The ACL of a tenant's listener, if it is not the shared one.
+    /// Returns the ACL text of a tenant's listener if it differs from the shared ACL.
     fn own_list(&self, rules: &Rules<'_>, import: &mut Import<'_>) -> Result<Option<String>, String> {
         match (rules.tenant, &self.access_list, &rules.access_lists[..]) {
             (Some(_), Some(shared), [line]) if !self.has_store && !shared.is_named_by(line, import)? => {
@@ -137,12 +138,12 @@ impl Security {
         self.access_list.is_some()
     }
 
-    /// Whether a client that had this user name in Mosquitto has it here too.
+    /// Whether a client that had this user name in Mosquitto will have the same user name in Quartet.
     pub(super) fn knows(&self, user: &str) -> bool {
         self.users.contains(user) || (self.has_certified_users && !user.contains("CN="))
     }
 
-    /// What a listener without these files gets from the other listeners.
+    /// Returns a report remark if the listener had no password file or ACL of its own, and is now subject to that of the other listeners.
     pub(super) fn shared_with(&self, rules: &Rules<'_>) -> Option<&'static str> {
         let has_list =
             rules.tenant.map_or(self.has_access_list(), |tenant| self.tenant_lists.contains_key(tenant));
@@ -155,7 +156,7 @@ impl Security {
         }
     }
 
-    /// The note on clients without credentials at a listener that lets them in.
+    /// Returns the report note for a listener that admits anonymous clients.
     pub(super) fn note_on_anonymous(&self) -> (Outcome, &'static str) {
         match self.has_access_list() && !self.has_passwords() {
             true => (

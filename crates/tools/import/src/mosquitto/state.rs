@@ -1,4 +1,5 @@
-//! The records of `mosquitto.db` become sessions and retained messages. The session of a bridge goes to its link.
+//! Converts the records of `mosquitto.db` into sessions and retained messages. The session of a bridge is handed to the link that replaces
+//! the bridge.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -21,7 +22,7 @@ use super::security::Security;
 use super::{Import, mounted_state};
 use crate::Outcome;
 
-/// Largest database, in bytes. An import holds it in memory, and so does every node.
+/// The maximum size of `mosquitto.db`, in bytes. The import holds the database in memory, and so does every node.
 const LARGEST: u64 = 8 << 30;
 
 const LATER: &str =
@@ -32,7 +33,7 @@ const COPY: &str = "Copy the retained messages with `quartet import --from`";
 #[derive(Debug)]
 pub(super) enum Source {
     File(PathBuf),
-    /// The file that it writes when it stops, and from time to time.
+    /// The database file is configured but does not exist yet. Mosquitto writes it at shutdown and periodically.
     Unwritten(PathBuf),
     Sqlite,
     Memory,
@@ -145,7 +146,7 @@ impl LeftOut {
 #[derive(Default)]
 struct Contents {
     state: ImportedState,
-    /// The index in the state of each message's id.
+    /// Maps Mosquitto's id of each message to its index in `state.messages`.
     indexes: BTreeMap<u64, usize>,
     sessions: BTreeMap<Bytes, ImportedSession>,
     /// The port of each client's listener, where it is known.
@@ -155,9 +156,10 @@ struct Contents {
 }
 
 impl Contents {
-    /// Mosquitto writes each record after those that it names.
+    /// Adds the database's records to the state. One pass is enough, because Mosquitto writes each record after the records that it refers
+    /// to.
     fn add(&mut self, mut records: Vec<Record>, security: &Security, now: u64) {
-        // Messages first, and the oldest first.
+        // Move the message records to the front, oldest first. The other records keep their order.
         records.sort_by_key(|record| if let Record::Message(stored) = record { stored.id } else { u64::MAX });
         for record in records {
             let added = match record {
@@ -166,7 +168,7 @@ impl Contents {
                     Ok(())
                 }
                 Record::Message(stored) => {
-                    // An invalid one is counted where it is used.
+                    // An invalid message is skipped here, and counted as left out when a record refers to it.
                     if let Some(message) = message(&stored, now) {
                         self.indexes.insert(stored.id, self.state.messages.len());
                         self.state.messages.push(message);
@@ -198,7 +200,7 @@ impl Contents {
         }
     }
 
-    /// The index of a message that may still be sent for the first time.
+    /// Returns the index of the message with this id. Fails if the message is unknown, has expired or has a reserved topic.
     fn living(&self, id: u64) -> Result<usize, LeftOut> {
         let index = *self.indexes.get(&id).ok_or(LeftOut::Invalid)?;
         match &self.state.messages[index] {
@@ -212,7 +214,7 @@ impl Contents {
         let packet_id =
             PacketId::new(transfer.packet_id).filter(|_| transfer.qos > 0).ok_or(LeftOut::Invalid);
         let message = match transfer.step {
-            // Expiry does not cancel a handshake.
+            // A message that is already in flight is kept even if it has expired, because its handshake must complete.
             Step::Sent if packet_id.is_ok() => {
                 self.indexes.get(&transfer.message).copied().ok_or(LeftOut::Invalid)
             }
@@ -243,14 +245,14 @@ impl Contents {
             retain_as_published: stored.retain_as_published,
             ..SubscriptionOptions::new(QoS::from_u8(stored.qos)?)
         };
-        // An identifier has 28 bits.
+        // A Subscription Identifier has at most 28 bits, and 0 means that there is none.
         let identifier = (stored.identifier < 1 << 28).then_some(NonZeroU32::new(stored.identifier))?;
         let session = self.sessions.get_mut(&stored.client_id)?;
         session.subscriptions.push((filter, Subscription { options, identifier }));
         Some(())
     }
 
-    /// Adds the links of a bridge, with its session.
+    /// Adds the links that replace a bridge, and moves the bridge's stored session to them.
     fn links(&mut self, bridge: Bridge<'_>, host_name: &str) -> Result<(), String> {
         let (remote_id, local_id) = self.client_ids(&bridge, host_name);
         let mut traffic = self.sessions.remove(local_id.as_bytes()).map(|session| session.traffic);
@@ -269,7 +271,8 @@ impl Contents {
         let subscribed = bridge.links.iter().flat_map(|(_, definition)| &definition.remote_filters);
         let subscribed: Vec<_> =
             subscribed.filter_map(|text| TopicFilter::try_from(text.as_str()).ok()).collect();
-        // Each further link takes its own messages. The first keeps the rest, and the handshakes.
+        // Each link after the first takes the queued messages that match its filters. The first link, handled last, keeps the remaining
+        // messages and the open handshakes.
         for (nth, (name, mut definition)) in bridge.links.into_iter().enumerate().rev() {
             definition.client_id = (nth == 0).then(|| remote_id.clone());
             let mut plan =
@@ -296,8 +299,8 @@ impl Contents {
         Ok(())
     }
 
-    /// The ids of a bridge at the other broker and in the database: by default `HOST.NAME` and `local.HOST.NAME`. The database knows the
-    /// host, also if this is another machine.
+    /// Returns a bridge's remote and local client ids, by default `HOST.NAME` and `local.HOST.NAME`. `HOST` is taken from the stored
+    /// sessions if possible, because the import may run on another machine.
     fn client_ids(&self, bridge: &Bridge<'_>, host_name: &str) -> (String, String) {
         let name = bridge.connection.word();
         let own = format!("{host_name}.{name}");
@@ -317,7 +320,7 @@ fn text(bytes: &[u8]) -> Option<Utf8String> {
     Utf8String::try_from(str::from_utf8(bytes).ok().filter(|text| !text.is_empty())?).ok()
 }
 
-/// An expired message has 0 seconds left.
+/// Converts a stored message, or returns `None` if it is invalid. An expired message gets a remaining expiry of 0 seconds.
 fn message(stored: &StoredMessage, now: u64) -> Option<Message> {
     let left = u32::try_from(stored.expires_at.saturating_sub(now)).unwrap_or(u32::MAX);
     Some(Message {
@@ -332,7 +335,8 @@ fn message(stored: &StoredMessage, now: u64) -> Option<Message> {
     })
 }
 
-/// The forwarded properties and the Subscription Identifiers. Where there are none, not even their length is stored.
+/// Decodes stored properties into the forwarded properties and the Subscription Identifiers. For no properties Mosquitto stores nothing,
+/// not even a length.
 fn properties(stored: &Bytes) -> Option<(PublishProperties, Vec<u32>)> {
     if stored.is_empty() { Some(Default::default()) } else { Publish::decode_properties(stored.clone()).ok() }
 }

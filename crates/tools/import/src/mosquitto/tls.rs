@@ -1,4 +1,4 @@
-//! The TLS of a listener: its files, and what names the user of a client with a certificate.
+//! Translates the TLS options of a Mosquitto listener: its files, and where the user name of a client with a certificate comes from.
 
 use super::certificates::{self, CertificateHolder};
 use super::lines::{Line, Section};
@@ -8,7 +8,7 @@ use super::{Import, old_certificates};
 use crate::Outcome;
 use crate::installation::Keys;
 
-/// What a listener asks of its clients in the handshake, and does with it.
+/// The TLS configuration lines of one Mosquitto listener.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tls<'a> {
     certificate: &'a Line,
@@ -20,12 +20,12 @@ pub(super) struct Tls<'a> {
 }
 
 impl<'a> Tls<'a> {
-    /// `None` for a plain listener.
+    /// Collects the TLS lines of `listener`. `None` if it does not use TLS.
     pub(super) fn of(listener: &Section<'a>) -> Result<Option<Self>, String> {
         let required = listener.turned_on("require_certificate")?;
         let [certificate, key] = ["certfile", "keyfile"].map(|option| listener.get(option));
         let Some((certificate, key)) = certificate.zip(key) else {
-            // Without the check this listener would be plain and open.
+            // Incomplete TLS options are an error. Otherwise the listener would be imported without encryption or client certificates.
             return match certificate.or(key).or(required) {
                 Some(line) => Err(line.fault("TLS needs both certfile and keyfile for this listener")),
                 None => Ok(None),
@@ -37,7 +37,7 @@ impl<'a> Tls<'a> {
         Ok(Some(Self { certificate, key, required, identity }))
     }
 
-    /// The line for which the listener would allow more here.
+    /// Finds a TLS line that would make the listener grant more access in Quartet than in Mosquitto. Returns the line and the reason.
     pub(super) fn obstacle(&self, rules: &Rules<'_>) -> Option<(&'a Line, &'static str)> {
         let identity = self.identity?;
         if self.required.is_none() {
@@ -49,7 +49,7 @@ impl<'a> Tls<'a> {
             .then_some((identity, why))
     }
 
-    /// Adds the keys and files.
+    /// Imports the listener's certificate, key, CA and revocation files, and adds their configuration entries to `keys`.
     pub(super) fn add_files(
         &self,
         listener: &Section<'_>,
@@ -57,7 +57,8 @@ impl<'a> Tls<'a> {
         keys: &mut Keys,
         import: &mut Import<'_>,
     ) -> Result<(), String> {
-        // Two listeners may have one port at different addresses.
+        // Copies of the files are named after the port. Add a number if needed, because two listeners may use the same port on different
+        // addresses.
         let mut stems =
             (1..).map(|nth| if nth == 1 { format!("tls/{port}") } else { format!("tls/{port}-{nth}") });
         let stem = stems.find(|stem| import.tls_stems.insert(stem.clone())).unwrap_or_default();
@@ -98,7 +99,7 @@ impl<'a> Tls<'a> {
         Ok(())
     }
 
-    /// Decides what names the user of a client with a certificate.
+    /// Configures whether a client with a certificate gets its user name from the certificate or from its credentials.
     pub(super) fn add_identity(&self, rules: &Rules<'_>, keys: &mut Keys, security: &mut Security) {
         const SAME_NAME: &str = "A client that also sends another user name is refused";
         let Some(required) = self.required else { return };

@@ -1,11 +1,11 @@
-//! The lists that typical rules become.
+//! Tests the ACLs that the import generates from typical EMQX access rules.
 
 use quartet_import::Outcome;
 
 use crate::archives::{BACKUP, RULES, USERS, authorization, configured, lines, note, read};
 
 #[test]
-fn database_and_file() {
+fn rules_from_the_built_in_database_and_acl_file_are_merged_into_one_acl() {
     let expected = [
         "deny user eve publish presses/press-7/#",
         "deny user eve receive public/#",
@@ -21,9 +21,9 @@ fn database_and_file() {
     assert_eq!(lines(&read(&BACKUP).expect("read")), expected);
 }
 
-/// Rules of the kinds that a new EMQX has.
+/// Uses rules like the default rules of a fresh EMQX installation.
 #[test]
-fn stock_rules_allow_all_but_sys() {
+fn emqx_default_rules_become_an_acl_that_allows_everything_except_sys() {
     let rules = r##"{allow, {user, {re, "^monitor$"}}, subscribe, ["$SYS/#"]}.
         {allow, {ipaddr, "192.0.2.1"}, all, ["#", "$SYS/#"]}.
         {deny, all, subscribe, [{eq, "#"}, {eq, "+/#"}, "$SYS/#"]}.
@@ -36,7 +36,7 @@ fn stock_rules_allow_all_but_sys() {
 }
 
 #[test]
-fn users_keep_their_exceptions() {
+fn user_allowed_one_topic_then_denied_all_keeps_only_that_topic() {
     let rules = r#"{allow, {user, "bob"}, all, ["bob/#"]}. {deny, {user, "bob"}, all, all}. {deny, all, all, ["keys/#"]}."#;
     let expected = [
         "group users ann eve",
@@ -50,7 +50,7 @@ fn users_keep_their_exceptions() {
 }
 
 #[test]
-fn rights_of_a_proven_client_id_go_to_its_user() {
+fn client_id_rules_become_user_rules_if_passwords_were_tied_to_client_ids() {
     let rules = r#"{allow, {client, "bob"}, all, ["b"]}. {allow, all, all, ["c/${clientid}"]}."#;
     let config = authorization(rules, "deny")
         + "authentication = [{backend = built_in_database, user_id_type = clientid}]";
@@ -61,7 +61,7 @@ fn rights_of_a_proven_client_id_go_to_its_user() {
 }
 
 #[test]
-fn nothing_opens_because_rules_are_missing() {
+fn rules_missing_from_the_backup_never_grant_access() {
     for source in ["type = http", "type = file, path = \"etc/acl.conf\"", "type = built_in_database"] {
         let export =
             configured(&format!("authorization {{no_match = allow, sources = [{{{source}}}]}}"), &[]);
@@ -76,7 +76,7 @@ fn nothing_opens_because_rules_are_missing() {
 }
 
 #[test]
-fn names_cannot_add_lines() {
+fn newline_in_a_user_name_cannot_inject_acl_lines() {
     let rules = r#"{allow, {user, <<"a\ndefault \"\x{e9}"/utf8>>}, all, ["a " "b"]}."#;
     assert_eq!(
         lines(&configured(&authorization(rules, "deny"), &[])),
@@ -85,7 +85,7 @@ fn names_cannot_add_lines() {
 }
 
 #[test]
-fn many_rules_fit_and_too_many_deny() {
+fn ten_thousand_rules_are_imported_but_an_oversized_acl_denies_everything() {
     let export = |topic: &str| {
         let rule = |n| {
             format!(

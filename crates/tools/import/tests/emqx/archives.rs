@@ -1,4 +1,4 @@
-//! Makes the archives of these tests.
+//! Helpers that build and read EMQX backup archives for the import tests.
 
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
@@ -15,7 +15,7 @@ use quartet_import::emqx::{self, Error, Export};
 pub(crate) const USERS: &str = "mnesia/emqx_authn_mnesia";
 pub(crate) const RULES: &str = "mnesia/emqx_acl";
 
-/// The usual backup of the script, and its files.
+/// The standard test backup, which `emqx-backup.escript` generates. `FILES` holds its unpacked files.
 pub(crate) static BACKUP: LazyLock<Vec<u8>> = LazyLock::new(|| by_mnesia("sha256"));
 pub(crate) static FILES: LazyLock<BTreeMap<String, Vec<u8>>> = LazyLock::new(|| {
     let mut files = BTreeMap::new();
@@ -58,7 +58,7 @@ pub(crate) fn read_files(files: &[(&str, &[u8])]) -> Result<Export, Error> {
     read(&gzip(&tar.into_inner().expect("finished")))
 }
 
-/// Reads this configuration with some tables of the usual backup.
+/// Imports a backup that has `config` as its `cluster.hocon`, and the named tables of the standard test backup.
 pub(crate) fn configured(config: &str, tables: &[&str]) -> Export {
     let mut files = vec![("cluster.hocon", config.as_bytes())];
     files.extend(tables.iter().map(|name| (*name, FILES[*name].as_slice())));
@@ -74,7 +74,7 @@ pub(crate) fn note<'a>(export: &'a Export, original: &str) -> &'a Note {
     found.unwrap_or_else(|| panic!("no note on {original}: {:#?}", export.notes))
 }
 
-/// The lines of the ACL behind `default deny`.
+/// The lines of the generated ACL that follow `default deny`.
 pub(crate) fn lines(export: &Export) -> Vec<&str> {
     let list = export.access_list.as_deref().expect("a list");
     list.split_once("default deny\n").expect("a default").1.lines().collect()

@@ -1,4 +1,4 @@
-//! Users, retained messages and notes.
+//! Tests the users, retained messages and report notes that the import produces from an EMQX backup.
 
 use std::time::{Duration, SystemTime};
 
@@ -8,7 +8,7 @@ use quartet_packet::PublishProperty;
 use crate::archives::{BACKUP, USERS, by_mnesia, configured, note, read, read_files};
 
 #[test]
-fn users_are_kept_and_the_rest_is_reported() {
+fn valid_users_are_imported_and_skipped_items_are_reported_without_secrets() {
     let export = read(&BACKUP).expect("read");
     let file = export.password_file.as_deref().expect("users");
     let names: Vec<_> = file.lines().filter_map(|line| line.split(':').next()).collect();
@@ -34,7 +34,7 @@ fn users_are_kept_and_the_rest_is_reported() {
 }
 
 #[test]
-fn each_algorithm_has_its_line() {
+fn each_emqx_hash_algorithm_maps_to_its_password_file_format() {
     for (algorithm, begin) in [
         ("pbkdf2", "ann:$emqx$pbkdf2-sha256$1000$"),
         ("bcrypt", "ann:$2b$05$"),
@@ -47,7 +47,7 @@ fn each_algorithm_has_its_line() {
 }
 
 #[test]
-fn users_that_a_node_must_not_get_are_left_out() {
+fn users_with_a_disabled_authenticator_or_unusable_hash_are_not_imported() {
     for setting in [
         "enable = false",
         "password_hash_algorithm {name = md5}",
@@ -61,7 +61,7 @@ fn users_that_a_node_must_not_get_are_left_out() {
 }
 
 #[test]
-fn only_an_empty_chain_means_anonymous() {
+fn anonymous_access_is_imported_only_if_emqx_5_explicitly_had_no_authentication() {
     let empty = "authentication = []\n";
     assert!(configured(empty, &[]).anonymous);
     assert!(!configured("", &[]).anonymous);
@@ -102,7 +102,7 @@ fn retained_messages_keep_properties_and_expiry() {
 }
 
 #[test]
-fn a_limit_of_queues_is_kept() {
+fn queue_limit_is_imported_only_from_a_finite_max_mqueue_len() {
     let longest = |config| configured(config, &[]).longest_queue;
     assert_eq!(longest("mqtt { max_mqueue_len = 500 }"), Some(500));
     assert_eq!(

@@ -1,4 +1,4 @@
-//! Backups of EMQX: one that Mnesia writes, variations of it, and damaged ones.
+//! Tests the import of EMQX backups, using a backup written by Erlang's Mnesia database, variations of it, and damaged archives.
 
 #[cfg(test)]
 mod access;

@@ -1,4 +1,5 @@
-//! Random rules against a model of EMQX, in which the first match decides. The list never allows more, and allows less only with a note.
+//! Imports random access rules and compares the ACL with a model of EMQX, in which the first matching rule decides. The ACL must never
+//! allow more than EMQX, and may allow less only if the report says so.
 
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -15,16 +16,16 @@ struct Request {
     user: &'static str,
     client: &'static str,
     publishes: bool,
-    /// Stands for all that an ACL cannot see: address, QoS and RETAIN.
+    /// Whether the request meets the conditions that Quartet's ACL cannot check: IP address, QoS and RETAIN.
     hidden: bool,
-    /// Whether a leading wildcard matches `$…`, as in older releases.
+    /// Whether a leading wildcard matches `$…` topics, as in older releases of EMQX.
     old: bool,
 }
 
-/// A condition as in `acl.conf`, and its meaning.
+/// The text of a condition in `acl.conf`, and a predicate that evaluates it.
 type Condition = (&'static str, fn(Request) -> bool);
 
-/// In each of these lists, the first ones have exact counterparts.
+/// The building blocks of random rules. `WHO`, `ACTIONS` and `LEVELS` each begin with the items that an ACL can express exactly.
 const WHO: &[Condition] = &[
     ("all", |_| true),
     ("{'and', []}", |_| true),
@@ -93,7 +94,7 @@ fn matches(filter: &str, topic: &str, old: bool) -> bool {
     levels.next().is_none()
 }
 
-/// EMQX's answer to a PUBLISH or a SUBSCRIBE.
+/// Whether EMQX would allow this PUBLISH or SUBSCRIBE. `no_match` is the answer if no rule matches.
 fn first_match(rules: &[Rule], no_match: bool, request: Request, topic: &str) -> bool {
     let found = rules.iter().filter(|rule| rule.who.1(request) && rule.action.1(request)).find(|rule| {
         if rule.equal {
@@ -106,7 +107,8 @@ fn first_match(rules: &[Rule], no_match: bool, request: Request, topic: &str) ->
     request.user == "root" || found.map_or(no_match, |rule| rule.allows)
 }
 
-/// A topic may be received by a subscription to its name, or to a filter that an `eq` allows.
+/// Whether EMQX lets the client publish or receive `topic`. To receive, it may subscribe to the topic itself, or to a matching filter that
+/// an `eq` rule allows.
 fn emqx_allows(rules: &[Rule], no_match: bool, request: Request, topic: &str) -> bool {
     let filters = rules.iter().filter(|rule| {
         !request.publishes && rule.allows && rule.equal && matches(&rule.filter, topic, false)
@@ -171,7 +173,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 3000, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_list_never_allows_more(rules in prop_oneof![rules(true), rules(false)], no_match: bool) {
+    fn imported_acl_never_allows_more_than_the_emqx_rules(rules in prop_oneof![rules(true), rules(false)], no_match: bool) {
         check(&rules, no_match);
     }
 }
