@@ -1,6 +1,7 @@
-//! WebSocket: requests that are nearly right, and frames that are wrong, cut, too long or have a false length.
+//! The fuzz target for WebSockets: almost valid upgrade requests, and frames that are invalid, truncated, too long or declare a wrong
+//! length.
 //!
-//! What must hold:
+//! The target checks that:
 //!
 //! - the answer to a request does not depend on where it was cut, and a request has a bound;
 //! - the MQTT bytes are exactly those of the binary messages before the first error, in order, however they were framed, cut and read;
@@ -16,7 +17,7 @@ use quartet_websocket::{
 
 use crate::choices::Choices;
 
-/// A correct request. Its fields may be left out, doubled or changed.
+/// The lines of a valid upgrade request. The fuzzer omits, repeats or corrupts them.
 const REQUEST: [&[u8]; 8] = [
     b"GET /mqtt HTTP/1.1\r\n",
     b"Host: localhost:8083\r\n",
@@ -28,13 +29,13 @@ const REQUEST: [&[u8]; 8] = [
     b"Origin: http://localhost\r\n",
 ];
 
-/// Longest input that is judged, in bytes.
+/// Inputs are truncated to this many bytes.
 const LONGEST: usize = 4096;
 
-/// Judges the WebSocket layer.
+/// Runs one fuzz input, either as an upgrade request or as a sequence of frames.
 ///
 /// # Panics
-/// A property does not hold.
+/// If a property listed in the module header is violated.
 pub fn judge(bytes: &[u8]) {
     let mut choices = Choices::new(&bytes[..bytes.len().min(LONGEST)]);
     match choices.flag() {
@@ -70,7 +71,8 @@ fn request(choices: &mut Choices<'_>) {
     let (front, back) = bytes.split_at(cut.min(bytes.len()));
     let in_two = feed(&[front, back]);
     match (&whole, &in_two) {
-        // Frames in one piece with the request are refused. After it they belong to the WebSocket.
+        // The one allowed difference: extra bytes that arrive together with the request are refused, while in a later read they belong to
+        // the WebSocket.
         (Err(UpgradeRefusal::TooEarly), Ok(Some(_))) => {}
         _ => assert_eq!(whole, in_two, "a cut at {cut} makes a difference"),
     }
@@ -79,7 +81,7 @@ fn request(choices: &mut Choices<'_>) {
     }
 }
 
-/// The first answer to these bytes.
+/// Feeds the pieces to a new upgrade request until it is accepted or refused. `Ok(None)` if the request stays incomplete.
 fn feed(pieces: &[&[u8]]) -> Result<Option<AcceptedUpgrade>, UpgradeRefusal> {
     let origins = Origins::OwnHost;
     let rules =
@@ -93,13 +95,13 @@ fn feed(pieces: &[&[u8]]) -> Result<Option<AcceptedUpgrade>, UpgradeRefusal> {
     Ok(None)
 }
 
-/// The messages of the frames before the first error.
+/// Predicts the payload bytes that the socket must deliver: those of all complete messages before the first invalid frame.
 #[derive(Debug, Default)]
 struct FrameModel {
     data: Vec<u8>,
-    /// A message whose last frame has not come.
+    /// The payload so far of a fragmented message whose final frame is still missing.
     open: Option<Vec<u8>>,
-    /// There may have been an error. Nothing is predicted after it.
+    /// Whether a frame was generated that may end the socket. The model predicts nothing after that frame.
     over: bool,
 }
 
@@ -129,7 +131,7 @@ fn frame(choices: &mut Choices<'_>, largest: usize, bytes: &mut Vec<u8>, model: 
     let payload = choices.take(count);
     let opening = model.open.is_none();
     let (first, fits) = match kind {
-        // A message, or its first, next or last frame.
+        // Data frames: kinds 0 to 2 are a whole binary message or its final fragment, and kind 3 is a non-final fragment.
         0..=2 => (if opening { 0x82 } else { 0x80 }, true),
         3 => (if opening { 0x02 } else { 0x00 }, true),
         4 => (0x89, payload.len() < 126),
@@ -175,7 +177,7 @@ fn frame(choices: &mut Choices<'_>, largest: usize, bytes: &mut Vec<u8>, model: 
     }
 }
 
-/// Everything that is read from these bytes, and the end.
+/// Reads `bytes` through a WebSocket until it ends. Returns the payload bytes and the reason for the end.
 fn read_all(bytes: &[u8], largest: usize, size: usize, most: usize) -> (Vec<u8>, SocketEnd) {
     let mut socket = Socket::new(ClientSocket { rest: bytes, size, waits: false, written: 0 }, largest);
     let mut data = Vec::new();
@@ -195,7 +197,7 @@ fn read_all(bytes: &[u8], largest: usize, size: usize, most: usize) -> (Vec<u8>,
     panic!("a stream that has ended is read on and on");
 }
 
-/// A client's socket. Its bytes come in pieces with pauses, and it takes all that is written.
+/// A fake stream to a client. Reads alternate between `WouldBlock` and up to `size` bytes, and writes always succeed.
 #[derive(Debug)]
 struct ClientSocket<'a> {
     rest: &'a [u8],
@@ -228,7 +230,7 @@ impl Write for ClientSocket<'_> {
     }
 }
 
-/// A correct request, and a conversation of correct frames.
+/// The seed inputs: a valid upgrade request, and a sequence of frames of several kinds.
 #[must_use]
 pub fn seeds() -> Vec<Vec<u8>> {
     let request = [&[1, 0, 50][..], &[0; 8]].concat();

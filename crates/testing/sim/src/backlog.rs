@@ -1,4 +1,5 @@
-//! The backlogs on a simulated disk: pieces and messages in the product's bytes, cleaned by the product's sweep.
+//! Stores backlogs (the on-disk parts of queues) on a simulated disk. It uses the real encoding, and the real sweep to delete what is no
+//! longer needed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use quartet_replica_core::backlog::{BacklogSource, Piece, Sweep};
 
 use crate::snapshot::Snapshot;
 
-/// Pieces and messages: all of a disk, or those that one checkpoint adds.
+/// Encoded backlog pieces (runs of queue items) and their messages: either all that a disk holds, or those that one checkpoint adds.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StoredBacklogs {
     pieces: BTreeMap<(BacklogId, u64), Bytes>,
@@ -25,7 +26,7 @@ impl StoredBacklogs {
             .extend(pieces.map(|(key, value)| (decode_piece_key(&key).expect("a key decodes"), value)));
     }
 
-    /// Adds what a checkpoint has written, and deletes what its rows do not need.
+    /// Adds the pieces and messages of a checkpoint, then deletes those that the stored state (`rows`) no longer refers to.
     pub(crate) fn write(&mut self, new: Self, rows: &Rows, mutants: Mutants) {
         self.pieces.extend(new.pieces);
         self.messages.extend(new.messages);
@@ -38,7 +39,7 @@ impl StoredBacklogs {
         }
     }
 
-    /// The size of what these rows need, or what is missing of it.
+    /// Measures the backlog data that the stored state (`rows`) refers to. Fails if a queue item or a message is missing.
     pub(crate) fn measure(&self, rows: &Rows) -> Result<BacklogMeasure, String> {
         let mut sweep = begin_sweep(rows, Mutants::default());
         for ((backlog, last), value) in &self.pieces {
@@ -57,7 +58,7 @@ impl StoredBacklogs {
     }
 }
 
-/// The memory and the disk of a leader.
+/// Where a simulated leader reads backlogs from: its in-memory message store and its checkpoint on disk.
 pub(crate) struct Source<'a>(pub(crate) &'a MessageStore, pub(crate) &'a Snapshot);
 
 impl BacklogSource for Source<'_> {

@@ -1,6 +1,7 @@
-//! Runs in which two topics have a crowd of absent receivers, so that connections take turns (invariant 12).
+//! Simulates broadcasts: two topics have thousands of offline subscribers, so that the connections have to take turns in the log (invariant
+//! 12).
 //!
-//! The crowd is only counted. Its sessions would make each check of the state a thousand times slower.
+//! These subscribers exist only as a count. Real sessions would make each check of the state a thousand times slower.
 
 use bytes::Bytes;
 use quartet_broker::{Command, ConnectionCommand};
@@ -10,13 +11,13 @@ use crate::finding::Finding;
 
 const WIDEST: u64 = 15_000;
 
-/// An entry ends with the parcel that brings it to so many steps.
+/// The work budget of a log entry, in steps (here, receivers). The group of commands that reaches the budget is the entry's last.
 const ENTRY: u64 = 16_384;
 
 pub(crate) fn crowd_of(command: &ConnectionCommand) -> u64 {
     let ConnectionCommand::Publish(publish) = command else { return 0 };
     match publish.message.topic.as_str() {
-        // Receivers come and go.
+        // Every third packet identifier has no receivers, to simulate subscribers that come and go.
         _ if publish.packet_id.is_some_and(|id| id.get() % 3 == 0) => 0,
         "t/0" => WIDEST,
         "t/2" => 1500,

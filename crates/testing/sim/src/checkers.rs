@@ -1,7 +1,7 @@
-//! The checks of a run, one property a file.
+//! The correctness checks of a simulation run, with one file for each property.
 //!
-//! During the run: [`session_present`] and [`wills`], and in [`node`](crate::node) and [`log`](crate::log) equal states after equal entries
-//! and the core's invariants. All other checks come at the end, on what the clients saw and on what is left.
+//! [`session_present`] and [`wills`] check during the run. So do [`node`](crate::node) and [`log`](crate::log), which verify the core's
+//! invariants and that equal entries give equal states. All other checks run at the end, on the clients' history and the final state.
 
 pub(crate) mod agreement;
 pub(crate) mod collected;

@@ -5,8 +5,8 @@
 //!                        entries are applied between         all of it or nothing            the log may be purged
 //! ```
 //!
-//! Rows that were fetched count as written. So a process never fetches them again: it finishes the checkpoint, or it dies and starts from
-//! what the disk holds.
+//! The broker treats changed rows as written once the checkpoint has fetched them, and never returns them again. So a process either
+//! finishes the checkpoint, or dies and restarts from its disk.
 
 use std::sync::Arc;
 
@@ -20,14 +20,14 @@ use crate::cluster::Cluster;
 use crate::finding::Finding;
 use crate::snapshot::{encoded, through_codec};
 
-/// The changes of rows and messages in one write.
+/// The changes to rows and messages that one checkpoint writes to disk.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CheckpointChange {
     pub(crate) rows: Vec<RowChange>,
-    /// `None` for a message that was released.
+    /// The changed messages: the encoded bytes of a new message, or `None` for one that is to be deleted.
     pub(crate) messages: Vec<(MessageHandle, Option<Bytes>)>,
     pub(crate) backlogs: StoredBacklogs,
-    /// The bugs that are planted in the sweep after this checkpoint.
+    /// The deliberate bugs to enable in the sweep that deletes unused backlog data after this checkpoint.
     pub(crate) mutants: Mutants,
 }
 
@@ -42,7 +42,7 @@ pub(crate) struct CheckpointInProgress {
 }
 
 impl Cluster {
-    /// A node begins a checkpoint of its applied state, unless it is taking one.
+    /// Makes node `at` begin a checkpoint of its applied state, unless one is in progress.
     pub(crate) fn begin_checkpoint(&mut self, at: usize) -> Result<(), Finding> {
         let Some(process) = self.nodes[at].running().filter(|process| process.taking.is_none()) else {
             return Ok(());
@@ -61,7 +61,8 @@ impl Cluster {
         self.tell(at, Input::CheckpointBegun)
     }
 
-    /// A node continues its checkpoint, or begins one. A complete one is written and loaded again.
+    /// Advances the checkpoint of node `at` by one step, beginning one if necessary. A complete checkpoint is written, then reloaded and
+    /// verified.
     pub(crate) fn step_checkpoint(&mut self, at: usize) -> Result<(), Finding> {
         self.begin_checkpoint(at)?;
         if self.raft.as_ref().is_some_and(|raft| raft.servers[at].machine().is_installing) {
@@ -70,7 +71,7 @@ impl Cluster {
         let Some(process) = self.nodes[at].running() else { return Ok(()) };
         let Some(taking) = &mut process.taking else { return Ok(()) };
         let most = *self.random.pick(&[1, 2, usize::MAX]).unwrap_or(&1);
-        // Memory is short in a third of the steps.
+        // In a third of the steps, simulate memory pressure by evicting messages from memory.
         process.messages.evict(0, usize::from(most == 1));
         taking.has_more_rows = taking.has_more_rows && process.broker.more_changes(most, &mut taking.changes);
         let is_complete = !taking.has_more_rows && !process.messages.fetch(most, &mut taking.messages);
@@ -95,7 +96,7 @@ impl Cluster {
             .messages
             .extend(taken.messages.iter().map(|(handle, message)| (*handle, Some(encoded(message)))));
         self.trace.note(self.step, &("checkpoint", at, taken.index, change.rows.len()));
-        // A new server has no position before its first snapshot.
+        // Skip the write at index 0: a new server has no Raft log position before its first snapshot.
         if let Some(raft) = self.raft.as_mut().filter(|_| taken.index > 0) {
             raft.tally.checkpoints += 1;
             raft.servers[at].write_checkpoint(&raft.positions[taken.index as usize], change.clone());

@@ -1,4 +1,5 @@
-//! Two nodes over one log: their connections, their windows, and the one replica that both share.
+//! The in-memory cluster of the `two_clients` fuzz target: two nodes, each with its connections and uncommitted commands, that share one
+//! log and one replica.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,26 +17,26 @@ use quartet_packet::{QoS, Utf8String, Version};
 
 use crate::memory::{DrivenConnection, MemoryReplica, without_acl};
 
-/// Milliseconds of replicated time at the beginning.
+/// The replicated time at the start of a run, in milliseconds since 1970.
 const BEGINNING: u64 = 1_700_000_000_000;
 
-/// The longest life of a session, in seconds.
+/// The maximum Session Expiry Interval, in seconds.
 const LONGEST_SESSION: u32 = 60;
 
-/// Most entries until no work is left. A run needs far fewer.
+/// The maximum number of rounds in which `commit_all` appends log entries before it panics. A correct run needs far fewer.
 const MOST_ENTRIES: usize = 100_000;
 
-/// A node: the commands it has proposed, and the serial of its last connection.
+/// A simulated node: its uncommitted commands, and the serial number of its newest connection.
 #[derive(Debug)]
 struct NodeStream {
     origin: Origin,
-    /// The last number that was committed.
+    /// The sequence number of this node's last committed command.
     last: u64,
     waiting: Vec<ConnectionCommand>,
     serials: u64,
 }
 
-/// Everything but the clients.
+/// The server side of a fuzz run: two nodes, their connections, the shared replica and the clock.
 #[derive(Debug)]
 pub(super) struct TwoNodes {
     replica: MemoryReplica,
@@ -47,7 +48,7 @@ pub(super) struct TwoNodes {
     config: Arc<Config>,
 }
 
-/// Limits that a run reaches, except those that the healthy pair needs.
+/// Broker settings with limits so low that a fuzz run reaches them, but high enough for the two well-behaved clients.
 fn settings(queues_qos0: bool) -> Settings {
     Settings {
         queue_qos0_messages: queues_qos0,
@@ -82,7 +83,7 @@ impl TwoNodes {
         world
     }
 
-    /// A socket was accepted.
+    /// Accepts a new connection on `node`, and returns its id. `assigned` is the prefix of the server-assigned client id.
     pub(super) fn accept(&mut self, node: usize, assigned: &str) -> ConnectionId {
         let node = &mut self.nodes[node];
         node.serials += 1;
@@ -100,7 +101,7 @@ impl TwoNodes {
             && !self.left.contains(&id)
     }
 
-    /// The version in the client's CONNECT, once that is proposed.
+    /// The MQTT version of a connection. `None` until its CONNECT is proposed.
     pub(super) fn version(&self, id: ConnectionId) -> Option<Version> {
         self.connections.get(&id).and_then(|connection| connection.version)
     }
@@ -111,12 +112,12 @@ impl TwoNodes {
         connection.map(|connection| std::mem::take(&mut connection.written)).unwrap_or_default()
     }
 
-    /// The client sends bytes.
+    /// Passes bytes from the client to its connection.
     pub(super) fn read(&mut self, id: ConnectionId, bytes: &[u8]) {
         let Some(connection) = self.connections.get_mut(&id) else { return };
         match connection.connection.reading() {
             Reading::Closed => return,
-            // In the product they would wait in the socket.
+            // Drop bytes beyond the read-ahead limit. A real node would leave them unread in the socket.
             Reading::Ahead if connection.buffer.len() + bytes.len() > MAX_PIPELINED => return,
             Reading::Ahead | Reading::Paused | Reading::Buffered | Reading::Open => {
                 connection.buffer.extend_from_slice(bytes);
@@ -125,7 +126,7 @@ impl TwoNodes {
         self.pump(id);
     }
 
-    /// Gives the connection the bytes that were read, as far as it takes them.
+    /// Lets the connection process its buffered bytes, for as long as it is willing to read.
     fn pump(&mut self, id: ConnectionId) {
         let applied = self.replica.broker.index();
         let mut is_first = true;
@@ -141,7 +142,7 @@ impl TwoNodes {
         }
     }
 
-    /// The client closes its socket.
+    /// Notifies the connection that the client has closed its socket.
     pub(super) fn peer_closed(&mut self, id: ConnectionId) {
         self.left.insert(id);
         self.input(id, Input::PeerClosed);
@@ -198,7 +199,7 @@ impl TwoNodes {
         }
     }
 
-    /// Routes a message at QoS 0 by the published copy of the subscriptions.
+    /// Routes a QoS 0 message without the log, using the node's copy of the subscriptions. Returns a PUBLISH for each receiving connection.
     fn route(
         &self,
         session: SessionSlot,
@@ -242,7 +243,7 @@ impl TwoNodes {
         });
     }
 
-    /// Commits all commands, and the work that they leave.
+    /// Appends entries until no command waits and the broker has no background work left.
     pub(super) fn commit_all(&mut self) {
         for _ in 0..MOST_ENTRIES {
             if self.nodes.iter().all(|node| node.waiting.is_empty()) && !self.replica.broker.has_work() {
@@ -280,7 +281,7 @@ impl TwoNodes {
         self.append_plain(ClusterCommand::NodeUp(NodeUp { origin }));
     }
 
-    /// The cluster declares a node down. The node closes its sockets and goes on under its next boot.
+    /// Declares a node down. The node closes its connections, and comes back with the next boot number, as after a restart.
     pub(super) fn end_boot(&mut self, node: usize) {
         let origin = self.nodes[node].origin;
         self.append_plain(ClusterCommand::NodeDown(NodeDown { origin }));
@@ -291,7 +292,7 @@ impl TwoNodes {
         self.begin_boot(node);
     }
 
-    /// Time passes for all.
+    /// Advances the clock, fires the connection timers that are due, and appends an entry with the new time.
     pub(super) fn pass(&mut self, time: Duration) {
         self.now = self.now.plus(time);
         let now = self.now;
@@ -313,7 +314,7 @@ impl TwoNodes {
         assert!(broker.messages().eq(messages.keys().copied()), "stored messages and state differ");
     }
 
-    /// Waits until all sessions and wills have expired.
+    /// Advances the clock until all sessions and wills have expired.
     pub(super) fn expire_all(&mut self) {
         self.commit_all();
         for _ in 0..4 {

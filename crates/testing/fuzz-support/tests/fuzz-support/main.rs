@@ -1,6 +1,8 @@
-//! Judges every earlier finding in `fuzz/regressions/` again, then the seeds and random changes of them.
+//! Runs each fuzz target as an ordinary test: on the saved failing inputs in `fuzz/regressions/`, on its seeds, and on random mutations of
+//! the seeds.
 //!
-//! `QUARTET_LONG` judges a hundred times as many inputs. A failure names the file, or prints the bytes for a new one.
+//! With `QUARTET_LONG` set, a hundred times as many random inputs are tried. A failure names the input, and prints its bytes for a new
+//! regression file.
 
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,7 +12,7 @@ use quartet_fuzz_support::{FuzzTarget, TARGETS};
 use rand::rngs::SmallRng;
 use rand::{Rng, RngExt, SeedableRng};
 
-/// Random inputs for each target. They take a second or two.
+/// The number of random inputs for each fuzz target. Running them takes a second or two.
 const BY_CHANCE: usize = 2_000;
 
 fn target(name: &str) -> FuzzTarget {
@@ -27,7 +29,7 @@ fn judge(target: FuzzTarget, bytes: &[u8], what: &str) {
 fn replay(name: &str) {
     let target = target(name);
     let directory = Path::new("../../../fuzz/regressions").join(name);
-    // Without a directory there are no findings.
+    // A missing directory means that the target has no saved regression inputs.
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let bytes = fs::read(entry.path()).expect("a file that can be read");
         judge(target, &bytes, &entry.path().display().to_string());
@@ -45,7 +47,7 @@ fn replay(name: &str) {
     }
 }
 
-/// A seed with some bytes changed, removed or added, or only random bytes.
+/// Generates a random input: a seed with some bytes changed, removed or added, or entirely random bytes.
 fn by_chance(random: &mut SmallRng, seeds: &[Vec<u8>]) -> Vec<u8> {
     let mut bytes = seeds[random.random_range(0..seeds.len())].clone();
     if random.random_ratio(1, 4) {
@@ -93,7 +95,7 @@ fn websocket() {
 }
 
 #[test]
-fn every_directory_of_findings_has_a_target() {
+fn every_regression_directory_is_named_after_a_fuzz_target() {
     let directory = Path::new("../../../fuzz/regressions");
     for entry in fs::read_dir(directory).expect("the directory of findings").flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();

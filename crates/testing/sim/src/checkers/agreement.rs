@@ -1,5 +1,5 @@
-//! All replicas are equal at the last index: digests, states and published subscriptions. The digests are also compared with a walk over
-//! the state.
+//! Checks that all replicas have the same digest, state and routing table at the last log index. Each digest is also recomputed from the
+//! full state.
 
 use quartet_broker::{ConnectionId, MessageCopy, Routes, SessionSlot};
 
@@ -8,7 +8,7 @@ use crate::finding::Finding;
 
 const PROPERTY: &str = "all replicas are equal at the same index";
 
-/// Checks every node against the tip.
+/// Compares every running node with the tip, the reference state that has applied the whole log.
 pub(crate) fn check(cluster: &Cluster) -> Result<(), Finding> {
     let tip = cluster.log.tip();
     if tip.digest() != tip.recompute_digest() {

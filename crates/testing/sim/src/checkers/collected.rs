@@ -1,5 +1,5 @@
-//! Invariants 24 to 26: a reader gets each position once, the jobs of a key keep their order and have one worker at a time, and a delayed
-//! message comes once and not early.
+//! Checks invariants 24 to 26: a stream's reader gets each position once, the jobs of one key in a work queue keep their order and have one
+//! worker at a time, and a delayed message is delivered once and not early.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use crate::finding::Finding;
 use crate::history::MessageRecord;
 use crate::socket::{DENIED_TOPIC, Filter, MessageId};
 
-/// Checks what readers and workers got, and in a `finished` run also what they did not get.
+/// Checks the deliveries to stream readers and queue workers. In a `finished` run, also checks that no delivery is missing.
 pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
     let options = &cluster.options;
     let may_lose =
@@ -40,7 +40,7 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
 
 struct Run<'a> {
     cluster: &'a Cluster,
-    /// The run has finished, and had no limit that drops messages.
+    /// Whether every message must have arrived: the run has finished, and had no limit or expiry that drops messages.
     is_whole: bool,
 }
 
@@ -119,7 +119,8 @@ impl Run<'_> {
         let jobs = history.collected.iter().filter(|one| matches!(one.told, Told::Attempt(_)));
         let jobs = Vec::from_iter(jobs.filter_map(|one| Some((one, history.messages.get(&one.message)?))));
         for (at, (job, disposition)) in jobs.iter().enumerate() {
-            // At QoS 1 a worker may still read from a connection that the cluster has given up.
+            // At QoS 1, a worker may read a job late, from a connection that the cluster has already closed. So the job is only known to
+            // have been sent after that connection was opened.
             let sent = if job.qos == QoS::ExactlyOnce { job.step } else { job.opened };
             for (earlier, other) in jobs[..at].iter().filter(|(earlier, other)| {
                 earlier.step < sent && other.message.topic == disposition.message.topic

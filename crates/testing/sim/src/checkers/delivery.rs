@@ -14,7 +14,7 @@ use crate::history::{Delivery, MessageRecord};
 use crate::options::ClientPlan;
 use crate::socket::{DENIED_TOPIC, FIRST_RETAINED, Filter};
 
-/// Checks the messages that each client got, and in a `finished` run also those that it did not get.
+/// Checks the deliveries to each client. In a `finished` run, also checks that no delivery is missing.
 pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
     let history = &cluster.history;
     let mut missing = 0;
@@ -38,7 +38,8 @@ pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
     Ok(())
 }
 
-/// A client's filters: all together if one copy of a message serves them all, otherwise one by one.
+/// Groups a client's filters for checking: one group if overlapping subscriptions share one copy of a message, otherwise one group for each
+/// filter.
 fn inputs(cluster: &Cluster, client: &SimulatedClient) -> Result<Vec<Vec<Filter>>, Finding> {
     let filters = client.plan.filters.iter().map(|(filter, _)| *filter);
     if !cluster.options.copies(&client.plan) {
@@ -55,7 +56,7 @@ fn inputs(cluster: &Cluster, client: &SimulatedClient) -> Result<Vec<Vec<Filter>
     }
 }
 
-/// Checks the copies for these filters. Returns how many are missing in a run where queues overflow.
+/// Checks a client's deliveries for one group of filters. Returns the number of missing messages that a queue overflow may explain.
 fn judge(
     cluster: &Cluster,
     client: &SimulatedClient,
@@ -77,11 +78,11 @@ fn judge(
         let given = given.get(id).map_or(&[][..], Vec::as_slice);
         let who = |what: &str| format!("client {} {what} {disposition:?}: {given:?}", client.index);
         let publisher = cluster.clients.get(usize::from(id.publisher)).map(|client| &client.plan);
-        // The broker publishes a will once.
+        // Whether the message is published only once. That always holds for a will, because the broker publishes it.
         let remembers = is_will(*id) || publisher.is_some_and(ClientPlan::publishes_once);
         // A publisher at QoS 1 may send a message twice, at whatever QoS the subscriber gets it.
         let topic = disposition.message.topic;
-        // Each SUBSCRIBE brings retained messages again.
+        // Retained topics are exempt from the duplicate check, because each SUBSCRIBE delivers their messages again.
         let once = remembers && disposition.message.qos == QoS::ExactlyOnce && topic < FIRST_RETAINED;
         if once && given.len() > 1 && given.iter().any(|delivery| delivery.qos != QoS::AtLeastOnce) {
             return Err(Finding::new("no message twice at qos 2", who("got twice")));
@@ -94,10 +95,11 @@ fn judge(
             return Err(Finding::new("no refused message", who("got")));
         }
         if client.plan.is_consumer() {
-            // `shared` checks what the members of a group get.
+            // Deliveries to the members of a shared subscription are checked in the module `shared`.
             continue;
         }
-        // A client that publishes released messages again may do so at any time.
+        // A faulty publisher that resends already released messages may do so at any time, so the acknowledgement does not bound when the
+        // message was routed.
         let repeats = publisher.is_some_and(|plan| plan.publishes_again);
         let acknowledged = disposition.acknowledged.filter(|_| !repeats);
         let was = subscribed(history, client.index, filters, topic, disposition.made, acknowledged);
@@ -120,7 +122,7 @@ fn judge(
 
 /// Whether the broker has promised this message to a client that was surely subscribed.
 fn owed(cluster: &Cluster, plan: &ClientPlan, disposition: &MessageRecord, filters: &[Filter]) -> bool {
-    // At QoS 0 an absent client misses it.
+    // Find the lowest QoS of the matching subscriptions: at QoS 0 nothing is promised, because an offline client misses the message.
     let granted = plan
         .filters
         .iter()
@@ -128,7 +130,7 @@ fn owed(cluster: &Cluster, plan: &ClientPlan, disposition: &MessageRecord, filte
         .map(|(_, qos)| *qos)
         .min();
     disposition.acknowledged.is_some()
-        // The right to receive this topic changes during the run.
+        // Nothing is promised on `DENIED_TOPIC`, because the ACL for it changes during the run.
         && disposition.message.topic != DENIED_TOPIC
         && granted.is_some_and(|qos| qos != QoS::AtMostOnce)
         && disposition.message.expiry.is_none()

@@ -1,12 +1,12 @@
-//! After the drain nothing is left over: no message queued, in flight, unreleased or stored, no session without its client, no owner
-//! without a socket.
+//! Checks for leaks at the end of a run, when all traffic has finished: no message is still queued, in flight, unreleased or stored, every
+//! session has its client, and every owning connection has a socket.
 
 use crate::cluster::Cluster;
 use crate::finding::Finding;
 
 const PROPERTY: &str = "nothing is left after the drain";
 
-/// Checks the tip's statistics, every node's stored messages, and that living connections own the sessions.
+/// Checks the counters of the final state, the messages that each node stores, and that an open connection owns each session.
 pub(crate) fn check(cluster: &mut Cluster) -> Result<(), Finding> {
     let statistics = cluster.log.tip().statistics();
     let clients = cluster.clients.len() as u64;
@@ -33,7 +33,7 @@ pub(crate) fn check(cluster: &mut Cluster) -> Result<(), Finding> {
         return Err(Finding::new(PROPERTY, format!("{is} {what}, should be {should}")));
     }
     for node in &cluster.nodes {
-        // The others are on disk, and each checkpoint is counted.
+        // A node may hold fewer messages in memory, because some are only on disk. Those are counted when each checkpoint is checked.
         let in_memory = node.process.as_ref().map_or(0, |process| process.messages.count());
         if in_memory > stored {
             return Err(Finding::new(

@@ -1,4 +1,5 @@
-//! A link's target has every position once and in order, and every acknowledged message: once and in order if it had QoS 2.
+//! Checks the simulated database that a link (a bridge) writes to. It must have every position once and in order, and every acknowledged
+//! message. QoS 2 messages must appear once and in order.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,11 +10,11 @@ use crate::cluster::Cluster;
 use crate::finding::Finding;
 use crate::link::is_bad;
 
-/// Checks the rows, and in a `finished` run also what is missing there.
+/// Checks the rows of the link's target database. In a `finished` run, also checks that no message is missing.
 pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
     let Some(database) = &cluster.database else { return Ok(()) };
     let (mut newest, mut written) = (BTreeMap::new(), BTreeSet::new());
-    // A message that was refused may be admitted when it comes again, behind later ones.
+    // Order is not checked if nodes refuse messages: a refused message may be admitted when it is resent, after later ones.
     let keeps_order = cluster.options.weights.refusal_changes == 0;
     for (expected, (position, id, is_refused)) in (1..).zip(&database.rows) {
         if *position != expected {

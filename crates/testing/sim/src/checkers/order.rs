@@ -1,8 +1,9 @@
 //! Invariant 18: every subscriber sees messages in the order of publishing, per publisher, topic and QoS ([MQTT-4.6.0-5], [MQTT-4.6.0-6]).
 //!
-//! At QoS 1 a message may come again behind later ones. Only its first delivery counts, and only where the first copy was surely due. If
-//! the first copy found no subscription, right, room or socket, the second one may be late. For the same reason runs in which nodes refuse
-//! messages are left out: a message that was refused may be admitted when it comes again.
+//! At QoS 1, a duplicate may arrive after later messages. So only a message's first delivery is checked, and only if its first copy
+//! certainly had to be delivered. That copy may have been dropped for lack of a subscription, permission, queue space or connection, and
+//! then the second copy is late. Runs in which nodes refuse messages are skipped for the same reason: a refused message may be admitted
+//! when it is resent.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,11 +23,13 @@ pub(crate) fn check(cluster: &Cluster) -> Result<(), Finding> {
         return Ok(());
     }
     for (client, deliveries) in &history.deliveries {
-        // At QoS 0 a message does not wait for a client, so its first copy may not be due.
+        // QoS 0 subscriptions are left out below: they queue nothing for an offline client, which may therefore miss a message's first
+        // copy.
         let plan = cluster.clients.get(*client).map_or(&[][..], |client| client.plan.filters.as_slice());
-        // A member gets the second copy where another member got the first, and messages that a member's session left when it ended.
+        // A member of a shared subscription may get messages late: a duplicate whose first copy went to another member, or a message left
+        // by a member whose session ended.
         let is_consumer = plan.iter().any(|(filter, _)| *filter == Filter::Shared);
-        // One that was too large for another member may come behind later ones too.
+        // A message that was too large for another member of the shared subscription may also arrive after later messages.
         if is_consumer && (cluster.options.sessions_end || cluster.options.large > 0) {
             continue;
         }
@@ -38,10 +41,11 @@ pub(crate) fn check(cluster: &Cluster) -> Result<(), Finding> {
         for delivery in deliveries {
             let Some(disposition) = history.messages.get(&delivery.message) else { continue };
             if is_will(delivery.message) {
-                // Wills come in the order in which connections began and ended, which is not the order of their clients' calls.
+                // Skip wills: their order follows the order in which the broker saw connections begin and end, not the order in which the
+                // client created them.
                 continue;
             }
-            // The copies for each filter have their own order.
+            // If the client gets one copy for each subscription, the order is checked separately for each subscription.
             let copy = if copies { delivery.identifiers.as_slice() } else { &[] };
             let due = filters.iter().filter(|filter| !copies || copy == [filter.identifier()]);
             let due: Vec<Filter> = due.copied().collect();
@@ -52,7 +56,7 @@ pub(crate) fn check(cluster: &Cluster) -> Result<(), Finding> {
             if !counts || !seen.insert((delivery.message, copy)) {
                 continue;
             }
-            // The QoS of the delivery counts too: messages that a changed subscription grants at QoS 0 do not wait in a queue.
+            // Order is also tracked per delivery QoS: after a change of subscription, messages granted at QoS 0 bypass the queue.
             let stream = (
                 copy,
                 delivery.message.publisher,
@@ -85,7 +89,7 @@ fn first_copy_was_due(
 ) -> bool {
     let (topic, made, acknowledged) = (disposition.message.topic, disposition.made, disposition.acknowledged);
     delivery.qos != QoS::AtMostOnce
-        // The right to receive this topic changes during the run.
+        // On `DENIED_TOPIC` the first copy may have been denied, because the ACL changes during the run.
         && topic != DENIED_TOPIC
         && !cluster.options.overflows
         && !cluster.options.sessions_end

@@ -1,5 +1,5 @@
-//! A client that is subscribed to retained topics at the end was given the retained message of each topic last. SUBSCRIBE brought the
-//! message retained at that time, and every later one was delivered after it ([MQTT-3.3.1-5]).
+//! Checks that the last message a subscriber received on each retained topic is the one that is retained at the end of the run. This must
+//! hold because SUBSCRIBE delivers the message retained at that time, and every later one follows it ([MQTT-3.3.1-5]).
 
 use quartet_packet::QoS;
 
@@ -36,7 +36,7 @@ pub(crate) fn check(cluster: &Cluster) -> Result<(), Finding> {
             };
             let given: Vec<MessageId> =
                 deliveries.iter().map(|delivery| delivery.message).filter(of_topic).collect();
-            // A message that is sent again at QoS 1 on a new connection may be older than one that the client has.
+            // Also accept the last delivery that was not a duplicate, because an older QoS 1 message may be resent on a new connection.
             let newest = given.iter().enumerate().rev().find(|(at, id)| !given[..*at].contains(id));
             let last = given.last().copied();
             if kept.is_none() || (kept != last && kept != newest.map(|(_, id)| *id)) {

@@ -1,5 +1,5 @@
-//! Session Present is true, and a session has one owner. A small model of the sessions follows the log's effects and says what each CONNACK
-//! must carry ([MQTT-3.2.2-2], [MQTT-3.2.2-3]).
+//! Checks that the Session Present flag is correct, and that a session has one owner. A small model of the sessions follows the log's
+//! effects, and predicts the flag of each CONNACK ([MQTT-3.2.2-2], [MQTT-3.2.2-3]).
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ struct SessionRecord {
     owner: Option<ConnectionId>,
     expiry: u32,
     detached: Option<Timestamp>,
-    /// The entry of the session's last CONNECT.
+    /// The log index of the session's last CONNECT.
     since: LogIndex,
 }
 
@@ -40,17 +40,17 @@ impl SessionRecord {
     }
 }
 
-/// The model of all sessions.
+/// An independent model of all sessions, which predicts Session Present.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SessionModel {
     connects: BTreeMap<ConnectionId, Connect>,
     sessions: BTreeMap<Vec<u8>, SessionRecord>,
-    /// Each node's highest boot, and whether it lives. Only commands change it.
+    /// Each node's newest boot (run of its process), and whether that boot is still up. It is derived from commands only, not from effects.
     boots: BTreeMap<NodeId, (Boot, bool)>,
 }
 
 impl SessionModel {
-    /// Follows the last entry.
+    /// Updates the model with the commands and effects of the log's last entry, and checks each CONNACK in it.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub(crate) fn entry(&mut self, log: &Log, effects: &[Effect]) -> Result<(), Finding> {
         let now = log.tip().time();
@@ -91,7 +91,7 @@ impl SessionModel {
                 | Effect::Undelivered { .. } => {}
             }
         }
-        // The end of a boot detaches its sessions at once, even if no effect says so.
+        // When a node restarts or is declared down, its sessions lose their connections at once, even if no effect reports that.
         let boots = &self.boots;
         let dead = |known: &&mut SessionRecord| {
             known.owner.is_some_and(|owner| boots.get(&owner.node) != Some(&(owner.boot, true)))

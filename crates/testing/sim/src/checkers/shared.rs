@@ -15,7 +15,8 @@ use crate::finding::Finding;
 use crate::history::MessageRecord;
 use crate::socket::{Filter, MessageId};
 
-/// Checks the messages that the consumers got, and in a `finished` run also those that none of them got.
+/// Checks the deliveries to the members of the shared subscription. In a `finished` run, also checks that no message is missing for all of
+/// them.
 pub(crate) fn check(cluster: &Cluster, finished: bool) -> Result<(), Finding> {
     let history = &cluster.history;
     let consumers: Vec<&SimulatedClient> =
@@ -60,7 +61,7 @@ fn given(cluster: &Cluster, consumer: &SimulatedClient, id: MessageId) -> Vec<(u
     same.map(|delivery| (consumer.index, delivery.qos)).collect()
 }
 
-/// Whether this consumer guarantees that the group exists and that the message reaches a consumer.
+/// Whether this consumer's subscription obliges the broker to deliver the message to some member of the shared subscription.
 fn owed(
     cluster: &Cluster,
     consumers: &[&SimulatedClient],
@@ -76,7 +77,8 @@ fn owed(
     lasts
         && acknowledged.is_some()
         && message.expiry.is_none()
-        // At QoS 2 it stays with a consumer that it may have been sent to.
+        // A large QoS 2 message is owed only if all consumers accept large packets, because it is never moved away from a consumer that it
+        // may have been sent to.
         && (!message.large || consumer.plan.takes_large && message.qos == QoS::AtLeastOnce || consumers.iter().all(|consumer| consumer.plan.takes_large))
         && subscribed(&cluster.history, consumer.index, &[Filter::Shared], topic, made, acknowledged)
             == Subscribed::Surely

@@ -8,18 +8,18 @@
 use crate::history::{ClientHistory, SubscriptionEvent};
 use crate::socket::Filter;
 
-/// Whether a filter was in force during some steps.
+/// Whether a client was subscribed to a filter during a range of simulation steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Subscribed {
-    /// All the time.
+    /// The client was subscribed during the whole range.
     Surely,
-    /// At no time.
+    /// The client was not subscribed at any step of the range.
     Never,
     /// The client cannot know whether it is subscribed.
     Perhaps,
 }
 
-/// Whether one of a client's filters that match `topic` was in force between two steps (`None`: until the end).
+/// Whether the client was subscribed to `topic`, through any of `filters`, from step `from` to step `to` (`None`: the end of the run).
 pub(crate) fn subscribed(
     history: &ClientHistory,
     client: usize,
@@ -41,13 +41,13 @@ pub(crate) fn subscribed(
 }
 
 fn one(events: &[(u64, SubscriptionEvent)], from: u64, to: Option<u64>) -> Subscribed {
-    // The order of events within one step is unknown, so a step counts to both sides.
+    // The order of events within one step is unknown, so events at the steps `from` and `to` are treated as inside the range.
     let before = events.iter().filter(|(step, _)| *step < from).map(|(_, asked)| *asked);
     let during = events.iter().any(|(step, _)| *step >= from && to.is_none_or(|to| *step <= to));
     let mut state = Subscribed::Never;
     let mut open = 0_u32;
     for asked in before {
-        // A request that was repeated before its answer has several answers to come. The last one settles it.
+        // A request may have been repeated before it was answered. The answer to the last repetition closes all open requests.
         match asked {
             SubscriptionEvent::Subscribe | SubscriptionEvent::Unsubscribe => {
                 open += 1;
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_between_the_acknowledgement_and_the_next_request_it_is_sure() {
+    fn subscription_is_certain_only_between_suback_and_the_next_request() {
         let events = [
             (5, SubscriptionEvent::Subscribe),
             (9, SubscriptionEvent::SubAck),

@@ -1,9 +1,9 @@
 //! Each will is published exactly once when it is due, and never when its client came back in time or sent DISCONNECT 0x00. A small model
 //! follows the log and says which wills are due ([MQTT-3.1.2-8], [MQTT-3.1.3-9], [MQTT-3.14.4-3]).
 //!
-//! A will that is due enters the history as a message made at that step. It counts as acknowledged once the core has published as many
-//! wills. So the other checkers find a will that was never due, came twice or is missing. The core may be behind the model while it has
-//! work left, and never ahead of it.
+//! A will that becomes due is added to the client history as a message published at that step. It is marked as acknowledged once the core
+//! has published all wills that are due. The other checkers can then find a will that was never due, arrived twice or is missing. The core
+//! may lag behind the model while it has background work, but must never be ahead.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,7 @@ struct WillRecord {
 }
 
 impl WillRecord {
-    /// The session loses its owner. After a normal DISCONNECT its will is discarded.
+    /// Records that the session has lost its connection, and computes when its will is due. A normal DISCONNECT discards the will.
     fn detach(&mut self, normally: bool, now: Timestamp) {
         self.owner = None;
         if normally {
@@ -44,18 +44,18 @@ impl WillRecord {
     }
 }
 
-/// The model of all wills.
+/// An independent model that predicts which wills the broker must publish.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WillModel {
     connects: BTreeMap<ConnectionId, Connect>,
     sessions: BTreeMap<Vec<u8>, WillRecord>,
     due: u64,
-    /// Due, and perhaps not published yet.
+    /// The wills that are due, but that the broker may not have published yet.
     unpublished: Vec<MessageId>,
 }
 
 impl WillModel {
-    /// Follows the last entry, which was appended at `step`.
+    /// Updates the model with the log's last entry, which was appended at `step`, and compares the model with the broker.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub(crate) fn entry(
         &mut self,
@@ -79,7 +79,8 @@ impl WillModel {
         });
         let owned = self.sessions.values().find(|known| poisoned.is_some() && known.owner == poisoned);
         if let Some(will) = owned.and_then(|known| known.will.as_ref()) {
-            // The client may have sent DISCONNECT since the entry was appended.
+            // A connection that is closed for a poisoned command publishes its will, even if the client has sent DISCONNECT since the entry
+            // was appended.
             history.discarded_wills.remove(&from_payload(&will.message.payload).0);
         }
         self.time_passes(now, step, history);
@@ -169,7 +170,7 @@ impl WillModel {
         let client = connect.client_id.as_bytes().to_vec();
         let before = self.sessions.remove(&client).and_then(|known| known.will);
         if let Some(will) = before.filter(|_| !present) {
-            // The session of the will has ended.
+            // The client's previous session has ended, so its pending will is due now.
             self.due += 1;
             self.unpublished.push(make(&will, step, history));
         }
@@ -177,7 +178,7 @@ impl WillModel {
         self.sessions.insert(client, WillRecord { slot, owner: Some(to), expiry, will, due_at: None });
     }
 
-    /// Compares the wills that were published and that are kept with the core's counts.
+    /// Compares the model's numbers of published and of stored wills with the broker's counters.
     fn compare(&mut self, log: &Log, step: u64, history: &mut ClientHistory) -> Result<(), Finding> {
         if let Some(id) = self.unpublished.iter().find(|id| history.discarded_wills.contains_key(id)) {
             return Err(Finding::new("disconnect discards the will", format!("{id:?} is due")));
@@ -207,7 +208,7 @@ impl WillModel {
     }
 }
 
-/// Adds the will to the history as a message made at this step.
+/// Adds the will to the client history as a message published at `step`, and returns its id.
 fn make(will: &Will, step: u64, history: &mut ClientHistory) -> MessageId {
     let (id, large) = from_payload(&will.message.payload);
     history.made(

@@ -123,7 +123,7 @@ fn planted_bugs(seeds: u64, steps: u64, only: Option<PlantedBug>, count: bool) -
             if finding.harms() {
                 harm.get_or_insert((seed, finding.property));
             }
-            // The checks of Raft find these bugs before a client could notice.
+            // Stop early for a bug below the log: the Raft checks find it before it could harm a client.
             if !count && (harm.is_some() || planted.under_the_log()) {
                 break;
             }

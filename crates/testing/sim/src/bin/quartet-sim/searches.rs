@@ -118,7 +118,8 @@ impl From<BoundsArguments> for Bounds {
     }
 }
 
-/// Prints a line for each rule, way of choosing identifiers, and right or wrong clients.
+/// Runs the search for new messages that are mistaken for retransmissions. Prints a table row for each combination of detection rule, way
+/// of choosing packet identifiers, and conforming or faulty client.
 fn repetitions(first: u64, seeds: u64, rules: bool) -> ExitCode {
     println!(
         "| rule | identifiers | clients | connections lost | messages | lost | published again | recognised | under a held identifier | of those lost |"
