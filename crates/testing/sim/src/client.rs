@@ -1,7 +1,7 @@
-//! One client: a publisher, a subscriber or both, with at most one connection.
+//! A simulated MQTT client: a publisher, a subscriber or both, with at most one connection.
 //!
-//! It keeps its session state as the standard asks (MQTT 5.0 §4.1) and reconnects to any node. Its old connections may still live at a
-//! node: they are [sockets](crate::socket) whose client end is closed.
+//! The client keeps its session state as MQTT 5.0 §4.1 requires, and reconnects to any node. A node may still hold the client's old
+//! connections, as [sockets](crate::socket) whose client end is closed.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -19,10 +19,10 @@ use crate::socket::{
 };
 use crate::subscriber::{ReceivedPublish, ReceiverState};
 
-/// The first identifier of SUBSCRIBE and UNSUBSCRIBE, above those of PUBLISH.
+/// The lowest packet identifier for SUBSCRIBE and UNSUBSCRIBE. It is above all identifiers that PUBLISH uses.
 const FIRST_SUBSCRIBE_ID: u16 = 100;
 
-/// A client.
+/// A simulated MQTT client with its session state.
 #[derive(Clone, Debug)]
 pub(crate) struct SimulatedClient {
     pub(crate) index: usize,
@@ -40,12 +40,12 @@ pub(crate) struct SimulatedClient {
     pub(crate) subscriber: ReceiverState,
     /// Packets that the client will write, in order.
     to_write: VecDeque<ClientPacket>,
-    /// Unanswered subscriptions by packet identifier. The flag tells SUBSCRIBE from UNSUBSCRIBE.
+    /// Unanswered subscription requests, by packet identifier. The flag is true for SUBSCRIBE and false for UNSUBSCRIBE.
     asking: BTreeMap<u16, (Filter, QoS, bool)>,
     /// The subscriptions that the client wants to have.
     wanted: BTreeMap<Filter, QoS>,
     next_ask: u16,
-    /// The number of the client's wills so far.
+    /// The number of wills that the client has created so far.
     wills: u32,
     /// The will of the client's connection.
     pub(crate) will: Option<MessageId>,
@@ -74,7 +74,7 @@ impl SimulatedClient {
         }
     }
 
-    /// Connects. An eager client also sends what others send after CONNACK.
+    /// Sends CONNECT on a new socket. An *eager* client also resumes its handshakes at once, without waiting for CONNACK.
     pub(crate) fn connect(
         &mut self,
         socket: &mut Socket,
@@ -98,7 +98,7 @@ impl SimulatedClient {
             will,
             asks_for_ids: self.plan.is_program,
         });
-        // A client whose session may be gone must not resume handshakes before it knows.
+        // Only a client whose session never ends may resume handshakes before CONNACK. Any other has to see Session Present first.
         socket.eager = self.plan.lasting() && random.chance(self.plan.eager);
         if socket.eager {
             self.resume(step, history);
@@ -140,7 +140,8 @@ impl SimulatedClient {
         self.to_write.push_back(packet);
     }
 
-    /// Adds or removes a subscription, unless a request is open.
+    /// Subscribes to or unsubscribes from a random filter. Returns false if it made no request, for example because an earlier one is
+    /// unanswered.
     pub(crate) fn change_subscription(
         &mut self,
         random: &mut Random,
@@ -152,7 +153,8 @@ impl SimulatedClient {
         }
         let Some((filter, qos)) = random.pick(&self.plan.filters).copied() else { return false };
         if matches!(filter, Filter::Shared | Filter::Collector(_)) {
-            // Members stay subscribed: when the last one leaves, the group's messages are dropped.
+            // Never unsubscribe from a shared subscription, stream or work queue. When the last member leaves a shared subscription, its
+            // messages are dropped.
             return false;
         }
         let subscribe = self.wanted.remove(&filter).is_none();
@@ -169,7 +171,7 @@ impl SimulatedClient {
             && self.to_write.is_empty()
             && self.asking.is_empty()
             && self.publisher.is_idle()
-            // The broker releases nothing of a session that has expired.
+            // If the session can expire, do not wait for outstanding PUBRELs: the broker sends none for an expired session.
             && (self.subscriber.is_idle() || self.plan.session_expiry != u32::MAX)
     }
 
@@ -189,7 +191,7 @@ impl SimulatedClient {
         true
     }
 
-    /// Writes the client's next packet. Only an eager client does so before CONNACK.
+    /// Writes the client's next packet, and returns whether it did. Before CONNACK, it writes only on a socket that is marked `eager`.
     pub(crate) fn write(&mut self, socket: &mut Socket) -> bool {
         if !self.connected && !socket.eager {
             return false;
@@ -212,7 +214,7 @@ impl SimulatedClient {
         self.clean
     }
 
-    /// The client's connection is over.
+    /// Records that the client has lost its connection, and discards its unsent packets.
     pub(crate) fn offline(&mut self) {
         self.socket = None;
         self.connected = false;
@@ -226,7 +228,7 @@ impl SimulatedClient {
         self.known = false;
     }
 
-    /// Reads one packet.
+    /// Handles one packet from the broker: records it in the history, and queues the reply.
     pub(crate) fn receive(
         &mut self,
         packet: BrokerPacket,
@@ -323,7 +325,8 @@ impl SimulatedClient {
             self.resume(step, history);
         }
         if !self.known || self.plan.role().is_some() {
-            // A session begins: the client subscribes to everything that it has not asked for yet. Readers and workers always do.
+            // In a new session, subscribe to each wanted filter that has no open request. Stream readers and queue workers do so on every
+            // connection.
             for (filter, qos) in self.wanted.clone() {
                 if self.asking.values().all(|(asked, ..)| *asked != filter) {
                     self.ask(filter, qos, true, step, history);

@@ -4,8 +4,8 @@
 //!  clients ──sockets──► nodes ──streams──► leader ──batches──► log ──entries──► nodes ──sockets──► clients
 //! ```
 //!
-//! A run has two phases. In the first, the [options](crate::options) weigh steps and faults. In the second ([`heal`](crate::heal)) faults
-//! stop, and everything that has begun must finish.
+//! A run has two phases. In the first, steps and faults are drawn at random, with the weights in the [options](crate::options). In the
+//! second ([`heal`](crate::heal)), faults stop, and everything that has begun must finish.
 
 use std::collections::BTreeSet;
 
@@ -33,16 +33,16 @@ use crate::socket::{
 use crate::trace::RunTrace;
 use crate::withdrawals::Withdrawals;
 
-/// Most TCP connections, with half-open ones. Beyond it clients wait.
+/// The maximum number of TCP connections, including half-open ones. At this limit, clients wait before they connect.
 pub(crate) const SOCKETS: usize = 24;
 
-/// The ACLs that replace each other.
+/// The ACL texts that the simulated operator loads at random during a run.
 const LISTS: [&str; 3] = ["", "default allow", "default allow\ndeny everyone receive t/50"];
 
 /// The start of virtual time, in milliseconds since 1970. A start at 0 would hide mistakes.
 const EPOCH: u64 = 1_700_000_000_000;
 
-/// A cluster during a run.
+/// The whole state of a simulation run: nodes, clients, sockets, the log and the checkers' models.
 pub(crate) struct Cluster {
     pub(crate) options: RunOptions,
     pub(crate) planted: Option<PlantedBug>,
@@ -52,22 +52,22 @@ pub(crate) struct Cluster {
     pub(crate) now: u64,
     pub(crate) log: Log,
     pub(crate) flights: Vec<Flight>,
-    /// The term and the leader of an ideal log.
+    /// The current term and leader in runs with the ideal log, which replaces Raft and commits each entry at once.
     pub(crate) ideal_leader: (u64, Option<NodeId>),
-    /// The last number of a stream or a ticket.
+    /// The last value that `next_number` returned. These numbers identify proposal streams and tickets.
     numbers: u64,
     pub(crate) nodes: Vec<SimulatedNode>,
     pub(crate) clients: Vec<SimulatedClient>,
     pub(crate) sockets: Sockets,
     pub(crate) history: ClientHistory,
     pub(crate) sessions: checkers::session_present::SessionModel,
-    /// `None` with an ideal log.
+    /// The simulated Raft layer. `None` in runs with the ideal log, which commits each entry at once.
     pub(crate) raft: Option<SimulatedRaft>,
     /// The state that new servers begin with.
     pub(crate) formatted: Snapshot,
     pub(crate) wills: checkers::wills::WillModel,
     pub(crate) withdrawals: Withdrawals,
-    /// The target, in a run with a link.
+    /// The simulated database that the link (a bridge) writes to. `None` in a run without a link.
     pub(crate) database: Option<Database>,
     pub(crate) has_broadcasts: bool,
     pub(crate) gets_sick_node: bool,
@@ -75,7 +75,7 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Formats and starts the cluster of this seed.
+    /// Creates the cluster with options drawn from `seed`, and starts its nodes.
     pub(crate) fn new(seed: u64, planted: Option<PlantedBug>, keep_trace: bool) -> Result<Self, Finding> {
         let mut random = Random::new(seed);
         let mut options = RunOptions::draw(&mut random);
@@ -87,12 +87,13 @@ impl Cluster {
         if planted.map_or(seed.is_multiple_of(5), PlantedBug::needs_withdrawals) {
             options.add_withdrawals(&mut random);
         } else if planted.map_or(seed % 11 < 3, PlantedBug::needs_programs) {
-            // A user that is added again has new keys, so these runs have no withdrawals.
+            // Runs with idempotency keys never revoke users, because a user that is removed and added again starts with an empty set of
+            // keys.
             options.add_programs(&mut random);
         }
         let is_in_broker = planted.is_some_and(PlantedBug::is_in_broker);
         if is_in_broker && planted != Some(PlantedBug::Shipped(Mutant::WillKeptAfterDisconnect)) {
-            // The model of wills depends on the guards that these bugs take away.
+            // Disable wills, because the will checker relies on the safeguards that a bug planted in the broker removes.
             options.clients.iter_mut().for_each(|plan| plan.will_delays = &[]);
         }
         let mutants =
@@ -151,7 +152,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// One step of the first phase.
+    /// Performs one random action or fault. The first phase of a run repeats this step.
     pub(crate) fn chaos(&mut self) -> Result<(), Finding> {
         self.step += 1;
         self.now += self.random.between(1, 5) as u64;
@@ -192,7 +193,7 @@ impl Cluster {
             }
             StepKind::LogAppends | StepKind::FlightLost if self.flights.is_empty() => {}
             StepKind::LogAppends => {
-                // Half of the time it is the oldest: otherwise too few would arrive in order.
+                // Pick the oldest batch in flight half of the time, because otherwise too few batches would arrive in order.
                 let at = if self.random.chance(50) { self.random.below(self.flights.len()) } else { 0 };
                 self.land_flight(at)?;
             }
@@ -250,7 +251,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// A client connects, writes or publishes.
+    /// Lets a client take one action: connect, write a pending packet, or publish.
     pub(crate) fn client_acts(&mut self, index: usize) {
         let Some(socket) = self.clients[index].socket else {
             if self.sockets.len() < SOCKETS && self.step >= self.clients[index].plan.begins {
@@ -275,7 +276,7 @@ impl Cluster {
         self.trace.note(self.step, &("connects", index, node, id, socket.eager));
     }
 
-    /// A client writes its next packet.
+    /// Lets a client write its next packet. Returns whether it wrote one.
     pub(crate) fn client_writes(&mut self, index: usize, socket: SocketId) -> bool {
         let Some(socket) = self.sockets.get(socket) else { return false };
         let wrote = self.clients[index].write(socket);
@@ -285,7 +286,7 @@ impl Cluster {
         wrote
     }
 
-    /// A client publishes a message if it may and an identifier is free.
+    /// Lets a client publish a random message. Returns false if it has to wait for CONNACK or for a free packet identifier.
     pub(crate) fn client_publishes(&mut self, index: usize, socket: SocketId) -> bool {
         let Some(socket) = self.sockets.get(socket) else { return false };
         let client = &mut self.clients[index];
@@ -332,7 +333,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// A node reads once from a socket.
+    /// Lets a node read once from a socket. Returns whether it made progress.
     pub(crate) fn node_reads(&mut self, id: SocketId) -> Result<bool, Finding> {
         if self.continue_connect(id)? {
             return Ok(true);
@@ -358,7 +359,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// A client reads one packet, or notices that the node has closed.
+    /// Lets a client read one packet, or notice that the node has closed the socket. Returns false if neither happened.
     pub(crate) fn client_reads(&mut self, id: SocketId) -> Result<bool, Finding> {
         let Some(socket) = self.sockets.get(id).filter(|socket| socket.client_open) else { return Ok(false) };
         let client = &mut self.clients[socket.client];
@@ -378,7 +379,7 @@ impl Cluster {
         }
     }
 
-    /// A number that is higher than all before.
+    /// Returns a unique number, higher than all that were returned before.
     pub(crate) fn next_number(&mut self) -> u64 {
         self.numbers += 1;
         self.numbers

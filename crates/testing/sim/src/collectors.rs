@@ -17,51 +17,51 @@ use crate::seed::Random;
 use crate::socket::{Filter, MessageId};
 use crate::wire::utf8;
 
-/// The sessions of the two streams and the queue.
+/// The number of internal sessions that the broker keeps for the two streams and the work queue.
 pub(crate) const SESSIONS: u64 = 3;
 
-/// The number of the topic of delayed messages, and their delay in seconds.
+/// The topic number used for delayed messages. `DELAY` is their delay in seconds.
 pub(crate) const DELAYED_TOPIC: u8 = 60;
 pub(crate) const DELAY: u64 = 2;
 
 const ATTEMPTS: u32 = 3;
 
-/// A subscription to a stream or a work queue.
+/// The way in which a client subscribes to a stream or a work queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Role {
-    /// All of `all`, from position 1.
+    /// Reads the whole stream named `all`, from position 1.
     Everything,
     /// Reads only the topic `t/0` of the stream, from its oldest message.
     OneTopic,
     /// Reads the last message of each topic of the stream.
     LastOnes,
-    /// All of `rest`.
+    /// Reads the whole stream named `rest`, which holds dead letters and delayed messages.
     Rest,
     Worker,
 }
 
-/// What a PUBLISH says beside its message.
+/// The stream or work queue metadata in a received PUBLISH.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Told {
     Nothing,
-    /// The message's position, and its time in milliseconds.
+    /// The message's position in the stream, and its timestamp in milliseconds.
     Position(u64, u64),
     /// A notice that the messages before this position are deleted.
     Missed(u64),
     Attempt(u32),
 }
 
-/// A new message at a reader or a worker.
+/// The record of one delivery to a stream reader or a queue worker.
 #[derive(Clone, Debug)]
 pub(crate) struct Collected {
     pub(crate) client: usize,
     pub(crate) message: MessageId,
     pub(crate) qos: QoS,
     pub(crate) told: Told,
-    /// The steps at which its connection began, and at which it came.
+    /// The simulation step at which the receiving connection was opened. `step` is the step at which the message arrived.
     pub(crate) opened: u64,
     pub(crate) step: u64,
-    /// At QoS 2: its identifier, and the step of its PUBREL.
+    /// The packet identifier of the delivery. At QoS 2, `released` is the step at which its PUBREL arrived.
     pub(crate) packet_id: Option<u16>,
     pub(crate) released: Option<u64>,
 }
@@ -111,14 +111,15 @@ impl Told {
 }
 
 impl RunOptions {
-    /// Adds readers and workers. Returns the rules of the collectors.
+    /// Adds stream readers and queue workers to the run's clients. Returns the names and rules of the two streams and the work queue.
     pub(crate) fn add_collectors(&mut self, random: &mut Random) -> [(&'static str, CollectorRules); 3] {
         self.has_collectors = true;
-        // Workers do not look at reason codes. So one that the ACL denies is subscribed, and gets no jobs meanwhile.
+        // Simulated workers ignore SUBACK reason codes. So the broker is set to accept a subscription that the ACL denies, and to withhold
+        // jobs while it is denied.
         self.settings.when_subscription_denied = WhenSubscriptionDenied::Filter;
         let keeps_failed_jobs = random.chance(40);
         self.weights.operator_takes_jobs = if keeps_failed_jobs { random.between(5, 40) } else { 0 };
-        // There are twice as many clients, and a job takes many steps.
+        // Triple the weights of the steps that make progress, because these runs have twice as many clients, and a job takes many steps.
         let weights = &mut self.weights;
         for weight in [
             &mut weights.client_acts,
@@ -155,7 +156,7 @@ impl RunOptions {
             attempts: ATTEMPTS,
             pause: random.below(2) as u32,
             timeout: if random.chance(30) { 3 } else { u32::MAX },
-            // The filter of a link does not match it.
+            // The dead-letter topic starts with `$`, so that the filter of the simulated link does not match it.
             dead_letters: "$x/dead".try_into().ok().filter(|_| !keeps_failed_jobs),
         };
         let maximum = if random.chance(40) { random.between(40, 400) as u64 } else { u64::MAX };
@@ -187,7 +188,7 @@ fn plan(random: &mut Random, role: Role, qos: QoS) -> ClientPlan {
     }
 }
 
-/// Adds a collector to the state that a cluster is formatted with.
+/// Adds a collector (a stream or a work queue) to the initial state of the cluster.
 pub(crate) fn add(broker: &mut Broker, (name, rules): (&str, CollectorRules)) {
     let change = ChangeLink {
         name: utf8(&rules.kind().link(name)),

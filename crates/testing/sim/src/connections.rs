@@ -1,6 +1,6 @@
-//! A node's connections: the product's `quartet-connection`, driven with bytes as the node's task drives it.
+//! The client connections of a simulated node. They are real `quartet-connection` state machines, fed with bytes as in a real node.
 //!
-//! A client of the simulation breaks no rule, so a connection that ends as broken is a violation.
+//! Simulated clients never violate MQTT, so a connection that ends with a protocol error fails the run.
 
 use core::num::NonZeroU16;
 use core::time::Duration;
@@ -24,13 +24,15 @@ use crate::socket::{Socket, SocketId, Sockets};
 use crate::wire::{bytes_of, client_id, packets_of};
 use crate::withdrawals::log_in;
 
-/// Connections have no clock but this. Keep alive is off in the workload, and a client sends CONNECT at once.
+/// The time at which each connection's clock starts. The clock need not follow the simulation, because keep alive is off and clients send
+/// CONNECT at once.
 const BEGINNING: MonotonicTime = MonotonicTime(0);
 
-/// How long a client is held up that met a full queue and cannot be refused.
+/// How far a connection's clock is advanced to end a pause. A publisher is paused when it hits a full queue and its message cannot be
+/// refused.
 const HELD_UP: Duration = Duration::from_secs(1);
 
-/// A connection and what a node keeps beside it.
+/// A connection state machine, with the data that the simulated node keeps about it.
 pub(crate) struct NodeConnection {
     pub(crate) socket: SocketId,
     client: usize,
@@ -40,23 +42,23 @@ pub(crate) struct NodeConnection {
     driven: DrivenConnection,
     /// The connection's CONNECT, until CONNACK.
     pending: Option<PendingConnect>,
-    /// The connection's time. It passes only while the client is held up.
+    /// The connection's own clock. It advances only while the connection is paused or has a deferred message.
     now: MonotonicTime,
-    /// A message was deferred since its last timer.
+    /// Whether the broker has deferred a message of this connection since the connection's timer last fired.
     has_deferred: bool,
 }
 
-/// A CONNECT that has no answer.
+/// A CONNECT that the broker has not answered yet.
 pub(crate) struct PendingConnect {
     pub(crate) connect: Connect,
     is_held: bool,
-    /// The last owner of the session that it has waited for.
+    /// The session's previous connection whose remaining commands this CONNECT last waited for, if any.
     pub(crate) finished: Option<ConnectionId>,
-    /// The CONNECT's wait for another node.
+    /// Identifies the CONNECT's current wait for the node of the session's previous connection. `None` if it is not waiting.
     pub(crate) ticket: Option<Ticket>,
 }
 
-/// The workload uses four packet identifiers at most, so the Receive Maximum can be exact.
+/// The configuration of simulated connections. Receive Maximum is 4, exactly the most packet identifiers that a simulated publisher uses.
 pub(crate) fn config(mutants: Mutants) -> Config {
     Config { receive_maximum: NonZeroU16::new(4).expect("4 is not 0"), mutants, ..Config::default() }
 }
@@ -127,7 +129,8 @@ impl NodeProcess {
         socket.serial
     }
 
-    /// Proposes a CONNECT that was held, after a last look at its socket. Returns false if the window is full.
+    /// Proposes a CONNECT that was held back for a takeover, unless its client has closed meanwhile. Returns false if the node's window of
+    /// unapplied commands is full.
     pub(crate) fn propose_held(&mut self, serial: u64, sockets: &mut Sockets) -> Result<bool, Finding> {
         let (has_room, applied, serves, id) =
             (self.has_room(), self.applied(), self.serving(), self.connection_id(serial));
@@ -138,7 +141,7 @@ impl NodeProcess {
         let has_gone = connection.has_gone(socket);
         let Some(PendingConnect { connect, is_held, .. }) = &mut connection.pending else { return Ok(false) };
         let is_lasting = self.broker.inspect().has_lasting_session(&connect.client_id);
-        // It may have waited for so long that the node has its next boot.
+        // Refresh the connection id, because the node's boot number may have changed while the CONNECT was held back.
         connect.connection = id;
         connection.driven.connection.set_id(id);
         let input = if has_gone {
@@ -158,7 +161,7 @@ impl NodeProcess {
         self.carry_out(serial, Some(socket), outputs).map(|()| true)
     }
 
-    /// Gives a connection a packet of the core.
+    /// Passes a packet from the broker core to the connection with this serial number.
     pub(crate) fn deliver(
         &mut self,
         serial: u64,
@@ -183,7 +186,7 @@ impl NodeProcess {
             matches!(input, Input::Delivered { packet: ServerPacket::Deferred { .. }, .. });
         if let Input::Delivered { packet: ServerPacket::ConnAck { .. }, .. } = &input {
             connection.pending = None;
-            // As the node's task does, it looks at the socket once more before CONNACK counts.
+            // Like a real node, check whether the client has closed the socket before the connection handles CONNACK.
             if socket.as_deref_mut().is_some_and(|socket| connection.has_gone(socket)) {
                 outputs = connection.handle(Input::PeerClosed);
             }
@@ -192,7 +195,8 @@ impl NodeProcess {
         self.carry_out(serial, socket, outputs)
     }
 
-    /// The core closes a connection. A CONNECT that another one overtook may be held for another try.
+    /// Closes a connection at the request of the broker core. A CONNECT that was superseded by another may be held back and retried
+    /// instead.
     pub(crate) fn close(
         &mut self,
         serial: u64,
@@ -219,7 +223,8 @@ impl NodeProcess {
         self.carry_out(serial, socket, outputs)
     }
 
-    /// Ends all connections. One whose CONNACK may be in a snapshot gives its session back.
+    /// Closes all connections of the node. If a connection owns a session but missed its CONNACK, because a snapshot skipped that entry, a
+    /// Disconnect is proposed for it.
     pub(crate) fn close_all(&mut self, reason: CloseAllReason, sockets: &mut Sockets) -> Result<(), Finding> {
         self.runner = None;
         let stop = match reason {
@@ -252,7 +257,7 @@ impl NodeProcess {
         Ok(())
     }
 
-    /// A socket ends by this node's decision, or because keep alive ran out.
+    /// Closes a socket from the node's side, as for a slow client or an expired keep alive.
     pub(crate) fn drop_connection(&mut self, id: SocketId, sockets: &mut Sockets) -> Result<(), Finding> {
         let Some(socket) = sockets.get(id) else { return Ok(()) };
         let Some(serial) = socket.serial.filter(|serial| self.connections.contains_key(serial)) else {
@@ -274,11 +279,11 @@ impl NodeProcess {
             #[deny(clippy::wildcard_enum_match_arm)]
             let mut command = match output {
                 Output::Propose(command) => command,
-                // No client has a password, and none publishes at QoS 0.
+                // These outputs can be ignored, because no simulated client has a password or publishes at QoS 0.
                 Output::Authenticate(_) | Output::Identify(_) | Output::Route { .. } => continue,
-                // The connection in memory has performed these.
+                // `DrivenConnection` has already performed these outputs.
                 Output::Write(_) | Output::WakeAt(_) | Output::Close(_) => continue,
-                // These only feed metrics and the log.
+                // These outputs only feed metrics and logging.
                 Output::Dropped(_) | Output::SystemDenied | Output::FiltersUnread | Output::Slowed => {
                     continue;
                 }
@@ -337,7 +342,7 @@ impl NodeProcess {
         Ok(())
     }
 
-    /// The name of one of this process's connections.
+    /// The cluster-wide id of this node's connection with the given serial number.
     pub(crate) fn connection_id(&self, serial: u64) -> ConnectionId {
         let origin = self.origin();
         ConnectionId { node: origin.node, boot: origin.boot, serial }
@@ -345,12 +350,13 @@ impl NodeProcess {
 }
 
 impl NodeConnection {
-    /// The connection's CONNECT, if that is held and waits for no other node.
+    /// Returns the connection's CONNECT if it is held back (not yet proposed) and is not waiting for another node.
     pub(crate) fn held(&mut self) -> Option<&mut PendingConnect> {
         self.pending.as_mut().filter(|pending| pending.is_held && pending.ticket.is_none())
     }
 
-    /// Ends the CONNECT's wait if that has this ticket. Returns the connection that it has waited for.
+    /// Ends the pending CONNECT's wait, if `ticket` identifies that wait. Returns the session's previous connection, which the CONNECT
+    /// waited for.
     pub(crate) fn end_wait(&mut self, ticket: Ticket) -> Option<ConnectionId> {
         let pending = self.pending.as_mut()?;
         pending.ticket.take_if(|own| *own == ticket).and(pending.finished)

@@ -10,7 +10,7 @@ use quartet_packet::{PublishProperties, QoS, ReasonCode, SubscriptionOptions, Ut
 use crate::socket::Filter;
 use crate::wire::{identifier, topic, topic_filter, utf8};
 
-/// The serial of a connection, and its session.
+/// The sender of a command: the serial number of its connection, and its session.
 pub(crate) type Sender = (u64, SessionSlot);
 
 pub(crate) fn connection(serial: u64) -> ConnectionId {
@@ -55,7 +55,7 @@ pub(crate) fn subscribe_to_all((serial, session): Sender, qos: QoS) -> Connectio
     })
 }
 
-/// Every message has the same topic and payload.
+/// Builds a test message. All such messages have the same topic and payload.
 pub(crate) fn message(qos: QoS) -> Message {
     Message {
         topic: topic(0),

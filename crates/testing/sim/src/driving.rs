@@ -1,5 +1,5 @@
-//! Drives each node's [`Member`](quartet_replica_core::Member), as `replica` does in the product: gives it inputs, and carries out its
-//! outputs.
+//! Drives each simulated node's [`Member`](quartet_replica_core::Member), the replication state machine: gives it inputs and performs its
+//! outputs, as the crate `replica` does in a real node.
 
 use std::time::Duration;
 
@@ -12,14 +12,14 @@ use crate::finding::Finding;
 use crate::log::node_id;
 use crate::sick_node::Ailment;
 
-/// How often a slow node does not propose, in percent.
+/// The probability, in percent, that the slow node proposes nothing in one round of its loop.
 const SLOW: usize = 97;
 
-/// In milliseconds.
+/// One year in milliseconds.
 const YEAR: u64 = 365 * 24 * 3_600_000;
 
 impl Cluster {
-    /// Gives a node's member an input.
+    /// Passes an input to the replication state machine (`Member`) of node `at`, and performs the outputs.
     pub(crate) fn tell(&mut self, at: usize, input: Input<'_>) -> Result<(), Finding> {
         let Some(process) = self.nodes[at].running() else { return Ok(()) };
         let mut outputs = Vec::new();
@@ -27,14 +27,14 @@ impl Cluster {
         self.carry_out(at, outputs)
     }
 
-    /// One round of a node's loop.
+    /// Runs one round of the event loop of node `at`.
     pub(crate) fn node_turns(&mut self, at: usize) -> Result<(), Finding> {
         let (term, leader) = self.leader_known_to(at);
         let Some(process) = self.nodes[at].running() else { return Ok(()) };
         let is_slow = process.serving() && self.options.slow == Some(at) && self.random.chance(SLOW);
         let mut inputs = std::mem::take(&mut process.inbox);
         if std::mem::replace(&mut process.led_by, (term, leader)) != (term, leader) {
-            // Wall clocks differ.
+            // Skew the wall clock by up to 2 seconds, because the clocks of real nodes differ.
             inputs.push(Input::Leader {
                 term,
                 leader,
@@ -134,7 +134,7 @@ impl Cluster {
                 Output::Fail(failure) => {
                     return Err(Finding::new("no node has to stop", format!("node {at}: {failure:?}")));
                 }
-                // All nodes have the newest cluster version.
+                // There is never anything to upgrade, because all simulated nodes have the newest cluster version.
                 Output::Upgrade | Output::Notice(_) => {}
             }
         }
@@ -152,12 +152,13 @@ impl Cluster {
         self.tell(at, Input::BootStored(boot))
     }
 
-    /// The clock of the third node is a year ahead.
+    /// The wall clock of node `at`. The third node's clock is a year ahead, to check that one wrong clock does no harm.
     fn wall_clock(&self, at: usize) -> Timestamp {
         Timestamp(self.now + if at == 2 { YEAR } else { 0 })
     }
 
-    /// A heartbeat between a node and its leader.
+    /// Simulates a heartbeat in each direction between node `at` and its leader. Then checks that no wrong clock has moved the replicated
+    /// date.
     fn exchange_vitals(&mut self, at: usize) -> Result<(), Finding> {
         let leader = self
             .leader_known_to(at)

@@ -1,4 +1,4 @@
-//! An entry of the log, which the product's [`apply_entry`] applies.
+//! Entries of the simulated log. They are applied with the real [`apply_entry`].
 
 use core::fmt::{self, Display};
 
@@ -10,12 +10,12 @@ use quartet_replica_core::apply::{EntryContent, EntryOutcome, Host, MessageStore
 
 use crate::finding::Finding;
 
-/// What a leader proposes.
+/// The payload of a log entry: a batch of commands that a leader proposes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Proposal {
     /// The batch, encoded as in the product's log.
     pub(crate) batch: Bytes,
-    /// The position of a command that makes `apply` panic, and that all nodes skip.
+    /// The index within the batch of a command that all nodes skip, as if it had made `apply` panic.
     pub(crate) poisoned: Option<u32>,
 }
 
@@ -25,17 +25,17 @@ impl Display for Proposal {
     }
 }
 
-/// An entry.
+/// An entry of the simulated log.
 #[derive(Debug)]
 pub(crate) struct SimulatedEntry {
     pub(crate) index: LogIndex,
-    /// `None` in an entry of Raft.
+    /// The entry's batch of commands. `None` in Raft's own entries, such as membership changes.
     pub(crate) proposal: Option<Proposal>,
     /// The members that the entry removes.
     pub(crate) removed: Vec<NodeId>,
 }
 
-/// A process while it applies one entry.
+/// The simulation's `Host` for applying one entry. It reports the poisoned command, and can record all effects.
 struct EntryHost {
     poisoned: Option<u32>,
     effects: Option<Vec<Effect>>,
@@ -68,7 +68,8 @@ impl SimulatedEntry {
         self.proposal.as_ref().map(|proposal| &proposal.batch)
     }
 
-    /// Applies the entry at the node of the boot `own`. With `sees_all`, also returns the effects on all nodes.
+    /// Applies the entry to a replica. `own` identifies the applying node and its current run. With `sees_all`, also returns the effects
+    /// for all nodes.
     pub(crate) fn apply(
         &self,
         broker: &mut Broker,
@@ -88,7 +89,7 @@ impl SimulatedEntry {
     }
 }
 
-/// The commands of a batch in their order, also those that do not count because of their number.
+/// Decodes all commands of a batch in order, including those that `apply` would skip because of their sequence number.
 pub(crate) fn commands_of(batch: &Bytes) -> Vec<Command> {
     let mut commands = Vec::new();
     for segment in BatchReader::new(batch.clone()).into_iter().flatten().flatten() {

@@ -1,4 +1,4 @@
-//! The faults of the first phase.
+//! The faults that are injected in the first phase of a simulation run.
 //!
 //! | fault | what remains |
 //! |---|---|
@@ -30,21 +30,22 @@ impl Cluster {
         if politely && socket.serial.is_some() {
             socket.up.push_back(crate::socket::ClientPacket::Disconnect);
         }
-        // While the node has not proposed CONNECT, packets behind CONNECT and Clean Start cannot be told from those of a living client. So
-        // their close must arrive (see MODEL.md).
+        // A close may go unnoticed by the node, with one exception: before CONNECT is proposed, if it has Clean Start or packets follow it.
+        // The node could not tell those packets from a live client's (see MODEL.md).
         let harmless = !socket.eager && !self.clients[index].wants_new_session();
         let may_be_silent = harmless || socket.is_proposed;
         let silent = may_be_silent && self.random.chance(self.options.silent);
         socket.end_arrived = !silent;
         if may_be_silent && self.random.chance(40) {
             let arrived = self.random.below(socket.up.len() + 1);
-            // CONNECT comes first, so it arrived if anything did.
+            // Lose only the tail of the unread packets. CONNECT is first, so it arrives if any packet does.
             socket.up.truncate(arrived);
         }
         self.trace.note(self.step, &("cuts", index, id, silent, socket.up.len()));
     }
 
-    /// A node closes the connection of a client that is gone, or sometimes of a living one.
+    /// Simulates a keep-alive timeout on a random socket. The node closes it if the client is gone, and sometimes even if the client is
+    /// still there.
     pub(crate) fn keep_alive_ends(&mut self) -> Result<(), Finding> {
         let count = self.sockets.len();
         if count == 0 {
@@ -99,7 +100,8 @@ impl Cluster {
         self.trace.note(self.step, &("paused", index, paused));
     }
 
-    /// A node is declared down sooner than its leader would do it: one that is dead, slow, or was declared down before.
+    /// Proposes `NodeDown` for a random node, without waiting for the leader's timeout. The node may be dead, still running, or already
+    /// declared down.
     pub(crate) fn declare_down(&mut self) -> Result<(), Finding> {
         let index = self.random.below(self.nodes.len());
         let node = node_id(index);
@@ -111,13 +113,13 @@ impl Cluster {
         self.trace.note(self.step, &("declares down", index, boot));
         self.propose_anywhere(&ClusterCommand::NodeDown(NodeDown { origin }))?;
         if self.random.chance(30) {
-            // A late NodeUp of an old boot may still be on its way.
+            // Simulate a delayed `NodeUp` for the same run of the node, arriving after its `NodeDown`.
             self.propose_anywhere(&ClusterCommand::NodeUp(NodeUp { origin }))?;
         }
         Ok(())
     }
 
-    /// A node that is behind installs another node's checkpoint. Over Raft this is Raft's task.
+    /// Lets a lagging node install another node's checkpoint. Does nothing in runs with real Raft, which sends snapshots itself.
     pub(crate) fn install_snapshot(&mut self) -> Result<(), Finding> {
         let (to, from) = (self.random.below(self.nodes.len()), self.random.below(self.nodes.len()));
         let behind = self.nodes[to].running().map(|to| to.applied());

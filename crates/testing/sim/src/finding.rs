@@ -1,4 +1,4 @@
-//! A violation: a broken property, and where it was seen.
+//! `Finding`, the report of a property that a simulation run has violated.
 
 use core::fmt;
 
@@ -15,35 +15,36 @@ const HARMS: [&str; 9] = [
     "a subscriber has the retained messages",
 ];
 
-/// The property that the core counts no errors of its own.
+/// The name of the property that is violated when the broker core or a connection counts an internal error.
 pub(crate) const ACCOUNTS: &str = "the core counts no errors of its own";
 
-/// The property that a panic breaks, also that of a debug assertion.
+/// The name of the property that any panic violates, including a failed debug assertion.
 pub(crate) const PANICS: &str = "nothing panics";
 
-/// A broken property.
+/// A violation of a property, found in a simulation run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// The property, in fixed words.
+    /// The name of the violated property, a fixed string.
     pub property: &'static str,
-    /// What was seen, at which client or node.
+    /// A description of the violation, with the client or node at which it was seen.
     pub detail: String,
 }
 
 impl Finding {
-    /// Whether an application notices it: a message lost, doubled, out of order or unwanted, or a wrong Session Present.
+    /// Whether an application would notice this violation: a message is lost, duplicated, out of order or unwanted, or Session Present is
+    /// wrong.
     #[must_use]
     pub fn harms(&self) -> bool {
         HARMS.contains(&self.property)
     }
 
-    /// Whether the run has panicked, so that no checker has found this.
+    /// Whether this finding comes from a panic, rather than from a checker.
     #[must_use]
     pub fn is_panic(&self) -> bool {
         self.property == PANICS
     }
 
-    /// This property is broken.
+    /// Creates a finding for a violation of `property`.
     pub(crate) fn new(property: &'static str, detail: String) -> Self {
         Self { property, detail }
     }

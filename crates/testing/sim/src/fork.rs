@@ -1,11 +1,12 @@
-//! A publisher and a subscriber outlive their site: the real core goes back to the older state of a standby, again and again.
+//! Simulates repeated *forks*: the real broker core falls back to an older state, by the promotion of a standby site or by a restore, while
+//! a publisher and a subscriber keep their own state.
 //!
-//! All messages are equal, and the publisher takes the lowest free identifier, so nothing but the fork's rules tells new from old. Each
-//! message that the surviving state has acknowledged must reach the subscriber (invariant 35). A restore goes on with the
-//! publisher's open handshakes, so the messages differ in runs with restores.
+//! All messages are identical, and the publisher uses the lowest free packet identifier, so only the broker's rules for forks can tell a
+//! new message from an old one. Each message that the surviving state has acknowledged must reach the subscriber (invariant 35). A restore
+//! keeps the publisher's open handshakes, so runs with restores use distinct payloads.
 //!
-//! Some subscribers ignore a PUBREL that they do not expect, or close at it. They must get messages again. Their identifiers are a guess, so
-//! a message may be lost if the guess meets one that they hold.
+//! Some subscribers ignore an unexpected PUBREL, or close the connection when they get one. Delivery to them must still resume. The broker
+//! has to guess their free packet identifiers, so a message may be lost if it picks one that they still hold.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -24,12 +25,12 @@ const STEPS: u32 = 600;
 const PUBLISHER: usize = 0;
 const SUBSCRIBER: usize = 1;
 
-/// The core, and what the judge knows of it. A message is named by the step that has made it.
+/// The broker state of one site, and the checker's records about it. A message is identified by the step that created it.
 #[derive(Clone)]
 struct SiteState {
     broker: Broker,
     acknowledged: BTreeSet<u32>,
-    /// By the core's number.
+    /// Maps the number of each stored message's handle to the step that created the message.
     stored: BTreeMap<u64, u32>,
 }
 
@@ -48,12 +49,12 @@ struct ForkRun {
     main: SiteState,
     standby: SiteState,
     senders: [Sender; 2],
-    /// The packets to the core, each with its message if it is a PUBLISH.
+    /// For each client, the commands in transit to the broker. A PUBLISH is paired with the step that created its message.
     up: [VecDeque<(ConnectionCommand, Option<u32>)>; 2],
     down: [VecDeque<ServerPacket>; 2],
-    /// The publisher's identifiers, each with its message until PUBREC.
+    /// The publisher's open handshakes, by packet identifier. The value is the message, or `None` after PUBREC.
     open: BTreeMap<u16, Option<u32>>,
-    /// The subscriber's identifiers until PUBREL.
+    /// The packet identifiers for which the subscriber awaits PUBREL.
     held: BTreeSet<u16>,
     delivered: BTreeSet<u32>,
 }
@@ -75,7 +76,8 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Result<usize, String> {
             }),
             16 => run.report_silence(),
             1..4 => run.standby = run.main.clone(),
-            // Without a fork, a subscriber that closes at the PUBREL of a finished handshake stays stuck. So its network is good.
+            // Never cut the connection of a subscriber that closes on an unexpected PUBREL: without a fork, a resent PUBREL would leave it
+            // stuck for good.
             4..6 => run.reconnect(if run.habit == Habit::Closes { PUBLISHER } else { random.below(2) }),
             6..16 => run.begin(step),
             way => _ = run.carry(way % 4),
@@ -163,7 +165,7 @@ impl ForkRun {
             .push_back((publish(self.senders[PUBLISHER], id, QoS::ExactlyOnce, false), Some(message)));
     }
 
-    /// Carries one packet on one of the four ways. Returns false if there is none.
+    /// Delivers one packet. `way` 0 and 1 lead from the two clients to the broker, and 2 and 3 lead back. Returns false if no packet waits.
     fn carry(&mut self, way: usize) -> bool {
         match way {
             PUBLISHER | SUBSCRIBER => {

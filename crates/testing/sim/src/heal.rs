@@ -1,31 +1,33 @@
-//! The second phase: faults stop, and everything that has begun must finish within a bound and leave nothing behind.
+//! The second phase of a simulation run: faults stop, and all work in progress must finish within a bounded number of rounds, without
+//! leaks.
 //!
 //! Late and repeated batches of the first phase still arrive, as in any network.
 
 use crate::cluster::Cluster;
 use crate::finding::Finding;
 
-/// Rounds until everything must be at rest. In a round every node, socket and client does all it can once, so a handshake takes a few
-/// rounds.
+/// The base number of rounds within which the cluster must become idle. In one round, every node, socket and client gets one turn, so a
+/// handshake takes a few rounds.
 const ROUNDS: u64 = 600;
 
-/// More rounds for each message of the run: with a window of one message, a queue takes a refill and a whole handshake for each.
+/// The extra rounds allowed for each message of the run. With an in-flight window of one, each message needs a queue refill and a whole
+/// handshake.
 const ROUNDS_A_MESSAGE: u64 = 24;
 
 /// Percent of runs over Raft whose first phase ends with a power failure of all machines.
 const BLACKOUT: usize = 25;
 
-/// Messages that each publisher still sends, to show that the cluster serves.
+/// The number of messages that each publisher sends after the faults stop, to show that the cluster still works.
 const LAST_MESSAGES: usize = 2;
 
-/// Most virtual milliseconds of a round. All rounds are several times as long as a member's longest wait.
+/// The maximum virtual duration of a round, in milliseconds. All rounds together last several times as long as a node's longest timeout.
 const ROUND_TIME: u64 = 150;
 
 impl Cluster {
-    /// Heals the cluster and drains it. It is a violation if something never finishes.
+    /// Stops all faults, and runs the cluster until it is idle. Returns a finding if some work never finishes.
     pub(crate) fn heal(&mut self) -> Result<(), Finding> {
         if self.raft.is_some() && self.random.chance(BLACKOUT) {
-            // Everything that was acknowledged is on disks.
+            // Cut the power of all nodes, to check that everything acknowledged was synced to disk.
             for at in 0..self.nodes.len() {
                 if self.nodes[at].process.is_some() {
                     self.stop_node(at, true);

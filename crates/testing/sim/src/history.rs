@@ -1,4 +1,4 @@
-//! What the clients saw: the only evidence for the checks of deliveries.
+//! The history of what the simulated clients sent and received. The delivery checks rely on it alone.
 //!
 //! Nothing here comes from a broker's state, except for its clock.
 
@@ -14,13 +14,13 @@ use crate::socket::{Filter, MessageId, WorkloadMessage};
 #[derive(Clone, Debug)]
 pub(crate) struct MessageRecord {
     pub(crate) message: WorkloadMessage,
-    /// The step at which the message was made. No packet with it was sent earlier.
+    /// The simulation step at which the publisher created the message. It cannot have been sent earlier.
     pub(crate) made: u64,
-    /// The replicated time then.
+    /// The cluster's replicated time when the message was created, in milliseconds.
     pub(crate) time: u64,
-    /// The step of the first PUBACK or PUBREC that accepts it.
+    /// The step at which the publisher first read a successful PUBACK or PUBREC for the message.
     pub(crate) acknowledged: Option<u64>,
-    /// The publisher was told that the broker refuses it.
+    /// Whether the publisher has read a PUBACK or PUBREC that refuses the message.
     pub(crate) refused: bool,
 }
 
@@ -30,46 +30,46 @@ pub(crate) struct Delivery {
     pub(crate) step: u64,
     pub(crate) message: MessageId,
     pub(crate) qos: QoS,
-    /// The identifiers of the subscriptions that it matched.
+    /// The Subscription Identifiers that the PUBLISH carried.
     pub(crate) identifiers: Vec<u32>,
-    /// The broker's id, if the client has asked for ids.
+    /// The id that the broker gave the message. `None` unless the client has asked for message ids.
     pub(crate) message_id: Option<String>,
 }
 
-/// A step of a subscription, as the subscriber sees it.
+/// An event in the life of a subscription, as the subscriber sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SubscriptionEvent {
-    /// SUBSCRIBE was made.
+    /// The client queued a SUBSCRIBE for sending.
     Subscribe,
     /// SUBACK was read.
     SubAck,
-    /// UNSUBSCRIBE was made.
+    /// The client queued an UNSUBSCRIBE for sending.
     Unsubscribe,
     /// UNSUBACK was read.
     UnsubAck,
 }
 
-/// The evidence of a run.
+/// Everything that the clients of a run have sent and received, as input for the checkers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ClientHistory {
-    /// All messages.
+    /// All messages that were published in the run, by id.
     pub(crate) messages: BTreeMap<MessageId, MessageRecord>,
-    /// By client.
+    /// The deliveries to each client in order of arrival, by client index.
     pub(crate) deliveries: BTreeMap<usize, Vec<Delivery>>,
-    /// What readers and workers got, in order.
+    /// The deliveries to stream readers and queue workers, in order of arrival.
     pub(crate) collected: Vec<Collected>,
-    /// What the operator has asked to do with failed jobs.
+    /// The failed jobs that the operator has asked to retry or purge, each with the action.
     pub(crate) taken_jobs: Vec<(MessageId, JobAction)>,
-    /// The time of the last committed entry, when a client last published.
+    /// The replicated time in milliseconds, sampled whenever a client publishes. It is copied into each new `MessageRecord`.
     pub(crate) time: u64,
-    /// By client and filter, in order.
+    /// The subscription events with their steps, in order, for each client index and filter.
     pub(crate) subscriptions: BTreeMap<(usize, Filter), Vec<(u64, SubscriptionEvent)>>,
-    /// Wills that their clients discarded by DISCONNECT, with the node that has to read it.
+    /// The wills that clients have discarded by sending DISCONNECT, each with the node that the DISCONNECT was sent to.
     pub(crate) discarded_wills: BTreeMap<MessageId, NodeId>,
 }
 
 impl ClientHistory {
-    /// A message was made.
+    /// Records that a publisher created a message at `step`.
     pub(crate) fn made(&mut self, step: u64, message: WorkloadMessage) {
         self.messages.insert(
             message.id,
@@ -77,7 +77,7 @@ impl ClientHistory {
         );
     }
 
-    /// The publisher gets an answer for its message.
+    /// Records that the publisher has read the broker's acknowledgement or refusal of a message.
     pub(crate) fn answered(&mut self, step: u64, id: MessageId, refused: bool) {
         if let Some(disposition) = self.messages.get_mut(&id) {
             match refused {
@@ -87,12 +87,12 @@ impl ClientHistory {
         }
     }
 
-    /// A subscriber's application gets a message.
+    /// Records that a message was delivered to a subscriber's application.
     pub(crate) fn delivered(&mut self, client: usize, delivery: Delivery) {
         self.deliveries.entry(client).or_default().push(delivery);
     }
 
-    /// A subscriber makes a request or reads its answer.
+    /// Records that a client has queued a SUBSCRIBE or UNSUBSCRIBE, or has read its acknowledgement.
     pub(crate) fn asked(&mut self, step: u64, client: usize, filter: Filter, what: SubscriptionEvent) {
         self.subscriptions.entry((client, filter)).or_default().push((step, what));
     }

@@ -1,6 +1,6 @@
 //! Simulated clusters, their invariants, and the model check.
 //!
-//! Both run the product's code without processes, sockets or disks:
+//! The simulation and the model check both run the real broker code, without processes, sockets or disks:
 //!
 //! - [`SimulationRun`] simulates three to five nodes and their clients in virtual time, with the product's member, connection,
 //!   broker and codecs. One seed decides everything: who publishes and subscribes,
@@ -8,12 +8,12 @@
 //!   failure prints its seed.
 //! - `model` walks through all interleavings of a tiny cluster around the product's broker, within bounds. It needs the feature `mutants`.
 //!
-//! Both judge what clients saw, and both find each [`PlantedBug`] that they can plant. `MODEL.md` says how to run them, what they cover and
-//! what they do not.
+//! The simulation and the model check both verify what clients saw, and each must find every [`PlantedBug`] (a deliberate bug) that it
+//! supports. `MODEL.md` says how to run them, and what they do and do not cover.
 //!
-//! A seed also chooses the log: an ideal one, where an appended entry is committed, or openraft (`raft`) with elections, disks that
-//! lose what was not synced, snapshots and members that change. The ideal log stays because it reaches more of the upper layers in the same
-//! time.
+//! The seed also chooses the log. The *ideal log* commits each entry as soon as it is appended. The alternative is openraft (`raft`), with
+//! elections, disks that lose unsynced writes, snapshots and membership changes. The ideal log is kept because it exercises more of the
+//! upper layers in the same time.
 
 mod backlog;
 mod broadcasts;
@@ -68,9 +68,10 @@ pub use planted_bug::{PlantedBug, StandInBug};
 pub use raft::{EntryId, LATER_TERM_ASSERTION, RaftTally, ScriptedFollower};
 pub use run::{DEFAULT_STEPS, RunOutcome, SimulationRun};
 
-/// Whether this crate has debug assertions. A test program cannot tell by itself: unoptimised, it always has them.
+/// Whether this crate was compiled with debug assertions. A test binary cannot use its own `cfg!` for this, because it is built unoptimised
+/// and always has them.
 pub const HAS_DEBUG_ASSERTIONS: bool = cfg!(debug_assertions);
 
-/// Here the calls of the allocator are optimised, and in the test program they would not be.
+/// The global allocator is declared in this crate so that calls to it are optimised. In the test binary they would not be.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
