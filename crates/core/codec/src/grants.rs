@@ -1,4 +1,4 @@
-//! The grants of a connection, as the text of their list.
+//! Encodes a connection's grants (the topics that its credentials allow) as the text of an ACL.
 
 use alloc::boxed::Box;
 

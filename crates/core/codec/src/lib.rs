@@ -1,8 +1,8 @@
-//! The bytes of commands, log entries and stored states. They are written by hand, so that no library's release can change what is in the
-//! log.
+//! The binary encoding of commands, log entries and the stored state. It is written by hand, so that no library update can change the bytes
+//! in the log.
 //!
-//! Everything begins with a format version. Golden bytes in the tests hold the formats: a kind or field never gets another meaning, and a
-//! reader that meets an unknown version stops, since a node that skips what it cannot read diverges.
+//! Every format begins with a version number, and golden tests pin its bytes. A tag or field never changes its meaning. A node stops when
+//! it meets an unknown version, because skipping what it cannot read would make its state diverge.
 //!
 //! ```text
 //!   command   one command of a connection or of the cluster          [`command`]
@@ -12,9 +12,9 @@
 //!   backlog   the items of queues that are on disk                   [`backlog`]
 //! ```
 //!
-//! Integers have a variable length, seven bits in each byte, least significant first (LEB128); the highest bit says that more follow.
-//! Lengths come before their content. A decoder never panics and never allocates more than its input justifies. It returns slices of its
-//! input (`Bytes`); a value that is kept for long must be detached.
+//! Integers are LEB128 varints: seven bits in each byte, least significant first, and the highest bit says that more follow. Lengths come
+//! before their content. A decoder never panics and never allocates more than its input justifies. It returns slices of its input
+//! (`Bytes`), so a long-lived value must be copied with `detach`, or it keeps the whole input in memory.
 
 #![cfg_attr(not(test), no_std)]
 

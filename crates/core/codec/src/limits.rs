@@ -1,11 +1,12 @@
-//! The limits of queues, in commands and in rows: the rules of operators, and the figures behind the disk budget.
+//! Encodes the queue limits that operators set, and the measurements from which the disk budget is computed. Used by log commands and
+//! stored rows.
 
 use quartet_broker::{BacklogMeasure, BudgetBasis, LogIndex, NodeId, QueueRule, RuleHolder, WhenQueueFull};
 
 use crate::reader::{Malformed, Reader};
 use crate::writer::Writer;
 
-/// Kinds of holders of a rule, as stored.
+/// The tag bytes that say whether a queue limit applies to a user or to a single session.
 const USER: u8 = 1;
 const SESSION: u8 = 2;
 

@@ -1,4 +1,5 @@
-//! The partitions and notes of a link, in commands and in rows.
+//! Encodes a link's Kafka partitions and its notes (key-value pairs that the link keeps in the replicated state), for log commands and
+//! stored rows.
 
 use quartet_broker::{LinkNote, Partition};
 
@@ -19,7 +20,7 @@ pub(crate) fn put_note(out: &mut Writer<'_>, LinkNote { key, value }: &LinkNote)
     out.bytes(value);
 }
 
-/// The value is copied: it stays in memory, and must not keep its whole entry there.
+/// Decodes a link's key-value note. The value is copied, because a slice would keep the whole log entry in memory as long as the note.
 pub(crate) fn note(reader: &mut Reader) -> Result<LinkNote, Malformed> {
     Ok(LinkNote { key: reader.string()?.as_str().into(), value: reader.bytes()?.to_vec().into() })
 }

@@ -1,4 +1,4 @@
-//! The mark of a message in a stream or a work queue: a kind, and its value.
+//! Encodes a `Mark`, the extra data that a stream or work queue attaches to a queued message: a tag byte, followed by the value.
 
 use quartet_broker::{JobFailure, Mark, SessionSlot, TopicSignature};
 
@@ -14,7 +14,7 @@ const FAILED: u8 = 6;
 const LIVE: u8 = 7;
 const IN_DOUBT: u8 = 8;
 
-/// Writes nothing for `Mark::None`: a flag before it has to say that.
+/// Writes the mark's tag and value. Writes nothing for `Mark::None`, so the caller must record in a flag whether a mark follows.
 pub(crate) fn put_mark(out: &mut Writer<'_>, mark: Mark) {
     match mark {
         Mark::None => {}

@@ -1,4 +1,4 @@
-//! The bytes of an Application Message.
+//! Encodes an MQTT Application Message for the log, the stored state, and QoS 0 forwarding between nodes.
 //!
 //! ```text
 //!   flags(1)   bits 0-1 QoS, bit 2 RETAIN, bit 3 expiry follows, bit 4 properties follow,
@@ -37,7 +37,7 @@ pub fn encode_message(message: &Message, out: &mut BytesMut) {
 /// The inverse of [`encode_message`]; topic, properties and payload are slices of `bytes`.
 ///
 /// # Errors
-/// [`Malformed`], also for bytes after the message.
+/// [`Malformed`] if the message is invalid or is followed by further bytes.
 pub fn decode_message(bytes: Bytes) -> Result<Message, Malformed> {
     let mut reader = Reader::new("message", bytes);
     let message = message(&mut reader)?;

@@ -1,4 +1,4 @@
-//! The counts and gauges that a node reports for `$SYS`, in commands and in rows.
+//! Encodes the counters and gauges that a node reports for the `$SYS` topics. Used by log commands and stored rows.
 
 use quartet_broker::{NodeCounts, NodeGauges};
 

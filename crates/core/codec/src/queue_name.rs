@@ -1,11 +1,11 @@
-//! The name of the queue of a session or of a shared group, in commands and in rows.
+//! Encodes a `QueueName`, which identifies the queue of a session or of a shared subscription. Used by log commands and stored rows.
 
 use quartet_broker::{GroupId, QueueName, SessionSlot};
 
 use crate::reader::{Malformed, Reader};
 use crate::writer::Writer;
 
-/// Kinds of queues, as stored.
+/// The tag bytes that say whether a queue belongs to a session or to a shared subscription group.
 const SESSION: u8 = 1;
 const GROUP: u8 = 2;
 

@@ -1,21 +1,21 @@
-//! Reads values from the front of a buffer, with all checks.
+//! Decodes primitive values from the front of a buffer, and checks every length and range.
 
 use alloc::vec::Vec;
 
 use bytes::{Buf, Bytes};
 use quartet_packet::{PacketId, ReasonCode, Topic, Utf8String};
 
-/// Bytes that are not valid.
+/// The error for bytes that cannot be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{what} cannot be decoded: {why}")]
 pub struct Malformed {
-    /// The kind of value that was read.
+    /// What was being decoded, for example "batch" or "session row".
     pub what: &'static str,
-    /// The first error.
+    /// Why decoding failed: the first problem found.
     pub why: &'static str,
 }
 
-/// The unread bytes, and their name in errors.
+/// A cursor over the bytes that remain to be decoded. `what` names the decoded value in error messages.
 #[derive(Debug)]
 pub(crate) struct Reader {
     what: &'static str,
@@ -66,7 +66,7 @@ impl Reader {
         }
     }
 
-    /// A variable-length integer of at most ten bytes.
+    /// Reads a LEB128 variable-length integer of at most ten bytes.
     pub(crate) fn u64(&mut self) -> Result<u64, Malformed> {
         let mut value = 0_u64;
         let mut length = 0;
@@ -94,14 +94,14 @@ impl Reader {
         u16::try_from(value).map_err(|_| self.malformed("an integer is over 16 bits"))
     }
 
-    /// Two bytes, big-endian: for values that are evenly distributed, such as packet identifiers.
+    /// Reads two bytes, big-endian. Used for evenly distributed values such as packet identifiers, where a varint would save nothing.
     pub(crate) fn fixed_u16(&mut self) -> Result<u16, Malformed> {
         let high = self.u8()?;
         let low = self.u8()?;
         Ok(u16::from_be_bytes([high, low]))
     }
 
-    /// Eight bytes, big-endian: for digests and seeds.
+    /// Reads eight bytes, big-endian. Used for digests and seeds.
     pub(crate) fn fixed_u64(&mut self) -> Result<u64, Malformed> {
         self.array().map(u64::from_be_bytes)
     }
@@ -140,7 +140,7 @@ impl Reader {
         Ok(self.rest.split_to(length))
     }
 
-    /// Bytes with their length before them.
+    /// Reads a length-prefixed byte string, as a slice of the input.
     pub(crate) fn bytes(&mut self) -> Result<Bytes, Malformed> {
         let length = self.u64()?;
         let length = usize::try_from(length).map_err(|_| self.malformed("a length is beyond the end"))?;
@@ -152,7 +152,7 @@ impl Reader {
         Utf8String::from_bytes(bytes).map_err(|_| self.malformed("a string is not an mqtt string"))
     }
 
-    /// A copy of a UTF-8 text of any length.
+    /// Reads a length-prefixed UTF-8 text and copies it. Unlike an MQTT string, it may have any length.
     pub(crate) fn text<T: for<'a> From<&'a str>>(&mut self) -> Result<T, Malformed> {
         let bytes = self.bytes()?;
         str::from_utf8(&bytes).map(T::from).map_err(|_| self.malformed("a text is not UTF-8"))
@@ -163,7 +163,7 @@ impl Reader {
         Topic::from_bytes(bytes).map_err(|_| self.malformed("a topic name is not valid"))
     }
 
-    /// An optional value with a flag before it.
+    /// Reads an optional value: a presence flag, and then the value if the flag is set.
     pub(crate) fn option<T>(
         &mut self,
         read: impl FnOnce(&mut Self) -> Result<T, Malformed>,
@@ -171,7 +171,7 @@ impl Reader {
         if self.bool()? { read(self).map(Some) } else { Ok(None) }
     }
 
-    /// A value at the end that older releases do not write.
+    /// Reads an optional field at the end of the input, which older releases do not write. Returns `None` if no bytes are left.
     pub(crate) fn trailing<T>(
         &mut self,
         read: impl FnOnce(&mut Self) -> Result<T, Malformed>,
@@ -179,7 +179,7 @@ impl Reader {
         if self.is_empty() { Ok(None) } else { read(self).map(Some) }
     }
 
-    /// A field that is present if this byte comes next.
+    /// Reads an optional field that is introduced by the byte `mark`. Returns `None` and consumes nothing if another byte comes next.
     pub(crate) fn marked<T>(
         &mut self,
         mark: u8,
@@ -188,7 +188,8 @@ impl Reader {
         if self.rest.first() == Some(&mark) { self.u8().and_then(|_| read(self)).map(Some) } else { Ok(None) }
     }
 
-    /// Values with their count before them. Each takes at least `least` bytes, so that a false count cannot reserve memory.
+    /// Reads a count and then that many values. `least` is the minimum size of a value in bytes, so that a corrupt count is rejected before
+    /// memory is reserved.
     pub(crate) fn list<T>(
         &mut self,
         least: usize,
@@ -202,7 +203,7 @@ impl Reader {
         Ok(values)
     }
 
-    /// The count of values that take at least `least` bytes each.
+    /// Reads an element count. Fails if the remaining input is too short for that many elements of `least` bytes each.
     pub(crate) fn count(&mut self, least: usize) -> Result<usize, Malformed> {
         let count = self.u64()?;
         usize::try_from(count)

@@ -1,4 +1,4 @@
-//! The values of the registry, which its command and its rows share.
+//! Encodes the values of the registry (users, bans, tokens and the audit trail) that appear both in log commands and in stored rows.
 //!
 //! ```text
 //!   secret    kind(1: 0 a digest, 1 a text) digest(32) or text
@@ -23,7 +23,8 @@ use quartet_broker::{
 use crate::reader::{Malformed, Reader};
 use crate::writer::Writer;
 
-/// Stands before a tenant in the middle of a value, where older releases have a flag or a small number.
+/// The marker byte before an optional tenant id in the middle of a value. It is unambiguous, because older releases write only a flag or a
+/// small number at that position.
 pub(crate) const TENANT_FOLLOWS: u8 = 0xff;
 
 pub(crate) const EXPECTS: [Expects; 3] = [Expects::Either, Expects::Absent, Expects::Present];
@@ -49,7 +50,7 @@ pub(crate) fn end(reader: &mut Reader) -> Result<Option<Timestamp>, Malformed> {
     reader.option(|reader| reader.u64().map(Timestamp))
 }
 
-/// Writes a value as its place in a list of all values.
+/// Writes an enum value as its index in `all`, the list of all variants.
 pub(crate) fn put_choice<T: PartialEq>(out: &mut Writer<'_>, all: &[T], value: &T) {
     out.length(all.iter().position(|one| one == value).unwrap_or(all.len()));
 }
@@ -202,7 +203,7 @@ pub(crate) fn audit_action(reader: &mut Reader) -> Result<AuditAction, Malformed
     })
 }
 
-/// Values with their expected bytes, for the tests of the command and of the rows.
+/// Sample values with their expected bytes, shared by the golden tests of registry commands and registry rows.
 #[cfg(test)]
 pub(crate) mod samples {
     use super::*;

@@ -1,4 +1,4 @@
-//! The rows of a stored state: everything in a [`Broker`](quartet_broker::Broker), and its messages.
+//! Encodes the replicated state as key-value rows for checkpoints: everything in a [`Broker`](quartet_broker::Broker), and its messages.
 //!
 //! ```text
 //!   key                          value
@@ -69,21 +69,22 @@ use session::{put_queued, put_session, queued, session};
 use system::{put_system, system};
 use undelivered::{put_undelivered, undelivered};
 
-/// The format of stored states.
+/// The format version of the stored state, written as the first byte of its first row.
 pub const VERSION: u8 = 1;
 
-/// The first row of a stored state. Raft's own values in it have their codec beside the log.
+/// The first row of a stored state, with the cluster id and the Raft metadata. The log id and the membership are opaque bytes here, because
+/// the Raft log's codec encodes them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeadRow {
     /// The cluster that the state belongs to.
     pub cluster_id: u128,
-    /// The id of the last entry in it; empty if there is none.
+    /// The encoded Raft log id of the last entry applied to this state. Empty if no entry was applied.
     pub last_log_id: Bytes,
-    /// The membership after that entry.
+    /// The encoded Raft membership as of the last applied entry.
     pub membership: Bytes,
 }
 
-/// Appends the value of the first row.
+/// Appends an encoded `HeadRow`, the first row of a stored state, to `out`.
 pub fn put_head(head: &HeadRow, out: &mut BytesMut) {
     let out = &mut Writer::new(out);
     out.u8(VERSION);
@@ -92,10 +93,10 @@ pub fn put_head(head: &HeadRow, out: &mut BytesMut) {
     out.bytes(&head.membership);
 }
 
-/// Reads the first row.
+/// Decodes a `HeadRow`, the first row of a stored state.
 ///
 /// # Errors
-/// [`Malformed`], also for an unknown version.
+/// [`Malformed`] if the row is damaged or has an unknown format version.
 pub fn decode_head(bytes: Bytes) -> Result<HeadRow, Malformed> {
     let mut reader = Reader::new("head of a stored state", bytes);
     if reader.u8()? != VERSION {
@@ -106,7 +107,7 @@ pub fn decode_head(bytes: Bytes) -> Result<HeadRow, Malformed> {
     reader.end().map(|()| head)
 }
 
-/// The key of the head, the first row.
+/// The key of the `HeadRow`, which sorts before all other rows of a stored state.
 pub const HEAD_KEY: &[u8] = &[0];
 
 const HEADER: u8 = 1;
@@ -208,10 +209,11 @@ pub fn put_row(row: &Row, out: &mut BytesMut) {
     }
 }
 
-/// The cluster version of a stored state, if this is the header's row. If it is newer than this release, the other rows may not decode.
+/// Reads only the cluster version from the header row, or returns `None` for any other row. If that version is newer than this release
+/// supports, the other rows may not decode.
 ///
 /// # Errors
-/// [`Malformed`].
+/// [`Malformed`] if the header row does not begin with a seed and a cluster version.
 pub fn cluster_version(key: &[u8], value: &Bytes) -> Result<Option<u16>, Malformed> {
     if key != [HEADER] {
         return Ok(None);
@@ -221,10 +223,10 @@ pub fn cluster_version(key: &[u8], value: &Bytes) -> Result<Option<u16>, Malform
     reader.u16().map(Some)
 }
 
-/// Reads a row that is not the head.
+/// Decodes any row of a stored state except the `HeadRow`, which `decode_head` reads.
 ///
 /// # Errors
-/// [`Malformed`].
+/// [`Malformed`] if the key or the value is damaged, or the kind of row is unknown.
 pub fn decode_row(key: &[u8], value: Bytes) -> Result<Row, Malformed> {
     let malformed = |why| Malformed { what: "key of a row", why };
     let Some((kind, rest)) = key.split_first() else { return Err(malformed("it is empty")) };
@@ -320,7 +322,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
     } = header;
     let out = &mut Writer::new(out);
     out.raw(&seed.to_be_bytes());
-    // Must stay at this place: see `cluster_version`.
+    // The version must directly follow the seed, because `cluster_version` reads it there without decoding the whole header.
     out.u16(*cluster_version);
     let numbered = Capability::NumberedSettings.is_in(*cluster_version);
     if numbered {
@@ -361,7 +363,7 @@ fn put_header(header: &StateHeader, out: &mut BytesMut) {
     out.option(*recheck_from, |out, group| out.u64(group.0));
     out.raw(&digest.to_be_bytes());
     if !numbered {
-        // The rest is left out while it has its old values, since releases before 0.3.0 cannot read it.
+        // Omit the remaining fields while they all have their initial values, because releases before 0.3.0 cannot read them.
         if settings.has_old_policies() && counters.newer == NewerCounters::default() {
             return;
         }
@@ -497,7 +499,8 @@ fn header(bytes: Bytes) -> Result<StateHeader, Malformed> {
     Ok(header)
 }
 
-/// The counters in the order in which they are stored, without those of limits, which follow, and `newer`, at the header's end.
+/// Returns the basic event counters in their stored order. The counters of reached limits and those in `newer` are written separately,
+/// later in the header.
 fn counter_values(counters: &EventCounters) -> [u64; 13] {
     [
         counters.overflowed,

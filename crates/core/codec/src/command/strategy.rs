@@ -18,7 +18,7 @@ use quartet_packet::{
     Topic, TopicFilter, Utf8String, Version,
 };
 
-/// The origin of all commands of connections here.
+/// The node and boot that all generated connection commands come from.
 pub(crate) const ORIGIN: Origin = Origin { node: NodeId(3), boot: Boot(9) };
 
 fn text() -> impl Strategy<Value = Utf8String> {
@@ -26,7 +26,7 @@ fn text() -> impl Strategy<Value = Utf8String> {
 }
 
 fn packet_id() -> impl Strategy<Value = PacketId> {
-    // The ends of the range are as likely as its middle, since runs continue there at 1.
+    // Favour both ends of the range, because a run of consecutive packet identifiers wraps from 65,535 to 1.
     prop_oneof![1..=4_u16, 65_532..=65_535_u16, 1..=u16::MAX].prop_map(|id| PacketId::new(id).unwrap())
 }
 
@@ -144,7 +144,7 @@ fn ack() -> impl Strategy<Value = Ack> {
 }
 
 fn acknowledge() -> impl Strategy<Value = ConnectionCommand> {
-    // Runs of consecutive identifiers, so that both forms occur.
+    // Generate runs of one to five consecutive packet identifiers, to cover both single and run-length encoded acknowledgements.
     let run = (ack(), 0..5_u16).prop_map(|(first, more)| {
         let id =
             move |by: u16| PacketId::new(first.packet_id.get().wrapping_add(by)).unwrap_or(PacketId::MIN);
@@ -197,12 +197,12 @@ fn unsubscribe() -> impl Strategy<Value = ConnectionCommand> {
     )
 }
 
-/// Any command of a connection of [`ORIGIN`].
+/// Generates a random connection command that comes from [`ORIGIN`].
 pub(crate) fn connection_command() -> impl Strategy<Value = ConnectionCommand> {
     prop_oneof![connect(), disconnect(), publish(), acknowledge(), subscribe(), unsubscribe()]
 }
 
-/// Any settings; about half have their old value.
+/// Generates random settings. About half of them keep the value of `Settings::default()`.
 pub(crate) fn settings() -> impl Strategy<Value = Settings> {
     let values: Vec<_> = SETTINGS.iter().map(|setting| option::of(0..=setting.max)).collect();
     values.prop_map(|values| {
@@ -214,7 +214,7 @@ pub(crate) fn settings() -> impl Strategy<Value = Settings> {
     })
 }
 
-/// Any command of the cluster.
+/// Generates a random cluster-level command.
 pub(crate) fn cluster_command() -> impl Strategy<Value = ClusterCommand> {
     let origin = || {
         (any::<u64>(), any::<u64>()).prop_map(|(node, boot)| Origin { node: NodeId(node), boot: Boot(boot) })

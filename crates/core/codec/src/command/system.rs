@@ -1,4 +1,4 @@
-//! Commands for `$SYS`: the reports of nodes, and the leader's updates of the tree.
+//! Encodes the log commands behind the `$SYS` topics: each node's statistics report, and the leader's command to publish the values.
 
 use quartet_broker::{Boot, NodeId, PublishSystem, ReportNode};
 

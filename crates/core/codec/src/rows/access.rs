@@ -1,4 +1,4 @@
-//! The row of the ACL.
+//! Encodes the ACL and its earlier versions as one row of the stored state.
 
 use alloc::boxed::Box;
 
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_comes_back_and_its_bytes_stay() {
+    fn acl_row_encodes_to_the_expected_bytes_and_back() {
         let access = AccessState {
             history: AccessHistory::default(),
             list: AccessList::parse("default deny\n").expect("a list"),

@@ -1,4 +1,5 @@
-//! What the state has of backlogs: the summary in the row of each queue, the room in the header, and the row of rules.
+//! Encodes what the stored state records about backlogs (the on-disk parts of queues): a summary in each queue's row, the disk budget in
+//! the header row, and the row of per-queue limits.
 
 use alloc::boxed::Box;
 use core::num::NonZeroU64;
@@ -14,10 +15,11 @@ use crate::limits::{basis, measure, put_basis, put_measure, put_rule, rule};
 use crate::reader::{Malformed, Reader};
 use crate::writer::Writer;
 
-/// From cluster version 6 on, this bit beside a boolean says that shared bytes or a sample follow.
+/// A flag bit, used from cluster version 6 on, in a byte whose lowest bit is a boolean. It says that accounting data for messages shared
+/// between queues follows: shared byte counts or a `Sample`.
 const SHARES: u8 = 2;
 
-/// Places, counts and bytes stay below this, so that their sums cannot overflow.
+/// The exclusive upper bound for decoded positions, item counts and byte counts, so that their sums cannot overflow.
 const COUNTED: u64 = 1 << 53;
 
 pub(super) fn put_backlog(out: &mut Writer<'_>, backlog: &Backlog) {
@@ -56,7 +58,7 @@ fn sample(reader: &mut Reader) -> Result<Sample, Malformed> {
     })
 }
 
-/// Reads a byte with a boolean in its lowest bit. Returns that, and whether [`SHARES`] is set.
+/// Reads a flags byte. Returns the boolean in its lowest bit, and whether the [`SHARES`] bit is set.
 fn flag_and_shares(reader: &mut Reader) -> Result<(bool, bool), Malformed> {
     match reader.u8()? {
         flags @ 0..=3 => Ok((flags & 1 != 0, flags & SHARES != 0)),
@@ -101,7 +103,7 @@ pub(super) fn backlog(reader: &mut Reader) -> Result<Box<Backlog>, Malformed> {
 }
 
 pub(super) fn put_room(out: &mut Writer<'_>, room: &BudgetState, cluster_version: u16) {
-    // The pauses of tenants are at the end of the header.
+    // `tenant_pauses` is not written here: `rows/tenants.rs` appends it at the end of the header row.
     let BudgetState { backlogs, balance, measure, nodes, basis, search_pause, tenant_pauses: _ } = room;
     out.u64(*backlogs);
     out.u64(*balance);

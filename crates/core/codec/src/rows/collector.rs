@@ -1,4 +1,4 @@
-//! The rows of streams, work queues and delayed messages, and a reader's way through a stream.
+//! Encodes the stored rows of streams, work queues and delayed messages, and a subscriber's read progress in a stream.
 //!
 //! ```text
 //!   collector   name rules, then for a stream: backlog last-time given-way gap*
@@ -188,7 +188,7 @@ mod tests {
     const JOB: &[u8] = b"\x01\x11\0\0\x03\0\x04\x02";
 
     #[test]
-    fn every_row_has_its_bytes() {
+    fn stream_work_queue_and_delayed_message_rows_encode_to_the_expected_bytes() {
         let rules = StreamRules { filters: vec!["#".try_into().expect("valid")], keep: 7, maximum: 8 };
         let stream = MessageStream {
             name: "s".into(),
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_reading_has_its_bytes() {
+    fn stream_read_progress_encodes_to_the_expected_bytes() {
         let ahead = [HistoryItem::Missed(6), HistoryItem::Message(job()), HistoryItem::CaughtUp(7)].into();
         let expected = Reading {
             backlog: BacklogId(1),
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn golden_additions_of_cluster_version_5() {
+    fn row_fields_added_in_cluster_version_5_encode_to_the_expected_bytes() {
         let stream = [&b"\x01s\x01\x01\x01#\x07\x08\x09"[..], &[0; 12], b"\x05\x06\x02\x07"].concat();
         let key_queue =
             [&[0; 8][..], b"\x01\x06\x01\x02\x01\x03\0\x04\x01\x01\x05\x06\x07\x05\x08\x01", JOB, b"\0"]

@@ -1,4 +1,4 @@
-//! A message on its way to one receiver, in the rows of all kinds of queues.
+//! Encodes a `Delivery`, a queue's reference to a message for one receiver. The stored rows of all kinds of queues use it.
 
 use quartet_broker::{Delivery, ExtraLifetime, Mark, MessageHandle, Timestamp};
 use quartet_packet::QoS;
@@ -7,13 +7,13 @@ use crate::mark::{mark, put_mark};
 use crate::reader::{Malformed, Reader};
 use crate::writer::Writer;
 
-/// Set in the QoS of a delivery that ends with the time of a link.
+/// Flag in a delivery's QoS byte: the optional `link_time` field is present.
 const LINK_TIME: u8 = 0x80;
-/// Set there if another member of a group has passed it on.
+/// Flag in a delivery's QoS byte: the message was handed over from another member of a shared subscription.
 const PASSED_ON: u8 = 0x40;
-/// Set there if a limit of age has set its expiry.
+/// Flag in a delivery's QoS byte: the queue's age limit has set the expiry, so the `extra_lifetime` field is present.
 const EXTRA_LIFETIME: u8 = 0x20;
-/// Set there if a mark ends it.
+/// Flag in a delivery's QoS byte: the encoding ends with a `Mark` (data of a stream or work queue).
 const MARKED: u8 = 0x10;
 
 pub(super) fn put_delivery(out: &mut Writer<'_>, delivery: &Delivery) {

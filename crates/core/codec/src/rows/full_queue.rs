@@ -1,4 +1,4 @@
-//! A full queue for which publishers are refused, in the header's row.
+//! Encodes the record of a queue that is full and therefore rejects publishers. These records are stored in the header row.
 
 use quartet_broker::{FullQueue, QueueName, Timestamp};
 

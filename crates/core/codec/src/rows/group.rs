@@ -1,4 +1,4 @@
-//! The row of a shared subscription, without its queue.
+//! Encodes the stored row of a shared subscription. Its queued messages have rows of their own.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -39,7 +39,7 @@ pub(crate) fn put_group(group: &GroupPart, out: &mut BytesMut) {
     for delivery in returned {
         put_delivery(out, delivery);
     }
-    // Left out where both are empty, since 0.3.0 could not read the row.
+    // Omit these two fields if both are `None`, because release 0.3.0 cannot read a row that has them.
     if undelivered.is_some() || backlog.is_some() {
         out.option(undelivered.as_deref(), put_undelivered);
         out.option(backlog.as_deref(), put_backlog);

@@ -1,4 +1,4 @@
-//! The rows of idempotency keys.
+//! Encodes the stored rows that remember which idempotency keys publishers have used.
 
 use core::num::NonZeroU64;
 
@@ -53,7 +53,7 @@ mod tests {
     use crate::rows::{decode_row, put_key, put_row};
 
     #[test]
-    fn a_batch_of_keys_has_these_bytes() {
+    fn row_of_idempotency_keys_encodes_to_the_expected_bytes() {
         let id = KeyBatchId { at: Timestamp(0x0203), holder: NonZeroU64::MIN };
         let row =
             Row::KeyBatch(KeyBatch { id, user: NonZeroU64::new(5), keys: [(PublishKey([7; 16]), 9)].into() });
