@@ -1,4 +1,4 @@
-//! The bytes of the replicated settings, in a command and in the header of a stored state.
+//! Encodes the replicated settings, for the `Configure` command and for the header row of the stored state.
 //!
 //! ```text
 //!   from cluster version 4 on   count (number value)…       ascending; a setting that is left out has its old value
@@ -21,7 +21,8 @@ pub(crate) fn put_numbered(out: &mut Writer<'_>, settings: &Settings) {
     }
 }
 
-/// An unknown number is an error: a node that skipped it would apply the log differently.
+/// Decodes settings that are stored as (number, value) pairs. An unknown setting number is an error, because a node that skipped it would
+/// apply the log differently.
 pub(crate) fn numbered(reader: &mut Reader) -> Result<Settings, Malformed> {
     let (mut settings, mut last) = (Settings::default(), 0);
     for _ in 0..reader.count(2)? {

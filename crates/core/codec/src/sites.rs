@@ -1,4 +1,4 @@
-//! The state of sites, and the command that changes it.
+//! Encodes the replicated state of a cluster that spans several sites (locations), and `NoteSite`, the log command that changes it.
 //!
 //! ```text
 //!   NoteSite       0 resolve(1) | 1 node [reached since]

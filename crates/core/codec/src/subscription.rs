@@ -1,4 +1,4 @@
-//! Topic filters and subscription options, in commands and in rows.
+//! Encodes topic filters and subscription options, for log commands and stored rows.
 
 use quartet_packet::{QoS, RetainHandling, SubscriptionOptions, TopicFilter};
 

@@ -1,4 +1,4 @@
-//! The bytes of tenants.
+//! Encodes tenants and edits of tenants, for stored rows and log commands.
 //!
 //! ```text
 //!   tenant    id name state(1) count (quota(1) most)* note added

@@ -3,7 +3,7 @@
 use bytes::{BufMut, BytesMut};
 use quartet_packet::{PacketId, ReasonCode};
 
-/// A buffer being written.
+/// Appends encoded values to a byte buffer.
 pub(crate) struct Writer<'a> {
     out: &'a mut BytesMut,
 }
@@ -45,7 +45,7 @@ impl<'a> Writer<'a> {
         self.out.put_u16(value.get());
     }
 
-    /// `None` is written as 0.
+    /// Writes a packet identifier in two bytes, or 0 for `None`.
     pub(crate) fn optional_packet_id(&mut self, value: Option<PacketId>) {
         self.out.put_u16(value.map_or(0, PacketId::get));
     }
@@ -54,13 +54,14 @@ impl<'a> Writer<'a> {
         self.u8(value.value());
     }
 
-    /// Bytes with their length before them.
+    /// Writes a length prefix, followed by the bytes.
     pub(crate) fn bytes(&mut self, bytes: &[u8]) {
         self.length(bytes.len());
         self.raw(bytes);
     }
 
-    /// The bytes that `write` appends, with their length before them. They stay in place if they are about as many as `expected`.
+    /// Calls `write` and puts a length prefix before its output. `expected` estimates that length: if it needs a prefix of the same width
+    /// as the real length, the output does not have to be moved.
     pub(crate) fn with_length(&mut self, expected: usize, write: impl FnOnce(&mut BytesMut)) {
         let (start, room) = (self.out.len(), width(expected));
         self.out.reserve(room + expected);
@@ -78,7 +79,7 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Bytes without their length.
+    /// Writes the bytes without a length prefix.
     #[inline]
     pub(crate) fn raw(&mut self, bytes: &[u8]) {
         self.out.extend_from_slice(bytes);
@@ -92,7 +93,7 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// The bytes that a length takes.
+/// Returns the number of bytes that `length` takes as a varint.
 fn width(length: usize) -> usize {
     length.max(1).ilog2() as usize / 7 + 1
 }
@@ -102,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_length_is_right_whatever_was_expected() {
+    fn length_prefix_is_correct_even_if_the_size_estimate_is_wrong() {
         let lengths = [0, 1, 127, 128, 300, 16_383, 16_384, 70_000];
         for (expected, length) in
             lengths.into_iter().flat_map(|expected| lengths.map(|length| (expected, length)))

@@ -1,7 +1,7 @@
-//! Acknowledgements of the client on their way into the log. Those of one read become one command, because they are most of what a
-//! connection proposes.
+//! Batches a client's acknowledgements for the Raft log. All acknowledgements from one socket read become one command, because they are
+//! most of what a connection proposes.
 //!
-//! The order of acknowledgements and other commands is kept: they are flushed before anything else is proposed.
+//! Pending acknowledgements are flushed before any other command is proposed, so the log keeps the order of the client's packets.
 
 use alloc::vec::Vec;
 use core::num::NonZeroU16;
@@ -12,7 +12,7 @@ use quartet_packet::{PacketId, ReasonCode};
 use crate::phase::Phase;
 use crate::{Connection, MonotonicTime, Output, Reading};
 
-/// Most acknowledgements of one command: its encoding can count no more.
+/// The maximum number of acknowledgements in one command. The command's decoder rejects more.
 const MAX_ACKS: usize = 65_535;
 
 /// Acknowledgements that are not proposed yet.
@@ -27,7 +27,8 @@ impl Acknowledgements {
         self.acks.push(Ack { kind, packet_id, reason });
     }
 
-    /// Proposes all collected acknowledgements, as one command if they fit. A new `reader_window` holds from their first on.
+    /// Proposes all collected acknowledgements, in one command if they fit. A changed `reader_window` (the limit on messages in flight to
+    /// this client) is sent with the first command.
     fn flush(
         &mut self,
         connection: ConnectionId,
@@ -60,7 +61,8 @@ impl Connection {
         self.acknowledgements.flush(self.id, session, reader_window, outputs);
     }
 
-    /// `drained` says that the socket has no unread bytes.
+    /// Runs the timer of the reader window (the adaptive limit on messages in flight to this client), and proposes the limit if it changed.
+    /// `drained` means that the socket has no unread bytes.
     pub(crate) fn wake_reader_window(
         &mut self,
         now: MonotonicTime,

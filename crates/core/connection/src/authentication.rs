@@ -20,11 +20,11 @@
 //! ```
 //! A CONNECT is proposed only after its client is authenticated, so that an unknown client costs no log entry. Until then any packet but
 //! AUTH and DISCONNECT is a protocol error [MQTT-3.1.2-30]. The exchange is not replicated: if the node dies, the client starts again on
-//! another. A client without a method that must be identified (`identity.rs`) has an exchange with a single step, the mechanism's.
+//! another node. A plain credential check without an Authentication Method (`identity.rs`) is treated as an exchange with a single step.
 //!
-//! The standard leaves these codes open: another method, or AUTH at the wrong moment, is 0x82; a time-out is 0x87; too long an exchange is
-//! 0x97. A refusal has the mechanism's code if CONNACK or DISCONNECT may carry it, otherwise 0x87. Authenticating again as another
-//! principal is refused with 0x87, because session and permissions belong to the first.
+//! The standard leaves these reason codes open. A changed method or an AUTH at the wrong moment gets 0x82, a timeout 0x87, and an exchange
+//! that is too long 0x97. A rejection carries the mechanism's code if CONNACK or DISCONNECT allows that code, and otherwise 0x87.
+//! Re-authenticating as another principal is rejected with 0x87, because the session and its permissions belong to the original principal.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -38,29 +38,29 @@ use crate::grants::CredentialLimits;
 use crate::phase::Phase;
 use crate::{ClientCredentials, ClientIdentity, Connection, DisconnectReason, Error, MonotonicTime, Output};
 
-/// Most packets of a client in one exchange. Usual mechanisms need two or three.
+/// The maximum number of packets that a client may send in one authentication exchange. Usual mechanisms need two or three.
 const MAXIMUM_STEPS: u32 = 16;
 
-/// Most authentication data of a client in one exchange, in bytes: enough for any token or ticket.
+/// The maximum total Authentication Data that a client may send in one exchange, in bytes. It is enough for any token or ticket.
 const MAXIMUM_DATA: usize = 64 << 10;
 
-/// Data from the client for its mechanism.
+/// The client's input to the authentication mechanism, from one CONNECT or AUTH packet.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AuthenticationStep {
-    /// Whether a new exchange begins. An earlier one is then over.
+    /// Whether this step starts a new authentication exchange, which replaces any earlier exchange.
     pub begins: bool,
     /// The method: one of [`Config::authentication_methods`](crate::Config::authentication_methods).
     pub method: Utf8String,
-    /// Authentication Data.
+    /// The Authentication Data property of the client's packet.
     pub data: Option<Bytes>,
 }
 
-/// The answer of the mechanism.
+/// The authentication mechanism's response to one step of the exchange.
 #[derive(Clone, PartialEq, Eq)]
 pub enum AuthenticationResult {
     /// The client must send more data: AUTH 0x18.
     Continue {
-        /// Authentication Data.
+        /// The Authentication Data to send to the client in the AUTH packet.
         data: Option<Bytes>,
     },
     /// The client is authenticated.
@@ -85,7 +85,7 @@ enum ExchangeState {
 /// The authentication exchange of one connection.
 #[derive(Debug)]
 pub(crate) struct AuthenticationExchange {
-    /// The method, which is the same in every packet [MQTT-4.12.0-5]; `None` if the client is identified without one.
+    /// The Authentication Method, which must be the same in every packet [MQTT-4.12.0-5]. `None` if the CONNECT had no method.
     method: Option<Utf8String>,
     state: ExchangeState,
     /// When the present exchange times out.
@@ -95,7 +95,7 @@ pub(crate) struct AuthenticationExchange {
 }
 
 impl AuthenticationExchange {
-    /// Begins an exchange for a CONNECT with a method.
+    /// Starts enhanced authentication for a CONNECT with an Authentication Method. Also returns the first step for the mechanism.
     fn begin(
         method: Utf8String,
         data: Option<Bytes>,
@@ -107,12 +107,13 @@ impl AuthenticationExchange {
         Ok((exchange, step))
     }
 
-    /// Begins an exchange for a CONNECT without a method.
+    /// Starts the single-step exchange for a CONNECT without an Authentication Method, which only waits for the credential check.
     fn without_method(deadline: MonotonicTime) -> Self {
         Self { method: None, state: ExchangeState::AwaitsMechanism, deadline, steps: 0, data: 0 }
     }
 
-    /// Reads an AUTH packet. `deadline` is for the exchange that it may begin.
+    /// Validates an AUTH packet and returns the next step for the mechanism. `deadline` applies only if the packet starts a
+    /// re-authentication.
     fn read(&mut self, auth: Auth, deadline: MonotonicTime) -> Result<AuthenticationStep, Error> {
         let method = match auth.authentication_method {
             Some(method) if self.method.as_ref() == Some(&method) => method,
@@ -147,7 +148,7 @@ impl AuthenticationExchange {
         Ok(AuthenticationStep { begins, method, data })
     }
 
-    /// Whether the mechanism must answer.
+    /// Whether the exchange is waiting for the authentication mechanism's response.
     pub(crate) fn awaits_mechanism(&self) -> bool {
         self.state == ExchangeState::AwaitsMechanism
     }
@@ -162,19 +163,19 @@ impl AuthenticationExchange {
         (self.state != ExchangeState::Idle).then_some(self.deadline)
     }
 
-    /// Sets a new deadline, because the node itself left the client's packets unread.
+    /// Postpones the exchange's deadline. Used when the delay is the node's fault, because it has not read the client's packets.
     pub(crate) fn wait_until(&mut self, deadline: MonotonicTime) {
         self.deadline = deadline;
     }
 
-    /// The method, for CONNACK [MQTT-4.12.0-5].
+    /// Returns the Authentication Method, which CONNACK must repeat [MQTT-4.12.0-5].
     pub(crate) fn method(&self) -> Option<&Utf8String> {
         self.method.as_ref()
     }
 }
 
 impl Connection {
-    /// Keeps a CONNECT with a method until its mechanism has accepted the client.
+    /// Starts enhanced authentication. The CONNECT is held back from the log until the mechanism has accepted the client.
     pub(crate) fn begin_authentication(
         &mut self,
         now: MonotonicTime,
@@ -194,7 +195,8 @@ impl Connection {
         }
     }
 
-    /// Keeps a CONNECT without a method until the client is identified.
+    /// Starts the credential check for a CONNECT without an Authentication Method. The CONNECT is held back from the log until the check
+    /// succeeds.
     pub(crate) fn begin_identification(
         &mut self,
         now: MonotonicTime,
@@ -218,8 +220,8 @@ impl Connection {
     ) {
         let packet_type = packet.packet_type();
         let result = if let Packet::Auth(auth) = packet {
-            // The CONNECT counts as read now: after an exchange of some seconds it would otherwise look older than a CONNECT that came
-            // before it.
+            // Update `read_at`, the log index by which competing CONNECTs are ordered. Otherwise, after an exchange of some seconds, this
+            // CONNECT would look older than one that came before it.
             if let Phase::AwaitAuth { connect } = &mut self.phase {
                 connect.read_at = applied;
             }
@@ -254,7 +256,7 @@ impl Connection {
         answer: AuthenticationResult,
         outputs: &mut Vec<Output>,
     ) {
-        // The answer is too late: the connection or the exchange has ended.
+        // Ignore the result if it comes too late, when no exchange is waiting for it any more.
         let Some(exchange) = self.exchange.as_mut().filter(|exchange| exchange.awaits_mechanism()) else {
             return;
         };
@@ -269,7 +271,7 @@ impl Connection {
             ) => Ok(()),
             (Phase::AwaitAuth { .. } | Phase::Connected { .. }, AuthenticationResult::Continue { data }) => {
                 exchange.state = ExchangeState::AwaitsClient;
-                // Packets that the client sent too early are in the buffer.
+                // The client may have sent its next packet early, so the input buffer must be checked again.
                 self.may_hold_packets = true;
                 self.write_auth(ReasonCode::ContinueAuthentication, data)
             }
@@ -313,7 +315,8 @@ impl Connection {
         }
     }
 
-    /// Proposes the CONNECT of an authenticated client, under the permit of a read.
+    /// Proposes the held-back CONNECT if its client is now authenticated, and returns whether it did. Called during a read, because the
+    /// driver then holds a permit to propose.
     pub(crate) fn propose_authenticated(&mut self, outputs: &mut Vec<Output>) -> bool {
         let rests = self.exchange.as_ref().is_some_and(|exchange| exchange.state == ExchangeState::Idle);
         if !rests || !matches!(self.phase, Phase::AwaitAuth { .. }) {
@@ -322,7 +325,7 @@ impl Connection {
         if let Phase::AwaitAuth { connect } = core::mem::replace(&mut self.phase, Phase::AwaitConnAck) {
             outputs.push(Output::Propose(ConnectionCommand::Connect(*connect)));
         }
-        // A client without a method cannot authenticate again [MQTT-4.12.0-7].
+        // Drop the exchange if the CONNECT had no Authentication Method, because such a client cannot re-authenticate [MQTT-4.12.0-7].
         self.exchange.take_if(|exchange| exchange.method.is_none());
         true
     }

@@ -1,23 +1,25 @@
-//! Reading from a client whose output is backed up: it takes its bytes more slowly than they come.
+//! Decides when to stop reading from a client whose output is backed up, because the client receives more slowly than the broker sends.
 //!
-//! Such a client is still read, since its acknowledgements show that it works, and a message that it has acknowledged must not come again.
-//! Reading pauses only where the client could make the node hold more and more for it. `in_flight.rs` bounds the answers that come through
-//! the log. This file bounds the rest.
+//! A slow client's socket is still read, because its acknowledgements show that it is alive, and a message that it has acknowledged must
+//! not be sent again. Reading pauses only if the client's packets could make the node buffer ever more output. `in_flight.rs` bounds the
+//! responses that go through the log. This file bounds direct responses and premature acknowledgements.
 
 use crate::{Connection, Reading};
 
-/// Most bytes of PINGRESP and AUTH packets that wait behind other output. A client that pings each second gets there after nine hours.
+/// The maximum bytes of PINGRESP and AUTH packets that may queue up behind blocked output before reading pauses. A client that pings each
+/// second reaches this after nine hours.
 const DIRECT_ANSWERS: usize = 64 << 10;
 
-/// Most acknowledgements beyond the packets that were written. Each may make the core send another message, which has to wait in memory.
-/// A client that reconnects may acknowledge what it got before, up to the usual window.
+/// How many more acknowledgements a backed-up client may send than packets were written to it, before reading pauses. Each one may make the
+/// broker send another message, which has to wait in memory. Some excess is normal: after a reconnect, a client may acknowledge up to a
+/// usual window of messages from its previous connection.
 const EARLY_ACKNOWLEDGEMENTS: i64 = 1024;
 
-/// What a client's packets have added to its waiting output.
+/// Tracks whether a client's output is backed up, and how much further output the client's own packets have caused.
 #[derive(Debug, Default)]
 pub(crate) struct BackedUp {
     is_backed_up: bool,
-    /// Bytes of the answers that were written without the log since the output last had room.
+    /// The bytes of direct responses (PINGRESP and AUTH, which bypass the log) written since the output became backed up.
     direct_answers: usize,
     /// PUBLISH and PUBREL packets written, less the acknowledgements read.
     unacknowledged: i64,
@@ -35,12 +37,12 @@ impl BackedUp {
         }
     }
 
-    /// A packet was written that the client has to acknowledge.
+    /// Records that a packet was written that the client has to acknowledge.
     pub(crate) fn wrote_request(&mut self) {
         self.unacknowledged += 1;
     }
 
-    /// A PUBACK, PUBREC or PUBCOMP was read.
+    /// Records that a PUBACK, PUBREC or PUBCOMP was read from the client.
     pub(crate) fn read_acknowledgement(&mut self) {
         self.unacknowledged -= 1;
         self.has_acknowledged = true;
@@ -53,7 +55,7 @@ impl BackedUp {
 }
 
 impl Connection {
-    /// Says whether so much output waits that the driver takes no more packets from the core.
+    /// Records whether the output is backed up: so many bytes wait for the socket that the driver takes no more packets from the broker.
     pub fn set_backed_up(&mut self, is_backed_up: bool) {
         self.backed_up.is_backed_up = is_backed_up;
         if !is_backed_up {
@@ -61,7 +63,8 @@ impl Connection {
         }
     }
 
-    /// Says that no packet of the core waits for this connection. Then early acknowledgements have cost nothing.
+    /// Records that the broker has no more packets waiting for this connection. Resets the count of premature acknowledgements, because
+    /// they have left no output in memory.
     pub fn set_caught_up(&mut self) {
         self.backed_up.unacknowledged = self.backed_up.unacknowledged.max(0);
     }
@@ -71,7 +74,8 @@ impl Connection {
         core::mem::take(&mut self.backed_up.has_acknowledged)
     }
 
-    /// Applies these bounds to `reading`. They do not hold up another connection that waits for this one's input.
+    /// Returns `Reading::Paused` if a backed-up client has caused too much further output, and otherwise `reading`. Never pauses while
+    /// another connection waits for this one's input.
     pub(crate) fn unless_backed_up(&self, reading: Reading) -> Reading {
         if self.backed_up.is_full() && !self.is_awaited() { Reading::Paused } else { reading }
     }

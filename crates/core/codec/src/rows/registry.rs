@@ -1,4 +1,5 @@
-//! The rows of the registry. Each value is whole without its key.
+//! Encodes the stored rows of the registry: users, tenants, bans, tokens and the audit trail. Each value repeats the data in its key, so
+//! decoding needs only the key's first byte.
 //!
 //! ```text
 //!   key               value
@@ -46,7 +47,7 @@ const USED_NAME: u8 = 93;
 const TENANT: u8 = 94;
 const FORMER_MEMBER: u8 = 95;
 
-/// The first bytes of the keys of the registry's rows.
+/// The first key byte of each kind of registry row.
 pub(super) const KINDS: [u8; 11] =
     [HEAD, USER, BAN, TOKEN, SIGN_OUT, ANSWER, AUDIT, ANNOTATION, USED_NAME, TENANT, FORMER_MEMBER];
 
@@ -108,7 +109,7 @@ pub(super) fn put_row(row: &RegistryRow, out: &mut BytesMut) {
     }
 }
 
-/// `kind` is one of [`KINDS`].
+/// Decodes a registry row. `kind` is the first byte of its key, and must be one of [`KINDS`].
 pub(super) fn row(kind: u8, value: Bytes) -> Result<RegistryRow, Malformed> {
     let reader = &mut Reader::new("row of the registry", value);
     let row = match kind {
@@ -252,7 +253,7 @@ mod tests {
     use crate::registry::samples::{self, token_bytes};
 
     #[test]
-    fn every_row_has_its_bytes() {
+    fn registry_rows_encode_to_the_expected_bytes_and_back() {
         let next = ConnectionId { node: NodeId(1), boot: Boot(2), serial: 3 };
         let sweep = Some(Sweep { next, since: LogIndex(4), again: Some(LogIndex(5)) });
         let details = UserDetails {

@@ -1,9 +1,9 @@
-//! The row of a topic's retained message; the topic is its key.
+//! Encodes the stored row of a retained message. The row's key is the topic, and its value has this layout:
 //!
 //! ```text
 //!   handle qos(1) [expires-at] size number publisher(8) user(8) [set-at]
 //! ```
-//! `set-at` has no flag: a row from before cluster version 6 ends without it.
+//! The last field, `set-at`, has no presence flag. A row written before cluster version 6 simply ends without it.
 
 use core::num::NonZeroU64;
 
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_date_is_appended_to_the_row_of_older_releases() {
+    fn retained_message_row_round_trips_with_and_without_its_trailing_date() {
         let old = [&[1, 1, 0, 5, 2][..], &[0; 16]].concat();
         for (row, date) in [([&old[..], &[7]].concat(), Some(Timestamp(7))), (old, None)] {
             let (read, mut written) = (retained(row.clone().into()).unwrap(), BytesMut::new());

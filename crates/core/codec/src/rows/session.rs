@@ -1,4 +1,4 @@
-//! The rows of a session and of the items of its queue.
+//! Encodes the stored row of a session, and the rows of its queued messages.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -19,7 +19,7 @@ use crate::reader::{Malformed, Reader};
 use crate::subscription::{filter, pack_options, unpack_options};
 use crate::writer::Writer;
 
-/// Steps of a message in flight, as stored.
+/// The tag bytes for the handshake state of an outbound in-flight message.
 const AWAITING_PUBACK: u8 = 1;
 const AWAITING_PUBREC: u8 = 2;
 const AWAITING_PUBCOMP: u8 = 3;
@@ -111,7 +111,7 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
         out.u32(identifier.map_or(0, NonZeroU32::get));
     }
     out.option(will.as_ref(), put_will);
-    // Left out where it is empty, since 0.2.0 could not read the row.
+    // The remaining fields are omitted while they are empty, because release 0.2.0 cannot read a row that has them.
     let additions = put_additions(session);
     let has_more = link.is_some() || !additions.is_empty();
     if repetitions.is_some() || left_at.is_some() || has_more {
@@ -126,7 +126,7 @@ pub(crate) fn put_session(session: &SessionPart, out: &mut BytesMut) {
         out.u64(added_at.0);
         out.u64(changed_at.0);
     } else if has_more {
-        // No link has an empty definition.
+        // An empty definition means that the session is not a link. A real link's definition is never empty.
         out.bytes(&[]);
     }
     out.raw(&additions);
@@ -353,7 +353,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_memory_for_repetitions_is_decoded_and_bounded() {
+    fn largest_duplicate_detection_state_round_trips_in_under_64_kib() {
         let id = |id| PacketId::new(id).expect("not 0");
         let remembered = |packet_id| {
             let answered = u64::MAX - u64::from(packet_id);
@@ -366,7 +366,7 @@ mod tests {
         let idle = Some((last, u64::MAX));
         let (seen, since, open) = (u64::MAX, u64::MAX, Some(last));
         let counting = PacketIdRun { first: last, top: last, last, seen, since, open, idle };
-        // The most that the state remembers.
+        // A session remembers at most 1,024 messages for duplicate detection.
         let messages = (1..=1024).map(remembered).collect();
         let whole = Repetitions::new(u64::MAX, LogIndex(u64::MAX), true, messages, counting);
         let mut bytes = BytesMut::new();

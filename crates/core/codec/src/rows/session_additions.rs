@@ -1,5 +1,5 @@
-//! The end of a session's row: what cluster versions from 4 on have added. Each addition begins with its number, and is left out while it
-//! is empty. So the row of an earlier cluster version has none.
+//! Encodes the optional fields at the end of a session's stored row, which cluster version 4 and later have added. Each field begins with a
+//! tag byte and is omitted while it is empty, so rows of earlier cluster versions have none of them.
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -20,7 +20,7 @@ use crate::reader::{Malformed, Reader};
 use crate::registry::{login, put_login};
 use crate::writer::Writer;
 
-/// A message for each held identifier, in their order.
+/// Tag of the field with one `KnownMessage` for each inbound QoS 2 packet identifier that awaits PUBREL, in the order of `unreleased`.
 const HELD_MESSAGES: u8 = 1;
 const DEDUPLICATION: u8 = 2;
 const UNDELIVERED: u8 = 3;
@@ -29,9 +29,9 @@ const BACKLOG: u8 = 5;
 const DEFERRED: u8 = 6;
 const LINK_MARKS: u8 = 7;
 const LOGIN: u8 = 8;
-/// For each replay, in their order: its way through a stream, if it has one.
+/// Tag of the field with an optional `Reading` (the progress through a stream's history) for each entry of `replays`, in order.
 const READINGS: u8 = 9;
-/// Once for each cursor.
+/// Tag of one `Cursor`, the session's position in a stream. The field is repeated for each cursor.
 const CURSOR: u8 = 10;
 const UNFREED_IDS: u8 = 11;
 const GRANTS: u8 = 12;
@@ -130,7 +130,7 @@ pub(super) fn put_additions(session: &SessionPart) -> BytesMut {
     bytes
 }
 
-/// Reads to the end of the row.
+/// Decodes the tagged optional fields into `session`, up to the end of the row. An unknown tag is an error.
 pub(super) fn additions(reader: &mut Reader, session: &mut SessionPart) -> Result<(), Malformed> {
     while let Some(number) = reader.trailing(Reader::u8)? {
         match number {

@@ -1,4 +1,4 @@
-//! The settings on their way from a command into the header of a stored state.
+//! Tests the encoding of the replicated settings, in the `Configure` command and in the header row of the stored state.
 
 use bytes::{Bytes, BytesMut};
 use proptest::prelude::*;
@@ -21,7 +21,7 @@ fn stored(broker: &Broker) -> Bytes {
 }
 
 #[test]
-fn the_header_changes_its_form_with_cluster_version_4() {
+fn header_row_stores_settings_as_numbered_pairs_from_cluster_version_4() {
     let mut broker = Broker::new(7, Settings { maximum_inflight: 5, events: true, ..Settings::default() });
     apply(&mut broker, ClusterCommand::Upgrade(Upgrade { cluster_version: 3 }));
     let (old, digest) = (stored(&broker), broker.digest().to_be_bytes());
@@ -35,7 +35,7 @@ fn the_header_changes_its_form_with_cluster_version_4() {
 }
 
 #[test]
-fn what_is_not_known_is_not_skipped() {
+fn unknown_invalid_or_repeated_setting_is_a_decode_error() {
     let why = |bytes| decode_cluster_command(Bytes::from_static(bytes)).expect_err("refused").why;
     assert_eq!(why(b"\x20\x02\x01\x05\xff\xff\x03\x01"), "unknown setting; run a newer release");
     assert_eq!(why(b"\x20\x01\x17\x7f"), NO_SUCH_VALUE, "of when_queue_full");
@@ -44,9 +44,10 @@ fn what_is_not_known_is_not_skipped() {
 }
 
 proptest! {
-    /// This also holds if the command comes before its cluster version. The builder compares the digest.
+    /// Settings must survive storing and loading even if `Configure` was proposed for a newer cluster version than the one in force.
+    /// `BrokerBuilder` also verifies the state's digest.
     #[test]
-    fn any_settings_are_loaded_again_before_and_after_each_upgrade(
+    fn any_settings_survive_storing_and_loading_at_every_cluster_version(
         settings in strategy::settings(),
         proposed_for in 1..=NEWEST_CLUSTER_VERSION,
         applied_in in 1..=NEWEST_CLUSTER_VERSION,

@@ -1,4 +1,4 @@
-//! The values for `$SYS` in the header's row.
+//! Encodes the statistics behind the `$SYS` topics, which are stored in the header row.
 
 use alloc::collections::BTreeMap;
 

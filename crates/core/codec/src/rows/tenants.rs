@@ -1,4 +1,4 @@
-//! What tenants add at the end of the header.
+//! Encodes the tenant-related fields at the end of the stored state's header row.
 //!
 //! ```text
 //!   how often each of four quotas was reached, count (tenant until from-weight holds-for-keeping)*

@@ -1,4 +1,4 @@
-//! Counts of undelivered messages: a list of the reasons that have any, each as its number and its count.
+//! Encodes the counts of undelivered messages as a list of (reason number, count) pairs. Reasons with a count of zero are omitted.
 
 use quartet_broker::UndeliveredCounts;
 

@@ -1,4 +1,4 @@
-//! The row of a work queue, behind its name and its rules.
+//! Encodes the state of a work queue. In the stored row it follows the queue's name and rules, which `collector.rs` writes.
 //!
 //! ```text
 //!   queue       done failed is-behind last-worker count key-queue* addition*
@@ -26,12 +26,12 @@ const PAUSED: u8 = 3;
 const DEAD: u8 = 4;
 const WITHHELD: u8 = 5;
 
-/// In place of a stage: a [`Handling`] follows, and then the stage.
+/// Written where a job's stage tag is expected, to say that a [`Handling`] comes first and the real stage tag follows it.
 const HANDLING: u8 = 6;
 /// An open job that [is resumed](OpenJob::is_resumed).
 const RESUMED: u8 = 7;
 
-/// The additions at the end of a queue's row. Each is left out while it is empty.
+/// The tag bytes of the optional fields at the end of a work queue's row. Each field is omitted while it is empty.
 const SERVED_AT: u8 = 1;
 const FAILED_JOBS: u8 = 2;
 const LAST_REQUEST: u8 = 3;
@@ -249,7 +249,7 @@ mod tests {
     use crate::rows::collector::{collector, put_collector};
 
     #[test]
-    fn the_additions_of_cluster_version_6_have_their_bytes() {
+    fn work_queue_fields_added_in_cluster_version_6_encode_to_the_expected_bytes() {
         let bytes =
             b"\x01q\x02\x01j\0\x01\x01\x01\x01\0\0\0\0\0\0\x07\x01\x02\x08\x03\x04\x05\x09\x06\x0a\x07\x08";
         let (read, mut written) = (collector(Bytes::from_static(bytes)).expect("a row"), BytesMut::new());

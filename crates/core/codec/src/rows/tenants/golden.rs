@@ -21,7 +21,7 @@ fn golden(row: RegistryRow, kind: u8, name: &[u8], bytes: &[&[u8]]) {
 }
 
 #[test]
-fn a_tenant() {
+fn tenant_row_encodes_to_the_expected_bytes_and_invalid_rows_are_rejected() {
     use Quota::*;
     let quotas = [Connections, Sessions, StoredBytes, RetainedMessages, RetainedBytes, PublishesPerSecond];
     for (state, number) in [(TenantState::Enabled, 0), (TenantState::Disabled, 1), (TenantState::Removing, 2)]
@@ -32,7 +32,7 @@ fn a_tenant() {
         let rest = b"\x06\x00\x10\x01\x11\x02\x12\x03\x13\x04\x14\x05\x15\x01n\x09";
         golden(RegistryRow::Tenant(tenant.into()), 94, b"a", &[b"\x07\x01a", &[number], rest]);
     }
-    // The number 0, an unknown state, an unknown quota, and a missing end.
+    // Invalid rows: tenant id 0, an unknown state, an unknown quota, and a truncated row.
     for bytes in
         [&b"\0\x01a\0\0\0\0"[..], b"\x07\x01a\x03\0\0\0", b"\x07\x01a\0\x01\x06\0\0\0", b"\x07\x01a\0\0\0"]
     {
@@ -41,7 +41,7 @@ fn a_tenant() {
 }
 
 #[test]
-fn other_rows_of_the_registry() {
+fn tenant_fields_in_registry_rows_encode_to_the_expected_bytes() {
     let tenant = Some(TENANT);
     golden(
         RegistryRow::Head(RegistryHead { tenants_added: 7, ..RegistryHead::default() }),
@@ -73,7 +73,7 @@ fn other_rows_of_the_registry() {
 }
 
 #[test]
-fn a_delayed_message() {
+fn delayed_message_with_a_tenant_encodes_to_the_expected_bytes() {
     let by = Some(DelayedBy { user: "a/u".into(), tenant: Some(TENANT), ..DelayedBy::default() }.into());
     let message = DelayedMessage { number: 1, due: Timestamp(2), is_date: true, size: 3, key: None, by };
     let mut bytes = BytesMut::new();
@@ -83,7 +83,7 @@ fn a_delayed_message() {
 }
 
 #[test]
-fn the_end_of_the_header() {
+fn tenant_fields_are_appended_to_the_header_row_only_when_set() {
     let written = |state: &StateHeader| {
         let mut bytes = BytesMut::new();
         put_header(state, &mut bytes);
