@@ -1,4 +1,4 @@
-//! From the method, the path, the query and the body of an HTTP request to the request of an operation.
+//! Routes an HTTP request to an admin operation, and builds the operation's request from the path, the query and the body.
 
 use std::collections::BTreeMap;
 
@@ -13,22 +13,22 @@ use tonic::codegen::http::{Method, Uri};
 use crate::openapi::Shape;
 use crate::table::{Entry, Table};
 
-/// The beginning of all routes.
+/// The path prefix of all API routes.
 pub(crate) const PREFIX: &str = "/api/v1";
 
-/// The field of a request that holds the body.
+/// The name of the field in a request type that receives the HTTP body.
 pub(crate) const BODY: &str = "body";
 
-/// The part of a row that is about HTTP.
+/// How an operation is exposed over HTTP: method, path, schemas and status codes.
 pub(crate) struct Route {
     pub(crate) method: Method,
-    /// A level `{name}` is the request's field of that name.
+    /// The path below `PREFIX`. A segment `{name}` fills the request's field of that name.
     pub(crate) path: &'static str,
     pub(crate) or_in_query: bool,
     pub(crate) request: Shape,
     pub(crate) answer: Shape,
     pub(crate) content: &'static str,
-    /// The statuses that come with an answer, and their meanings. The first is the usual one.
+    /// The HTTP status codes that can accompany an answer, with their descriptions. The first is the default.
     pub(crate) statuses: Vec<(u16, Option<&'static str>)>,
     pub(crate) refusals: Vec<u16>,
     pub(crate) further: Value,
@@ -50,13 +50,13 @@ impl Route {
         }
     }
 
-    /// The name of its request, with a small first letter.
+    /// Returns the OpenAPI `operationId`: the name of the request type with a lower-case first letter.
     pub(crate) fn operation_id(&self) -> String {
         self.request.name[..1].to_lowercase() + &self.request.name[1..]
     }
 }
 
-/// For each path, the places of its operations in `entries`.
+/// Builds the router that maps each HTTP path to the indexes of its operations in `entries`.
 pub(crate) fn paths<N>(entries: &[Entry<N>]) -> matchit::Router<Vec<usize>> {
     let mut places = BTreeMap::<&str, Vec<usize>>::new();
     for (place, entry) in entries.iter().enumerate() {
@@ -71,36 +71,36 @@ pub(crate) fn paths<N>(entries: &[Entry<N>]) -> matchit::Router<Vec<usize>> {
     paths
 }
 
-/// Why a request has no operation.
+/// Why an HTTP request cannot be routed to an operation.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Miss {
-    /// No route has its path.
+    /// No route matches the request's path.
     Path,
     /// The request's path allows only these methods.
     Method(Vec<String>),
-    /// The characters written with `%` are not UTF-8.
+    /// A percent-encoded part of the URL is not valid UTF-8.
     Encoding,
 }
 
-/// What a request over HTTP says, as text.
+/// The path parameters, query parameters and body of an HTTP request, still as text.
 #[derive(Debug)]
 pub struct Parameters {
     /// The schema of the operation's request.
     schema: Value,
     texts: BTreeMap<String, String>,
-    /// The names of those that the path has decided.
+    /// The names of the parameters that the path sets, and that the query cannot override.
     fixed: Vec<String>,
     /// A parameter that was given two different values.
     contradicted: Option<String>,
-    /// The server reads it once the operator is allowed, and only if the operation [takes one](Self::takes_body).
+    /// The request body. The server reads it only after authorizing the operator, and only if the operation [takes one](Self::takes_body).
     pub body: String,
 }
 
 impl<N> Table<N> {
-    /// The operation of a request over HTTP. HEAD is GET.
+    /// Finds the operation for an HTTP request, and extracts its parameters. HEAD is treated as GET.
     ///
     /// # Errors
-    /// There is none.
+    /// Fails if no route matches the path and the method, or if the URL's encoding is invalid.
     pub fn route(&self, method: &Method, uri: &Uri) -> Result<(&Entry<N>, Parameters), Miss> {
         let asked = if method == Method::HEAD { &Method::GET } else { method };
         let mut methods = Vec::new();
@@ -137,7 +137,7 @@ impl Parameters {
     /// Adds the parameters of a query.
     ///
     /// # Errors
-    /// [`Miss::Encoding`].
+    /// Returns [`Miss::Encoding`] if a percent-encoded name or value is not valid UTF-8.
     pub fn add_query(&mut self, query: &str) -> Result<(), Miss> {
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
@@ -162,12 +162,12 @@ impl Parameters {
             .filter(|name| *name != BODY)
     }
 
-    /// A parameter that the operation does not have.
+    /// Returns the name of a supplied parameter that the operation does not accept, if any.
     pub fn unknown(&self) -> Option<&str> {
         self.texts.keys().map(String::as_str).find(|name| self.known().all(|known| known != *name))
     }
 
-    /// A parameter that has two different values.
+    /// Returns the name of a parameter that was supplied with two different values, if any.
     pub fn contradicted(&self) -> Option<&str> {
         self.contradicted.as_deref()
     }
@@ -177,10 +177,10 @@ impl Parameters {
         self.schema["properties"].get(BODY).is_some()
     }
 
-    /// The request. It gets only the fields that its schema has; other parameters are ignored.
+    /// Builds the operation's typed request. Parameters that are not in its schema are ignored.
     ///
     /// # Errors
-    /// INVALID_ARGUMENT with the parameter that is wrong.
+    /// Returns `INVALID_ARGUMENT` if a parameter or the body is invalid; the message says which.
     pub fn request<Q: DeserializeOwned>(&self) -> Result<Q, Status> {
         let in_body = |error| Status::invalid_argument(format!("the body: {error}; see /openapi.json"));
         let mut fields = Vec::new();
@@ -195,7 +195,8 @@ impl Parameters {
             .map_err(in_body)
     }
 
-    /// A parameter as its type. A mistake is an error: it must not turn a dry run into a change, or remove a larger page than was meant.
+    /// Converts a parameter's text to the type in its schema. An invalid value is an error instead of a default: a typo must not turn a dry
+    /// run into a real change, or delete more items than intended.
     fn value(&self, name: &str, schema: &Value) -> Result<Option<Value>, Status> {
         let is_required = is_required(&self.schema, name);
         let Some(text) = self.texts.get(name).map(String::as_str).or(is_required.then_some("")) else {
@@ -222,13 +223,14 @@ pub(crate) fn is_required(schema: &Value, field: &str) -> bool {
     schema["required"].as_array().is_some_and(|all| all.iter().any(|name| name == field))
 }
 
-/// "queued, bytes or dropped".
+/// Lists the allowed values for an error message, as in "queued, bytes or dropped".
 fn one_of(names: &[Value]) -> String {
     let all = Vec::from_iter(names.iter().filter_map(Value::as_str)).join(", ");
     all.rsplit_once(", ").map_or_else(|| all.clone(), |(others, last)| format!("{others} or {last}"))
 }
 
-/// Reads `+` as a space. As a whole level of a filter it stays the wildcard, which is how people type it.
+/// Decodes `+` in a query value as a space, except where it is a whole level of the `filter` parameter: users type the MQTT wildcard
+/// unescaped.
 fn with_spaces(name: &str, value: &str) -> String {
     let level = |level: &str| {
         if name == "filter" && level == "+" { level.to_owned() } else { level.replace('+', " ") }
@@ -254,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_id_may_hold_anything() {
+    fn routing_decodes_parameters_and_rejects_bad_paths_methods_and_encodings() {
         let found: KickClient = read(Method::DELETE, "/api/v1/clients/a%2Fb%20c").expect("a route");
         assert_eq!(found.client_id, "a/b c");
         let found: ListRetained =
@@ -274,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn the_query_sets_only_what_is_described_for_it() {
+    fn query_cannot_override_a_path_parameter_or_set_a_hidden_field() {
         let found: RemoveMember =
             read(Method::DELETE, "/api/v1/members/-?name=other&force=true").expect("a route");
         assert_eq!(found, RemoveMember { name: "-".to_owned(), force: false });

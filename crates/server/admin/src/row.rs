@@ -1,4 +1,4 @@
-//! A row of the table: how an operation is reached, who may use it, and what its answers mean.
+//! A row in the table of admin operations: how an operation is reached, who may use it, and which HTTP statuses it returns.
 
 use std::time::Duration;
 
@@ -15,25 +15,27 @@ use crate::grpc::Wire;
 use crate::openapi::Shape;
 use crate::routing::{Parameters, Route};
 
-/// Longest time for a node to answer from memory.
+/// Timeout for a request that a node answers from memory.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The timeout for a node that first asks all other nodes, in up to two rounds.
 pub(crate) const ALL_TIMEOUT: Duration = Duration::from_secs(6);
 
-/// Longest time for a change. The node itself gives up after 10 s.
+/// Timeout for a request that changes state. It exceeds the 10 s after which the node itself gives up.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Longest time for a change by the leader: two commits, each of which it gives up after 10 s, and the formatting of a disk.
+/// Timeout for a change that only the leader can make. It covers two commits of up to 10 s each, and the initialization of a new member's
+/// disk.
 pub(crate) const LEADER_TIMEOUT: Duration = Duration::from_secs(25);
 
-/// Longest time for a change that all nodes confirm. A dead one is waited for until its boot has ended. The node gives up after 27 s.
+/// Timeout for a change that all nodes must confirm, such as revoking access. A dead node delays it until the leader declares that node's
+/// process gone. The asked node itself gives up after 27 s.
 pub(crate) const WITHDRAWAL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// An answer that comes part by part.
+/// A streamed answer.
 pub type Parts<T> = BoxStream<'static, Result<T, Status>>;
 
-/// Who may use an operation over HTTP. On the cluster's port every operator is a writer.
+/// The role needed to use an operation over HTTP. Over gRPC on the cluster port, every operator has write access.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Who {
     /// Tokens with the role `read` or `write`.
@@ -42,33 +44,33 @@ pub enum Who {
     Writer,
 }
 
-/// What a row says, without the types.
+/// The metadata of an operation that does not depend on its request and answer types.
 pub struct About {
-    /// The name of its call on the cluster's port.
+    /// The name of the operation's gRPC method on the cluster port.
     pub name: String,
-    /// Who may use it.
+    /// The role needed to use the operation over HTTP.
     pub who: Who,
-    /// Whether tokens with the role `users` may use it too.
+    /// Whether tokens with the role `users` may also use the operation.
     pub is_for_users: bool,
-    /// Whether each use has a line in the log.
+    /// Whether the node writes a log message for each use of the operation.
     pub logged: bool,
     pub(crate) within: Duration,
     pub(crate) at_leader: bool,
     pub(crate) route: Option<Route>,
 }
 
-/// The row of an operation with the request `Q` and the answer `A`.
+/// The full definition of an operation with request type `Q` and answer type `A`.
 pub struct Row<Q, A> {
     pub(crate) about: About,
     pub(crate) wire: Wire<Q, A>,
     pub(crate) http: Option<Http<Q, A>>,
-    /// The test for each status of the route but the first.
+    /// Predicates that choose an answer's HTTP status: one for each of the route's statuses after the default.
     pub(crate) cases: Vec<fn(&A) -> bool>,
-    /// What the audit trail gets before a request is carried out.
+    /// Builds the audit record that is written before a request is executed, or returns `None` for no record.
     pub(crate) audit: fn(&Q) -> Option<Audited>,
 }
 
-/// A change for the audit trail: its kind, as the command is called, and what it changes.
+/// A change as recorded in the audit trail: the command's name, such as "link add", and the subject that it changes.
 pub type Audited = (&'static str, String);
 
 pub(crate) struct Http<Q, A> {
@@ -76,7 +78,7 @@ pub(crate) struct Http<Q, A> {
     pub(crate) answer: fn(&A) -> Value,
 }
 
-/// An operation with a route below `/api/v1`. Its call on the cluster's port carries JSON, and has the name of its `operationId`.
+/// Defines an operation with an HTTP route below `/api/v1`. Its gRPC method carries JSON, and is named after the OpenAPI `operationId`.
 pub(crate) fn route<Q, A>(method: Method, path: &'static str, who: Who) -> Row<Q, A>
 where
     Q: Serialize + DeserializeOwned + JsonSchema,
@@ -89,7 +91,7 @@ where
     Row { http: Some(Http { request: Parameters::request, answer: |answer| json!(answer) }), ..row }
 }
 
-/// A call that only nodes make. It carries JSON.
+/// Defines an internal operation that has no HTTP route. Its gRPC method carries JSON.
 pub(crate) fn between_nodes<
     Q: Serialize + DeserializeOwned,
     A: Serialize + DeserializeOwned + Send + 'static,
@@ -99,7 +101,7 @@ pub(crate) fn between_nodes<
     Row::new(name, Who::Reader, Wire::json())
 }
 
-/// A call of 0.3.0 that has no route.
+/// Defines a protobuf gRPC operation, kept from release 0.3.0, that has no HTTP route.
 pub(crate) fn call<Q: Message + Default, A: Message + Default + 'static>(name: &str, who: Who) -> Row<Q, A> {
     Row::new(name, who, Wire::protobuf())
 }
@@ -120,7 +122,7 @@ impl<Q, A> Row<Q, A> {
         Self { about, wire, http: None, cases: Vec::new(), audit: |_| None }
     }
 
-    /// The route is also this call of 0.3.0.
+    /// Makes the operation's gRPC method use protobuf and this name, for compatibility with release 0.3.0.
     pub(crate) fn protobuf(mut self, name: &str) -> Self
     where
         Q: Message + Default,
@@ -130,63 +132,65 @@ impl<Q, A> Row<Q, A> {
         self
     }
 
-    /// How long a client waits for the answer, if not as for other reads or changes.
+    /// Overrides the default time that a client waits for the answer.
     pub(crate) fn within(mut self, time: Duration) -> Self {
         self.about.within = time;
         self
     }
 
-    /// Only the leader carries it out. Other nodes answer its call with ABORTED, and pass a request over HTTP on.
+    /// Marks the operation as leader-only. Other nodes reject its gRPC call with `ABORTED`, and forward its HTTP requests to the leader.
     pub(crate) fn at_leader(mut self) -> Self {
         self.about.at_leader = true;
         self.within(LEADER_TIMEOUT)
     }
 
-    /// Whether each use is logged. Without this it is, unless a reader's GET.
+    /// Sets whether each use is logged. By default, operations are logged if they need the write role or use an HTTP method other than GET.
     pub(crate) fn logged(mut self, logged: bool) -> Self {
         self.about.logged = logged;
         self
     }
 
-    /// Tokens with the role `users` may use it.
+    /// Allows tokens with the role `users` to use the operation.
     pub(crate) fn for_users(mut self) -> Self {
         self.about.is_for_users = true;
         self
     }
 
-    /// What the audit trail gets; it must have no secret. Changes of users, bans and tokens need none: they carry their record.
+    /// Sets the function that builds the operation's audit record, which must contain no secret. Changes of users, bans and tokens do not
+    /// need this, because their log commands carry the record.
     pub(crate) fn audited(mut self, audit: fn(&Q) -> Option<Audited>) -> Self {
         self.audit = audit;
         self
     }
 
-    /// The usual status and its meaning, if not 200 with the comment of the answer.
+    /// Sets the HTTP success status and its description. The default is 200, described by the answer type's doc comment.
     pub(crate) fn gives(self, status: u16, meaning: &'static str) -> Self {
         self.with_route(|route| route.statuses[0] = (status, Some(meaning)))
     }
 
-    /// Another status, for the answers that pass `test`.
+    /// Adds an HTTP status that is returned when `test` is true for the answer.
     pub(crate) fn gives_if(mut self, status: u16, meaning: &'static str, test: fn(&A) -> bool) -> Self {
         self.cases.push(test);
         self.with_route(|route| route.statuses.push((status, Some(meaning))))
     }
 
-    /// An error that programs should expect, for the description.
+    /// Lists an error status in the OpenAPI document, so that clients know to expect it.
     pub(crate) fn refuses(self, status: u16) -> Self {
         self.with_route(|route| route.refusals.push(status))
     }
 
-    /// `-` in the path stands for the query's parameter of that name, since browsers cannot send `.` and `..` in a path.
+    /// Lets a client write `-` for a path parameter and pass its value in the query, because browsers cannot send `.` or `..` as a path
+    /// segment.
     pub(crate) fn or_in_query(self) -> Self {
         self.with_route(|route| route.or_in_query = true)
     }
 
-    /// The content type of the answer, if not JSON.
+    /// Sets the answer's content type. The default is JSON.
     pub(crate) fn content(self, content: &'static str) -> Self {
         self.with_route(|route| route.content = content)
     }
 
-    /// Further fields of its Operation Object in OpenAPI.
+    /// Adds extra fields to this route's Operation Object in the OpenAPI document.
     pub(crate) fn describing(self, fields: Value) -> Self {
         self.with_route(|route| route.further = fields)
     }

@@ -1,4 +1,4 @@
-//! Joins the rows of all subjects with the handlers of a node.
+//! The dispatch table, which connects the definition (row) of each admin operation to a node's handler for it.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -11,37 +11,38 @@ use crate::operations::{Handlers, entries};
 use crate::routing::Parameters;
 use crate::row::{About, Audited, Parts, Row};
 
-/// A request of an operator. `operations!` implements it.
+/// The request type of an admin operation. The `operations!` macro implements this trait.
 pub trait Operation: Sized + Send + 'static {
-    /// What a node answers.
+    /// The type of the node's response.
     type Answer: Send + 'static;
 
-    /// The operation's row of the table.
+    /// Returns the operation's definition: its route, required role, timeout and encoding.
     fn row() -> Row<Self, Self::Answer>;
 }
 
-/// The handler of an operation. A node that lacks one does not compile.
+/// A node's handler for the operation `O`. A missing handler is a compile error.
 pub trait Perform<O: Operation>: Forward + Audit {
-    /// Carries it out. The code of an error chooses the status over HTTP, and its message is shown to the operator.
+    /// Executes the request. An error's gRPC code determines the HTTP status, and its message is shown to the operator.
     fn perform(&self, request: O) -> impl Future<Output = Result<O::Answer, Status>> + Send;
 }
 
-/// A node that can pass a request on.
+/// A node that can forward a request to the leader.
 pub trait Forward: Sync + 'static {
-    /// Has the leader carry it out.
+    /// Executes the request on the leader, and returns the leader's answer.
     fn at_leader<O: Operation>(&self, request: O) -> impl Future<Output = Result<O::Answer, Status>> + Send;
 }
 
 /// A node that keeps the audit trail. A change is recorded before it is tried, so that none is missing if the node dies.
 pub trait Audit {
-    /// Records a change, unless it needs the leader and this is another node. Returns the number of the record.
+    /// Writes an audit record for a change, and returns the record's number. Records nothing if `needs_leader` is set and this node is not
+    /// the leader.
     fn record(&self, change: Audited, needs_leader: bool) -> BoxFuture<'_, Option<u64>>;
 
-    /// Notes that the change of a record has failed.
+    /// Marks the change in audit record `number` as failed.
     fn record_failure(&self, number: u64) -> BoxFuture<'_, ()>;
 }
 
-/// Carries out `work` with its record in the audit trail, if it has one.
+/// Runs `work`. If `change` is given, records it in the audit trail first, and marks the record as failed if `work` fails.
 async fn audited<A>(
     node: &impl Audit,
     change: Option<Audited>,
@@ -57,10 +58,10 @@ async fn audited<A>(
     answer
 }
 
-/// Carries out an operator's request as its row says: with its record in the audit trail, and at the leader if it needs that.
+/// Executes an operator's request, writing an audit record and forwarding to the leader if the operation requires that.
 ///
 /// # Errors
-/// Those of its handler.
+/// Returns the error of the operation's handler, or of forwarding to the leader.
 pub async fn carry_out<N: Perform<O>, O: Operation>(node: &N, request: O) -> Result<O::Answer, Status> {
     let Row { about: About { at_leader, .. }, audit, .. } = O::row();
     let change = audit(&request);
@@ -68,7 +69,7 @@ pub async fn carry_out<N: Perform<O>, O: Operation>(node: &N, request: O) -> Res
     audited(node, change, false, work).await
 }
 
-/// The rows of a subject: `Request => Answer: row;`.
+/// Defines a group of admin operations, each written as `Request => Answer: row;`.
 macro_rules! operations {
     ($($request:ty => $answer:ty: $row:expr;)*) => {
         $(impl $crate::Operation for $request {
@@ -79,7 +80,7 @@ macro_rules! operations {
             }
         })*
 
-        /// A node with a handler for each operation of this subject.
+        /// A node that has a handler for each operation of this module.
         pub trait Handlers: $($crate::Perform<$request> +)* {}
         impl<N: $($crate::Perform<$request> +)*> Handlers for N {}
 
@@ -89,7 +90,7 @@ macro_rules! operations {
     };
 }
 
-/// The subjects of the table.
+/// Combines the operations of the listed modules into one `Handlers` trait and one list of table entries.
 macro_rules! subjects {
     ($($subject:ident)*) => {
         /// A node with a handler for each operation.
@@ -104,16 +105,16 @@ macro_rules! subjects {
 
 pub(crate) use {operations, subjects};
 
-/// All operations, for a node of the type `N`.
+/// The dispatch table of all admin operations, with the handlers of the node type `N`.
 pub struct Table<N> {
     pub(crate) entries: Vec<Entry<N>>,
-    /// For each path over HTTP, the places of its entries.
+    /// Maps each HTTP path to the indexes of its operations in `entries`.
     pub(crate) paths: matchit::Router<Vec<usize>>,
 }
 
-/// One operation.
+/// One operation in the dispatch table: its metadata and its handler.
 pub struct Entry<N> {
-    /// The description from the operation's row.
+    /// The operation's name, required role, timeout and route.
     pub about: About,
     /// How the operation is carried out.
     pub work: Work<N>,
@@ -123,11 +124,11 @@ type Later<'a, T> = BoxFuture<'a, Result<T, Status>>;
 
 /// How an operation is carried out.
 pub enum Work<N> {
-    /// The operation's handler performs it.
+    /// The node's `Perform` implementation executes the operation.
     Handler {
-        /// From the message of a call to those of its answer.
+        /// Handles a gRPC call: takes the encoded request, and returns the encoded messages of the answer.
         grpc: fn(&N, Bytes) -> Later<'_, Parts<Bytes>>,
-        /// From the parameters of a route to a status and JSON.
+        /// Handles an HTTP request: takes its parameters, and returns a status code and a JSON body.
         http: fn(&N, Parameters) -> Later<'_, (StatusCode, Value)>,
     },
     /// The HTTP server itself performs the operation.
@@ -144,7 +145,7 @@ impl<N: Handlers> Default for Table<N> {
 }
 
 impl<N> Table<N> {
-    /// The operation whose call has this name.
+    /// Looks up an operation by the name of its gRPC method.
     pub fn call(&self, name: &str) -> Option<&Entry<N>> {
         self.entries.iter().find(|entry| entry.about.name == name)
     }
@@ -191,7 +192,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// A node that refuses everything.
+    /// A stub node for tests that fails every request.
     pub(crate) struct Idle;
 
     impl Forward for Idle {
@@ -217,7 +218,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn no_two_operations_have_one_name_or_route() {
+    fn operation_names_and_routes_are_unique() {
         let (mut names, mut routes) = (BTreeSet::new(), BTreeSet::new());
         for Entry { about, .. } in Table::<Idle>::default().entries {
             assert!(names.insert(about.name.clone()), "{}", about.name);

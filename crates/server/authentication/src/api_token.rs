@@ -1,7 +1,7 @@
-//! What the registry has of a token of the API.
+//! Digests of API tokens, which the cluster stores instead of the tokens themselves.
 //!
-//! A cookie carries a part that only the token gives, and is signed with the token's digest. So neither a cookie nor a backup is enough to
-//! make another cookie.
+//! A console cookie contains a value that can be derived only from the token, and is signed with the token's digest. So neither a stolen
+//! cookie nor a backup, which has the digest, is enough on its own to forge another cookie.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use quartet_broker::TokenDigest;
@@ -18,7 +18,7 @@ pub fn cookie_part(token: &str) -> [u8; 32] {
     sha256(format!("cookie\n{token}").as_bytes())
 }
 
-/// Compares in constant time.
+/// Compares two token digests in constant time.
 pub fn are_equal(one: &TokenDigest, other: &TokenDigest) -> bool {
     verify_slices_are_equal(&one.0, &other.0).is_ok()
 }

@@ -1,13 +1,14 @@
-//! Lets clients wait after wrong credentials.
+//! Throttles password guessing: after repeated wrong credentials, a client must wait before its next attempt.
 //!
 //! ```text
 //!   wrong credentials in the record: one more with each, one less after each `forgotten`
 //!       up to `free`   no wait
 //!       above          `first`, then twice as long each time, up to `longest`
 //! ```
-//! There are three records: for the client (user name, client id and address), for the user from any address, and for the address. Only the
-//! first has long waits: others can cause those of the user, and one address may be a whole site or a balancer. A repeated wrong password
-//! does not count again (`wrong_passwords.rs`). A waiting client costs no hash, is told to try later, and does not extend its wait.
+//! Failures are counted in three records: per client (user name, client id and address), per user, and per address. Only the per-client
+//! record causes long waits, because strangers can trigger a user's waits, and one address may be a whole site or a load balancer.
+//! Repeating the same wrong password does not count again (`wrong_passwords.rs`). An attempt during a wait is told to try later; it costs
+//! no hash and does not extend the wait.
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -16,7 +17,8 @@ use std::time::{Duration, Instant};
 use quartet_edge::limits::half_open::client_network;
 use quartet_edge::limits::keyed_table::KeyedTable;
 
-/// The waits of one kind of record.
+/// Back-off parameters: `free` failures cause no wait, then the wait doubles from `first` up to `longest`. One failure is forgiven per
+/// `forgotten` interval.
 #[derive(Debug)]
 struct FailurePace {
     free: f64,
@@ -25,7 +27,7 @@ struct FailurePace {
     longest: Duration,
 }
 
-/// Allows for a few typing errors.
+/// Back-off for a single client. The free attempts allow for a few typing errors.
 const OF_CLIENT: FailurePace = FailurePace {
     free: 5.0,
     forgotten: Duration::from_secs(120),
@@ -33,7 +35,7 @@ const OF_CLIENT: FailurePace = FailurePace {
     longest: Duration::from_secs(60),
 };
 
-/// Guesses with many client ids or from many addresses. The real user may be among those who wait.
+/// Back-off per user, against guessing with many client ids or from many addresses. Waits are short because they also delay the real user.
 const OF_USER: FailurePace = FailurePace {
     free: 50.0,
     forgotten: Duration::from_secs(5),
@@ -41,8 +43,8 @@ const OF_USER: FailurePace = FailurePace {
     longest: Duration::from_secs(2),
 };
 
-/// Many clients may share an address, and hundreds may have an old password after a change. The operator configures how many pass without a
-/// wait.
+/// Back-off per IP address. Waits are short, because many clients may share an address and hundreds may still use an old password after a
+/// change. The number of free failures comes from the configuration.
 const OF_ADDRESS: FailurePace = FailurePace {
     free: 0.0,
     forgotten: Duration::from_secs(1),
@@ -54,15 +56,15 @@ const OF_ADDRESS: FailurePace = FailurePace {
 pub(super) struct AttemptKey<'a> {
     pub(super) address: IpAddr,
     pub(super) user: &'a str,
-    /// Empty if unknown.
+    /// The MQTT client id, or empty if it is not known.
     pub(super) client_id: &'a str,
 }
 
-/// All records. When the table is full, only the limit for hashes remains.
+/// The records of failed logins. When the table is full, new offenders are slowed only by the limit on concurrent password hashes.
 #[derive(Debug, Default)]
 pub(super) struct FailedAttempts {
     records: KeyedTable<Record>,
-    /// Wrong passwords of one address that pass without a wait; 0: they do not count.
+    /// Number of wrong passwords from one address before waits begin. 0 disables the per-address limit.
     free_of_address: AtomicU32,
 }
 
@@ -75,7 +77,7 @@ struct Record {
 }
 
 impl Record {
-    /// The wrong credentials that still count.
+    /// Returns the failure count at `now`, after subtracting the failures forgiven over time.
     fn left(&self, now: Instant) -> f64 {
         let forgotten =
             now.saturating_duration_since(self.at).as_secs_f64() / self.pace.forgotten.as_secs_f64();
@@ -87,7 +89,7 @@ impl Record {
         self.at = now;
         let above = self.wrong - free;
         if above > 0.0 {
-            // 2^30 times the shortest wait is far above the longest.
+            // Cap the exponent at 30: the result is then already far above the longest wait.
             let times = (above - 1.0).min(30.0).exp2();
             let wait = (self.pace.first.as_secs_f64() * times).min(self.pace.longest.as_secs_f64());
             self.until = now + Duration::from_secs_f64(wait);
@@ -96,12 +98,12 @@ impl Record {
 }
 
 impl FailedAttempts {
-    /// Sets how many wrong passwords of one address pass without a wait; 0: they do not count.
+    /// Sets the number of wrong passwords from one address before waits begin. 0 disables the per-address limit.
     pub(super) fn limit_addresses(&self, free: u32) {
         self.free_of_address.store(free, Ordering::Relaxed);
     }
 
-    /// Whether the client may be checked now.
+    /// Whether the client may attempt a login now, because no wait is running for it, its user or its address.
     pub(super) fn admits(&self, who: AttemptKey<'_>, now: Instant) -> bool {
         let records = self.records.lock();
         self.keys(who).all(|(key, _, _)| records.get(key).is_none_or(|record| record.until <= now))
@@ -125,7 +127,7 @@ impl FailedAttempts {
         }
     }
 
-    /// The records of a client, its own first: key, pace, and the number of attempts without a wait.
+    /// Returns the records that apply to an attempt, the per-client record first, each as (table key, back-off parameters, free failures).
     fn keys(&self, who: AttemptKey<'_>) -> impl Iterator<Item = (u64, &'static FailurePace, f64)> {
         let AttemptKey { address, user, client_id } = who;
         let address = client_network(address);
@@ -152,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_grow_and_are_forgotten() {
+    fn wait_grows_with_failed_logins_and_resets_after_a_success() {
         let attempts = FailedAttempts::default();
         let ann = who(HERE, "ann", "desk");
         let mut now = Instant::now();
@@ -179,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn an_address_has_the_configured_limit() {
+    fn address_is_throttled_only_if_a_limit_is_configured() {
         let attempts = FailedAttempts::default();
         let now = Instant::now();
         let many = |attempts: &FailedAttempts| {
@@ -198,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn one_user_from_many_addresses() {
+    fn guessing_from_many_addresses_briefly_throttles_the_user() {
         let attempts = FailedAttempts::default();
         let now = Instant::now();
         for address in 0..100 {

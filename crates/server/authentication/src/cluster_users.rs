@@ -1,4 +1,5 @@
-//! Checks a password against the users of the cluster. The CONNECT names the secret that has matched, and the log judges it again.
+//! Checks a password against the cluster's replicated users. The proposed CONNECT command identifies the secret that matched, and the state
+//! machine checks that it is still valid.
 
 use quartet_broker::{Broker, Principal, SecretHash};
 use quartet_connection::ClientIdentity;
@@ -8,14 +9,14 @@ use super::guard::LoginAttempt;
 use super::password_hash::PasswordHash;
 use super::{CheckResult, LoginRequest, secret};
 
-/// What the registry has about a user name.
+/// The result of looking up a user name in the cluster's user registry.
 #[derive(Default)]
 pub(super) struct Lookup {
-    /// Whether the cluster checks names at all.
+    /// Whether the cluster has ever had a user. Until then, it does not check user names.
     pub(super) has_had_users: bool,
-    /// The secrets that count, the newer one first. Without any, other sources decide.
+    /// The user's valid secrets, newest first. If there are none, the other authentication sources decide.
     pub(super) secrets: Vec<SecretHash>,
-    /// The secret of another user, whose check takes as long.
+    /// Another user's secret, checked as a decoy so that an unknown name takes as long as a known one.
     stand_in: Option<SecretHash>,
     /// A seed that is the same on all nodes and unknown to clients.
     pub(super) seed: u64,
@@ -60,7 +61,7 @@ impl Lookup {
         CheckResult::Refused(ReasonCode::BadUserNameOrPassword)
     }
 
-    /// Takes as long for an unknown name as for the next known one.
+    /// Hashes the password against a decoy secret, so that the response time does not reveal that the user name is unknown.
     pub(super) async fn pretend(&self, attempt: &mut LoginAttempt<'_>) -> Result<(), ReasonCode> {
         match self.stand_in.as_ref().and_then(parsed) {
             Some((_, hash)) => attempt.pretend(hash).await,

@@ -6,13 +6,13 @@ use std::path::{Path, PathBuf};
 use quartet_edge::file_watch::RefusedFile;
 use quartet_text_file as text_file;
 
-/// One error.
+/// An error in a file used for authentication, such as a password file or a key.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub struct AuthFileError {
     /// The configuration key that names the file.
     pub setting: &'static str,
     path: PathBuf,
-    /// The line, counted from 1; 0: the whole file.
+    /// The line number, starting at 1. It is 0 if the error concerns the whole file.
     line: usize,
     wrong: String,
 }
@@ -22,7 +22,7 @@ impl AuthFileError {
         Self { setting, path: path.to_owned(), line: 0, wrong: wrong.into() }
     }
 
-    /// The file cannot be read as text.
+    /// Creates the error for a file that cannot be read as text.
     fn of_text(setting: &'static str, path: &Path, fault: &text_file::TextFileError) -> Self {
         Self::of_line(setting, path, fault.line().unwrap_or(0), fault.wrong())
     }

@@ -27,7 +27,7 @@ use super::verified_passwords::VerifiedPasswords;
 use super::wrong_passwords::WrongPasswords;
 use quartet_metrics::authentication::AuthenticationMetrics;
 
-/// Shared by all connections of the process, and kept when files are reloaded.
+/// The protection against password guessing. All connections of the process share it, and it survives a reload of the authentication files.
 pub(super) struct Guard {
     attempts: FailedAttempts,
     pub(super) hashing: Hashing,
@@ -47,15 +47,15 @@ impl Guard {
         Self { attempts, hashing, wrong, remembered, counters }
     }
 
-    /// Sets how many wrong passwords of one address pass without a wait; 0: they do not count.
+    /// Sets the number of wrong passwords from one address before waits begin. 0 disables the per-address limit.
     pub(super) fn limit_addresses(&self, free: u32) {
         self.attempts.limit_addresses(free);
     }
 
-    /// Whether credentials that can be guessed may be checked now.
+    /// Checks that a login from `address` as `user` is not currently throttled.
     ///
     /// # Errors
-    /// 0x9F: too many wrong credentials came from this address, or for this user.
+    /// Returns 0x9F (Connection rate exceeded) after too many wrong credentials from this address, or for this user.
     pub(super) fn admits(&self, address: IpAddr, user: &str) -> Result<(), ReasonCode> {
         self.admits_client(AttemptKey { address, user, client_id: "" })
     }
@@ -77,7 +77,7 @@ impl Guard {
         self.attempts.was_wrong(AttemptKey { address, user, client_id: "" }, Instant::now());
     }
 
-    /// Begins an attempt.
+    /// Creates the state that tracks one login attempt.
     pub(super) fn attempt<'a>(&'a self, login: &'a LoginRequest) -> LoginAttempt<'a> {
         let credentials = &login.credentials;
         let who = AttemptKey {
@@ -90,7 +90,7 @@ impl Guard {
     }
 }
 
-/// One client until the decision.
+/// One client's login attempt, from its CONNECT until it is accepted or rejected.
 pub(super) struct LoginAttempt<'a> {
     guard: &'a Guard,
     who: AttemptKey<'a>,
@@ -99,10 +99,10 @@ pub(super) struct LoginAttempt<'a> {
 }
 
 impl LoginAttempt<'_> {
-    /// Call this before a check of anything that can be guessed.
+    /// Checks that the client is not throttled. Call this before verifying any credential that can be guessed.
     ///
     /// # Errors
-    /// 0x9F: too many wrong credentials came from this client, from its address, or for this user.
+    /// Returns 0x9F (Connection rate exceeded) after too many wrong credentials from this client, from its address, or for this user.
     pub(super) fn begin(&mut self) -> Result<(), ReasonCode> {
         if !self.has_begun {
             self.guard.admits_client(self.who)?;
@@ -116,10 +116,11 @@ impl LoginAttempt<'_> {
         self.guard.remembered.knows(self.who.user, text, self.password)
     }
 
-    /// Whether the password matches a hash, which is `text` when it is written. That is expensive.
+    /// Whether the client's password matches `hash`, which is expensive to compute. `text` is the hash in its written form, used as a cache
+    /// key.
     ///
     /// # Errors
-    /// Those of [`begin`](Self::begin) and [`Hashing::run`].
+    /// Fails if the client is throttled (see [`begin`](Self::begin)) or the hashing queue is full (see [`Hashing::run`]).
     pub(super) async fn verify(&mut self, text: &str, hash: PasswordHash) -> Result<bool, ReasonCode> {
         let is_right = self.hash(text, move |password| hash.is_of(password)).await?;
         if is_right {
@@ -128,7 +129,7 @@ impl LoginAttempt<'_> {
         Ok(is_right)
     }
 
-    /// Takes as long for an unknown user. The result is ignored, even if the password matches that hash.
+    /// Computes a decoy hash, so that an unknown user takes as long as a known one. The result is ignored even if the password matches.
     pub(super) async fn pretend(&mut self, hash: PasswordHash) -> Result<(), ReasonCode> {
         let is_right = move |password: &[u8]| {
             std::hint::black_box(hash.is_of(password));
@@ -137,7 +138,7 @@ impl LoginAttempt<'_> {
         self.hash("", is_right).await.map(drop)
     }
 
-    /// A password that was wrong before is refused without a hash.
+    /// Runs the slow password check `is_right`. Returns `false` without running it if this password is already known to be wrong.
     async fn hash(
         &mut self,
         text: &str,
@@ -155,7 +156,7 @@ impl LoginAttempt<'_> {
         Ok(is_right)
     }
 
-    /// Counts the result. Only wrong credentials count, and not a check that failed.
+    /// Records the attempt's outcome for throttling. Only wrong credentials count as a failure, not an error in the check itself.
     pub(super) fn end(self, answer: &Result<ClientIdentity, ReasonCode>) {
         match answer {
             Ok(_) if self.has_begun => self.guard.attempts.was_right(self.who),

@@ -1,7 +1,7 @@
 //! Limits how many password hashes are computed at once, and how many clients wait for one.
 //!
-//! A hash as `quartet passwd` makes it takes 20 ms of a core and 19 MiB of memory. Half of the cores may compute hashes, so that the node
-//! goes on serving during an attack. When the queue is full, clients are told that the node is busy.
+//! A hash with the parameters of `quartet passwd` takes 20 ms of CPU time and 19 MiB of memory. At most half of the cores compute hashes,
+//! so that the node keeps serving during an attack. When the queue is full, clients are told that the node is busy.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use tokio::sync::Semaphore;
 use quartet_metrics::CountGauge;
 use quartet_metrics::authentication::AuthenticationMetrics;
 
-/// The most clients that wait for each place. The last of them is checked within a few seconds, before it gives up.
+/// Maximum number of waiting clients per hashing slot. The last in line is checked within a few seconds, before it gives up.
 const MOST_WAITING: u64 = 128;
 
 pub(super) struct Hashing {
@@ -28,10 +28,10 @@ impl Hashing {
         Self { places: Arc::new(Semaphore::new(places)), most_waiting, counters }
     }
 
-    /// Runs the work when there is a place. It is not run if the caller has gone by then.
+    /// Runs `work` on a blocking thread once a hashing slot is free. It does not run if the future is dropped before then.
     ///
     /// # Errors
-    /// 0x89: too many clients wait already.
+    /// Returns 0x89 (Server busy) if too many clients are already waiting.
     pub(super) async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -52,7 +52,7 @@ impl Hashing {
     }
 }
 
-/// Counts a waiting client while it waits.
+/// A guard that counts one client in the gauge of waiting clients until it is dropped.
 struct Waiting(CountGauge);
 
 impl Waiting {
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn the_queue_is_bounded_and_clients_may_leave_it() {
+    async fn full_hash_queue_rejects_clients_and_cancelled_waiters_leave_it() {
         let mut hashing = Hashing::new(AuthenticationMetrics::default());
         (hashing.places, hashing.most_waiting) = (Arc::new(Semaphore::new(0)), 2);
         let hashing = Arc::new(hashing);

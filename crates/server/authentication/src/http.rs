@@ -1,4 +1,4 @@
-//! Asks an HTTP server who a client is: one POST for each client.
+//! Authenticates clients through an external HTTP login service, with one POST per login.
 //!
 //! ```text
 //!   POST {client_id, user_name, password, address}
@@ -30,23 +30,23 @@ use super::{AuthFileError, CheckResult, LoginRequest, Url};
 use answer::HttpAnswer;
 use cache::AnswerCache;
 
-/// The most requests at once: more would not help a slow server. Waiting for a place is a part of the time-out.
+/// Maximum number of concurrent requests; more would not help a slow server. Waiting for a free slot counts towards the timeout.
 const MOST_REQUESTS: usize = 64;
 
-/// The server, and how to use it.
+/// The configuration of the HTTP login service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// The address of the login service.
     pub url: Url,
-    /// The CA of its certificate; `None`: those of the machine.
+    /// The CA file for the service's TLS certificate. `None` uses the system's CAs.
     pub authority: Option<PathBuf>,
     /// The time-out of a request, including the connection.
     pub timeout: Duration,
-    /// How long accepted clients are cached; zero: not at all.
+    /// How long an accepted login is cached. Zero disables the cache.
     pub cache: Duration,
     /// What happens while the service is down.
     pub when_down: WhenDown,
-    /// The key of the answer with the name of the tenant.
+    /// The JSON key in the service's response that holds the client's tenant name.
     pub tenant_key: Option<String>,
 }
 
@@ -74,7 +74,7 @@ impl HttpCheck {
         Ok(Self { config: config.clone(), client, places, cache, is_down: AtomicBool::new(false) })
     }
 
-    /// The answer of the server, or of the cache.
+    /// Authenticates a client from the cache, or else by asking the login service.
     pub(super) async fn ask(&self, login: &LoginRequest, attempt: &mut LoginAttempt<'_>) -> CheckResult {
         let key = self.cache.key(login);
         if let Some(identity) = self.cache.get(&key, Instant::now()) {
@@ -114,7 +114,8 @@ impl HttpCheck {
         }
     }
 
-    /// A yes without the configured tenant is a no. As a failure of the service it could let the next check decide.
+    /// Adds the tenant from the response to an accepted client. If `tenant_key` is configured but missing, the client is rejected: treating
+    /// that as a service failure could let the next check admit it.
     fn with_tenant(&self, answer: HttpAnswer, body: &[u8]) -> HttpAnswer {
         let (HttpAnswer::Yes(identity), Some(key)) = (&answer, &self.config.tenant_key) else {
             return answer;
@@ -142,7 +143,7 @@ impl HttpCheck {
     }
 }
 
-/// Passwords may be any bytes: those that are not text are sent in Base64.
+/// Builds the JSON request body. A password that is not UTF-8 is sent in Base64, as `password_base64`.
 fn body(login: &LoginRequest) -> Bytes {
     let credentials = &login.credentials;
     let mut body = serde_json::json!({

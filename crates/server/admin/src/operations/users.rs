@@ -1,4 +1,5 @@
-//! The users of the cluster. A change is answered when all nodes have it, and have closed the connections that it withdraws.
+//! Admin operations on the cluster's users. A change is answered only after all nodes have applied it and closed the connections whose
+//! access it revokes.
 
 use super::prelude::*;
 use crate::grammar;

@@ -1,4 +1,4 @@
-//! What has become of one client and its messages, in sentences.
+//! The admin operations behind `quartet why`, which explains what happened to a client and its messages.
 
 use super::prelude::*;
 use crate::grammar;
@@ -59,7 +59,7 @@ pub struct ClientEvents {
     pub reach: u64,
     /// For how many milliseconds the client has been connected to this node, and from where
     pub connected: Option<(u64, String)>,
-    // Nodes of 0.5.0 use this name.
+    // The JSON field keeps the name `mishaps` for compatibility with 0.5.0 nodes.
     #[serde(rename = "mishaps")]
     pub client_events: Vec<ClientEvent>,
     /// QoS 0 messages that were dropped since the client read too slowly

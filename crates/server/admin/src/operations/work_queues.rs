@@ -1,4 +1,4 @@
-//! Work queues: each message goes to one worker.
+//! Admin operations on work queues, which deliver each message to one worker.
 
 use super::prelude::*;
 use crate::grammar;

@@ -1,4 +1,4 @@
-//! Parses the answers of the server.
+//! Parses the responses of the HTTP login service.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ pub(super) enum HttpAnswer {
     Unknown,
 }
 
-/// The keys in which services give their verdict: those for EMQX and VerneMQ, for go-auth, and home-made ones.
+/// JSON keys that may hold the verdict, as used by login services written for EMQX, VerneMQ and go-auth, and by custom ones.
 const VERDICTS: [&str; 10] = [
     "result",
     "ok",
@@ -31,19 +31,19 @@ const VERDICTS: [&str; 10] = [
     "active",
 ];
 
-/// The keys that refuse unless they are empty or false.
+/// JSON keys that reject the client unless their value is empty, false or 0.
 const REFUSALS: [&str; 6] = ["error", "errors", "deny", "denied", "disabled", "banned"];
 
 /// The keys that describe an accepted client.
 const DETAILS: [&str; 5] = ["user", "publish", "subscribe", "lifetime", "expire_at"];
 
-/// The keys by which services for other brokers narrow a client's rights.
+/// JSON keys with which login services for other brokers restrict a client's rights. Quartet does not enforce them, so they are an error.
 const FOREIGN_RULES: [&str; 4] = ["acl", "modifiers", "publish_acl", "subscribe_acl"];
 
-/// Reads the body of an answer with the status 200 or 204. Services for other brokers refuse in it.
+/// Parses the body of a response with status 200 or 204. Services written for other brokers may reject a client in such a body.
 ///
 /// # Errors
-/// The body is not understood. The client is not accepted then.
+/// Fails if the body is not understood; such a response never admits the client.
 pub(super) fn read(login: &LoginRequest, body: &[u8]) -> Result<HttpAnswer, String> {
     let said = fields(body.trim_ascii())?;
     let is_set = |key: &&str| {
@@ -69,7 +69,7 @@ pub(super) fn read(login: &LoginRequest, body: &[u8]) -> Result<HttpAnswer, Stri
     identity(login, &said).map(HttpAnswer::Yes)
 }
 
-/// The fields that are not null, by their names in lower case. A text is the field `result`.
+/// Parses the body into fields with lower-case names, dropping most null values. A plain-text body becomes the field `result`.
 fn fields(body: &[u8]) -> Result<Map<String, Value>, String> {
     let all = match serde_json::from_slice(body) {
         Ok(Value::Object(all)) => all,
@@ -81,7 +81,7 @@ fn fields(body: &[u8]) -> Result<Map<String, Value>, String> {
     };
     let is_alone = all.len() == 1;
     let all = all.into_iter().map(|(key, value)| (key.to_lowercase(), value));
-    // A verdict of null is no yes, and `{"user": null}` alone may mean that there is no such user.
+    // Keep the nulls that matter: a null verdict is not an approval, and `{"user": null}` alone may mean that there is no such user.
     Ok(all
         .filter(|(key, value)| {
             !value.is_null() || VERDICTS.contains(&key.as_str()) || is_alone && key == "user"
@@ -89,7 +89,7 @@ fn fields(body: &[u8]) -> Result<Map<String, Value>, String> {
         .collect())
 }
 
-/// `None` for a yes.
+/// Interprets a verdict value. Returns `None` if it approves the client, and otherwise `Unknown` or `No`.
 fn objection(verdict: &Value) -> Option<HttpAnswer> {
     match verdict.to_string().trim_matches('"').to_lowercase().as_str() {
         "ok" | "allow" | "allowed" | "true" | "success" | "active" | "200" => None,
@@ -98,8 +98,9 @@ fn objection(verdict: &Value) -> Option<HttpAnswer> {
     }
 }
 
-/// All keys are optional: `user` (default: the user name of the CONNECT), `publish` and `subscribe` (topic filters; with either of them
-/// nothing else is allowed), `lifetime` (seconds until the client has to connect again) and `expire_at` (the same in Unix time).
+/// Builds an accepted client's identity from the response. All keys are optional: `user` (default: the user name in CONNECT), `publish` and
+/// `subscribe` (topic filters; if either is present, everything else is denied), `lifetime` (seconds until the client must reconnect) and
+/// `expire_at` (that deadline as Unix time).
 fn identity(login: &LoginRequest, said: &Map<String, Value>) -> Result<ClientIdentity, String> {
     let user = match said.get("user") {
         Some(user) => user.as_str().and_then(|user| Utf8String::try_from(user).ok()),

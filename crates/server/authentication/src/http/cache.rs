@@ -1,4 +1,4 @@
-//! Clients that the server accepted recently.
+//! A cache of the logins that the HTTP login service recently accepted.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -9,10 +9,10 @@ use quartet_connection::ClientIdentity;
 use crate::LoginRequest;
 use crate::keyed_digest::{Digest, KeyedDigest};
 
-/// The most answers. Beyond it expired ones are removed, or any if none has expired.
+/// Maximum number of cached logins. A full cache evicts its expired entries, or an arbitrary one if none has expired.
 const MOST: usize = 16_384;
 
-/// Answers by a keyed digest of the request, so that no password is stored.
+/// Accepted logins, indexed by a keyed digest of the request so that no password is stored.
 pub(super) struct AnswerCache {
     lifetime: Duration,
     digest: KeyedDigest,
@@ -25,7 +25,7 @@ struct Kept {
 }
 
 impl AnswerCache {
-    /// Keeps answers for this time; zero: none.
+    /// Creates a cache whose entries expire after `lifetime`. Zero disables caching.
     pub(super) fn new(lifetime: Duration) -> Self {
         Self { lifetime, digest: KeyedDigest::default(), answers: Mutex::default() }
     }
@@ -37,14 +37,14 @@ impl AnswerCache {
         self.digest.of(&[
             credentials.client_id.as_bytes(),
             login.peer.address.ip().to_string().as_bytes(),
-            // A missing value is not an empty one.
+            // These flags distinguish a missing user name or password from an empty one.
             &[user.is_some().into(), password.is_some().into()],
             user.unwrap_or_default(),
             password.unwrap_or_default(),
         ])
     }
 
-    /// The identity of the client, with the rest of its lifetime.
+    /// Returns the cached identity, with its lifetime reduced by the entry's age. `None` if the entry is missing or expired.
     pub(super) fn get(&self, key: &Digest, now: Instant) -> Option<ClientIdentity> {
         let answers = self.answers.lock();
         let kept = answers.get(key)?;

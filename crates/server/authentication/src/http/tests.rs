@@ -1,4 +1,4 @@
-//! The HTTP check with a small test server.
+//! Tests of HTTP authentication against a small fake login service.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::*;
 use quartet_edge::listener::ClientPeer;
 use quartet_metrics::authentication::AuthenticationMetrics;
 
-/// Gives every request the same answer, and records the requests.
+/// A fake login service that records the requests, and sends the same response to each.
 struct Server {
     answer: Mutex<String>,
     asked: Mutex<Vec<String>>,
@@ -74,7 +74,7 @@ async fn ask(http: &HttpCheck, login: &LoginRequest) -> Result<ClientIdentity, O
 }
 
 #[tokio::test]
-async fn answers_of_the_server() {
+async fn login_service_status_and_body_decide_whether_a_client_is_accepted() {
     let (server, config) = Server::start().await;
     let http = HttpCheck::load(&Config { cache: Duration::ZERO, ..config }).expect("a check");
     let ann = login("ann", b"secret");
@@ -100,7 +100,7 @@ async fn answers_of_the_server() {
         ("200 OK", "null", Err(Some(0x86))),
         ("200 OK", r#"{"result":"next"}"#, Err(None)),
         ("200 OK", "ignore", Err(None)),
-        // An answer that is not understood accepts nobody.
+        // A response that is not understood rejects the client with 0x88 (Server unavailable).
         ("200 OK", "<html>Sign in</html>", Err(Some(0x88))),
         ("200 OK", r#"{"code":401}"#, Err(Some(0x88))),
         ("200 OK", r#"{"user":null}"#, Err(Some(0x88))),
@@ -130,7 +130,7 @@ async fn answers_of_the_server() {
 }
 
 #[tokio::test]
-async fn a_yes_is_remembered_and_a_server_may_be_down() {
+async fn only_accepted_logins_are_cached_and_an_outage_follows_the_when_down_setting() {
     let (server, config) = Server::start().await;
     let http = HttpCheck::load(&config).expect("a check");
     let ann = login("ann", b"secret");
@@ -146,7 +146,7 @@ async fn a_yes_is_remembered_and_a_server_may_be_down() {
     assert!(left <= Duration::from_secs(570), "{left:?}");
     assert!(http.cache.get(&key, later(61)).is_none());
 
-    // A port without a listener.
+    // Simulate a service that is down, with a port on which nothing listens.
     let gone = TcpListener::bind("127.0.0.1:0").await.expect("a port").local_addr().expect("an address");
     let url = Url::read(&format!("http://{gone}")).expect("a url");
     for (when_down, expected) in [(WhenDown::Deny, Err(Some(0x88))), (WhenDown::Next, Err(None))] {
@@ -157,7 +157,7 @@ async fn a_yes_is_remembered_and_a_server_may_be_down() {
 }
 
 #[test]
-fn urls() {
+fn url_must_be_http_or_https_without_credentials_and_displays_no_path() {
     assert_eq!(Url::read("https://a/secret?key=secret").expect("a url").to_string(), "https://a");
     for url in ["http://127.0.0.1:8080/who", "http://[::1]/", "http://auth.svc:80", "https://a/"] {
         assert_eq!(Url::read(url).map(|read| read.0.to_string().starts_with(url)), Ok(true), "{url}");
@@ -168,7 +168,7 @@ fn urls() {
 }
 
 #[tokio::test]
-async fn a_yes_without_the_configured_tenant_is_a_no() {
+async fn approval_without_the_configured_tenant_key_rejects_the_client() {
     let (server, config) = Server::start().await;
     let tenant_key = Some("client_attrs.tns".to_owned());
     let http =
