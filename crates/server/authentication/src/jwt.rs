@@ -9,10 +9,10 @@
 //! A token with an audience is only for the recipients that it names (RFC 7519 section 4.1.3). A node without a configured audience refuses
 //! it.
 //!
-//! The configuration lists the algorithms, and a key is used only with algorithms of its kind. So a token cannot choose a weaker check, or
-//! use a public key as a secret. The user name in CONNECT is ignored, since clients before MQTT 5.0 must send one with a password. A token
-//! cannot be guessed, so clients never have to wait. It ends a connection with 0xA0 (maximum connect time): the client may connect again
-//! with a new one.
+//! The configuration lists the accepted algorithms, and a key is used only with algorithms of its own family. So a token cannot select a
+//! weaker check, or use a public key as an HMAC secret. The user name in CONNECT is ignored, because clients before MQTT 5.0 must send one
+//! with any password. Tokens cannot be guessed, so failures are not throttled. When a token expires, its connection is closed with 0xA0
+//! (Maximum connect time), and the client may reconnect with a new token.
 
 pub mod claims;
 pub(crate) mod id_token;
@@ -38,7 +38,7 @@ use super::{AuthFileError, CheckResult, LoginRequest};
 use key_server::KeyServer;
 use keys::TokenKey;
 
-/// The most keys that are tried for one token: it may not name its key.
+/// Maximum number of keys tried for one token. Several keys can match if the token has no key id.
 const MOST_TRIED: usize = 8;
 
 /// How to check tokens, and which claims are used.
@@ -50,7 +50,7 @@ pub struct Config {
     pub algorithms: Vec<Algorithm>,
     /// The value that `iss` must have.
     pub issuer: Option<String>,
-    /// `aud` has to name one of these. Without any, tokens that have an `aud` are refused.
+    /// The accepted values of the `aud` claim. If this list is empty, any token that has an `aud` is rejected.
     pub audiences: Vec<String>,
     /// Values that a token's claims must have.
     pub required_claims: Vec<claims::RequiredClaim>,
@@ -64,17 +64,17 @@ pub struct Config {
     pub leeway: Duration,
 }
 
-/// Where the keys are.
+/// The source of the keys that verify token signatures.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeySource {
     /// A file on this node.
     File(KeyFile),
-    /// A key server.
+    /// A server that publishes the keys as a JSON Web Key Set.
     Server(key_server::Config),
 }
 
 impl KeySource {
-    /// The file that it reads: the keys, or the CA of their server.
+    /// Returns the local file that this source reads: the key file, or the CA file for the key server.
     pub(super) fn path(&self) -> Option<&Path> {
         match self {
             Self::File(KeyFile::One(path) | KeyFile::Set(path)) => Some(path),
@@ -103,7 +103,7 @@ pub struct TopicClaims {
 
 /// Why a token is refused.
 enum TokenFault {
-    /// No known key has signed it. Issuers also change a key and keep its id.
+    /// No known key verifies the signature. This includes a known key id, because some issuers replace a key without changing its id.
     Key(String),
     Other(String),
 }
@@ -119,15 +119,15 @@ pub(super) struct JwtCheck {
     keys: Vec<TokenKey>,
     pub(super) version: Option<LoginFile>,
     pub(super) server: Option<Arc<KeyServer>>,
-    /// The requirements for each algorithm.
+    /// The token validation rules for each accepted algorithm.
     validations: Vec<(Algorithm, Validation)>,
 }
 
 impl JwtCheck {
-    /// Reads the keys.
+    /// Creates the JWT check, reading the key file or preparing the client for the key server.
     ///
     /// # Errors
-    /// What is wrong with the key file.
+    /// Fails if the key file, or the key server's CA file, is unreadable or invalid.
     pub(super) fn load(config: &Config) -> Result<Self, AuthFileError> {
         let (keys, version, server) = match &config.key {
             KeySource::File(file) => {
@@ -145,7 +145,7 @@ impl JwtCheck {
         Ok(Self { config: config.clone(), keys, version, server, validations: validations.collect() })
     }
 
-    /// Checks the password if it is a token. The node's replica stores the keys of a server.
+    /// Verifies the password as a JWT, or returns `Unknown` if it is not one. `replica` is used to persist keys fetched from a key server.
     pub(super) async fn ask(&self, claim: &LoginRequest, replica: Option<&Replica>) -> CheckResult {
         let Some(token) = &claim.credentials.password else { return CheckResult::Unknown };
         let Ok(header) = decode_header(token) else { return CheckResult::Unknown };
@@ -161,7 +161,7 @@ impl JwtCheck {
             Ok(identity) => CheckResult::Accepted(identity),
             Err(TokenFault::Key(why) | TokenFault::Other(why)) => {
                 let client_id = claim.credentials.client_id.as_str();
-                // A warning, so that the log's limit for repeated lines applies.
+                // Log at warning level, so that the rate limit for repeated log lines applies.
                 tracing::warn!(client = %claim.peer.address, client_id, "a client's token is refused: {why}");
                 CheckResult::Refused(ReasonCode::BadUserNameOrPassword)
             }
@@ -230,7 +230,7 @@ impl JwtCheck {
         }
     }
 
-    /// Reads the claims of a valid token.
+    /// Builds the client's identity from a token with a valid signature, checking the claims that the JWT library does not.
     fn read(&self, claims: &Value, key: &TokenKey) -> Result<ClientIdentity, String> {
         if let (None, Some(issuer)) = (&self.config.issuer, &key.issuer) {
             claims::check_issuer(claims, issuer)?;
@@ -250,7 +250,7 @@ impl JwtCheck {
         let user = user.ok_or_else(|| format!("its claim {claim:?} names no user"))?;
         let expires = claims.get("exp").and_then(Value::as_f64).ok_or("it never expires")?;
         let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0.0, |since| since.as_secs_f64());
-        // The library has checked that `exp` is ahead. A time too far for a `Duration` counts as no limit.
+        // The JWT library has already rejected expired tokens. An expiry too distant for a `Duration` means no limit.
         let left = (expires + self.config.leeway.as_secs_f64() - now).max(0.0);
         let lifetime = Duration::try_from_secs_f64(left).ok();
         let grants = match &self.config.topic_claims {
@@ -295,7 +295,8 @@ fn validation(
     let mut validation = Validation::new(algorithm);
     validation.leeway = leeway.as_secs();
     validation.validate_nbf = true;
-    // Without a configured audience `read` checks the claim itself, and can say which audience it names.
+    // Without a configured audience, `JwtCheck::read` checks `aud` instead of the library, so that the error can quote the token's
+    // audience.
     validation.validate_aud = !audiences.is_empty();
     let mut required = vec!["exp"];
     if let Some(issuer) = issuer {

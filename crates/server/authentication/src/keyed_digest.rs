@@ -7,7 +7,7 @@ const LENGTH: usize = 32;
 
 pub(super) type Digest = [u8; LENGTH];
 
-/// Computes digests with its own key.
+/// Computes HMAC-SHA256 digests under one key, which is random by default.
 pub(super) struct KeyedDigest(Key);
 
 impl Default for KeyedDigest {
@@ -24,7 +24,7 @@ impl KeyedDigest {
     pub(super) fn of(&self, parts: &[&[u8]]) -> Digest {
         let mut context = Context::with_key(&self.0);
         for part in parts {
-            // Includes the length of each part, so that different parts never give the same text.
+            // Prefix each part with its length, so that different lists of parts never produce the same HMAC input.
             context.update(&u64::try_from(part.len()).unwrap_or(u64::MAX).to_le_bytes());
             context.update(part);
         }

@@ -1,4 +1,4 @@
-//! Finds out who a client is, before its CONNECT is proposed.
+//! Authenticates a client before its CONNECT is proposed to the Raft log.
 //!
 //! ```text
 //!                          ┌─ a certificate: its name, if the user name is missing or the same
@@ -8,9 +8,9 @@
 //!                                └─ no check knows it: refused
 //!  CONNECT with a method ──── its Exchange (SCRAM), step by step: begin
 //! ```
-//! A refusal ends the chain, so that a wrong password cannot be right in a later check. `quartet-connection` handles the packets and calls
-//! this module. Files are read again after a change and on reload, always together; with an error in one of them the previous version of
-//! all stays in force (`rules.rs`). `guard.rs` slows guessing down and keeps it cheap for the node.
+//! A rejection ends the chain of checks, so that a later check cannot accept a wrong password. `quartet-connection` handles the packets and
+//! calls this crate. All files are read again together, after a change or on reload; if any has an error, the previous versions of all stay
+//! in force (`rules.rs`). `guard.rs` throttles password guessing and limits its cost to the node.
 
 pub mod api_token;
 mod attempts;
@@ -59,23 +59,23 @@ use scram::ScramExchange;
 pub use url::{Url, UrlError};
 use verified_passwords::VerifiedPasswords;
 
-/// Pause between two looks at the files, which take a few system calls.
+/// Interval between checks for changed authentication files, each of which costs a few system calls.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// The configured checks. Relative paths start at the working directory.
+/// The authentication configuration. Relative paths are resolved against the working directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Config {
-    /// The checks of user name and password, in this order. Each is configured below.
+    /// The order in which the sources check a user name and password. The fields below configure each source.
     pub order: Vec<IdentitySource>,
-    /// How JWTs are checked, if they are.
+    /// How JWTs are verified. `None` disables JWT authentication.
     pub jwt: Option<jwt::Config>,
-    /// User names with password hashes.
+    /// A file of user names and password hashes.
     pub password_file: Option<PathBuf>,
     /// An HTTP server that identifies clients.
     pub http: Option<http::Config>,
-    /// User names with SCRAM keys; may be the same file.
+    /// A file of user names and SCRAM keys. It may be the same file as `password_file`.
     pub scram: Option<PathBuf>,
-    /// Wrong passwords of one address, each counted once, before its clients have to wait; 0 is no limit.
+    /// Number of distinct wrong passwords from one address before its clients are throttled. 0 means no limit.
     pub wrong_passwords_per_address: u32,
 }
 
@@ -86,16 +86,16 @@ pub enum IdentitySource {
     Jwt,
     /// A file of password hashes.
     PasswordFile,
-    /// A login service.
+    /// An external HTTP login service.
     Http,
 }
 
-/// A client to identify, without an authentication method.
+/// The login of a client whose CONNECT has no Authentication Method.
 #[derive(Clone, Debug)]
 pub struct LoginRequest {
     /// The client's address and certificate.
     pub peer: ClientPeer,
-    /// What its CONNECT says.
+    /// The client id, user name and password from the CONNECT.
     pub credentials: ClientCredentials,
     /// Whether the listener accepts anonymous clients.
     pub anonymous: bool,
@@ -105,25 +105,26 @@ enum CheckResult {
     Accepted(ClientIdentity),
     /// The credentials are wrong, or the check failed.
     Refused(ReasonCode),
-    /// The client is unknown here: the next check decides.
+    /// This source does not know the client, so the next source decides.
     Unknown,
-    /// The check is down: the next one decides, if it knows the client.
+    /// This source is unavailable. The next source decides, if it knows the client.
     Down,
 }
 
-/// Shared by all connections of the process.
+/// The node's authentication service, shared by all connections.
 pub struct Authentication {
     rules: ArcSwap<AuthenticationRules>,
     watch: FileWatch,
-    /// Users that have left the files, and when, until their connections are closed.
+    /// Users that were removed from the password files, with the time of removal. They are kept here until their connections are closed.
     gone: Mutex<HashMap<Box<str>, Instant>>,
-    /// Has the users of the cluster. It starts after the files are read.
+    /// The replica, which holds the cluster's users. It is set later, because the replica starts after the files are read.
     replica: OnceLock<Replica>,
     guard: Arc<Guard>,
     counters: AuthenticationMetrics,
 }
 
-/// No certificate, token or server may give a client the rights of an operator.
+/// Rejects an identity whose name has the prefix reserved for operators, so that no certificate, token or login service can grant operator
+/// rights.
 fn unless_operator(identity: ClientIdentity) -> Result<ClientIdentity, ReasonCode> {
     let user = identity.principal.0.as_str();
     if user.starts_with(OPERATOR_PREFIX) {
@@ -144,16 +145,16 @@ pub fn methods() -> Vec<Utf8String> {
 /// Checks whether a node could use the configuration.
 ///
 /// # Errors
-/// All errors in its files.
+/// Returns all errors found in the files that the configuration names.
 pub fn check(config: &Config) -> Result<(), Vec<AuthFileError>> {
     AuthenticationRules::load(config).map(drop)
 }
 
 impl Authentication {
-    /// Reads all files.
+    /// Creates the authentication service, reading all files that `config` names.
     ///
     /// # Errors
-    /// All their errors.
+    /// Returns all errors found in the authentication files.
     pub fn load(config: &Config, counters: AuthenticationMetrics) -> Result<Self, Vec<AuthFileError>> {
         let guard = Arc::new(Guard::new(counters.clone()));
         let rules = ArcSwap::from_pointee(AuthenticationRules::load(config)?);
@@ -163,22 +164,22 @@ impl Authentication {
         Ok(Self { rules, watch, gone, replica, guard, counters })
     }
 
-    /// Adds the running replica.
+    /// Supplies the started replica, which gives access to the cluster's users.
     pub fn attach(&self, replica: &Replica) {
         self.replica.get_or_init(|| replica.clone());
     }
 
-    /// Reads all files for a new configuration.
+    /// Reads the files of a new configuration, without putting the resulting rules in force.
     ///
     /// # Errors
-    /// All their errors.
+    /// Returns all errors found in the authentication files.
     pub fn read(&self, config: &Config) -> Result<AuthenticationRules, Vec<AuthFileError>> {
         AuthenticationRules::load(config).inspect_err(|_| {
             self.counters.files_refused.inc();
         })
     }
 
-    /// Replaces the rules for new clients.
+    /// Replaces the rules for new logins, and records the users that the new files no longer contain.
     pub fn put_in_force(&self, rules: AuthenticationRules) {
         self.guard.limit_addresses(rules.config.wrong_passwords_per_address);
         let rules = Arc::new(rules);
@@ -188,36 +189,36 @@ impl Authentication {
         self.watch.note(rules.stamps.clone(), Vec::new(), now);
     }
 
-    /// The users that have left the files since the last call, and when.
+    /// Returns the users removed from the password files since the last call, each with the time of removal.
     pub fn take_gone(&self) -> HashMap<Box<str>, Instant> {
         std::mem::take(&mut self.gone.lock())
     }
 
-    /// Whether a file of this node has this user.
+    /// Whether this node's password file or SCRAM file lists the user.
     pub fn has_file_user(&self, name: &str) -> bool {
         self.rules.load().has_file_user(name)
     }
 
-    /// Whether this node has another source of users than the cluster.
+    /// Whether this node has any authentication source besides the cluster's own users.
     pub fn has_other_sources(&self) -> bool {
         let rules = self.rules.load();
         !rules.is_empty() || rules.scram.is_some()
     }
 
-    /// What is wrong with the server of the keys for tokens.
+    /// Describes why the last fetch from the JWT key server failed. `None` if it did not, or if there is no key server.
     pub fn key_server_failure(&self) -> Option<String> {
         self.rules.load().key_server()?.failure()
     }
 
-    /// The passwords that were found right lately.
+    /// The cache of recently verified passwords.
     pub fn verified(&self) -> &VerifiedPasswords {
         &self.guard.remembered
     }
 
-    /// Makes the hash of a new password in one of the places for hashes.
+    /// Runs `work`, which hashes a new password, under the same concurrency limit as the hashes of logins.
     ///
     /// # Errors
-    /// Too many wait for one.
+    /// Returns 0x89 (Server busy) if too many hashes are already queued.
     pub async fn hash<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
@@ -225,7 +226,7 @@ impl Authentication {
         self.guard.hashing.run(work).await
     }
 
-    /// Fetches the keys for tokens whenever that is due, until dropped.
+    /// Periodically refreshes the keys from the JWT key server, until the future is dropped.
     pub async fn follow_keys(self: Arc<Self>) {
         loop {
             let server = self.rules.load().key_server().cloned();
@@ -236,17 +237,17 @@ impl Authentication {
         }
     }
 
-    /// The versions of the files in force.
+    /// Returns the digests of the authentication files in force, for comparison between nodes.
     pub fn versions(&self) -> Vec<LoginFile> {
         self.rules.load().versions.clone()
     }
 
-    /// Why the files on disk are not those in force.
+    /// Returns the changed files that were rejected because of errors, which keeps their previous versions in force.
     pub fn refused(&self) -> Vec<RefusedFile> {
         self.watch.refused()
     }
 
-    /// Follows the files until dropped.
+    /// Watches the authentication files and reloads them when they change, until the future is dropped.
     pub async fn follow(self: Arc<Self>) {
         loop {
             quartet_replica::tick(LOOK).await;
@@ -254,12 +255,12 @@ impl Authentication {
                 continue;
             }
             let all = Arc::clone(&self);
-            // A disk that hangs delays only the next look.
+            // Use a blocking thread, so that a hanging disk delays only the next check of the files.
             tokio::task::spawn_blocking(move || all.look()).await.ok();
         }
     }
 
-    /// Looks at the files once, and uses changed ones if all are valid.
+    /// Checks the files for changes once, and puts the new versions in force if all are valid.
     fn look(&self) {
         let rules = self.rules.load_full();
         let stamps = rules.config.stamps();
@@ -285,7 +286,7 @@ impl Authentication {
         }
     }
 
-    /// Begins an exchange with this method; `None` if it is not offered.
+    /// Starts an MQTT 5 enhanced authentication exchange. Returns `None` if this node does not offer `method`.
     pub fn begin(&self, method: &Utf8String, peer: &ClientPeer) -> Option<Box<dyn Exchange>> {
         let file = self.rules.load().scram.clone();
         let is_offered =
@@ -299,7 +300,7 @@ impl Authentication {
         self.replica.get().map(|replica| replica.read(|broker| Lookup::of(broker, name))).unwrap_or_default()
     }
 
-    /// Identifies a client without an authentication method.
+    /// Authenticates a client whose CONNECT has no Authentication Method.
     pub async fn identify(&self, login: LoginRequest) -> AuthenticationResult {
         let (by, answer) = self.found(&login).await;
         let answer = answer.and_then(unless_operator);

@@ -1,13 +1,14 @@
-//! The interface of methods for enhanced authentication. `quartet-connection` handles the AUTH packets, and a mechanism decides.
+//! The interface of MQTT 5 enhanced authentication mechanisms, such as SCRAM. `quartet-connection` handles the AUTH packets, and the
+//! mechanism accepts or rejects the client.
 //!
-//! A mechanism has secrets and may be slow, so it runs on the node before the CONNECT is proposed. The log only sees the resulting
-//! principal. An exchange is not replicated: after the death of its node the client begins again elsewhere.
+//! A mechanism handles secrets and may be slow, so it runs locally before the CONNECT is proposed, and the Raft log sees only the
+//! authenticated name. An exchange is not replicated: if its node dies, the client starts over on another node.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use quartet_connection::AuthenticationResult;
 
-/// The exchange with one client. It may be dropped at any time. The connection limits its duration, steps and bytes.
+/// One client's AUTH exchange. It may be dropped at any time. The connection limits its duration, number of steps and bytes.
 pub trait Exchange: Send {
     /// Answers the client's next Authentication Data.
     fn step(&mut self, data: Option<Bytes>) -> BoxFuture<'_, AuthenticationResult>;

@@ -1,9 +1,9 @@
-//! Finds out who a person is with OpenID Connect: the authorization code flow with PKCE.
+//! Signs people in to the web console with OpenID Connect, using the authorization code flow with PKCE.
 //!
 //! ```text
 //!   discovery ─► the browser signs in at the provider ─► its code ─► an ID token ─► a name and a role
 //! ```
-//! Logins are few. So nothing is cached, and a changed key, secret or CA counts at once.
+//! Logins are rare, so nothing is cached, and a changed key, secret or CA takes effect immediately.
 
 mod person;
 
@@ -24,28 +24,29 @@ pub use person::{Person, PersonRules};
 
 const SECRET: &str = "http.oidc.client_secret";
 
-/// The secret also signs cookies, so it must not be guessable. Providers make longer ones.
+/// Minimum length of the client secret, in bytes. The secret also signs cookies, so it must not be guessable. Providers generate longer
+/// secrets.
 const SHORTEST_SECRET: usize = 16;
 
-/// Bytes of the secret's file.
+/// Maximum size of the client secret's file, in bytes.
 const LONGEST_SECRET: u64 = 4096;
 
 const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// The provider, and this cluster as its client.
+/// The configuration of the OpenID provider, and of this cluster as its OAuth client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// The provider's issuer.
+    /// The provider's issuer URL.
     pub issuer: Url,
-    /// The CA of its certificate; `None`: those of the machine.
+    /// The CA file for the provider's TLS certificate. `None` uses the system's CAs.
     pub authority: Option<PathBuf>,
-    /// The id of the client.
+    /// This cluster's OAuth client id at the provider.
     pub client_id: String,
     /// The file with the client's secret.
     pub client_secret: PathBuf,
-    /// How that secret is sent.
+    /// How the client secret is sent to the provider.
     pub client_authentication: ClientAuthentication,
-    /// Where browsers reach the HTTP port.
+    /// The URL at which browsers reach the node's HTTP port.
     pub public_url: Url,
     /// The scopes that are asked for, besides `openid`.
     pub scopes: Vec<String>,
@@ -55,20 +56,20 @@ pub struct Config {
     pub lifetime: Duration,
 }
 
-/// Where the client's secret is in a request for tokens.
+/// How the client secret is sent to the provider's token endpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClientAuthentication {
-    /// In the header `Authorization`.
+    /// The secret is sent in the `Authorization` header, as HTTP Basic authentication.
     Basic,
-    /// In the form.
+    /// The secret is sent in the form body of the POST request.
     Post,
 }
 
 /// The values that bind one login to its browser.
 pub struct LoginValues {
-    /// Comes back with the browser.
+    /// The OAuth `state` parameter, which the provider returns in its redirect to the callback.
     pub state: String,
-    /// Comes back in the ID token.
+    /// The nonce, which the provider must copy into the ID token.
     pub nonce: String,
     /// The code verifier of PKCE.
     pub verifier: String,
@@ -76,16 +77,16 @@ pub struct LoginValues {
     pub callback: String,
 }
 
-/// Why nobody is signed in.
+/// Why an OpenID Connect login failed.
 #[derive(Debug)]
 pub enum LoginError {
-    /// The provider or a file cannot be used.
+    /// The provider is unreachable or misconfigured, or a local file cannot be used.
     Unavailable(String),
-    /// The login is wrong, or its person has no role.
+    /// The authorization code or the ID token is invalid, or the person has no role.
     Refused(String),
 }
 
-/// A provider whose configuration was just fetched.
+/// An OpenID provider, with its freshly fetched discovery document.
 pub struct Provider<'a> {
     config: &'a Config,
     client: WebClient,
@@ -96,7 +97,7 @@ impl Config {
     /// Reads the client's secret.
     ///
     /// # Errors
-    /// The fault of its file.
+    /// Fails if the file is unreadable, or if the secret is too short or contains a look-alike character.
     pub fn secret(&self) -> Result<String, AuthFileError> {
         let text = file_error::read_text(SECRET, &self.client_secret, LONGEST_SECRET)?;
         let wrong = match text.trim() {
@@ -109,7 +110,7 @@ impl Config {
         Err(AuthFileError::of_file(SECRET, &self.client_secret, wrong))
     }
 
-    /// The faults of its files.
+    /// Returns the errors in the client secret's file and in the CA file.
     pub fn faults(&self) -> impl Iterator<Item = AuthFileError> + use<> {
         self.secret().err().into_iter().chain(self.authority.as_ref().and_then(|_| self.client().err()))
     }
@@ -120,10 +121,10 @@ impl Config {
 }
 
 impl<'a> Provider<'a> {
-    /// Fetches the provider's configuration. The caller bounds this wait, and that for a person.
+    /// Fetches the provider's discovery document. The caller must apply a timeout, both to this call and to `Provider::person`.
     ///
     /// # Errors
-    /// It cannot be reached, or is another issuer.
+    /// Fails if the provider is unreachable, or reports a different issuer than the configured one.
     pub async fn discover(config: &'a Config) -> Result<Self, LoginError> {
         let (copy, issuer) = (config.clone(), config.issuer.whole());
         let client = tokio::task::spawn_blocking(move || copy.client())
@@ -143,15 +144,15 @@ impl<'a> Provider<'a> {
         Ok(provider)
     }
 
-    /// The provider's own spelling of its issuer.
+    /// Returns the issuer URL exactly as the provider's discovery document spells it.
     pub fn issuer(&self) -> &str {
         self.document["issuer"].as_str().unwrap_or_default()
     }
 
-    /// Where the browser signs in.
+    /// Builds the provider's authorization URL, to which the browser is redirected to sign in.
     ///
     /// # Errors
-    /// The provider names no such address.
+    /// Fails if the discovery document has no usable `authorization_endpoint`.
     pub fn login_url(&self, login: &LoginValues) -> Result<String, LoginError> {
         let url = self.endpoint("authorization_endpoint")?.whole();
         let scopes = self.config.scopes.iter().map(String::as_str).filter(|scope| *scope != "openid");
@@ -168,10 +169,10 @@ impl<'a> Provider<'a> {
         Ok(format!("{url}{}{query}", if url.contains('?') { '&' } else { '?' }))
     }
 
-    /// The person whose browser has brought this code.
+    /// Exchanges an authorization code for an ID token, and returns the person that the token identifies.
     ///
     /// # Errors
-    /// Why there is none.
+    /// Fails if the provider is unavailable, the code or the ID token is rejected, or the person has no role.
     pub async fn person(&self, code: &str, login: &LoginValues, secret: &str) -> Result<Person, LoginError> {
         let tokens = self.tokens(code, login, secret).await?;
         let token = tokens["id_token"].as_str().ok_or_else(|| {
@@ -182,7 +183,7 @@ impl<'a> Provider<'a> {
             Expected { issuer: self.issuer(), client_id: &self.config.client_id, nonce: &login.nonce };
         let mut claims = id_token::claims(token, &keys, expected)
             .map_err(|why| LoginError::Refused(format!("the ID token is refused: {why}")))?;
-        // Some providers keep groups and names out of the ID token.
+        // Some providers omit groups and names from the ID token, so fetch missing claims from the UserInfo endpoint.
         if self.config.people.misses_a_claim(&claims)
             && let Ok(url) = self.endpoint("userinfo_endpoint")
             && let Ok(more) = self.get(&url, tokens["access_token"].as_str()).await
@@ -201,7 +202,7 @@ impl<'a> Provider<'a> {
             ("code_verifier", &login.verifier),
         ];
         let authorization = match self.config.client_authentication {
-            // RFC 6749, section 2.3.1.
+            // The id and the secret are URL-encoded before Base64 (RFC 6749, section 2.3.1).
             ClientAuthentication::Basic => {
                 Some(format!("Basic {}", STANDARD.encode(format!("{}:{}", encoded(id), encoded(secret)))))
             }

@@ -22,29 +22,30 @@ use super::password_hash::PasswordHash;
 use super::{CheckResult, LoginRequest};
 use quartet_units::words;
 
-/// The configuration keys that name such files.
+/// The configuration keys for the paths of the password file and the SCRAM file, as cited in errors.
 pub(super) const SETTING: &str = "authentication.password_file.path";
 pub(super) const SCRAM_SETTING: &str = "authentication.scram.path";
 
-/// The largest file in bytes: half a million users.
+/// Maximum size of a password file in bytes, enough for half a million users.
 pub const LARGEST: u64 = 64 << 20;
 
-/// The most errors that are reported at once.
+/// Maximum number of errors reported for one file.
 const MOST_FAULTS: usize = 20;
 
-/// Checked for unknown users, so that it takes the same time: a hash of the usual cost that matches no password.
+/// The decoy hash for unknown users if the file has no users. It has the usual cost, so that the check takes the usual time, and matches no
+/// password.
 const NOBODY: &str =
     "$argon2id$v=19$m=19456,t=2,p=1$bm9ib2R5bm9ib2R5$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
-/// The user lines of a password file, or of a text that will become one: the line number from 1, then the user and the text after the
-/// colon, or what is wrong. Spaces around names are ignored, as in Mosquitto.
+/// Parses the lines of a password file, with hashed or plain passwords. Yields each line's number (from 1) with the user name and the text
+/// after the colon, or with an error. Spaces around names are ignored, as in Mosquitto.
 pub fn lines(text: &str) -> impl Iterator<Item = (usize, Result<(&str, &str), String>)> {
     let lines = (1..).zip(text.lines().map(str::trim_start));
     let lines = lines.filter(|(_, line)| !line.trim_end().is_empty() && !line.starts_with('#'));
     lines.map(|(number, line)| (number, split(line)))
 }
 
-/// Splits a line, and recognises typical errors of people and spreadsheets.
+/// Splits a line into name and secret, with specific errors for typical mistakes of hand editing and spreadsheet exports.
 fn split(line: &str) -> Result<(&str, &str), String> {
     if line.starts_with('"') && line.trim_end().ends_with('"') {
         return Err("it is in quotation marks, as spreadsheets export text; remove them".to_owned());
@@ -57,7 +58,7 @@ fn split(line: &str) -> Result<(&str, &str), String> {
     };
     let name = name.trim_end();
     let mut lookalikes = name.chars().enumerate().filter_map(|(at, found)| Some((at, Lookalike::of(found)?)));
-    // Within a name a typographic quotation mark may be intended.
+    // Reject look-alike characters, except for a typographic quotation mark after the first character, which may be intended.
     match lookalikes.find(|(at, found)| *at == 0 || !found.is_quote()) {
         Some((_, found)) => Err(format!("in the name is {found}")),
         None if name.contains(char::is_control) => {
@@ -78,20 +79,20 @@ struct UserLine {
 /// All users of one file.
 pub(super) struct PasswordFile {
     users: HashMap<Box<str>, Arc<UserLine>>,
-    /// All users as a list, for `pretend`.
+    /// All users as a list, from which `pretend` picks a decoy hash for an unknown name.
     all: Vec<Arc<UserLine>>,
     nobody: PasswordHash,
     hasher: RandomState,
 }
 
 impl PasswordFile {
-    /// Reads the file.
+    /// Reads and parses a password file.
     ///
     /// # Errors
-    /// Its first errors.
+    /// Returns the first errors in the file, at most `MOST_FAULTS`.
     pub(super) fn load(setting: &'static str, path: &Path) -> Result<Self, Vec<AuthFileError>> {
         let text = file_error::read_text(setting, path, LARGEST).map_err(|fault| vec![fault])?;
-        // An empty file is probably incomplete. An intentional one contains a comment.
+        // Reject an empty file, which is probably incompletely written. A file that is meant to have no users must contain a comment.
         if text.trim().is_empty() {
             let wrong =
                 "it is empty; `quartet passwd FILE USER` adds a user (for none write a line `# nobody`)";
@@ -131,7 +132,7 @@ impl PasswordFile {
         self.users.iter().map(|(name, known)| (&**name, &known.hash, &*known.text))
     }
 
-    /// The file's version, by which nodes are compared. Comments and the order of the lines do not count.
+    /// Returns a digest of the users, used to detect nodes whose files differ. Comments and the order of lines do not affect it.
     pub(super) fn version(&self, setting: &str) -> LoginFile {
         let mut users: Vec<_> = self.users().map(|(name, _, hash)| (name, hash)).collect();
         users.sort_unstable();
@@ -168,8 +169,8 @@ impl PasswordFile {
         }
     }
 
-    /// Takes as long for an unknown client as for a known one, so that the time does not show who has a password. The hash, and so the
-    /// time, is always the same for one name.
+    /// Checks an unknown user's password against a decoy hash, so that the response time does not reveal which users exist. A name always
+    /// gets the same decoy, and so the same time.
     pub(super) async fn pretend(
         &self,
         login: &LoginRequest,

@@ -7,18 +7,19 @@ use serde_json::Value;
 pub struct RequiredClaim {
     /// The claim's name. Dots select nested claims.
     pub name: String,
-    /// The value that it must equal or contain.
+    /// The value that the claim must equal or contain.
     pub value: String,
 }
 
-/// Dots lead into objects. Names may have dots themselves, as in `kubernetes.io.namespace`.
+/// Looks up a claim by a dotted path into nested objects. Keys may contain dots themselves, as in `kubernetes.io.namespace`.
 pub(crate) fn find<'a>(claims: &'a Value, name: &str) -> Option<&'a Value> {
     claims.get(name).or_else(|| {
         name.rmatch_indices('.').find_map(|(dot, _)| find(claims.get(&name[..dot])?, &name[dot + 1..]))
     })
 }
 
-/// The one tenant that a claim names. Databases give numbers, and Keycloak lists a user's organizations.
+/// Returns the tenant in the claim `name`: a string, a number (a database id), or a list with exactly one such value (Keycloak lists a
+/// user's organizations).
 pub(crate) fn tenant(claims: &Value, name: &str) -> Option<Box<str>> {
     let claim = find(claims, name)?;
     let one = claim.as_array().filter(|all| all.len() == 1).and_then(|all| all.first()).unwrap_or(claim);
@@ -29,7 +30,7 @@ impl RequiredClaim {
     fn is_in(&self, claim: &Value) -> bool {
         match claim {
             Value::Array(all) => all.iter().any(|one| self.is_in(one)),
-            // RFC 8693, section 4.2.
+            // A scope claim is a space-separated list (RFC 8693, section 4.2).
             Value::String(words) if matches!(self.name.as_str(), "scope" | "scp") => {
                 words.split(' ').any(|word| word == self.value)
             }
@@ -54,7 +55,8 @@ pub(super) fn check_required(claims: &Value, required: &[RequiredClaim]) -> Resu
     })
 }
 
-/// Checks the issuer that came with a key. Entra's addresses for all tenants have a placeholder in it.
+/// Checks that the `iss` claim matches the issuer of the signing key. Microsoft Entra's multi-tenant issuer contains `{tenantid}`, which
+/// stands for the token's `tid` claim.
 pub(super) fn check_issuer(claims: &Value, issuer: &str) -> Result<(), String> {
     let issuer = issuer.replace("{tenantid}", claims["tid"].as_str().unwrap_or_default());
     if claims["iss"].as_str().is_some_and(|own| own.trim_end_matches('/') == issuer.trim_end_matches('/')) {
@@ -73,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_name_needs_one_of_its_values() {
+    fn each_required_claim_must_match_one_of_its_allowed_values() {
         let claims = json!({"client_id": "a b", "scope": "mqtt x", "kubernetes.io": {"pod": {"name": "p"}}, "realm": {"roles": ["r"]}, "ok": true});
         let holds = |all: &str| {
             let pairs = all.split(',').filter_map(|pair| pair.split_once('='));

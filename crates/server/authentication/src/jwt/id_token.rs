@@ -9,20 +9,20 @@ use serde_json::Value;
 
 use super::{MOST_TRIED, keys, validation};
 
-/// Only those with a public key. Each key of the provider says which of them it is for.
+/// The accepted signature algorithms: only public-key ones. Each of the provider's keys determines which of them it can verify.
 const ALGORITHMS: [Algorithm; 9] = [RS256, RS384, RS512, PS256, PS384, PS512, ES256, ES384, EdDSA];
 
 /// The allowed difference between the clocks of the provider and this node.
 const LEEWAY: Duration = Duration::from_secs(60);
 
-/// What the token of one login must say.
+/// The claim values that the ID token of one login must have.
 pub(crate) struct Expected<'a> {
     pub(crate) issuer: &'a str,
     pub(crate) client_id: &'a str,
     pub(crate) nonce: &'a str,
 }
 
-/// The claims of a token that a key of `key_set` has signed, or why it is refused.
+/// Verifies an ID token against the provider's `key_set`. Returns its claims, or the reason why it is rejected.
 pub(crate) fn claims(
     token: &str,
     key_set: &Value,

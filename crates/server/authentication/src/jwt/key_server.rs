@@ -1,7 +1,7 @@
-//! Keys for tokens from a JWKS address (RFC 7517), or from the one that an OpenID configuration names.
+//! Fetches the keys that verify JWTs from a JWKS URL (RFC 7517), given directly or through an OpenID configuration.
 //!
-//! The set is fetched now and then, and when a token has a key that is not in it. While the server is down the last good set counts. It is
-//! on this node's disk, so it also counts after a restart.
+//! The key set is fetched periodically, and whenever a token is signed with an unknown key. While the server is down, the last good set
+//! stays in use. That set is stored on this node's disk, so it survives a restart.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,29 +20,29 @@ use super::keys::{self, TokenKey};
 use crate::{AuthFileError, Url};
 use quartet_text_file as text_file;
 
-/// The least time between two fetches. Anybody can send tokens with unknown keys.
+/// Minimum time between two fetches, because anybody can trigger a fetch by sending a token with an unknown key.
 const PAUSE: Duration = Duration::from_secs(2);
 
-/// The longest fetch. With the pause it is less than a client waits.
+/// Timeout for one fetch. Together with `PAUSE`, it is shorter than the time that a connecting client waits.
 const TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The pause after a failure, if no client asks earlier.
+/// Time until a failed fetch is retried, unless a client's login triggers a fetch earlier.
 const AFTER_FAILURE: Duration = Duration::from_secs(10);
 
-/// Most addresses on the way to the keys: redirections, and an OpenID configuration.
+/// Maximum number of URLs requested in one fetch, including redirects and the OpenID configuration.
 const MOST_HOPS: usize = 4;
 
-/// The maximum length of a bearer token, in bytes. Servers accept no longer header.
+/// Maximum length of a bearer token, in bytes. Servers would reject a longer header.
 const LONGEST_TOKEN: u64 = 64 << 10;
 
-/// Where the keys are.
+/// The configuration of a JWKS key server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     /// The address of the key set, or of an OpenID configuration.
     pub url: Url,
-    /// The CA of the server's certificate; `None`: those of the machine.
+    /// The CA file for the server's TLS certificate. `None` uses the system's CAs.
     pub authority: Option<PathBuf>,
-    /// A key that the server has withdrawn counts for at most this long.
+    /// The interval between periodic fetches, which bounds how long a key that the server has revoked stays valid.
     pub refresh: Duration,
     /// The file with a bearer token for the server. Kubernetes renews it, so it is read for each fetch.
     pub token: Option<PathBuf>,
@@ -57,7 +57,7 @@ pub(crate) struct KeyServer {
     fetched: Mutex<Option<Instant>>,
     /// Why the last fetch failed.
     failure: ArcSwapOption<String>,
-    /// The last good set, until it is on disk. At a start the first fetch may come before the disk is open.
+    /// The last good key set as JSON, until it is written to disk. At start-up, the first fetch may finish before the disk is open.
     unstored: ArcSwapOption<String>,
 }
 
@@ -80,7 +80,7 @@ impl KeyServer {
         self.keys.load_full()
     }
 
-    /// What is wrong, while the server cannot be used.
+    /// Describes why the last fetch failed, and whether tokens can still be checked. `None` if it did not fail.
     pub(crate) fn failure(&self) -> Option<String> {
         let keys = if self.keys().is_some_and(|keys| !keys.is_empty()) {
             "the last good keys still count"
@@ -90,25 +90,27 @@ impl KeyServer {
         self.failure.load_full().map(|why| format!("{} gives no keys ({why}); {keys}", self.config.url))
     }
 
-    /// Fetches the keys if that is due.
+    /// Fetches the keys if the refresh interval, or the retry delay after a failure, has passed.
     pub(crate) async fn refresh(&self, replica: Option<&Replica>) {
         let pause = if self.failure.load().is_some() { AFTER_FAILURE } else { self.config.refresh };
         if self.fetched.try_lock().is_ok_and(|at| at.is_none_or(|at| at.elapsed() >= pause)) {
             self.fetch_after(Instant::now(), replica).await;
         }
-        // A fetch does the same, and holds the lock.
+        // Store or load the key set on disk, unless a fetch holds the lock: the fetch does that itself.
         if let Ok(_idle) = self.fetched.try_lock() {
             self.use_disk(replica).await;
         }
     }
 
-    /// Waits for a fetch that begins after `since`, which many clients share. Returns whether it has succeeded.
+    /// Waits for a fetch that began after `since`, starting one if necessary; concurrent logins share it. Returns whether the fetch
+    /// succeeded.
     pub(super) async fn fetch_after(&self, since: Instant, replica: Option<&Replica>) -> bool {
         let mut fetched = self.fetched.lock().await;
         if fetched.is_none_or(|at| at < since) {
             self.use_disk(replica).await;
             sleep_until(fetched.map_or(since, |at| at + PAUSE)).await;
-            // A client that leaves cancels the fetch. It counts for the pause, and not for others who wait.
+            // If this client disconnects, its fetch is cancelled. Record a provisional time that keeps fetches rate-limited, but is early
+            // enough that other waiting clients still fetch for themselves.
             *fetched = Some(fetched.map_or(since, |at| since.min(at + PAUSE)));
             let begun = Instant::now();
             let done = timeout(TIMEOUT, self.fetch(replica)).await;
@@ -130,7 +132,7 @@ impl KeyServer {
     async fn fetch(&self, replica: Option<&Replica>) -> Result<(), String> {
         let set = self.document().await?;
         let keys = self.read(&set)?;
-        // A set without keys withdraws all of them.
+        // An empty key set is reported as a failure, but still replaces the old keys, which revokes them all.
         let outcome = keys::require_one(&keys);
         self.keys.store(Some(Arc::new(keys)));
         self.unstored.store(Some(Arc::new(
@@ -141,7 +143,7 @@ impl KeyServer {
         outcome
     }
 
-    /// Stores a new set, or takes the stored one while there is no other.
+    /// Writes a newly fetched key set to disk, or loads the stored set if there are no keys in memory yet.
     async fn use_disk(&self, replica: Option<&Replica>) {
         let Some(replica) = replica.filter(|replica| replica.can_store_token_keys()) else { return };
         if let Some(set) = self.unstored.swap(None)
@@ -156,7 +158,7 @@ impl KeyServer {
 
     fn stored(&self, replica: &Replica) -> Option<Vec<TokenKey>> {
         let mut set: Value = serde_json::from_slice(&replica.stored_token_keys()?).ok()?;
-        // 0.4.0 has stored no issuer. The address of an OpenID configuration begins with it.
+        // A key set stored by 0.4.0 lacks the issuer. Derive it from the OpenID configuration's URL, which begins with the issuer.
         let url = self.config.url.whole();
         set.as_object_mut()?
             .entry("issuer")
@@ -165,7 +167,7 @@ impl KeyServer {
     }
 
     fn read(&self, set: &Value) -> Result<Vec<TokenKey>, String> {
-        // Everybody can read a secret that is published there.
+        // Ignore HMAC keys: anybody can read a shared secret that a key server publishes.
         let is_public = |algorithm: &Algorithm| algorithm.family() != AlgorithmFamily::Hmac;
         keys::of_set(set, &self.algorithms.iter().copied().filter(is_public).collect::<Vec<_>>())
     }
@@ -181,11 +183,13 @@ impl KeyServer {
         ))
     }
 
-    /// The keys, and the issuer if an OpenID configuration has led to them.
+    /// Downloads the key set, following redirects and `jwks_uri`. The result includes the issuer if an OpenID configuration led to the
+    /// keys.
     async fn document(&self) -> Result<Value, String> {
         let (mut url, mut issuer, token) = (self.config.url.clone(), Value::Null, self.token().await?);
         for _ in 0..MOST_HOPS {
-            // Another host gets the token only if the configured CA vouches for it. Kubernetes names its keys by an IP address.
+            // Send the bearer token to another host only if the configured CA vouches for that host. Kubernetes needs this, because its
+            // `jwks_uri` is an IP address.
             let is_trusted =
                 self.config.authority.is_some() || url.0.authority() == self.config.url.0.authority();
             let answer = self.client.ask(&url.0, None, token.as_deref().filter(|_| is_trusted)).await?;
@@ -211,7 +215,8 @@ impl KeyServer {
     }
 }
 
-/// The address that a server names, unless it gives up TLS or leaves this machine without it.
+/// Resolves the URL `next` to which the server at `from` refers. Returns `None` if the URL is invalid, switches between HTTPS and HTTP, or
+/// leads from this machine to another without TLS.
 pub(crate) fn follow(from: &Url, next: &str) -> Option<Url> {
     let next = match next.starts_with('/') {
         true => Url::read(&format!("{}://{}{next}", from.0.scheme_str()?, from.0.authority()?)),
@@ -225,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_server_leads_to_a_less_protected_one() {
+    fn redirect_to_a_less_secure_url_is_not_followed() {
         for (from, next, expected) in [
             ("https://a.test/x", "/keys", Some("https://a.test/keys")),
             ("https://a.test/x", "https://b.test/keys", Some("https://b.test/keys")),

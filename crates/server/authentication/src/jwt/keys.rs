@@ -20,23 +20,24 @@ use quartet_units::words;
 const KEY: &str = "authentication.jwt.key";
 const KEY_SET: &str = "authentication.jwt.jwks";
 
-/// The largest file in bytes. A key has a few thousand, and a set holds a few keys.
+/// Maximum size of a key file in bytes. One key takes a few kilobytes, and a set holds only a few keys.
 const LARGEST: u64 = 1 << 20;
 
-/// The shortest secret in bytes: the length of the hash (RFC 7518 section 3.2).
+/// Minimum length of an HMAC secret in bytes: the size of the hash output (RFC 7518 section 3.2).
 const SHORTEST_SECRET: usize = 32;
 
-/// One key, and what it may be used for.
+/// A key that verifies tokens, with optional restrictions on issuer, key id and algorithm.
 pub(super) struct TokenKey {
     pub(super) key: DecodingKey,
-    /// The one issuer whose tokens it checks, if its set says so. Tenants may share their keys.
+    /// The only issuer whose tokens this key accepts, if the key set names one. An identity provider may use the same keys for several of
+    /// its tenants.
     pub(super) issuer: Option<String>,
     id: Option<String>,
     algorithm: Option<Algorithm>,
 }
 
 impl TokenKey {
-    /// Whether the key may check such a token. A token without a key id is tried with all keys of its kind.
+    /// Whether this key may verify a token with this algorithm and key id. A token without a key id matches all keys for its algorithm.
     pub(super) fn fits(&self, algorithm: Algorithm, key_id: Option<&str>) -> bool {
         let is_named = match (key_id, &self.id) {
             (Some(named), Some(own)) => named == own,
@@ -48,7 +49,7 @@ impl TokenKey {
     }
 }
 
-/// Reads the keys that can be used with these algorithms, at least one.
+/// Reads the keys in `file` that can be used with `algorithms`. Fails if there are none.
 pub(super) fn load(file: &KeyFile, algorithms: &[Algorithm]) -> Result<Vec<TokenKey>, AuthFileError> {
     match file {
         KeyFile::One(path) => {
@@ -64,7 +65,7 @@ pub(super) fn load(file: &KeyFile, algorithms: &[Algorithm]) -> Result<Vec<Token
     }
 }
 
-/// The version of a file with these keys, by which nodes are compared.
+/// Returns a digest and a summary of the key file, used to detect nodes whose files differ.
 pub(super) fn version(file: &KeyFile, keys: &[TokenKey]) -> Result<LoginFile, AuthFileError> {
     let (setting, path) = match file {
         KeyFile::One(path) => (KEY, path),

@@ -1,4 +1,4 @@
-//! Tokens signed with the right key and with others.
+//! Tests of JWT authentication: signatures, claims and key files.
 
 use std::fs;
 use std::path::Path;
@@ -35,7 +35,7 @@ fn claim(password: &str) -> LoginRequest {
     LoginRequest { peer, credentials, anonymous: false }
 }
 
-/// The identity, the code of a refusal, or `None` for a password that is not a token.
+/// Checks `token`. The error is the rejection's reason code, or `None` if the password is not a JWT.
 fn ask(jwt: &JwtCheck, token: &str) -> Result<ClientIdentity, Option<u8>> {
     match futures::executor::block_on(jwt.ask(&claim(token), None)) {
         CheckResult::Accepted(identity) => Ok(identity),
@@ -55,7 +55,7 @@ fn file(directory: &Path, name: &str, text: &str) -> PathBuf {
 }
 
 #[test]
-fn every_claim_is_checked() {
+fn token_with_an_invalid_claim_signature_or_algorithm_is_rejected() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = file(directory.path(), "secret", &format!("{SECRET}\n"));
     let config = Config {
@@ -92,14 +92,14 @@ fn every_claim_is_checked() {
     let other = EncodingKey::from_secret(b"another secret of thirty-two bytes");
     assert_eq!(ask(&jwt, &signed(Algorithm::HS256, &other, &good)), Err(Some(0x86)));
     assert_eq!(ask(&jwt, &signed(Algorithm::HS512, &key, &good)), Err(Some(0x86)), "not listed");
-    // {"alg":"none"}, and passwords that are not tokens.
+    // An unsigned token (`"alg":"none"`) is not treated as a JWT, just like an ordinary password.
     for token in ["eyJhbGciOiJub25lIn0.eyJzdWIiOiJhbm4ifQ.", "secret", "a.b.c", ""] {
         assert_eq!(ask(&jwt, token), Err(None), "{token}");
     }
 }
 
 #[test]
-fn without_a_configured_audience_tokens_for_one_are_refused() {
+fn token_with_an_audience_is_accepted_only_if_that_audience_is_configured() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = file(directory.path(), "secret", SECRET);
     let key = EncodingKey::from_secret(SECRET.as_bytes());
@@ -126,7 +126,7 @@ fn without_a_configured_audience_tokens_for_one_are_refused() {
 }
 
 #[test]
-fn a_refusal_names_the_claim() {
+fn rejection_message_names_the_invalid_claim() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = file(directory.path(), "secret", SECRET);
     let config = Config {
@@ -158,7 +158,7 @@ fn a_refusal_names_the_claim() {
         let said = said(&Header::new(Algorithm::HS256), &bad);
         assert!(said.contains(words), "{said}");
     }
-    // Critical headers must not be ignored, and an empty list is invalid.
+    // Any `crit` header is rejected: critical extensions must not be ignored, and an empty list is invalid.
     for names in [vec!["b64".to_owned()], vec!["exp".to_owned()], vec![]] {
         let header = Header { crit: Some(names), ..Header::new(Algorithm::HS256) };
         assert!(said(&header, &good).contains("crit"));
@@ -166,7 +166,7 @@ fn a_refusal_names_the_claim() {
 }
 
 #[test]
-fn public_keys_and_sets_of_them() {
+fn token_is_verified_by_a_pem_public_key_or_the_matching_key_of_a_jwks() {
     let directory = tempfile::tempdir().expect("a directory");
     let pair = rcgen::KeyPair::generate().expect("a key");
     let public = pair.public_key_pem();
@@ -176,7 +176,7 @@ fn public_keys_and_sets_of_them() {
     let claims = json!({"sub": "ann", "exp": get_current_timestamp() + 60});
     let token = signed(Algorithm::ES256, &key, &claims);
     assert!(ask(&jwt, &token).is_ok());
-    // Nobody can sign with the public key as a secret.
+    // A token forged by using the public key as an HMAC secret is rejected.
     for secret in [public.as_bytes(), pair.public_key_raw()] {
         let forged = signed(Algorithm::HS256, &EncodingKey::from_secret(secret), &claims);
         assert_eq!(ask(&jwt, &forged), Err(Some(0x86)));
@@ -206,7 +206,7 @@ fn public_keys_and_sets_of_them() {
 }
 
 #[test]
-fn topics_in_claims() {
+fn topic_claims_grant_only_the_listed_topics() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = file(directory.path(), "secret", SECRET);
     let topic_claims = Some(TopicClaims { publish: "pub".to_owned(), subscribe: "sub_to".to_owned() });
@@ -230,7 +230,7 @@ fn topics_in_claims() {
 }
 
 #[test]
-fn keys_that_cannot_be_used() {
+fn short_private_or_mismatched_key_fails_to_load_with_a_reason() {
     let directory = tempfile::tempdir().expect("a directory");
     let pair = rcgen::KeyPair::generate().expect("a key");
     let said = |text: &str, algorithm| {
@@ -254,7 +254,7 @@ fn keys_that_cannot_be_used() {
 }
 
 #[test]
-fn a_key_counts_only_for_its_issuer_and_its_uses() {
+fn token_is_rejected_for_wrong_issuer_non_signing_key_or_operator_name() {
     use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
     let directory = tempfile::tempdir().expect("a directory");
     let key = |id: &str, uses: &str| json!({"kty": "oct", "kid": id, "key_ops": [uses], "k": BASE64_URL_SAFE_NO_PAD.encode(SECRET)});

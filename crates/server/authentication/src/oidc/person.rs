@@ -1,30 +1,30 @@
-//! From the claims of an ID token to a person's name and role.
+//! Derives a person's name and role from the claims of an ID token.
 
 use quartet_broker::TokenRole;
 use serde_json::Value;
 
 use crate::jwt::claims::find;
 
-/// Bytes of a name or a subject, as OpenID Connect limits the latter. Both are in a cookie.
+/// Maximum length in bytes of a person's name and subject, which are both stored in a cookie. It is OpenID Connect's limit for `sub`.
 const LONGEST: usize = 255;
 
-/// Which claims give a name and a role.
+/// The rules that map the claims of an ID token to a person's name and role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PersonRules {
-    /// The claim with the name.
+    /// The claim that holds the person's display name.
     pub name_claim: String,
     /// The claim with roles or groups.
     pub role_claim: String,
-    /// The values of that claim that give each role. The first role that matches counts.
+    /// For each role, the values of `role_claim` that grant it. The first matching role wins.
     pub roles: Vec<(TokenRole, Vec<String>)>,
 }
 
-/// Somebody whom the provider has vouched for.
+/// A person whom the OpenID provider has authenticated.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Person {
-    /// What people call this person. It may change, and need not be unique.
+    /// The person's display name. It may change, and need not be unique.
     pub name: String,
-    /// The provider's lasting id.
+    /// The provider's permanent id for the person: the `sub` claim.
     pub subject: String,
     /// What the person may do.
     pub role: TokenRole,
@@ -69,13 +69,14 @@ impl PersonRules {
 fn has(claim: &Value, wanted: &str) -> bool {
     match claim {
         Value::Array(all) => all.iter().any(|one| one == wanted),
-        // Zitadel has a key for each role.
+        // The provider Zitadel sends roles as an object with one key per role.
         Value::Object(all) => all.get(wanted).is_some_and(Value::is_object),
         one => one == wanted,
     }
 }
 
-/// Adds the claims that the ID token lacks, if they are about its person (Core 1.0, section 5.3.2).
+/// Adds the UserInfo claims in `more` that the ID token lacks, provided that both have the same `sub` (OpenID Connect Core 1.0, section
+/// 5.3.2).
 pub(super) fn add_user_info(claims: &mut Value, more: Value) {
     if let (Value::Object(claims), Value::Object(more)) = (claims, more)
         && claims.get("sub") == more.get("sub")
@@ -101,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_whole_value_gives_a_role_and_the_highest_counts() {
+    fn role_needs_an_exact_claim_value_and_the_first_configured_match_wins() {
         for (groups, expected) in [
             (json!(["staff", "admins"]), Some(TokenRole::Write)),
             (json!("staff"), Some(TokenRole::Read)),
