@@ -4,9 +4,9 @@
 //!   Task ◄──► Plain     ◄──┐             ┌── TCP
 //!   Task ◄──► WebSocket ◄──┴── Stream ◄──┴── TLS ◄── TCP
 //! ```
-//! The connection task is compiled once for each transport, so plain TCP does not pay for the others. The only waits are for readiness of
-//! the socket, and a read returns at most as many bytes as requested. So the task can take a permit before it reads. This is why rustls is
-//! driven by hand: an `AsyncRead` that decrypts ahead allows neither.
+//! The connection task is compiled once for each transport, so plain TCP does not pay for the others. A transport waits only for socket
+//! readiness, and a read returns at most as many bytes as requested. So the task can reserve space in the proposal window before it reads.
+//! rustls is driven by hand for this reason: an `AsyncRead` that decrypts ahead gives neither guarantee.
 
 mod plain;
 mod stream;
@@ -30,7 +30,8 @@ pub use websocket::WebSocket;
 pub enum ReadOutcome {
     /// No bytes have arrived.
     Nothing,
-    /// The number of bytes read from the network; 0 if they were read earlier. The MQTT data in them, possibly none, is in the buffer.
+    /// The read made progress, and any MQTT data was appended to the buffer. The value is the number of bytes read from the network, which
+    /// is 0 if the data was already buffered.
     Bytes(usize),
     /// The peer has closed, or the stream failed.
     Closed,
@@ -47,7 +48,7 @@ pub trait Transport: Send {
     /// Reads once, and appends at most `most` bytes of MQTT to `into`.
     fn read(&mut self, into: &mut BytesMut, most: usize) -> ReadOutcome;
 
-    /// Like [`read`](Self::read), with the state that the system has now. The runtime may be a little late.
+    /// Like [`read`](Self::read), but asks the kernel directly, because the runtime's cached readiness may lag behind.
     fn read_now(&mut self, into: &mut BytesMut, most: usize) -> ReadOutcome;
 
     /// Bytes that were read but belong to an incomplete frame, and the bytes of that frame that are still missing.
@@ -58,22 +59,22 @@ pub trait Transport: Send {
     /// Whether the runtime knows that the peer has closed.
     fn has_heard_close(&self) -> bool;
 
-    /// A count that changes whenever the peer's TCP confirms bytes, if the system tells.
+    /// The number of bytes that the peer's TCP has acknowledged. `None` if the operating system does not report it.
     fn delivered_bytes(&self) -> Option<u64>;
 
-    /// Whether anything has to be written, of `outgoing` or of the transport itself.
+    /// Whether there is anything to write, either in `outgoing` or in the transport's own buffer.
     fn has_due(&self, outgoing: &WriteBuffer) -> bool;
 
     /// Writes until everything is written or the stream takes no more.
     ///
     /// # Errors
-    /// The error of the stream.
+    /// Any I/O error of the underlying stream.
     fn write(&mut self, outgoing: &mut WriteBuffer) -> io::Result<WriteOutcome>;
 
-    /// The connection has ended. After `outgoing`, only the transport's own closing message is written.
+    /// Tells the transport that the connection has ended. After the pending output, it writes only its own closing message.
     fn close(&mut self, disconnect_reason: Option<DisconnectReason>);
 
-    /// After the last write: closes the sending side, then discards input until the peer has closed too. `said`: the last packet came from
-    /// the server, and a reset would destroy it.
+    /// Called after the last write: closes the sending side, then discards input until the peer has closed too. `said` is true if the
+    /// server sent a final packet, which a TCP reset could make the client lose.
     fn linger(&mut self, said: bool) -> impl Future<Output = io::Result<()>> + Send;
 }

@@ -21,7 +21,7 @@ use super::{ClientCertificate, Config, Purpose, chain, pem};
 use crate::tls::defect::{CertificateDefect, CertificateUse};
 use crate::tls::holder::HolderNames;
 
-/// The content of an identity's files.
+/// The certificate, key, CAs and revocation lists read from the files of one TLS configuration.
 pub(super) struct KeyMaterial {
     key: Arc<CertifiedKey>,
     authorities: Arc<RootCertStore>,
@@ -33,18 +33,18 @@ impl KeyMaterial {
     /// Reads and checks the files.
     ///
     /// # Errors
-    /// The first fault found.
+    /// The first problem found in the files.
     pub(super) fn read(config: &Config) -> Result<Self, TlsFileError> {
         let mut chain = pem::certificates(&config.certificate)?;
         if let Some(file) = &config.chain {
             chain::complete(&mut chain, &pem::certificates(file)?);
         }
-        // `certificates` refuses empty files.
+        // The fallback is never used, because `pem::certificates` rejects a file without certificates.
         let own = chain.first().cloned().unwrap_or_else(|| CertificateDer::from(Vec::new()));
         let for_use = match config.purpose {
             Purpose::Hosts => Some(CertificateUse::Server),
             Purpose::Operator => Some(CertificateUse::Operator),
-            // The check below names the missing node name, and the command that makes such a certificate.
+            // For a node, the name check below gives a better error: the missing node name, and the command that issues such a certificate.
             Purpose::Node(_) => None,
         };
         if let Some(for_use) = for_use
@@ -96,7 +96,7 @@ impl KeyMaterial {
             ClientCertificate::Optional => clients.allow_unauthenticated(),
             ClientCertificate::Required => clients,
         };
-        // Each CA in the chain needs a list. Overdue lists stay in force, see `revocation.rs`.
+        // Each CA in a client's chain needs a revocation list. Lists past their next-update date still apply, see `revocation.rs`.
         let lists = self.revocation.iter().flat_map(|revocation| revocation.lists.iter().cloned());
         match (clients.with_crls(lists).build(), &config.revocation_list) {
             (Ok(clients), _) => Ok(Arc::new(RecordingVerifier(clients))),
@@ -118,13 +118,13 @@ impl KeyMaterial {
             .with_client_cert_verifier(clients)
             .with_cert_resolver(Arc::new(SingleCertAndKey::from(Arc::clone(&self.key))));
         if config.purpose == Purpose::Hosts {
-            // A resumed session needs no signature on either side. The ticket keys end with this value, so no client can resume under a CA
-            // that is no longer trusted.
+            // Enable session tickets, so that a resumed handshake needs no signatures. The ticket keys are dropped with this configuration,
+            // so after a reload no client can resume under a CA that is no longer trusted.
             server.ticketer = Ticketer::new().map_err(unusable)?;
-            // Devices use one connection at a time.
+            // One session ticket is enough, because a device uses one connection at a time.
             server.send_tls13_tickets = 1;
         } else {
-            // Connections are few and long, and each one has to prove its certificate again.
+            // No session resumption on the cluster port: connections are few and long-lived, and each must present its certificate again.
             server.session_storage = Arc::new(NoServerSessionStorage {});
             server.send_tls13_tickets = 0;
         }
@@ -142,7 +142,7 @@ impl KeyMaterial {
             client
                 .dangerous()
                 .set_certificate_verifier(tls::verifier(move |server| server.check_authority(&authorities)));
-            // As in the server configuration.
+            // Disable session resumption on the cluster port, so that every connection verifies the certificates again.
             client.resumption = Resumption::disabled();
         }
         client.alpn_protocols = names(config);

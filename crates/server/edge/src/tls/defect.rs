@@ -9,13 +9,13 @@ use x509_parser::x509::X509Version;
 /// The shortest RSA key that TLS libraries accept, in bits.
 const SHORTEST_RSA: usize = 2048;
 
-/// RSA with MD5 and SHA-1, and ECDSA with SHA-1.
+/// The OIDs of weak signature algorithms: RSA with MD5, RSA with SHA-1, and ECDSA with SHA-1.
 const WEAK: [&str; 3] = ["1.2.840.113549.1.1.4", "1.2.840.113549.1.1.5", "1.2.840.10045.4.1"];
 
-/// A defect.
+/// A flaw for which TLS libraries reject a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CertificateDefect {
-    /// The certificate has no extensions, and so no purpose.
+    /// The certificate is older than X.509 version 3, so it has no extensions to state its purpose.
     Version1,
     /// The certificate is signed with a hash for which collisions can be made.
     Hash,
@@ -23,14 +23,14 @@ pub enum CertificateDefect {
     Key(usize),
 }
 
-/// The use of a certificate. It decides how to make a new one.
+/// What a certificate is used for. This selects the advice on how to issue a new one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CertificateUse {
-    /// A listener, or a web server.
+    /// The certificate of an MQTT listener or an HTTP server.
     Server,
-    /// An MQTT client.
+    /// The certificate of an MQTT client.
     Client,
-    /// Commands for a cluster.
+    /// The certificate with which an operator's CLI commands connect to the cluster.
     Operator,
 }
 
@@ -54,7 +54,7 @@ impl CertificateDefect {
         }
     }
 
-    /// How to make a certificate without the defect.
+    /// Returns advice for the user on how to issue a certificate without this defect.
     pub fn remedy(self, for_use: CertificateUse) -> String {
         match self {
             Self::Key(_) => format!("make a longer key (openssl genrsa 2048), then {}", for_use.signing()),
@@ -64,12 +64,12 @@ impl CertificateDefect {
 }
 
 impl CertificateUse {
-    /// How to make a certificate for this use.
+    /// Returns instructions for the user on how to issue a certificate for this use.
     pub(crate) fn signing(self) -> String {
         let (extension, name, command) = match self {
             CertificateUse::Server => ("subjectAltName=DNS:HOST", "server", "quartet cert node NAME HOST"),
             CertificateUse::Client => ("extendedKeyUsage=clientAuth", "client", "quartet cert client NAME"),
-            // It has to name an operator, which takes more than one extension.
+            // No `openssl` recipe here: an operator's certificate must name the operator, which takes more than one extension.
             CertificateUse::Operator => return "make one with `quartet cert operator NAME`".to_owned(),
         };
         format!(

@@ -1,4 +1,4 @@
-//! The certificates that end soon, for the status.
+//! Finds the certificates that expire soon, so that the node's status can warn about them.
 
 use std::path::Path;
 
@@ -7,21 +7,23 @@ use x509_parser::time::ASN1Time;
 use super::validity::Validity;
 use super::{Config, PemFile, Purpose, pem};
 
-/// The operator's certificate of `quartet init`. Each node has a copy beside its CA, only to warn of its end.
+/// The file name of the operator certificate that `quartet init` creates. Each node keeps a copy next to its CA file, only to warn before
+/// it expires.
 pub const OPERATOR_FILE: &str = "admin.pem";
 
-/// A certificate that ends soon, or has ended.
+/// A certificate that expires soon, or has expired.
 #[derive(Clone, Debug)]
 pub struct CertificateEnd {
     /// The certificate's file.
     pub file: String,
-    /// When it begins and ends.
+    /// The certificate's validity period.
     pub validity: Validity,
-    /// Handshakes of this node are about to fail.
+    /// Whether the expiry is so close that this node's TLS handshakes are about to fail.
     pub is_urgent: bool,
 }
 
-/// The next end among the certificates of a file, if it is near. Those that are over count only if all are: bundles keep old CAs. Blocks.
+/// Returns the validity of the next certificate in the file to expire, if that is soon. Expired certificates are ignored unless all have
+/// expired, because bundles keep old CAs. Blocks on file I/O.
 pub fn near_end(path: &Path, now: ASN1Time) -> Option<Validity> {
     let all = pem::certificates(&PemFile { setting: String::new(), path: path.to_owned() }).ok()?;
     let next = all
@@ -31,7 +33,7 @@ pub fn near_end(path: &Path, now: ASN1Time) -> Option<Validity> {
     next.filter(|validity| validity.is_ending(now))
 }
 
-/// The upcoming expiries of one identity, whose current certificate has the validity `own`. Blocks.
+/// Lists the certificates of `config` that expire soon. `own` is the validity of the node's certificate that is in use. Blocks on file I/O.
 pub(super) fn of(config: &Config, own: Validity, now: ASN1Time) -> Vec<CertificateEnd> {
     let end = |path: &Path, validity, is_urgent| CertificateEnd {
         file: path.display().to_string(),

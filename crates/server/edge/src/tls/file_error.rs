@@ -14,7 +14,7 @@ use quartet_text_file as text_file;
 #[derive(Debug, thiserror::Error)]
 #[error("{setting} = {path:?}: {wrong}")]
 pub struct TlsFileError {
-    /// The configuration key that names it.
+    /// The configuration key that names the unusable file.
     pub setting: String,
     path: PathBuf,
     wrong: FileProblem,
@@ -82,7 +82,7 @@ pub(super) enum FileProblem {
 }
 
 impl TlsFileError {
-    /// The file, if the fault is that this user may not read it.
+    /// Returns the file's path if the error is that this user lacks permission to read it.
     pub fn forbidden_file(&self) -> Option<&Path> {
         matches!(&self.wrong, FileProblem::Unreadable(error) if error.is_forbidden()).then_some(&self.path)
     }
@@ -101,7 +101,7 @@ impl PemFile {
     }
 }
 
-/// The library shows lines as lists of numbers.
+/// Describes a PEM error in plain words. The library's own message prints lines as lists of byte values.
 fn in_words(error: &pem::Error) -> &'static str {
     match error {
         pem::Error::MissingSectionEnd { .. } => "a part has no end",

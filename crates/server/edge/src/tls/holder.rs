@@ -28,7 +28,7 @@ pub enum HolderRole {
 }
 
 impl HolderRole {
-    /// The URI among the alternative names.
+    /// The URI that identifies the holder `name` in a certificate's subject alternative names. `None` for an MQTT client.
     pub fn uri(self, name: &str) -> Option<String> {
         match self {
             Self::Node => Some(format!("{NODE}{name}")),
@@ -37,7 +37,7 @@ impl HolderRole {
         }
     }
 
-    /// The word in texts.
+    /// The name of this role in messages to the user.
     pub fn word(self) -> &'static str {
         match self {
             Self::Node => "node",

@@ -1,4 +1,4 @@
-//! One TLS identity, which follows its files.
+//! One TLS identity (certificate, key and CAs), which is replaced when its files change.
 
 use std::sync::Arc;
 use std::time::Instant;
@@ -19,24 +19,24 @@ use crate::file_watch::{FileStamps, FileWatch};
 
 /// The TLS configurations made from the files.
 pub struct TlsConfigs {
-    /// For incoming connections.
+    /// The rustls configuration for incoming connections.
     pub(crate) server: Arc<ServerConfig>,
-    /// For outgoing connections. Servers need a certificate of one of the CAs.
+    /// The rustls configuration for outgoing connections. The server must present a certificate from one of the configured CAs.
     pub client: Arc<ClientConfig>,
     /// The validity of the certificate.
     pub validity: Validity,
     pub(super) own: Option<CertificateDer<'static>>,
     /// The revocation lists for client certificates.
     pub(super) revocation: Option<Revocation>,
-    /// The state of the files when they were read.
+    /// The metadata of the files when they were read, to detect later changes.
     stamps: FileStamps,
 }
 
 impl TlsConfigs {
-    /// Reads the files, for a process that needs them once.
+    /// Reads the files once and builds the configurations. Later changes to the files are not picked up.
     ///
     /// # Errors
-    /// The first fault found.
+    /// The first problem found in the files.
     pub fn read(config: &Config) -> Result<Self, TlsFileError> {
         let stamps = FileStamps::of(config.files());
         let credentials = KeyMaterial::read(config)?;
@@ -64,20 +64,20 @@ pub struct TlsIdentity {
     pub(super) warned: Mutex<Warned>,
 }
 
-/// The times of the last warnings in the log.
+/// When each kind of expiry warning was last logged.
 #[derive(Default)]
 pub(super) struct Warned {
-    /// That the certificate expires.
+    /// When the last warning about the certificate's expiry was logged.
     pub(super) of_certificate: Option<ASN1Time>,
-    /// That a revocation list is due.
+    /// When the last warning that a revocation list needs renewal was logged.
     pub(super) of_list: Option<ASN1Time>,
 }
 
 impl TlsIdentity {
-    /// Reads the files.
+    /// Creates the identity from the files that `config` names.
     ///
     /// # Errors
-    /// The first fault found.
+    /// The first problem found in the files.
     pub(super) fn load(config: Config) -> Result<Self, TlsFileError> {
         let (configurations, watch) = (TlsConfigs::read(&config)?, FileWatch::default());
         watch.note(configurations.stamps.clone(), Vec::new(), Instant::now());
@@ -99,7 +99,7 @@ impl TlsIdentity {
         self.config.revocation_list.is_some()
     }
 
-    /// Whether the lists in force have one of these certificates.
+    /// Whether the current revocation lists revoke any certificate in `chain`.
     pub fn revokes(&self, chain: &[SerialId]) -> bool {
         self.in_force
             .load()

@@ -51,7 +51,7 @@ impl Authority {
         (params.signed_by(&key, &self.issuer).expect("signed").pem(), key.serialize_pem())
     }
 
-    /// The files of a certificate for this holder on the cluster port.
+    /// Issues a cluster port certificate for `name` in this role, writes it to files, and returns their paths.
     pub(crate) fn issue_to(&self, role: HolderRole, name: &str) -> ClusterFiles {
         let mut params = CertificateParams::default();
         let uri = role.uri(name).map(|uri| SanType::URI(uri.try_into().expect("ASCII")));
@@ -64,7 +64,7 @@ impl Authority {
         ClusterFiles { certificate: file("crt"), key: file("key"), authority: self.path().join("ca.pem") }
     }
 
-    /// Writes both to the files of [`config`](Self::config).
+    /// Writes the certificate and the key to the files that [`config`](Self::config) names.
     pub(crate) fn write(&self, certificate: &str, key: &str) {
         fs::write(self.path().join("a.crt"), certificate).expect("written");
         fs::write(self.path().join("a.key"), key).expect("written");

@@ -7,7 +7,7 @@ use super::PemFile;
 use super::file_error::{FileProblem, TlsFileError};
 use quartet_text_file as text_file;
 
-/// The largest file: all CAs that browsers trust take a quarter of it.
+/// The maximum size of a PEM file, in bytes. A bundle of all CAs that browsers trust takes a quarter of this.
 const LARGEST: u64 = 1 << 20;
 
 /// All certificates of a file, at least one.
@@ -40,7 +40,7 @@ pub(super) fn key(file: &PemFile) -> Result<PrivateKeyDer<'static>, TlsFileError
     })
 }
 
-/// In the header of an encrypted key, in the old and the new format.
+/// The word that marks an encrypted key in its PEM header, in both the traditional and the PKCS #8 format.
 const ENCRYPTED: &[u8] = b"ENCRYPTED";
 
 /// Reads a file of at most `most` bytes.

@@ -35,7 +35,7 @@ impl TlsIdentity {
         let subject = shown.map(|certificate| certificate.subject().to_string());
         let issuer = shown.map(|certificate| certificate.issuer().to_string());
         let why = self.why(error, clues.first, shown);
-        // A warning, so that the log's limit for repeated lines applies.
+        // Log at warning level, so that the rate limit for repeated log lines applies.
         tracing::warn!(%client, subject, issuer, "a client is refused in its TLS handshake: {why}");
     }
 
@@ -79,7 +79,7 @@ impl TlsIdentity {
         }
     }
 
-    /// Another configuration key of the same listener.
+    /// The full name of `key` in this listener's configuration, such as `listener.0.identity`.
     fn key(&self, key: &str) -> String {
         let certificate = &self.config.certificate.setting;
         match certificate.rsplit_once('.') {
@@ -232,7 +232,8 @@ fn incompatible(error: &PeerIncompatible) -> String {
         PeerIncompatible::Tls12NotOffered
         | PeerIncompatible::Tls12NotOfferedOrEnabled
         | PeerIncompatible::SupportedVersionsExtensionRequired
-        // TLS 1.2 introduced that extension, and the library checks it before the version.
+        // A client without the signature algorithms extension is too old as well: TLS 1.2 introduced it, and rustls checks it before the
+        // version.
         | PeerIncompatible::SignatureAlgorithmsExtensionRequired
         | PeerIncompatible::ServerDoesNotSupportTls12Or13 => OLD.to_owned(),
         error => format!(

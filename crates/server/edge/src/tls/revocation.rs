@@ -19,7 +19,8 @@ use super::file_error::{FileProblem, TlsFileError};
 use super::validity::Validity;
 use super::{PemFile, pem};
 
-/// The largest file in bytes: some 400,000 revoked certificates, which take ten times as much memory.
+/// The maximum size of a revocation list file, in bytes. It fits about 400,000 revoked certificates, which take ten times as much in
+/// memory.
 const LARGEST: u64 = 16 << 20;
 
 /// Names a certificate by its issuer and its serial number.
@@ -32,18 +33,18 @@ impl SerialId {
         Self(std::array::from_fn(|place| hash.as_ref()[place]))
     }
 
-    /// `None` if the certificate cannot be parsed.
+    /// Returns the id of `certificate`, or `None` if the certificate cannot be parsed.
     pub fn of(certificate: &CertificateDer<'_>) -> Option<Self> {
         let (_, parsed) = X509Certificate::from_der(certificate).ok()?;
         Some(Self::new(parsed.issuer().as_raw(), parsed.raw_serial()))
     }
 }
 
-/// All lists of a file.
+/// The certificate revocation lists read from one file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Revocation {
     pub(super) lists: Vec<CertificateRevocationListDer<'static>>,
-    /// The validity of the list whose successor is due first.
+    /// The validity period of the revocation list with the earliest next-update date.
     pub(super) validity: Validity,
     pub(super) revoked: HashSet<SerialId>,
     /// The digest of the lists, independent of their encoding in the file.
@@ -51,7 +52,7 @@ pub(crate) struct Revocation {
 }
 
 impl Revocation {
-    /// Reads the file, which needs a list of each CA.
+    /// Reads a file of revocation lists, and checks that it has a list from each CA in `authorities`.
     ///
     /// # Errors
     /// What is wrong with the file.
@@ -97,9 +98,9 @@ impl fmt::Display for Revocation {
     }
 }
 
-/// The lists in PEM, or one after the other in DER.
+/// Splits a file into its revocation lists. It may be PEM, or concatenated DER.
 fn lists(bytes: &[u8]) -> Result<Vec<CertificateRevocationListDer<'static>>, FileProblem> {
-    /// A list in DER is a sequence; no text begins with this byte.
+    /// The ASN.1 SEQUENCE tag, with which a DER file begins. It tells DER from PEM.
     const SEQUENCE: u8 = 0x30;
     if bytes.first() != Some(&SEQUENCE) {
         let lists: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(bytes).collect();
@@ -145,7 +146,7 @@ fn covers(
     }
     let key = authority.public_key().subject_public_key.data.as_ref();
     let is_signed = |list: &CertificateRevocationList<'_>| {
-        // Any algorithm will do here, since only a wrong key is to be found. The handshake checks the algorithm.
+        // Try every algorithm, because this check only has to detect a wrong key. The handshake checks the algorithm.
         PROVIDER.signature_verification_algorithms.all.iter().any(|algorithm| {
             algorithm.verify_signature(key, list.tbs_cert_list.as_ref(), &list.signature_value.data).is_ok()
         })

@@ -1,4 +1,4 @@
-//! Valid files, each kind of invalid file, and files that change while the node runs.
+//! Tests of loading TLS files: valid ones, each kind of invalid one, and files that change while the node runs.
 
 use std::fs;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use super::*;
 use quartet_metrics::Metrics;
 
 #[test]
-fn each_fault_names_the_file_and_what_to_do() {
+fn error_for_an_invalid_tls_file_names_the_file_and_a_remedy() {
     let authority = Authority::new();
     let (good, key) = authority.issue(2000, 3000);
     let (_, other_key) = authority.issue(2000, 3000);
@@ -64,7 +64,7 @@ Pnin4Sgr
 ";
 
 #[test]
-fn version_1_is_named_with_the_command_that_makes_a_right_one() {
+fn x509_version_1_certificate_is_rejected_with_a_command_to_reissue_it() {
     let authority = Authority::new();
     let (_, key) = authority.issue(2000, 3000);
     authority.write(VERSION_1, &key);
@@ -95,7 +95,7 @@ fn certificates_that_clients_refuse_cause_warnings() {
 }
 
 #[test]
-fn changed_files_are_followed_if_they_are_good() {
+fn changed_certificate_files_are_reloaded_only_if_valid() {
     let authority = Authority::new();
     let metrics = Arc::new(Metrics::default());
     let certificates = Certificates::new(Arc::clone(&metrics));
@@ -145,7 +145,7 @@ fn changed_files_are_followed_if_they_are_good() {
 }
 
 #[test]
-fn a_reload_that_fails_holds_back_no_good_renewal() {
+fn valid_renewal_is_picked_up_after_a_reload_failed_on_another_certificate() {
     let certificates = Certificates::new(Arc::default());
     let [good, bad] = [Authority::new(), Authority::new()];
     let [identity, _] = [&good, &bad].map(|authority| {
@@ -154,7 +154,7 @@ fn a_reload_that_fails_holds_back_no_good_renewal() {
         certificates.load(authority.config()).expect("good")
     });
     let first = identity.server();
-    // A longer file differs even within one tick of the file system's clock.
+    // Write the certificate twice so that the file's size changes. Its timestamp may not, within one tick of the file system's clock.
     let (certificate, key) = good.issue(2000, 3001);
     good.write(&certificate.repeat(2), &key);
     bad.write("", "");
@@ -164,7 +164,7 @@ fn a_reload_that_fails_holds_back_no_good_renewal() {
 }
 
 #[test]
-fn a_certificate_of_six_days_is_mentioned_when_its_renewal_is_overdue() {
+fn short_lived_certificate_is_reported_only_when_its_renewal_is_overdue() {
     let at = |hour: i64| ASN1Time::from_timestamp(hour * 3600).expect("a date");
     let (config, validity) = (Authority::new().config(), validity::Validity::between(at(0), at(144)));
     let is_urgent = |hour| ends::of(&config, validity, at(hour)).first().map(|end| end.is_urgent);

@@ -8,20 +8,22 @@ use x509_parser::time::ASN1Time;
 
 use super::file_error::FileProblem;
 
-/// The two dates.
+/// The period in which a certificate or a revocation list is valid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Validity {
     from: ASN1Time,
     until: ASN1Time,
 }
 
-/// A warning is due when less than this part (one quarter) of the period is left. Automatic renewals usually come after two thirds.
+/// An expiry warning is given when less than `1 / LAST_PART` of the validity period is left. Automatic renewals usually happen after two
+/// thirds.
 const LAST_PART: i64 = 4;
 
-/// A warning is due only in the last 30 days, in seconds.
+/// An expiry warning comes at most this many seconds (30 days) before the expiry, except for `LONG_LIFE` certificates.
 const LAST_SECONDS: i64 = 30 * 86_400;
 
-/// A certificate of two years or more is renewed by hand, by somebody who has to find out how. It has the last 90 days.
+/// A certificate that is valid for at least this many seconds (two years) gets warnings in its last 90 days. It is renewed by hand, by
+/// somebody who first has to find out how.
 const LONG_LIFE: i64 = 730 * 86_400;
 
 impl Validity {
@@ -48,18 +50,19 @@ impl Validity {
         if now > self.until { Err(FileProblem::Expired(self.until)) } else { Ok(()) }
     }
 
-    /// The seconds until the end; negative after it.
+    /// The seconds until expiry. Negative once expired.
     pub(super) fn left(self, now: ASN1Time) -> i64 {
         self.until.timestamp() - now.timestamp()
     }
 
-    /// Whether a renewal is overdue.
+    /// Whether the expiry is so close that a renewal is overdue and a warning should be given.
     pub(crate) fn is_ending(self, now: ASN1Time) -> bool {
         let life = self.until.timestamp() - self.from.timestamp();
         self.left(now) < if life >= LONG_LIFE { 3 * LAST_SECONDS } else { LAST_SECONDS.min(life / LAST_PART) }
     }
 
-    /// Whether the cluster is no longer healthy: a weekend is left at most, and an automatic renewal is long overdue.
+    /// Whether the expiry is so close that the cluster counts as unhealthy: less than three days, and less than a tenth of the period, are
+    /// left.
     pub(super) fn is_urgent(self, now: ASN1Time) -> bool {
         self.left(now) < LAST_SECONDS.min(self.left(self.from)) / 10
     }
@@ -68,12 +71,12 @@ impl Validity {
         self.until
     }
 
-    /// The beginning in seconds since 1970.
+    /// The start of the validity period, in seconds since 1970.
     pub(super) fn since(self) -> i64 {
         self.from.timestamp()
     }
 
-    /// The end in seconds since 1970.
+    /// The end of the validity period, in seconds since 1970.
     pub(super) fn until(self) -> i64 {
         self.until.timestamp()
     }
@@ -90,7 +93,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn its_end_is_near_when_renewing_is_overdue() {
+    fn start_of_the_expiry_warning_depends_on_the_certificates_lifetime() {
         const DAY: i64 = 86_400;
         let at = |day: i64| ASN1Time::from_timestamp(day * DAY).expect("a date");
         for (life, last_quiet) in [(90, 67), (365, 335), (820, 730), (3650, 3560), (4, 3)] {

@@ -13,12 +13,12 @@ thread_local! {
     static REFUSED: Cell<Option<CertificateDer<'static>>> = const { Cell::new(None) };
 }
 
-/// The certificate that the last call refused on this thread.
+/// Takes the client certificate that the verifier last rejected on this thread, if any.
 pub(crate) fn take_refused() -> Option<CertificateDer<'static>> {
     REFUSED.take()
 }
 
-/// The library's verifier, which also records.
+/// Wraps the client certificate verifier of rustls, and records a rejected certificate for `take_refused`.
 #[derive(Debug)]
 pub(super) struct RecordingVerifier(pub(super) Arc<dyn ClientCertVerifier>);
 

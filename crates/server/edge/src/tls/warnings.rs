@@ -7,10 +7,10 @@ use super::{Config, PemFile, Purpose, TlsConfigs};
 use crate::tls::defect::{CertificateDefect, CertificateUse};
 use crate::tls::holder;
 
-/// A warning.
+/// A warning about a certificate or a revocation list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateWarning {
-    /// The configuration key that it concerns.
+    /// The configuration key that names the affected file.
     pub setting: String,
     /// What is wrong.
     pub text: String,

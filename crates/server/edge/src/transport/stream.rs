@@ -22,10 +22,11 @@ pub trait Stream: Send + Sync {
     /// Reads, and appends at most `most` bytes to `into`.
     fn read(&mut self, into: &mut BytesMut, most: usize) -> ReadOutcome;
 
-    /// Like [`read`](Self::read), with the state that the system has now.
+    /// Like [`read`](Self::read), but asks the kernel directly instead of relying on the runtime's cached readiness.
     fn read_now(&mut self, into: &mut BytesMut, most: usize) -> ReadOutcome;
 
-    /// Reads into a slice like [`read`](Self::read), or like [`read_now`](Self::read_now); 0 when the peer has closed.
+    /// Reads into a slice, like [`read_now`](Self::read_now) if `now` is set, else like [`read`](Self::read). Returns the number of bytes,
+    /// or 0 if the peer has closed.
     ///
     /// # Errors
     /// [`ErrorKind::WouldBlock`], or the error of the stream.
@@ -34,7 +35,7 @@ pub trait Stream: Send + Sync {
     /// Whether the runtime knows that the peer has closed.
     fn has_heard_close(&self) -> bool;
 
-    /// A count that changes whenever the peer's TCP confirms bytes, if the system tells.
+    /// The number of bytes that the peer's TCP has acknowledged. `None` if the operating system does not report it.
     fn delivered_bytes(&self) -> Option<u64>;
 
     /// Writes as much as the stream takes at once.
@@ -49,7 +50,7 @@ pub trait Stream: Send + Sync {
 
 impl Stream for TcpStream {
     async fn readable(&self) -> io::Result<()> {
-        // One task reads, so it needs no place in a list of waiting tasks.
+        // Only one task reads the socket, so poll for readiness directly, and avoid tokio's list of waiting tasks.
         std::future::poll_fn(|context| self.poll_read_ready(context)).await
     }
 
@@ -82,7 +83,7 @@ impl Stream for TcpStream {
     }
 
     fn read_slice(&mut self, into: &mut [u8], now: bool) -> io::Result<usize> {
-        // If the descriptor cannot be copied, the state that the runtime knows has to do.
+        // Read through a duplicate descriptor, to bypass tokio's cached readiness. If duplicating fails, fall back to a normal read.
         if now && let Ok(second) = self.as_fd().try_clone_to_owned() {
             let mut second = std::net::TcpStream::from(second);
             loop {
@@ -138,7 +139,7 @@ pub async fn shut_and_read_out(stream: &mut impl Stream) -> io::Result<()> {
         match stream.read(&mut thrown_away, 4 << 10) {
             ReadOutcome::Closed => return Ok(()),
             ReadOutcome::Bytes(_) => {}
-            // The runtime limits the reads of one turn, while the socket stays readable.
+            // Yield to avoid a busy loop: once the task's tokio budget is used up, reads return nothing although the socket stays readable.
             ReadOutcome::Nothing => tokio::task::yield_now().await,
         }
     }
@@ -153,7 +154,7 @@ mod tests {
 
     use super::*;
 
-    /// Far more than the runtime lets a task read in one turn.
+    /// The bytes that the test sends: far more than tokio lets a task read before it must yield.
     const MUCH: usize = 8 << 20;
 
     async fn read_much_out() -> io::Result<()> {
@@ -167,9 +168,9 @@ mod tests {
 
     /// A client that goes on sending a packet that is too large must not occupy a thread of the runtime.
     #[test]
-    fn remaining_input_is_discarded_in_turns() {
+    fn discarding_remaining_input_does_not_block_the_runtime() {
         let (done, is_done) = mpsc::sync_channel(1);
-        // A task that does not yield would block the whole runtime, including a time-out in it.
+        // Run the runtime on another thread. A task that never yields would block it, including any timeout inside it.
         std::thread::spawn(move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             done.send(runtime.and_then(|runtime| runtime.block_on(read_much_out()))).ok();

@@ -25,10 +25,12 @@ use super::stream::shut_and_read_out;
 use super::{ReadOutcome, Stream};
 use crate::tls::{HandshakeClues, take_refused};
 
-/// The most bytes that are encrypted ahead of the socket, one full record: the cost of a client that does not read, beside its packets.
+/// The maximum bytes that are encrypted before the socket accepts them: one full TLS record. This is the extra memory for a client that
+/// does not read.
 const AHEAD: usize = 16 << 10;
 
-/// The most socket reads for one read of the caller, 4 KiB each: as much as a task reads in one turn. Records may be empty.
+/// The maximum number of 4 KiB socket reads in one attempt to get plaintext, which equals what a task reads in one turn. A limit is needed
+/// because TLS records may be empty.
 const READS: usize = 8;
 
 /// A TLS connection of a client.
@@ -36,11 +38,11 @@ const READS: usize = 8;
 pub struct TlsSocket {
     socket: TcpStream,
     connection: Box<ServerConnection>,
-    /// Decrypted bytes that were not read yet.
+    /// The number of decrypted bytes that the caller has not read yet.
     waiting: usize,
     /// No more data will come: the peer has closed or violated the protocol.
     over: bool,
-    /// Encrypted bytes that were not reported as written yet.
+    /// The number of bytes that were already encrypted, but not yet reported to the caller as written.
     owed: usize,
     /// The first byte from the client, for the log.
     first: Option<u8>,
@@ -74,10 +76,10 @@ impl From<&HandshakeError> for TlsHandshakeFailure {
     }
 }
 
-/// The socket as rustls reads and writes it.
+/// Adapts the socket to the `Read` and `Write` traits that rustls uses.
 struct Wire<'a> {
     socket: &'a mut TcpStream,
-    /// Whether reads use the state that the system has now.
+    /// Whether reads ask the kernel directly, bypassing the runtime's cached readiness.
     now: bool,
 }
 
@@ -116,7 +118,7 @@ impl TlsSocket {
     /// Performs the handshake. The caller sets a time-out.
     ///
     /// # Errors
-    /// [`HandshakeError`].
+    /// [`HandshakeError`] if the socket closes, or the TLS negotiation fails.
     pub async fn handshake(&mut self) -> Result<(), HandshakeError> {
         let mut first = [0];
         self.first = (self.socket.peek(&mut first).await? > 0).then_some(first[0]);
@@ -131,7 +133,7 @@ impl TlsSocket {
             self.socket.readable().await?;
             match self.receive(false) {
                 Err(HandshakeError::Socket(error)) if error.kind() == ErrorKind::WouldBlock => {
-                    // The runtime limits the reads of one turn, while the socket stays readable.
+                    // Yield if the task's tokio budget is used up: reads then return nothing although the socket stays readable.
                     consume_budget().await;
                 }
                 result => result?,
@@ -222,7 +224,7 @@ impl TlsSocket {
         }
     }
 
-    /// Moves plaintext of at most one record.
+    /// Moves up to `most` decrypted bytes, from a single TLS record, to `into`.
     fn take(&mut self, into: &mut BytesMut, most: usize) {
         let mut reader = self.connection.reader();
         let count = match reader.fill_buf() {
@@ -314,7 +316,7 @@ impl Stream for TlsSocket {
     }
 }
 
-/// Every end sends close_notify if the socket takes it, so that the client knows that nothing was cut off.
+/// Sends close_notify however the connection ends, if the socket accepts it, so that the client knows that nothing was truncated.
 impl Drop for TlsSocket {
     fn drop(&mut self) {
         self.connection.send_close_notify();

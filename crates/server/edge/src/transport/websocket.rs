@@ -5,8 +5,8 @@
 //!   write    the bytes that are due now, in messages of at most 16 KiB
 //!   close    last message, close frame, then wait for the client's close frame or the end of its socket
 //! ```
-//! A close frame of the client counts as a close. So does a protocol error: MQTT data before it counts, and the connection ends like one
-//! that was cut (its will is published).
+//! A close frame from the client closes the connection, and so does a WebSocket protocol error. MQTT data received earlier is still
+//! processed. The connection then ends as if the network had failed, so its will is published.
 
 mod closing;
 
@@ -21,24 +21,24 @@ use super::stream::shut_and_read_out;
 use super::{ReadOutcome, Stream, Transport};
 use crate::write_buffer::{WriteBuffer, WriteOutcome};
 
-/// The size of a message beyond the largest packet: clients put several packets into one.
+/// By how many bytes a WebSocket message may exceed the maximum MQTT packet size, because clients put several packets into one message.
 const BESIDE: usize = 1 << 20;
 
 /// A WebSocket after its upgrade.
 #[derive(Debug)]
 pub struct WebSocket<S> {
     socket: Socket<Wire<S>>,
-    /// Bytes read since the last message: about the size of the incomplete one.
+    /// The bytes read since the last complete WebSocket message: roughly how much of the next one has arrived.
     unfinished: usize,
     /// The close frame to send after the last message.
     close: Option<(CloseCode, String)>,
 }
 
-/// The stream as the library reads and writes it, with counters.
+/// Adapts the stream to `Read` and `Write` for the WebSocket library, and counts the bytes in each direction.
 #[derive(Debug)]
 struct Wire<S> {
     stream: S,
-    /// Whether reads use the state that the system has now.
+    /// Whether reads ask the kernel directly, bypassing the runtime's cached readiness.
     now: bool,
     read: usize,
     written: usize,
@@ -65,7 +65,7 @@ impl<S: Stream> Write for Wire<S> {
 }
 
 impl<S: Stream> WebSocket<S> {
-    /// Carries packets up to this size over the stream.
+    /// Wraps an upgraded stream, to carry MQTT packets of up to `maximum_packet_size` bytes.
     pub fn new(stream: S, maximum_packet_size: u32) -> Self {
         let largest = usize::try_from(maximum_packet_size).unwrap_or(usize::MAX).saturating_add(BESIDE);
         let wire = Wire { stream, now: false, read: 0, written: 0 };
@@ -127,7 +127,7 @@ impl<S: Stream> Transport for WebSocket<S> {
     fn write(&mut self, outgoing: &mut WriteBuffer) -> io::Result<WriteOutcome> {
         self.socket.stream_mut().written = 0;
         if self.socket.end().is_some() {
-            // After its close frame or a protocol error the client takes nothing but a close frame.
+            // Discard pending output: after the client's close frame or a protocol error, only a close frame may be sent.
             outgoing.clear();
         }
         let all = loop {
@@ -149,7 +149,7 @@ impl<S: Stream> Transport for WebSocket<S> {
 
     fn close(&mut self, disconnect_reason: Option<DisconnectReason>) {
         self.close = match self.socket.end() {
-            // The library answers with the client's own code (RFC 6455 section 5.5.1).
+            // No close frame is needed here: the WebSocket library echoes the client's close code itself (RFC 6455 section 5.5.1).
             Some(SocketEnd::Closed) | Some(SocketEnd::Gone) => None,
             Some(SocketEnd::Broken(code, reason)) => {
                 tracing::debug!("a client violated the WebSocket protocol: {reason}");
@@ -171,7 +171,8 @@ impl<S: Stream> Transport for WebSocket<S> {
                 None => {
                     self.readable().await;
                     thrown_away.clear();
-                    // As in `shut_and_read_out`: the reads of one turn are limited, and the socket stays readable.
+                    // Yield to avoid a busy loop: once the task's tokio budget is used up, reads return nothing although the socket stays
+                    // readable.
                     if self.read(&mut thrown_away, 4 << 10) == ReadOutcome::Nothing {
                         tokio::task::yield_now().await;
                     }

@@ -1,4 +1,4 @@
-//! The limits of a stream also hold over TLS, and both sides notice the end.
+//! Tests that TLS keeps the read and write guarantees of `Stream`, and that both sides notice a close.
 
 use bytes::Bytes;
 use rustls::pki_types::ServerName;
@@ -38,19 +38,19 @@ async fn connected() -> (TlsStream<TcpStream>, TlsSocket) {
 }
 
 #[tokio::test]
-async fn a_resumed_session_needs_no_signature() {
+async fn second_connection_resumes_the_tls_session() {
     let configurations = configurations();
     for resumed in [false, true] {
         let (mut client, mut server) = shaken(&configurations).await;
         assert_eq!(server.is_resumed(), resumed);
-        // The ticket is sent before the first byte.
+        // Send a byte, so that the client also receives the session ticket that precedes it.
         assert_eq!(server.write(&[IoSlice::new(b"a")]).expect("open"), 1);
         assert_eq!(client.read_u8().await.expect("open"), b'a');
     }
 }
 
 #[tokio::test]
-async fn a_peer_that_does_not_read_backs_it_up() {
+async fn output_stays_buffered_while_the_peer_does_not_read_and_arrives_later() {
     let (mut client, server) = connected().await;
     let mut server = Plain::new(server);
     let mut outgoing = WriteBuffer::default();
@@ -67,7 +67,7 @@ async fn a_peer_that_does_not_read_backs_it_up() {
     assert!(server.has_due(&outgoing));
     let reading = tokio::spawn(async move {
         let mut read = Vec::new();
-        // It fails if the end of the socket comes without close_notify.
+        // `read_to_end` fails if the socket closes without close_notify.
         client.read_to_end(&mut read).await.map(|_| read)
     });
     while server.has_due(&outgoing) {
@@ -79,7 +79,7 @@ async fn a_peer_that_does_not_read_backs_it_up() {
 }
 
 #[tokio::test]
-async fn no_more_is_read_than_was_asked_for() {
+async fn read_returns_at_most_the_requested_number_of_bytes() {
     for now in [false, true] {
         let (mut client, mut server) = connected().await;
         let sent: Vec<u8> = (0..50_000_u32).map(|at| (at / 3) as u8).collect();
@@ -106,10 +106,10 @@ async fn no_more_is_read_than_was_asked_for() {
 }
 
 #[tokio::test]
-async fn a_broken_record_is_the_end() {
+async fn corrupt_tls_record_closes_the_connection_with_an_alert() {
     let (mut client, mut server) = connected().await;
     client.write_all(b"good").await.expect("open");
-    // Application data that is not encrypted.
+    // Send an application data record that is not encrypted.
     client
         .get_mut()
         .0
@@ -127,7 +127,7 @@ async fn a_broken_record_is_the_end() {
     };
     assert_eq!(arrived, ReadOutcome::Closed);
     assert!(read.is_empty() || read == b"good"[..], "{read:?}");
-    // The alert holds the reason.
+    // The client receives a TLS alert with the reason.
     let told = client.read(&mut [0; 10]).await.expect_err("an alert");
     assert!(told.to_string().contains("BadRecordMac"), "{told}");
 }
