@@ -1,4 +1,4 @@
-//! Buffers the bytes that are due to one client, for vectored writes.
+//! Buffers the bytes that wait to be written to one client, for vectored writes.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;
@@ -7,20 +7,20 @@ use bytes::{Buf, Bytes, BytesMut};
 
 use crate::limits::payloads::LARGE;
 
-/// Above this size, in bytes, no packet is taken from the client's mailbox until it has taken some bytes. It holds the answers
-/// to one read and a few ordinary messages. Further packets wait in the mailbox, which is bounded.
+/// Once this many bytes are buffered, no more packets are taken from the connection's mailbox (its bounded queue of outgoing items) until
+/// the client reads. It is enough for the answers to one read and a few ordinary messages.
 const BACKED_UP: usize = 256 << 10;
 
-/// While very many clients are slow, that size falls to this one: a record of TLS.
+/// The lowest value to which the buffer's limit is reduced while very many clients are slow, in bytes: one TLS record.
 const LOWEST_LIMIT: usize = 16 << 10;
 
-/// The most pieces in one write. The system takes up to 1024, but more than this gains nothing.
+/// The maximum number of slices in one vectored write. The system accepts up to 1024, but more than this gains nothing.
 pub(crate) const PIECES: usize = 64;
 
-/// Smaller pieces are copied into one, so that a hundred acknowledgements are one piece.
+/// Chunks smaller than this many bytes are copied together, so that a hundred acknowledgements make one slice.
 const SMALL: usize = 512;
 
-/// The size up to which small pieces are copied into one.
+/// The size in bytes up to which small chunks are copied into one buffer.
 const GATHERED: usize = 8 << 10;
 
 /// The bytes to write, in order.
@@ -28,13 +28,14 @@ const GATHERED: usize = 8 << 10;
 pub struct WriteBuffer {
     pieces: VecDeque<Piece>,
     bytes: usize,
-    /// How far the limit is below [`BACKED_UP`].
+    /// By how many bytes this buffer's limit is currently below the default, [`BACKED_UP`].
     lowered_by: usize,
     gap: Option<Box<Gap>>,
     is_closed: bool,
 }
 
-/// The end of a payload that was given back, and what follows it.
+/// A hole in the output, where the last `missing` bytes of a large payload were released to free memory. `behind` holds the output that
+/// follows the hole.
 #[derive(Debug)]
 struct Gap {
     missing: usize,
@@ -98,12 +99,13 @@ impl WriteBuffer {
         self.pieces.is_empty()
     }
 
-    /// Whether the client has to take bytes before more is produced for it.
+    /// Whether no more output should be produced for the client until it has read some.
     pub fn is_backed_up(&self) -> bool {
         self.bytes + self.lowered_by >= BACKED_UP || self.gap.is_some()
     }
 
-    /// Gives back the payload that ends at this address, if much of it is unwritten. A copy of its next `keep` bytes stays, and a gap follows.
+    /// Releases the payload that ends at the memory address `end`, if much of it is unwritten. Its next `keep` bytes are copied, and the
+    /// remainder becomes a gap that `resume` fills. Returns whether the payload was released.
     pub fn cut(&mut self, end: usize, keep: usize) -> bool {
         let is_it = |piece: &Piece| {
             piece.as_slice().as_ptr_range().end.addr() == end && piece.as_slice().len() > 2 * keep
@@ -125,12 +127,12 @@ impl WriteBuffer {
         true
     }
 
-    /// Whether all before a gap is written.
+    /// Whether writing has reached the gap that `cut` left, so that the released payload is needed again.
     pub fn is_at_gap(&self) -> bool {
         self.gap.is_some() && self.is_empty()
     }
 
-    /// Fills the gap from the whole payload.
+    /// Fills the gap that `cut` left, by taking the missing bytes from the end of `payload`.
     pub fn resume(&mut self, payload: &Bytes) {
         let Some(mut gap) = self.gap.take() else { return };
         self.push(payload.slice(payload.len() - gap.missing..));
@@ -138,12 +140,12 @@ impl WriteBuffer {
         self.pieces.append(&mut gap.behind.pieces);
     }
 
-    /// Sets from how many bytes on it is backed up, within its bounds.
+    /// Sets the size at which `is_backed_up` becomes true, clamped between `LOWEST_LIMIT` and `BACKED_UP`.
     pub fn set_limit(&mut self, bytes: usize) {
         self.lowered_by = BACKED_UP.saturating_sub(bytes.max(LOWEST_LIMIT));
     }
 
-    /// The bytes without those of large payloads.
+    /// The number of buffered bytes, excluding large payloads.
     pub fn small_bytes(&self) -> usize {
         self.pieces.iter().map(|piece| piece.as_slice().len()).filter(|bytes| *bytes < LARGE).sum()
     }
@@ -154,7 +156,7 @@ impl WriteBuffer {
         (self.bytes, self.gap) = (0, None);
     }
 
-    /// The client takes no bytes any more: these and all later ones are dropped.
+    /// Discards the buffered bytes and all that are pushed later. Used when the client can no longer receive.
     pub fn close(&mut self) {
         *self = Self { is_closed: true, ..Self::default() };
     }
@@ -210,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn small_pieces_are_gathered_and_order_stays() {
+    fn small_chunks_are_coalesced_without_changing_byte_order() {
         let mut outgoing = WriteBuffer::default();
         let large = Bytes::from(vec![9; SMALL]);
         for _ in 0..100 {
@@ -232,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_is_gone() {
+    fn take_removes_the_returned_bytes_from_the_buffer() {
         let mut outgoing = WriteBuffer::default();
         outgoing.push(Bytes::from(vec![1; SMALL]));
         outgoing.push(Bytes::from_static(b"ab"));

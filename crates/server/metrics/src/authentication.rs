@@ -14,19 +14,19 @@ use quartet_replica::DurationHistogram;
 use crate::label::{self, Always};
 use crate::{CountGauge, Histogram};
 
-/// Clones share their counters.
+/// The counters of client authentication. Clones share the same counters.
 #[derive(Clone, Debug, Default)]
 pub struct AuthenticationMetrics {
     answers: Family<OfAnswer, Counter>,
     /// Clients refused without a check, after too many wrong credentials from their address or for their user.
     pub held_off: Counter,
-    /// Expensive password hashes.
+    /// The number of expensive password hashes computed.
     pub hashes: Counter,
-    /// Clients that wait for a hash now.
+    /// The number of clients that currently wait for their password to be hashed.
     pub hashes_waiting: CountGauge,
-    /// Passwords that this node or another one has verified.
+    /// The number of passwords that are accepted without hashing, because this node or another has already verified them.
     pub verified: CountGauge,
-    /// Changed files that could not be used.
+    /// How often a changed authentication file was rejected as unusable.
     pub files_refused: Counter,
     /// The duration of checks of user name, password or token.
     pub lasted: Arc<DurationHistogram>,
@@ -38,24 +38,24 @@ struct OfAnswer {
     outcome: Outcome,
 }
 
-/// What decided about a client.
+/// The authentication source that accepted or refused a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum DecidedBy {
-    /// The listener: the client sent no credentials, or there is nothing to check them with.
+    /// The listener's settings decided: the client sent no credentials, or there is nothing to check them with.
     Nobody,
     /// The client's certificate.
     Certificate,
-    /// The users of the cluster.
+    /// The user accounts in the cluster's replicated state.
     Users,
     /// The password file.
     PasswordFile,
     /// A JWT.
     Jwt,
-    /// The login service.
+    /// The external HTTP login service.
     Http,
     /// A SCRAM exchange.
     Scram,
-    /// No check knew the client.
+    /// No authentication source knew the client.
     Unknown,
 }
 
@@ -66,7 +66,7 @@ pub enum Outcome {
     Accepted,
     /// The credentials are wrong.
     Refused,
-    /// No check was possible: too many at once, or too many wrong credentials before.
+    /// The credentials could not be checked: there were too many logins at once, or too many earlier failures.
     NotNow,
 }
 
@@ -83,7 +83,7 @@ impl EncodeLabelValue for Outcome {
 }
 
 impl Outcome {
-    /// The outcome of a check's answer.
+    /// Converts the result of an authentication check to its metric label.
     pub fn of(answer: &Result<ClientIdentity, ReasonCode>) -> Self {
         match answer {
             Ok(_) => Self::Accepted,

@@ -1,4 +1,4 @@
-//! The metrics of the backlog. They name links but no clients, since `/metrics` needs no token.
+//! The metrics of backlogs (the on-disk parts of queues). Labels name links but never clients, because `/metrics` needs no token.
 
 use std::sync::atomic::AtomicU64;
 
@@ -12,7 +12,7 @@ use quartet_replica::BacklogFiles;
 
 use super::label::Always;
 
-/// The number of queues that have series.
+/// How many of the longest queues get their own metric series.
 pub const RANKED: usize = 5;
 
 type OfQueue = [(&'static str, String); 3];
@@ -41,7 +41,7 @@ pub(super) fn register(registry: &mut Registry, backlog: &Backlog, files: &Backl
     let mut ranked = |name: &str, help: &str, value: fn(&LongQueue) -> f64| {
         let family = Family::<OfQueue, Gauge<f64, AtomicU64>>::default();
         for (rank, queue) in (1..=RANKED).zip(&backlog.queues) {
-            // The name of a link needs no escapes.
+            // Use a link's name as a label value only if it needs no escaping.
             let is_plain =
                 queue.name.chars().all(|letter| !letter.is_control() && !matches!(letter, '"' | '\\'));
             let link = if queue.kind() == ReceiverKind::Link && is_plain {

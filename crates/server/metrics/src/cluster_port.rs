@@ -54,7 +54,7 @@ impl ClusterPortMetrics {
         self.refused.get_or_create(&OfRefused { reason: why }).inc();
     }
 
-    /// The refused connections with this reason.
+    /// The number of connections that were refused for this reason.
     pub fn times_refused(&self, why: ClusterRefusal) -> u64 {
         self.refused.get_or_create(&OfRefused { reason: why }).get()
     }

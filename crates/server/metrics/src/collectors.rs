@@ -1,4 +1,4 @@
-//! The metrics of streams, work queues and delayed messages. They are those of the replicated state, so every node has them.
+//! The metrics of streams, work queues and delayed messages. They come from the replicated state, so every node reports them.
 
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
@@ -6,7 +6,7 @@ use quartet_broker::{Broker, CollectorKind, MessageStream, Stall, Timestamp, Wor
 
 use super::series::{IN_CLUSTER, Series};
 
-/// What the state says about them.
+/// A snapshot of the streams, work queues and delayed messages in the replicated state.
 pub struct CollectorReport {
     streams: Vec<(String, MessageStream)>,
     queues: Vec<(String, WorkView)>,
@@ -15,7 +15,7 @@ pub struct CollectorReport {
 }
 
 impl CollectorReport {
-    /// Reads the numbers from the state. Ages count up to `time`.
+    /// Reads the numbers from the replicated state. Ages are computed relative to `time`.
     pub fn of(broker: &Broker, time: Timestamp) -> Self {
         let named = |kind| broker.receivers().collector_names(kind);
         Self {

@@ -13,7 +13,7 @@ use super::label::{self, Always};
 /// The counters of listeners, TLS and PROXY headers.
 #[derive(Debug, Default)]
 pub struct EdgeMetrics {
-    /// The files that the node cannot use, of any kind.
+    /// The number of files that the node cannot use: certificates, login files and all others.
     pub files_refused: Gauge,
     /// When certificates became valid, in seconds since 1970.
     certificates_begin: Family<OfSetting, Gauge>,
@@ -21,7 +21,7 @@ pub struct EdgeMetrics {
     certificates_end: Family<OfSetting, Gauge>,
     /// When the next revocation lists are due, in seconds since 1970.
     revocation_lists_due: Family<OfSetting, Gauge>,
-    /// Changed files that could not be used.
+    /// How often a changed certificate, key or CA file was rejected, by configuration key.
     certificates_refused: Family<OfSetting, Counter>,
     handshakes: Family<OfHandshake, Counter>,
     handshakes_failed: Family<OfTlsHandshakeFailure, Counter>,
@@ -53,9 +53,9 @@ struct OfHandshake {
 /// How a TLS handshake succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum TlsHandshakeKind {
-    /// With a signature.
+    /// A full handshake, in which the server signs with its key.
     Full,
-    /// With the ticket of an earlier one.
+    /// A handshake resumed with the session ticket of an earlier one.
     Resumed,
 }
 
@@ -85,13 +85,13 @@ pub enum TlsHandshakeFailure {
 pub enum ProxyRefused {
     /// The peer is not a trusted proxy.
     Untrusted,
-    /// The data begins with something else.
+    /// The connection does not begin with a PROXY header.
     Missing,
     /// The header is too long or invalid.
     Malformed,
     /// The header did not arrive in time.
     Timeout,
-    /// The socket closed before, usually by a port check of a balancer.
+    /// The socket closed before the header was complete, usually because a load balancer only checked the port.
     Closed,
 }
 
@@ -114,24 +114,24 @@ impl EncodeLabelValue for ProxyRefused {
 }
 
 impl EdgeMetrics {
-    /// Notes the validity of the certificate of this setting, in seconds since 1970.
+    /// Records the validity period of the certificate that the configuration key `setting` names, in seconds since 1970.
     pub fn certificate_is_valid(&self, setting: &str, since: i64, until: i64) {
         let label = OfSetting { setting: setting.to_owned() };
         self.certificates_begin.get_or_create(&label).set(since);
         self.certificates_end.get_or_create(&label).set(until);
     }
 
-    /// Notes when the next revocation list of this setting is due, in seconds since 1970.
+    /// Records the next-update date of the revocation list that the configuration key `setting` names, in seconds since 1970.
     pub fn revocation_list_due(&self, setting: &str, at: i64) {
         self.revocation_lists_due.get_or_create(&OfSetting { setting: setting.to_owned() }).set(at);
     }
 
-    /// Counts a changed file of this setting that cannot be used.
+    /// Counts the rejection of a changed TLS file. `setting` is the configuration key that names the file.
     pub fn certificate_refused(&self, setting: &str) {
         self.certificates_refused.get_or_create(&OfSetting { setting: setting.to_owned() }).inc();
     }
 
-    /// The number of such changes.
+    /// How often a changed TLS file was rejected for the configuration key `setting`.
     pub fn certificates_refused(&self, setting: &str) -> u64 {
         self.certificates_refused.get_or_create(&OfSetting { setting: setting.to_owned() }).get()
     }

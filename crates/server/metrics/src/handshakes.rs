@@ -1,4 +1,4 @@
-//! The duration of handshake steps, over all connections.
+//! How long the steps of QoS 1 and 2 handshakes take, over all connections.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,18 +9,18 @@ use quartet_replica::DurationHistogram;
 
 use super::times::encode;
 
-/// A step: from a packet to its answer.
+/// One step of a QoS 1 or 2 handshake: from a packet to its acknowledgement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HandshakeStep {
-    /// From the client, QoS 1.
+    /// From a client's QoS 1 PUBLISH to the broker's PUBACK.
     PublishPuback,
-    /// From the client, QoS 2.
+    /// From a client's QoS 2 PUBLISH to the broker's PUBREC.
     PublishPubrec,
-    /// From the client, QoS 2.
+    /// From a client's PUBREL to the broker's PUBCOMP.
     PubrelPubcomp,
-    /// To the client, QoS 1.
+    /// From the broker's QoS 1 PUBLISH to the client's PUBACK.
     DeliveryPuback,
-    /// To the client, QoS 2.
+    /// From the broker's QoS 2 PUBLISH to the client's PUBREC.
     DeliveryPubrec,
 }
 
@@ -34,7 +34,7 @@ impl HandshakeStep {
     ];
 }
 
-/// The times of all steps.
+/// One histogram of durations for each `HandshakeStep`.
 #[derive(Debug, Default)]
 pub struct HandshakeTimes([DurationHistogram; HandshakeStep::ALL.len()]);
 
@@ -55,7 +55,7 @@ impl HandshakeTimes {
     }
 }
 
-/// The times as a metric.
+/// Encodes `HandshakeTimes` as a Prometheus histogram with a `step` label.
 #[derive(Debug)]
 pub(super) struct HandshakeHistogram(pub(super) std::sync::Arc<HandshakeTimes>);
 

@@ -7,7 +7,7 @@ use prometheus_client::registry::Registry;
 use crate::label::Always;
 use crate::{CountGauge, OfStatus};
 
-/// What backends have published over HTTP.
+/// Counts the requests and messages that are published over HTTP.
 #[derive(Debug, Default)]
 pub struct HttpMetrics {
     /// Requests that are not answered yet.
@@ -22,7 +22,7 @@ impl HttpMetrics {
         self.requests.get_or_create(&OfStatus { status: status.into() }).inc();
     }
 
-    /// Counts a message under its own status.
+    /// Counts one message of a publish request, by the status code that this message got.
     pub fn message(&self, status: u16) {
         self.messages.get_or_create(&OfStatus { status: status.into() }).inc();
     }

@@ -16,7 +16,7 @@ pub(crate) fn word(value: &impl fmt::Debug, encoder: &mut LabelValueEncoder<'_>)
     Ok(())
 }
 
-/// A family that is shown before it has a member, so that operators can find it.
+/// Wraps a metric family so that it is listed even while it has no series, and operators can find it.
 #[derive(Debug)]
 pub(crate) struct Always<M>(pub(crate) M);
 

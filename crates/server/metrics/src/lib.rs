@@ -1,7 +1,7 @@
 //! The counters of this node, and all its metrics as text.
 //!
-//! Every limit has a counter for the times that it is reached. The counters decide nothing. Names begin with `quartet_` and end in their
-//! base unit, counters in `_total`. docs/metrics.md lists them all; a test compares.
+//! Every limit has a counter of how often it was reached. The counters never affect the broker's behaviour. Names begin with `quartet_` and
+//! end in their base unit, or in `_total` for counters. docs/metrics.md lists all metrics, and a test checks that list.
 
 pub mod authentication;
 pub mod backlog;
@@ -54,13 +54,13 @@ pub struct Metrics {
     connections: Family<OfProtocol, CountGauge>,
     /// Open client sockets that have not sent a CONNECT.
     pub half_open: CountGauge,
-    /// The anonymous memory of this process, and the mark above which no clients are accepted; in bytes.
+    /// The anonymous memory of this process, in bytes.
     pub memory_used: CountGauge,
     /// Payload bytes that connections hold.
     pub payload_memory: CountGauge,
-    /// Large messages that wait for such bytes.
+    /// The number of large messages that wait for a memory reservation before they are sent.
     pub payloads_waiting: CountGauge,
-    /// The memory mark in bytes.
+    /// The memory use, in bytes, above which only clients that resume a session are accepted.
     pub memory_mark: CountGauge,
     /// Client sockets that were accepted.
     pub accepted: Counter,
@@ -70,7 +70,7 @@ pub struct Metrics {
     upgrades_refused: Family<OfStatus, Counter>,
     ended: Family<OfDisconnect, Counter>,
     messages_dropped: Family<OfDrop, Counter>,
-    /// Mailboxes with more items than can be owed: a fault of this server.
+    /// How often a connection's mailbox (its queue of outgoing items) exceeded its bound. This indicates a bug in the broker.
     pub mailbox_overflows: Counter,
     /// Orphaned sessions that could not be disconnected at once.
     pub orphaned_sessions_dropped: Counter,
@@ -78,15 +78,15 @@ pub struct Metrics {
     pub bytes_read: Counter,
     /// Bytes written to clients.
     pub bytes_written: Counter,
-    /// Reads that waited for a permit of the proposal window.
+    /// Socket reads that had to wait for space in the proposal window, which limits this node's unapplied commands.
     pub room_waits: Counter,
-    /// Clients that have their CONNACK.
+    /// The number of connected clients that have been sent their CONNACK.
     clients: CountGauge,
-    /// Reached limits of this node, by limit.
+    /// How often each limit of this node was reached.
     limits_reached: Family<OfLimit, Counter>,
-    /// Free disk space, and the reserve; 0 if the disk is not watched.
+    /// The free disk space in bytes. 0 if the disk is not monitored.
     pub disk_room: CountGauge,
-    /// The disk reserve in bytes.
+    /// The disk space to keep free (`storage.disk_reserve`), in bytes.
     pub disk_reserve: CountGauge,
     /// Connections with a refused subscription under `$SYS`.
     pub system_denied: Counter,
@@ -94,15 +94,15 @@ pub struct Metrics {
     pub authentication: authentication::AuthenticationMetrics,
     /// Actions that the ACL or the ownership of a session denied, by action.
     access_denied: Family<OfAction, Counter>,
-    /// The packets of all connections.
+    /// The packet and payload counts of all connections.
     pub traffic: TrafficShards,
-    /// PROXY headers, TLS handshakes and certificates.
+    /// The metrics of PROXY headers, TLS handshakes and certificates.
     pub edge: EdgeMetrics,
-    /// The duration of handshake steps.
+    /// How long the steps of QoS 1 and 2 handshakes take.
     pub handshakes: Arc<HandshakeTimes>,
-    /// Publishing over HTTP.
+    /// The metrics of publishing over HTTP.
     pub http: http::HttpMetrics,
-    /// The port for peers and operators.
+    /// The metrics of the port for peers and operators.
     pub cluster_port: ClusterPortMetrics,
 }
 
@@ -112,16 +112,16 @@ struct OfAction {
     action: DeniedAction,
 }
 
-/// A denied action.
+/// The kind of action that a client was not allowed to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum DeniedAction {
-    /// To use a session of another user, or a will.
+    /// Connecting to another user's session, or with a will that is not allowed.
     Connect,
-    /// A message of the client.
+    /// Publishing a message.
     Publish,
-    /// A filter of a SUBSCRIBE.
+    /// Subscribing to a topic filter.
     Subscribe,
-    /// To receive a message: at QoS 0, or published under an earlier list.
+    /// Receiving a message that has QoS 0, or was published under an earlier version of the ACL.
     Receive,
 }
 
@@ -184,31 +184,31 @@ enum EndReason {
 /// Why this node dropped a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MessageDropped {
-    /// QoS 0: the subscriber's mailbox was full.
+    /// A QoS 0 message did not fit in the subscriber's mailbox (its connection's queue of outgoing items).
     MailboxFull,
-    /// QoS 0: memory was far above its mark.
+    /// A QoS 0 message arrived while memory use was far above `limits.memory_mark`.
     Memory,
-    /// QoS 0 or a will to a reserved topic.
+    /// A QoS 0 message or a will was addressed to a reserved `$` topic.
     DollarTopic,
-    /// Under `$SYS`, for a client that may not receive it.
+    /// The topic is under `$SYS`, and the subscriber may not read `$SYS`.
     SystemTopic,
     /// The credentials or the ACL of the client do not allow the topic.
     NotAuthorized,
-    /// QoS 0 whose payload is not UTF-8, as announced.
+    /// A QoS 0 message's payload is marked as UTF-8, but is not.
     PayloadFormat,
-    /// QoS 0 with too many properties.
+    /// A QoS 0 message's properties exceed `maximum_properties_size`.
     PropertiesTooLarge,
-    /// With a character in its topic or a property for which many subscribers close their connection.
+    /// The topic or a property has a character that would make many subscribers close their connection.
     DisallowedCharacter,
-    /// A recovery could not read the message.
+    /// The stored message was damaged, and could not be read during a recovery.
     Damaged,
-    /// Larger than the subscriber's maximum packet size.
+    /// The message is larger than the subscriber's maximum packet size.
     TooLargeForClient,
 }
 
 impl EncodeLabelValue for ProtocolLabel {
     fn encode(&self, encoder: &mut LabelValueEncoder<'_>) -> fmt::Result {
-        // Not `web_socket`.
+        // Spell the labels out, because the automatic snake case would give `web_socket`.
         encoder.write_str(match self {
             Self::Mqtt => "mqtt",
             Self::WebSocket => "websocket",
@@ -289,15 +289,15 @@ impl From<DisconnectReason> for EndReason {
 /// The figures that are read anew for each scrape.
 #[derive(Clone, Copy)]
 pub struct Reports<'a> {
-    /// One report for each link.
+    /// One report for each link (a bridge to another system).
     pub links: &'a [links::LinkReport],
     /// Streams, work queues and delayed messages.
     pub collectors: &'a collectors::CollectorReport,
     /// What each tenant uses.
     pub tenants: &'a tenants::TenantReport,
-    /// The queued messages and their budget.
+    /// The queued messages, and the disk budget that limits them.
     pub backlog: &'a quartet_admin::backlog::Backlog,
-    /// The files that hold the backlog on this node.
+    /// Statistics of the files that hold the on-disk parts of queues on this node.
     pub files: &'a quartet_replica::BacklogFiles,
 }
 
@@ -353,12 +353,12 @@ impl Metrics {
         self.clients.inc();
     }
 
-    /// Counts the end of a client that had received its CONNACK.
+    /// Decrements the number of connected clients, when one that had received its CONNACK disconnects.
     pub fn client_gone(&self) {
         self.clients.dec();
     }
 
-    /// The number of clients that have their CONNACK.
+    /// The number of connected clients that have been sent their CONNACK.
     pub fn clients(&self) -> u64 {
         self.clients.get()
     }
@@ -368,7 +368,7 @@ impl Metrics {
         self.messages_dropped.get_or_create(&OfDrop { reason: MessageDropped::MailboxFull }).get()
     }
 
-    /// QoS 0 messages dropped far above the memory mark.
+    /// The number of QoS 0 messages dropped because memory use was far above `limits.memory_mark`.
     pub fn dropped_for_memory(&self) -> u64 {
         self.messages_dropped
             .get(&OfDrop { reason: MessageDropped::Memory })
@@ -399,7 +399,7 @@ impl Metrics {
     }
 
     fn register(&self, registry: &mut Registry) {
-        // Shows both protocols, also before the first client.
+        // This call creates the series of both protocols, so that they are shown even before the first client connects.
         self.connections();
         registry.register("connections", "Client sockets open now, by protocol", self.connections.clone());
         registry.register(

@@ -1,9 +1,9 @@
-//! Maps the end of a connection to the limit behind it: its configuration key, or the name of a fixed limit.
+//! Maps a disconnect reason to the limit that caused it: a configuration key, or the name of a fixed limit.
 
 use quartet_connection::{ConnectRefusal, DisconnectReason, Error, StopReason};
 use quartet_packet::{PacketProblem, TopicProblem};
 
-/// The limit behind an end, if any.
+/// The name of the limit that caused this disconnect, if a limit did.
 pub fn limit(disconnect_reason: DisconnectReason) -> Option<&'static str> {
     match disconnect_reason {
         DisconnectReason::Broken(error) => of_error(error),

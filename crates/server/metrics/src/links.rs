@@ -1,4 +1,5 @@
-//! The metrics of links. Every node has those of the replicated state; only a link's node has those of its runner.
+//! The metrics of links (bridges to other systems). Every node reports the figures from the replicated state. Only the node that runs a
+//! link also reports its progress.
 
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -13,20 +14,21 @@ use quartet_link_runner::{ProgressReport, RunnerState};
 
 use super::label::Always;
 
-/// What a node knows about a link.
+/// The figures that this node has about one link (a bridge to another system).
 pub struct LinkReport {
     /// The link in the replicated state.
     pub view: LinkView,
     /// The age of the oldest waiting message.
     pub oldest: Option<Duration>,
-    /// Present if this node runs it.
+    /// The progress of the link's task. `None` unless this node runs the link.
     pub progress: Option<ProgressReport>,
-    /// What its target or source has lost.
+    /// The messages that the link's external target or source has lost.
     pub losses: Losses,
 }
 
 impl LinkReport {
-    /// Messages that wait here, and records that wait in Kafka. Only the link's node knows these.
+    /// The number of messages that the link has yet to carry: queued, in flight, or unread in Kafka. Only the node that runs the link knows
+    /// the Kafka lag.
     pub fn waiting(&self) -> u64 {
         self.view.queued
             + self.view.inflight

@@ -20,7 +20,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_system_tells() {
+    fn resident_memory_is_read_from_proc_status() {
         let (now, most) = resident();
         assert!(now > 100_000 && most >= now, "{now} and {most}");
         assert_eq!(kibibytes("VmPeak:\t 9 kB\nVmRSS:\t  12 kB\n", "VmRSS:"), Some(12_288));

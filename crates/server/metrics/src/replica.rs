@@ -118,7 +118,7 @@ fn peers(registry: &mut Registry, status: &Status) {
     );
 }
 
-/// Matched = delivered + waiting + undelivered. They are the same on every node, too.
+/// Registers the message accounting metrics, where matched = delivered + waiting + undelivered. They are the same on every node.
 fn accounts(registry: &mut Registry, status: &Status) {
     let accounts = &status.statistics.counters.accounts;
     let help =
@@ -149,7 +149,8 @@ fn accounts(registry: &mut Registry, status: &Status) {
     );
 }
 
-/// These values are the same on every node with the same applied index: read them from one node, do not add them up.
+/// Registers the metrics of the replicated state. They are equal on all nodes with the same applied index: read them from one node, and do
+/// not add them up.
 fn state(registry: &mut Registry, status: &Status) {
     let state = &status.statistics;
     let mut one = |name, help: &str, value| gauge(registry, name, &format!("{help}, in the cluster"), value);

@@ -11,12 +11,12 @@ use super::label::Always;
 
 pub(crate) const IN_CLUSTER: &str = "in the cluster";
 
-/// Metrics with one series for each of `all`.
+/// Registers metrics that have one series for each named item in `all`.
 pub(crate) struct Series<'a, T> {
     pub(crate) registry: &'a mut Registry,
     pub(crate) label: &'static str,
     pub(crate) all: &'a [(String, T)],
-    /// Ends each help text: whose numbers these are.
+    /// The suffix of each help text, such as "in the cluster" or "on this node".
     pub(crate) scope: &'static str,
 }
 

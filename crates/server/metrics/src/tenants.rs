@@ -1,4 +1,4 @@
-//! The metrics of tenants: their use and their quotas. Of many tenants, only the fullest have series.
+//! The metrics of tenants: their usage and their quotas. If there are many tenants, only those with the highest relative usage get series.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use quartet_replica::Replica;
 
 use super::series::{IN_CLUSTER, Series};
 
-/// Most tenants with series. Each has up to 13.
+/// The maximum number of tenants that get metric series. Each tenant has up to 13 series.
 const SHOWN: usize = 200;
 
-/// Tenants that are read between two entries: about a millisecond.
+/// How many tenants are read from the state at a time, so that applying the log is held up for only about a millisecond.
 const STEP: usize = 1024;
 
-/// What the state and this node say about tenants.
+/// The tenants' usage and quotas from the replicated state, and their traffic on this node.
 pub struct TenantReport {
     count: usize,
     shown: Vec<(String, Figures)>,
@@ -34,7 +34,7 @@ impl Figures {
         self.used.of(quota).unwrap_or(self.publishes)
     }
 
-    /// The largest share, in millionths, that it has of a quota or of what all tenants use.
+    /// Ranks the tenant: its largest share, in millionths, of any of its quotas or of the total usage of all tenants.
     fn fullness(&self, totals: &[(Quota, u64)]) -> Option<u128> {
         let share = |(quota, total): &(Quota, u64)| {
             let most = self.used.of(*quota).and(self.tenant.quota(*quota)).unwrap_or(u64::MAX).min(*total);
@@ -45,7 +45,8 @@ impl Figures {
 }
 
 impl TenantReport {
-    /// `traffic` gives a tenant's messages on this node, and how often it was slowed.
+    /// Collects the tenants' figures. `traffic` returns how many messages a tenant has published on this node, and how often it was
+    /// throttled.
     pub fn of(replica: &Replica, traffic: impl Fn(TenantId) -> (u64, u64)) -> Self {
         let mut all: Vec<Figures> = Vec::new();
         loop {

@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use quartet_connection::ConnectionTraffic;
 
-/// About as many shards as threads that count at once. A power of two.
+/// The number of shards: a power of two, and about the number of threads that count concurrently.
 const SHARDS: usize = 16;
 
-/// What is counted: the fields of [`ConnectionTraffic`].
+/// The number of counters in a shard: one for each field of [`ConnectionTraffic`].
 const COUNTS: usize = 8;
 
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ impl Default for TrafficShards {
 }
 
 impl TrafficShards {
-    /// Adds the traffic of the connection with this serial.
+    /// Adds a connection's traffic to the shard that its serial number selects.
     pub fn add(&self, serial: u64, traffic: ConnectionTraffic) {
         // The remainder fits any usize.
         let shard = usize::try_from(serial % SHARDS as u64).unwrap_or_default();
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_shard_counts() {
+    fn sum_includes_the_traffic_of_all_shards() {
         let shards = TrafficShards::default();
         for serial in 0..40 {
             let traffic = ConnectionTraffic {

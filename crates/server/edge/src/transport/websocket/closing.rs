@@ -1,4 +1,4 @@
-//! The WebSocket close frame for each end of a connection.
+//! Chooses the WebSocket close frame for each disconnect reason.
 //!
 //! MQTT 5.0 clients learn the reason from DISCONNECT. MQTT 3.1 and 3.1.1 have no reason code, so the close frame carries the reason as
 //! text, which browsers show.
@@ -11,7 +11,7 @@ use quartet_websocket::CloseCode;
 /// Code and reason of the close frame, if one is sent.
 pub(super) fn words(disconnect_reason: Option<DisconnectReason>) -> Option<(CloseCode, String)> {
     match disconnect_reason {
-        // The socket has closed.
+        // No close frame can be sent, because the socket has already closed.
         None | Some(DisconnectReason::PeerClosed) => None,
         Some(disconnect_reason @ DisconnectReason::Disconnected(_)) => {
             Some((code(disconnect_reason), String::new()))
@@ -31,7 +31,7 @@ fn code(disconnect_reason: DisconnectReason) -> CloseCode {
             | CloseReason::WillNotAuthorized
             | CloseReason::Revoked(_)
             | CloseReason::QuotaExceeded(_) => CloseCode::Policy,
-            // A live client should try again.
+            // A later CONNECT was applied first. If this client is still there, it should try again.
             CloseReason::Superseded => CloseCode::Again,
             CloseReason::JobsUnanswered => CloseCode::Policy,
             CloseReason::Poisoned => CloseCode::Error,
@@ -61,7 +61,7 @@ fn code(disconnect_reason: DisconnectReason) -> CloseCode {
     }
 }
 
-/// From the reason code of MQTT 5.0.
+/// Maps an error to a WebSocket close code, by way of its MQTT 5.0 reason code.
 fn of_error(error: Error) -> CloseCode {
     match error.reason() {
         ReasonCode::PacketTooLarge => CloseCode::Size,

@@ -23,7 +23,7 @@ fn by_hand(first: u8, payload: &[u8]) -> Vec<u8> {
     [&[first, 0x80 | length, 0, 0, 0, 0], payload].concat()
 }
 
-/// Reads until so many bytes of MQTT have arrived, or the end.
+/// Reads until `wanted` bytes of MQTT have arrived, or the connection closes.
 async fn read(server: &mut WebSocket<TcpStream>, wanted: usize) -> (Vec<u8>, ReadOutcome) {
     let mut into = BytesMut::new();
     loop {
@@ -35,7 +35,7 @@ async fn read(server: &mut WebSocket<TcpStream>, wanted: usize) -> (Vec<u8>, Rea
     }
 }
 
-/// Writes all that is due.
+/// Writes all pending output.
 async fn write(server: &mut WebSocket<TcpStream>, outgoing: &mut WriteBuffer) {
     while server.has_due(outgoing) {
         server.writable().await;
@@ -50,7 +50,7 @@ async fn received(client: &mut TcpStream, count: usize) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn what_is_due_together_is_one_message() {
+async fn packets_pending_together_are_sent_in_one_websocket_message() {
     let (mut server, mut client) = pair().await;
     let mut outgoing = WriteBuffer::default();
     assert!(!server.has_due(&outgoing));
@@ -66,7 +66,7 @@ async fn what_is_due_together_is_one_message() {
 }
 
 #[tokio::test]
-async fn packets_come_whatever_the_frames_and_pings_are_answered_between_ours() {
+async fn fragmented_message_is_reassembled_and_an_interleaved_ping_is_answered() {
     let (mut server, mut client) = pair().await;
     let frames =
         [by_hand(0x02, b"a"), by_hand(0x89, b"hi"), by_hand(0x00, b""), by_hand(0x80, b"bc")].concat();
@@ -81,7 +81,7 @@ async fn packets_come_whatever_the_frames_and_pings_are_answered_between_ours() 
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_read_gets_whole_frames_in_the_end() {
+async fn frames_stay_intact_when_a_slow_client_pings_during_a_blocked_write() {
     let (mut server, mut client) = pair().await;
     let mut outgoing = WriteBuffer::default();
     let chunk = Bytes::from(vec![7; 1 << 20]);
@@ -127,7 +127,7 @@ async fn a_client_that_does_not_read_gets_whole_frames_in_the_end() {
 }
 
 #[tokio::test]
-async fn a_clients_close_is_answered_with_its_own_code_and_waits_for_nobody() {
+async fn client_close_frame_is_echoed_and_the_socket_closes_at_once() {
     let (mut server, mut client) = pair().await;
     let mut outgoing = WriteBuffer::default();
     client.write_all(&[by_hand(0x82, b"ab"), by_hand(0x88, &[3, 233])].concat()).await.expect("sent");
@@ -146,7 +146,7 @@ async fn a_clients_close_is_answered_with_its_own_code_and_waits_for_nobody() {
 }
 
 #[tokio::test]
-async fn a_broken_rule_is_closed_with_its_code() {
+async fn websocket_protocol_violation_is_answered_with_the_matching_close_code() {
     for (frame, code) in [(by_hand(0x81, b"text"), 1003_u16), (vec![0x82, 1, b'x'], 1002)] {
         let (mut server, mut client) = pair().await;
         client.write_all(&frame).await.expect("sent");
@@ -165,7 +165,7 @@ async fn a_broken_rule_is_closed_with_its_code() {
 }
 
 #[tokio::test]
-async fn our_close_waits_for_the_clients() {
+async fn server_that_sends_a_close_frame_waits_for_the_clients_close_frame() {
     let (mut server, mut client) = pair().await;
     let mut outgoing = WriteBuffer::default();
     outgoing.push(Bytes::from_static(b"bye"));
@@ -184,7 +184,7 @@ async fn our_close_waits_for_the_clients() {
 }
 
 #[test]
-fn every_end_has_its_code() {
+fn disconnect_reasons_map_to_websocket_close_codes() {
     let code = |disconnect_reason| closing::words(Some(disconnect_reason)).map(|(code, _)| u16::from(code));
     for (disconnect_reason, expected) in [
         (DisconnectReason::Disconnected(ReasonCode::Success), Some(1000)),
