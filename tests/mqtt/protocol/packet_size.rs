@@ -13,7 +13,7 @@ pub(crate) const CASES: &[Case] = cases![
     ALL: the_servers_maximum_is_kept;
 ];
 
-/// Maximum Packet Size of these clients.
+/// The Maximum Packet Size, in bytes, that the test's subscribers announce in CONNECT.
 const MAXIMUM: u32 = 200;
 
 fn small(stage: &Stage, label: &str) -> Connect {
@@ -42,8 +42,8 @@ async fn take(client: &mut Client) -> Result<quartet_tests::Publish> {
     Ok(publish)
 }
 
-/// A PUBLISH of exactly the client's maximum arrives. One that is a byte larger is dropped as if it had been delivered: the connection
-/// stays, later messages arrive, and no place in the window is lost `[MQTT-3.1.2-24]` `[MQTT-3.1.2-25]`.
+/// A PUBLISH of exactly the client's Maximum Packet Size arrives. One that is a byte larger is dropped as if it had been delivered: the
+/// connection stays open, later messages arrive, and no in-flight slot leaks `[MQTT-3.1.2-24]` `[MQTT-3.1.2-25]`.
 async fn a_message_over_the_maximum_is_dropped(stage: Stage) -> Result<()> {
     let topic = unique("size");
     let connect = Connect { receive_maximum: Some(1), ..small(&stage, "small") };
@@ -51,7 +51,7 @@ async fn a_message_over_the_maximum_is_dropped(stage: Stage) -> Result<()> {
     subscriber.subscribe(1, &[(&topic, 2)]).await?;
     stage.step([&mut subscriber]).await?;
     let mut publisher = stage.connect(&stage.clean("publisher")).await?;
-    // QoS 0 comes last: by then its node knows the subscription.
+    // QoS 0 bypasses the log, so it is tested last, when the publisher's node is sure to know the subscription.
     for (id, qos) in [(2, 1), (3, 2), (1, 0)] {
         for round in 0..3 {
             publisher.publish(&topic, payload(&topic, qos, MAXIMUM + 1), qos, 10 + id).await?;
@@ -65,8 +65,8 @@ async fn a_message_over_the_maximum_is_dropped(stage: Stage) -> Result<()> {
     subscriber.silence_beside_the_log([&mut publisher], &topic).await
 }
 
-/// Queued and retained messages are measured when they are sent, because a session may be resumed with a smaller maximum `[MQTT-3.1.2-24]`
-/// `[MQTT-3.1.2-25]`.
+/// Queued and retained messages are checked against Maximum Packet Size when they are sent, because a session may be resumed with a smaller
+/// maximum `[MQTT-3.1.2-24]` `[MQTT-3.1.2-25]`.
 async fn queued_and_retained_messages_are_measured_too(stage: Stage) -> Result<()> {
     let topic = unique("waits");
     let large = stage.kept("waits");
@@ -97,7 +97,7 @@ async fn queued_and_retained_messages_are_measured_too(stage: Stage) -> Result<(
     publisher.ping().await
 }
 
-/// The same holds for wills `[MQTT-3.1.2-24]` `[MQTT-3.1.2-25]`.
+/// A will is not delivered to a subscriber whose Maximum Packet Size it exceeds `[MQTT-3.1.2-24]` `[MQTT-3.1.2-25]`.
 async fn a_will_is_measured_too(stage: Stage) -> Result<()> {
     let topic = unique("will");
     let mut subscriber = stage.connect(&small(&stage, "small")).await?;
@@ -117,11 +117,11 @@ async fn a_will_is_measured_too(stage: Stage) -> Result<()> {
     subscriber.silence().await
 }
 
-/// Properties that the server adds count: a Subscription Identifier can make a message too large `[MQTT-3.1.2-24]`.
+/// Properties that the server adds count towards the packet size: a Subscription Identifier can make a message too large `[MQTT-3.1.2-24]`.
 async fn identifiers_count(stage: Stage) -> Result<()> {
     let topic = unique("identified");
     let mut subscriber = stage.connect(&small(&stage, "small")).await?;
-    // The identifier adds two bytes.
+    // The Subscription Identifier adds two bytes to each delivered PUBLISH.
     subscriber.send(&frame::subscribe_with(Version::V5, 1, &[(&topic, 1)], &[0x0b, 1])).await?;
     subscriber.receive_suback(1).await?;
     stage.step([&mut subscriber]).await?;
@@ -135,7 +135,7 @@ async fn identifiers_count(stage: Stage) -> Result<()> {
     subscriber.silence().await
 }
 
-/// A Topic Alias of the server counts too: it is left out if it would make the packet too large `[MQTT-3.1.2-24]`.
+/// The server omits its Topic Alias if that would make the PUBLISH exceed the client's Maximum Packet Size `[MQTT-3.1.2-24]`.
 async fn aliases_count(stage: Stage) -> Result<()> {
     let topic = unique("aliased");
     let connect = Connect { more_properties: vec![0x22, 0, 5], ..small(&stage, "small") };
@@ -152,8 +152,8 @@ async fn aliases_count(stage: Stage) -> Result<()> {
     subscriber.silence().await
 }
 
-/// A shared subscription with one member that accepts less is not blocked: a message that is too large for it goes to another member or is
-/// dropped (3.1.2.11.4), and later ones are delivered once.
+/// A member with a small Maximum Packet Size does not block a shared subscription. A message that is too large for it goes to another
+/// member or is dropped (3.1.2.11.4), and later messages are delivered once.
 async fn a_group_skips_a_member_with_a_lower_maximum(stage: Stage) -> Result<()> {
     let topic = unique("group");
     let filter = format!("$share/group/{topic}");
@@ -189,9 +189,9 @@ async fn a_group_skips_a_member_with_a_lower_maximum(stage: Stage) -> Result<()>
     Ok(())
 }
 
-/// Acknowledgements with an error fit the client's maximum: their explanations are left out if necessary, also in DISCONNECT
-/// `[MQTT-3.4.2-2]` `[MQTT-3.4.2-3]` `[MQTT-3.5.2-2]` `[MQTT-3.5.2-3]` `[MQTT-3.7.2-2]` `[MQTT-3.7.2-3]` `[MQTT-3.9.2-1]` `[MQTT-3.9.2-2]`
-/// `[MQTT-3.11.2-1]` `[MQTT-3.11.2-2]` `[MQTT-3.14.2-3]` `[MQTT-3.14.2-4]`. Otherwise they are present.
+/// Error acknowledgements and DISCONNECT omit their Reason String if it would exceed the client's Maximum Packet Size `[MQTT-3.4.2-2]`
+/// `[MQTT-3.4.2-3]` `[MQTT-3.5.2-2]` `[MQTT-3.5.2-3]` `[MQTT-3.7.2-2]` `[MQTT-3.7.2-3]` `[MQTT-3.9.2-1]` `[MQTT-3.9.2-2]` `[MQTT-3.11.2-1]`
+/// `[MQTT-3.11.2-2]` `[MQTT-3.14.2-3]` `[MQTT-3.14.2-4]`. A client without a maximum gets Reason Strings.
 async fn refusals_keep_to_the_maximum(stage: Stage) -> Result<()> {
     for maximum in [None, Some(30)] {
         let connect = Connect { maximum_packet_size: maximum, ..stage.kept("explain") };
@@ -221,7 +221,7 @@ async fn refusals_keep_to_the_maximum(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// A packet that must be sent and does not fit ends the connection `[MQTT-3.1.2-24]`.
+/// If a mandatory packet such as SUBACK exceeds the client's Maximum Packet Size, the connection is closed `[MQTT-3.1.2-24]`.
 async fn a_suback_that_does_not_fit_is_a_close(stage: Stage) -> Result<()> {
     let connect = small(&stage, "filters");
     let mut client = stage.connect(&connect).await?;
@@ -245,7 +245,7 @@ async fn the_servers_maximum_is_kept(stage: Stage) -> Result<()> {
     subscriber.subscribe(1, &[(&topic, 1)]).await?;
     let mut client = stage.connect(&stage.kept("client")).await?;
     stage.step([&mut subscriber, &mut client]).await?;
-    // All cases wait while the log carries such a packet. Several at once would outlast their deadlines on a slow machine.
+    // Replicating a 10 MiB packet stalls all other cases on the shared cluster. Several at once would make them time out on a slow machine.
     static ONE_AT_A_TIME: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
     let _turn = ONE_AT_A_TIME.lock().await;
     let told = client.connack().and_then(|connack| connack.connack_number(0x27));
@@ -257,7 +257,7 @@ async fn the_servers_maximum_is_kept(stage: Stage) -> Result<()> {
     client.send(&packet).await?;
     client.receive_ack(quartet_tests::AckKind::PubAck, 1).await?;
     ensure!(subscriber.receive_publish().await?.payload == exact, "the largest message was changed");
-    // One byte more: only the header is sent.
+    // A packet that is one byte too large must be rejected from its fixed header alone, so only that is sent.
     let packet = frame::publish(stage.version(), &topic, [&exact[..], b"x"].concat(), 1, Some(2), false);
     client.send(&packet[..5]).await?;
     let told = client.closed().await?;

@@ -32,7 +32,7 @@ fn known() -> Vec<(u8, Vec<u8>)> {
         .collect()
 }
 
-/// Unknown identifiers, each followed by a possible value.
+/// Encoded properties with ids that the standard does not define, each followed by a plausible value.
 const UNKNOWN: [&[u8]; 5] =
     [&[0x00, 0, 0, 0, 1], &[0x04, 0, 0, 0, 1], &[0x2b, 0, 0, 0, 1], &[0x7f, 0, 0, 0, 1], &[0x80, 0x01, 0]];
 
@@ -89,7 +89,7 @@ async fn lengths_of_properties_are_checked(stage: Stage) -> Result<()> {
             add("missing", &[], &tail);
         }
         if first != 0x32 {
-            // The rest can be nothing else, unless the packet has a payload.
+            // PUBLISH is skipped here, because bytes after its properties could be read as payload.
             add("shorter than the property", &[&[0x06][..], &user].concat(), &[]);
         }
     }
@@ -111,7 +111,7 @@ async fn properties_stay_where_they_belong(stage: Stage) -> Result<()> {
     each_closes(stage, table).await
 }
 
-/// The same for CONNECT and for its will.
+/// A CONNECT is rejected if it or its will has a property that is unknown or not allowed there.
 async fn properties_of_connect_are_checked(stage: Stage) -> Result<()> {
     const CONNECT: [u8; 9] = [0x11, 0x15, 0x16, 0x17, 0x19, 0x21, 0x22, 0x26, 0x27];
     const WILL: [u8; 7] = [0x01, 0x02, 0x03, 0x08, 0x09, 0x18, 0x26];
@@ -150,7 +150,7 @@ async fn a_property_comes_once(stage: Stage) -> Result<()> {
     each_closes(stage, table).await
 }
 
-/// The same in CONNECT and in its will.
+/// Repeating a property other than User Property in CONNECT or in its will is a protocol error.
 async fn a_property_of_connect_comes_once(stage: Stage) -> Result<()> {
     let mut table = Vec::new();
     for (id, property) in known() {
@@ -182,8 +182,9 @@ async fn values_of_connect_are_checked(stage: Stage) -> Result<()> {
     each_is_refused(stage, table.into()).await
 }
 
-/// The same after CONNECT: a Subscription Identifier of 0 or with more than four bytes (3.8.2.1.2), a Topic Alias of 0 or above the maximum
-/// of CONNACK `[MQTT-3.3.2-8]` `[MQTT-3.2.2-17]`, a Payload Format Indicator that is neither 0 nor 1 (3.3.2.3.2).
+/// These property values close an established connection: a Subscription Identifier of 0 or with more than four bytes (3.8.2.1.2), a Topic
+/// Alias of 0 or above the maximum in CONNACK `[MQTT-3.3.2-8]` `[MQTT-3.2.2-17]`, and a Payload Format Indicator that is neither 0 nor 1
+/// (3.3.2.3.2).
 async fn values_after_connect_are_checked(stage: Stage) -> Result<()> {
     let subscribe = |properties: &[u8]| frame::subscribe_with(Version::V5, 7, &[("a", 1)], properties);
     let publish =

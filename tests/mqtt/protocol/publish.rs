@@ -18,7 +18,7 @@ pub(crate) const CASES: &[Case] = cases![
 /// `[MQTT-4.3.3-2]`.
 async fn each_qos_has_its_answer(stage: Stage) -> Result<()> {
     let version = stage.version();
-    // Other cases subscribe to `#`, which matches no topic that begins with `$`.
+    // The topic that must have no subscriber begins with `$`, because concurrent cases subscribe to `#`.
     let (heard, unheard) = (unique("heard"), unique(if stage.is_ours() { "$unheard" } else { "unheard" }));
     let mut subscriber = stage.connect_safely(&stage.kept("subscriber")).await?;
     subscriber.subscribe(1, &[(&heard, 2)]).await?;
@@ -46,7 +46,7 @@ async fn each_qos_has_its_answer(stage: Stage) -> Result<()> {
         }
     }
     for qos in [1, 2] {
-        // At QoS 0 the first message may be missed if its node does not know the subscription yet.
+        // The QoS 0 message may be missing, if the publisher's node did not know the subscription yet.
         let mut publish = subscriber.take().await?;
         if publish.qos == 0 {
             ensure!(publish.payload == b"0" && publish.id.is_none(), "{publish}");
@@ -75,7 +75,7 @@ async fn a_malformed_publish_is_not_delivered(stage: Stage) -> Result<()> {
     for first in [0x36, 0x37, 0x3e, 0x3f] {
         bad.push(frame::packet(first, &body(&topic, Some(1))));
     }
-    // 3.1 does not use DUP at QoS 0.
+    // DUP at QoS 0 is malformed, except in MQTT 3.1, which ignores the flag.
     for first in [0x38, 0x39].into_iter().filter(|_| version != Version::V31) {
         bad.push(frame::packet(first, &body(&topic, None)));
     }
@@ -161,7 +161,7 @@ async fn the_smaller_qos_is_delivered(stage: Stage) -> Result<()> {
         let mut subscriber = stage.connect(&stage.kept("subscriber")).await?;
         subscriber.subscribe(1, &[(&topic, granted)]).await?;
         stage.step([&mut subscriber]).await?;
-        // Published by the subscriber itself, so that QoS 0 finds the subscription.
+        // The subscriber publishes to itself, so that the node that routes the QoS 0 message already knows the subscription.
         for published in [0, 1, 2] {
             subscriber.publish(&topic, published.to_string(), published, 1).await?;
         }

@@ -1,7 +1,7 @@
-//! QoS 2 from publishers that are interrupted and resume, and that remember exactly, too much, or too little.
+//! Tests QoS 2 publishers that lose their connection during a handshake and reconnect, including ones that then repeat or skip a step.
 //!
-//! `tests/replication/exactly_once/matrix` tests the publisher that does everything right at each step. Here are publishers that do something else that the standard
-//! allows, and those that are interrupted twice. Two [`Watchers`] count each message.
+//! `tests/replication/exactly_once/matrix` interrupts an ordinary publisher at each step. This module covers other behaviour that the
+//! standard allows, and publishers that are interrupted twice. Two subscribers ([`Watchers`]) count each message.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ pub(crate) const CASES: &[Case] = cases![
         an_alias_ends_with_its_connection;
 ];
 
-/// A publisher in the middle of a handshake, and the watchers.
+/// A QoS 2 publisher whose handshake the test interrupts, and the subscribers that check what is delivered.
 struct Interrupted {
     topic: String,
     connect: Connect,
@@ -71,7 +71,7 @@ impl Interrupted {
         self.publisher.receive_ack(AckKind::PubComp, id).await
     }
 
-    /// Sends PUBREL for an identifier that the broker must hold.
+    /// Sends PUBREL, and fails unless the PUBCOMP reports success, which shows that the broker still knew the identifier.
     async fn release_held(&mut self, id: u16) -> Result<()> {
         let code = self.release(id).await?;
         ensure!(code == 0, "PUBREL {id} was answered {code:#04x}: the broker forgot what it acknowledged");
@@ -95,8 +95,8 @@ async fn half_a_publish_has_no_effect(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// A publisher that did not read its PUBREC and sends only PUBREL gets an answer `[MQTT-4.3.3-11]` `[MQTT3-4.3.3-2]`. In 5.0 its code says
-/// whether the PUBLISH had arrived, and the subscribers confirm it.
+/// A publisher that lost its connection before reading PUBREC, and then sends only PUBREL, gets a PUBCOMP `[MQTT-4.3.3-11]`
+/// `[MQTT3-4.3.3-2]`. In 5.0 its reason code says whether the PUBLISH had arrived, which must match what the subscribers got.
 async fn only_pubrel_after_an_unread_pubrec(stage: Stage) -> Result<()> {
     for cut in stage.cuts() {
         let mut handshake = Interrupted::begin(&stage).await?;
@@ -182,10 +182,10 @@ async fn after_pubcomp_the_identifier_is_free(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Many messages are acknowledged by PUBREC: later each PUBREL gets its PUBCOMP, and each message arrives once, in order `[MQTT-4.6.0-5]`
-/// `[MQTT3-4.6.0-6]`.
+/// A publisher reconnects with many handshakes open after PUBREC. Each PUBREL then gets its PUBCOMP, and each message arrives once, in
+/// order `[MQTT-4.6.0-5]` `[MQTT3-4.6.0-6]`.
 async fn many_handshakes_are_finished_in_order(stage: Stage) -> Result<()> {
-    // Below the Receive Maximum of this broker and of usual ones.
+    // The number of open handshakes stays below the Receive Maximum of this broker and of other common ones.
     let count = u16::try_from(size(20, 1000))?;
     for cut in stage.cuts() {
         let mut handshake = Interrupted::begin(&stage).await?;
@@ -208,7 +208,8 @@ async fn many_handshakes_are_finished_in_order(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// A clean start deletes the handshake `[MQTT-3.1.2-4]` `[MQTT3-3.1.2-6]`: the identifier belongs to a new message.
+/// A clean start discards an open QoS 2 handshake `[MQTT-3.1.2-4]` `[MQTT3-3.1.2-6]`, so a PUBLISH with the same identifier is a new
+/// message.
 async fn a_clean_start_forgets_the_handshake(stage: Stage) -> Result<()> {
     for cut in stage.cuts() {
         let mut handshake = Interrupted::received(&stage, "old").await?;
@@ -218,7 +219,7 @@ async fn a_clean_start_forgets_the_handshake(stage: Stage) -> Result<()> {
         handshake.pubrec(1).await?;
         handshake.release_held(1).await?;
         let saw = handshake.watchers.saw(&stage).await?;
-        // Brokers that forward a message only after PUBREL have lost the old one too.
+        // Other brokers may forward a message only after PUBREL, and so never deliver the old message.
         ensure!(saw == ["old", "new"] || !stage.is_ours() && saw == ["new"], "after {cut:?}: {saw:?}");
     }
     Ok(())
@@ -231,7 +232,7 @@ async fn a_session_that_expired_forgets_the_handshake(stage: Stage) -> Result<()
     handshake.publisher = stage.connect(&connect).await?;
     handshake.publish("old", 1, false).await?;
     handshake.pubrec(1).await?;
-    // The node's death ends the connection. If the client came back at once, its session would not expire.
+    // Do not let `step` reconnect the publisher after its node is killed, or its session would not expire.
     stage.step([]).await?;
     let mut away = Duration::from_secs(4);
     loop {
@@ -241,7 +242,7 @@ async fn a_session_that_expired_forgets_the_handshake(stage: Stage) -> Result<()
         if !handshake.publisher.session_present() {
             break;
         }
-        // A busy machine may be late.
+        // On a busy machine the expiry may be late, so retry with a longer absence.
         ensure!(away < Duration::from_secs(60), "an expiry of 2 s kept the session for {away:?}");
         away *= 2;
     }

@@ -1,4 +1,4 @@
-//! QoS 1: PUBACK ends the delivery, and messages without it are sent again.
+//! Tests QoS 1: PUBACK completes a delivery, and unacknowledged messages are resent after a reconnect.
 
 use std::time::Duration;
 
@@ -79,7 +79,7 @@ async fn messages_without_puback_come_again_in_order(stage: Stage) -> Result<()>
         for place in [4, 0, 2] {
             subscriber.send(&frame::puback(first[place].id.context("no identifier")?)).await?;
         }
-        // Processed after the PUBACKs.
+        // The SUBACK shows that the broker has processed the PUBACKs above.
         subscriber.subscribe(2, &[("fence", 0)]).await?;
         let mut subscriber = stage.cut(*cut, subscriber, &connect).await?;
         publish(&mut publisher, &topic, "7", 7, false).await?;
@@ -123,8 +123,8 @@ async fn a_puback_counts_once_and_for_its_own_message(stage: Stage) -> Result<()
     subscriber.silence().await
 }
 
-/// While the connection lasts, neither a PUBLISH nor a PUBREL is sent again without an acknowledgement, and no handshake is forgotten
-/// `[MQTT-4.4.0-1]` `[MQTT3-4.4.0-1]` `[MQTT-4.1.0-1]` `[MQTT3-4.1.0-2]`.
+/// On a live connection, the broker neither resends an unacknowledged PUBLISH or PUBREL nor forgets its handshake `[MQTT-4.4.0-1]`
+/// `[MQTT3-4.4.0-1]` `[MQTT-4.1.0-1]` `[MQTT3-4.1.0-2]`.
 async fn nothing_comes_again_on_a_living_connection(stage: Stage) -> Result<()> {
     let topic = unique("patience");
     let mut subscriber = stage.connect(&stage.kept("subscriber")).await?;

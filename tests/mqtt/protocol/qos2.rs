@@ -13,7 +13,7 @@ pub(crate) const CASES: &[Case] = cases![
     V5: a_refused_publish_leaves_its_identifier_free;
 ];
 
-/// A subscriber at QoS 2 on a node that is not killed, and a publisher.
+/// Connects and returns a QoS 2 subscriber, on a node that is not killed, and a publisher.
 async fn pair(stage: &Stage, topic: &str) -> Result<(Client, Client)> {
     let mut subscriber = stage.connect_safely(&stage.kept("subscriber")).await?;
     subscriber.subscribe(1, &[(topic, 2)]).await?;

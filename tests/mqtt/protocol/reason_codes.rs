@@ -1,4 +1,4 @@
-//! The reason code for each error (5.0, 2.4), wherever one is sent.
+//! Tests that each error is reported with the right reason code (MQTT 5.0, section 2.4).
 
 use anyhow::{Result, ensure};
 use quartet_tests::{AckKind, Connect, Version, Will, frame};
