@@ -21,7 +21,8 @@ pub(crate) const CASES: &[Case] = cases![
 
 const RETAIN_AS_PUBLISHED: u8 = 0x08;
 
-/// Publishes with RETAIN and finishes the handshake. After a QoS 0 message another one at QoS 1 shows that it was processed.
+/// Publishes with RETAIN and waits until the broker has processed it. QoS 0 has no acknowledgement, so a QoS 1 message is sent after it as
+/// a barrier.
 async fn retain(client: &mut Client, topic: &str, payload: &str, qos: u8, properties: &[u8]) -> Result<()> {
     let id = (qos > 0).then_some(7);
     let version = client.version();
@@ -44,7 +45,7 @@ async fn given(stage: &Stage, filter: &str, qos: u8) -> Result<BTreeMap<String, 
     given_to(&mut client, filter, qos).await
 }
 
-/// The messages between SUBSCRIBE and a marker that is published after it.
+/// Subscribes `client` to `filter`, and returns the retained messages that it gets, by topic. A marker message shows when all have arrived.
 async fn given_to(client: &mut Client, filter: &str, options: u8) -> Result<BTreeMap<String, Publish>> {
     let marker = unique("marker");
     let codes = client.subscribe(1, &[(filter, options), (&marker, 1)]).await?;
@@ -127,7 +128,7 @@ async fn without_retain_it_stays_as_it_is(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Existing subscriptions get the message like any other, with RETAIN 0 `[MQTT-3.3.1-12]` `[MQTT3-3.3.1-9]`.
+/// Existing subscriptions get a newly retained message with RETAIN 0, like any other message `[MQTT-3.3.1-12]` `[MQTT3-3.3.1-9]`.
 async fn an_established_subscription_sees_no_retain(stage: Stage) -> Result<()> {
     let topic = unique("live");
     let mut client = stage.connect(&stage.kept("s")).await?;
@@ -234,8 +235,8 @@ async fn two_publishers_leave_one_value(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// With Retain As Published RETAIN is forwarded unaltered, without it it is 0, for live and queued messages. Retained messages for a new
-/// subscription always have it `[MQTT-3.3.1-12]` `[MQTT-3.3.1-13]`.
+/// With Retain As Published, live and queued messages keep their RETAIN flag; without the option the flag is 0. Retained messages sent to a
+/// new subscription always have RETAIN 1 `[MQTT-3.3.1-12]` `[MQTT-3.3.1-13]`.
 async fn retain_as_published(stage: Stage) -> Result<()> {
     let mut subscribers = Vec::new();
     for option in [0, RETAIN_AS_PUBLISHED] {
@@ -255,7 +256,7 @@ async fn retain_as_published(stage: Stage) -> Result<()> {
             let publish = client.take().await?;
             ensure!(publish.retain == (with && as_published), "as published {as_published}: {publish}");
         }
-        // The same for messages that wait for the next connection.
+        // Retain As Published also applies to messages that are queued while the client is offline.
         client.send(&frame::disconnect()).await?;
         client.closed().await?;
         retain(&mut publisher, &topic, "queued", 2, &[]).await?;
@@ -288,7 +289,7 @@ async fn retain_handling(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Retain Handling 3 does not exist `[MQTT-3.8.3-5]`.
+/// Retain Handling 3 is invalid and closes the connection `[MQTT-3.8.3-5]`.
 async fn retain_handling_3_is_malformed(stage: Stage) -> Result<()> {
     let mut client = stage.connect(&stage.kept("s")).await?;
     stage.step([&mut client]).await?;

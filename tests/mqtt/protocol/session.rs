@@ -1,4 +1,4 @@
-//! Sessions: the state that is kept, and that a clean start deletes.
+//! Tests which session state survives a reconnect, and that a clean start deletes it.
 
 use std::time::Duration;
 
@@ -16,7 +16,8 @@ pub(crate) const CASES: &[Case] = cases![
     V5: an_identifier_that_connects_too_often_is_slowed_down;
 ];
 
-/// Messages for a kept session whose client is away arrive in order when it returns `[MQTT-3.1.2-5]` `[MQTT3-3.1.2-5]` `[MQTT-4.6.0-5]`.
+/// Messages queued for an offline persistent session arrive in order when its client reconnects `[MQTT-3.1.2-5]` `[MQTT3-3.1.2-5]`
+/// `[MQTT-4.6.0-5]`.
 async fn a_kept_session_keeps_its_queue(stage: Stage) -> Result<()> {
     let topic = unique("away");
     let connect = stage.kept("away");
@@ -65,8 +66,8 @@ async fn early_packets_wait_for_connack(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Its subscriptions are valid again, without SUBSCRIBE `[MQTT-3.1.2-5]` `[MQTT-3.1.2-23]` `[MQTT-4.1.0-1]` `[MQTT3-3.1.2-4]`
-/// `[MQTT3-4.1.0-1]`.
+/// A resumed session still has its subscriptions, without a new SUBSCRIBE `[MQTT-3.1.2-5]` `[MQTT-3.1.2-23]` `[MQTT-4.1.0-1]`
+/// `[MQTT3-3.1.2-4]` `[MQTT3-4.1.0-1]`.
 async fn a_kept_session_keeps_its_subscriptions(stage: Stage) -> Result<()> {
     let connect = stage.kept("subscriptions");
     let topic = connect.client_id.clone();
@@ -90,7 +91,8 @@ async fn a_kept_session_keeps_its_subscriptions(stage: Stage) -> Result<()> {
     client.silence().await
 }
 
-/// Leaves a handshake open in each direction: PUBREC 7 is read, and a message to `topic` is not answered.
+/// Leaves a handshake open in each direction: the client's QoS 2 message 7 gets no PUBREL, and a message that it receives on `topic` gets
+/// no PUBACK.
 async fn leave_open(client: &mut Client, topic: &str) -> Result<()> {
     let open = format!("{topic}/open");
     client.send(&frame::publish(client.version(), &open, "open", 2, Some(7), false)).await?;
@@ -120,7 +122,7 @@ async fn nothing_of_a_clean_session_comes_back(stage: Stage) -> Result<()> {
     client.silence().await
 }
 
-/// After a clean start nothing of a kept session comes back: queue, handshakes in both directions, subscriptions, membership of a group
+/// A clean start discards all of a persistent session: its queue, handshakes in both directions, subscriptions and shared subscriptions
 /// `[MQTT-3.1.2-4]` `[MQTT-3.1.4-4]` `[MQTT3-3.1.2-6]` `[MQTT3-3.1.4-3]`.
 async fn a_clean_start_ends_what_was_kept(stage: Stage) -> Result<()> {
     let kept = stage.kept("dropped");
@@ -161,7 +163,7 @@ async fn retained_messages_outlive_their_session(stage: Stage) -> Result<()> {
     subscriber.subscribe(1, &[(&topic, 1)]).await?;
     let publish = subscriber.receive_publish().await?;
     ensure!(publish.retain && publish.payload == b"kept", "{publish} in place of the retained message");
-    // Cleans up for other cases.
+    // Delete the retained message, because other cases share this cluster.
     subscriber.send(&frame::publish_with(stage.version(), &topic, "", 0, None, false, true, &[])).await?;
     subscriber.ping().await
 }
@@ -182,8 +184,8 @@ async fn an_empty_identifier_needs_a_clean_session(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Two clients that share an identifier by mistake would replace each other as fast as they can. Above a certain rate one identifier has to
-/// wait, and others do not.
+/// Two clients that share a client id by mistake would take over from each other as fast as they can. Above a certain rate, CONNECTs with
+/// that id are delayed; other ids are unaffected.
 async fn an_identifier_that_connects_too_often_is_slowed_down(stage: Stage) -> Result<()> {
     if !stage.is_ours() {
         return Ok(());

@@ -24,7 +24,7 @@ fn share(group: &str, filter: &str) -> String {
     format!("$share/{group}/{filter}")
 }
 
-/// Members of one group, each with its CONNECT.
+/// Connects `count` clients and subscribes them to the shared `filter`. Returns each with its CONNECT, for reconnecting.
 async fn members(stage: &Stage, filter: &str, qos: u8, count: usize) -> Result<Vec<(Client, Connect)>> {
     let mut members = Vec::new();
     for _ in 0..count {
@@ -36,14 +36,14 @@ async fn members(stage: &Stage, filter: &str, qos: u8, count: usize) -> Result<V
     Ok(members)
 }
 
-/// Receives messages until the log has no more for this client, and counts them by payload.
+/// Receives and acknowledges messages until the broker has no more for this client, and counts them by payload in `came`.
 async fn drain(client: &mut Client, came: &mut BTreeMap<String, usize>) -> Result<()> {
     let mut has_caught_up = false;
     loop {
         match client.next(std::time::Duration::ZERO).await? {
             Event::Packet(Packet::Publish(publish)) => {
                 client.finish(&publish).await?;
-                // The acknowledgement may make room for more.
+                // The acknowledgement frees an in-flight slot, so more messages may follow.
                 has_caught_up = false;
                 *came.entry(String::from_utf8_lossy(&publish.payload).into_owned()).or_default() += 1;
             }
@@ -58,7 +58,7 @@ async fn drain(client: &mut Client, came: &mut BTreeMap<String, usize>) -> Resul
     }
 }
 
-/// Does so for all members until the expected number has come.
+/// Drains all members until `expected` distinct payloads have arrived. Returns how often each payload arrived.
 async fn drain_all(members: &mut [(Client, Connect)], expected: usize) -> Result<BTreeMap<String, usize>> {
     let mut came = BTreeMap::new();
     for _ in 0..200 {
@@ -102,7 +102,8 @@ async fn no_local_is_a_protocol_error(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Two groups and an ordinary subscriber each get every message. Each group gets it once, and not all by one member.
+/// Two shared groups and an ordinary subscriber each get every message. Within a group, each message goes to one member, and the messages
+/// are spread over several members.
 async fn each_group_gets_each_message_once(stage: Stage) -> Result<()> {
     const MESSAGES: u16 = 120;
     let topic = unique("groups");
@@ -192,7 +193,7 @@ async fn a_message_begun_at_qos_2_stays_with_its_member(stage: Stage) -> Result<
     other.silence().await
 }
 
-/// It ends with the session of that member: no other gets it `[MQTT-4.8.2-5]`.
+/// A QoS 2 message in flight to a member is dropped when that member's session ends. No other member gets it `[MQTT-4.8.2-5]`.
 async fn a_message_begun_at_qos_2_ends_with_its_session(stage: Stage) -> Result<()> {
     let topic = unique("ends");
     let filter = share(&unique("g"), &topic);
@@ -297,7 +298,7 @@ async fn one_name_and_two_filters_are_two_groups(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// A member with a full window is skipped, and gets messages again when it has room.
+/// A member whose in-flight window is full is skipped, and the other members get the messages.
 async fn a_full_member_leaves_the_rest_to_others(stage: Stage) -> Result<()> {
     let topic = unique("full");
     let filter = share(&unique("g"), &topic);
@@ -377,7 +378,7 @@ async fn members_come_and_go_under_load(stage: Stage) -> Result<()> {
     once(&came)
 }
 
-/// 3.1.1 clients can be members: the filter is never a literal topic.
+/// 3.1.1 clients can use shared subscriptions too: `$share/…` is never treated as a literal topic.
 async fn older_clients_share_too(stage: Stage) -> Result<()> {
     let topic = unique("older");
     let mut members = members(&stage, &share(&unique("g"), &topic), 1, 2).await?;

@@ -1,4 +1,5 @@
-//! Runs a case: which node each of its connections uses, and what happens before the important step.
+//! Runs a protocol test case. Its `Stage` chooses the node for each connection, and in the `moved` mode kills a node just before the step
+//! under test.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -19,7 +20,7 @@ use crate::tenants::{self, TENANTS, Tenant};
 /// How long a client tries to reconnect after its node was killed. It covers a failover on a busy machine.
 const COMES_BACK: Duration = Duration::from_secs(30);
 
-/// How the connections of a case are distributed.
+/// The mode in which a case runs: all connections on one node, spread over the nodes, or moved to other nodes after theirs is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Way {
     Home,
@@ -50,14 +51,14 @@ impl Theatre {
     ///
     /// # Errors
     ///
-    /// The runtime cannot be started. The runtime cannot be started.
+    /// Fails if the tokio runtime cannot be started.
     pub(crate) fn open() -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
         let (brokers, moves) = (OnceCell::new(), OnceCell::new());
         Ok(Self { runtime, brokers, moves, cases: AtomicUsize::new(0) })
     }
 
-    /// The ways that can be tested: nodes of external brokers are not killed.
+    /// Returns the modes in which to run the cases. `Moved` is left out for external brokers, whose nodes the tests do not kill.
     pub(crate) fn ways(&self) -> Vec<Way> {
         match std::env::var_os("QUARTET_TEST_BROKERS") {
             Some(_) => vec![Way::Home, Way::RoundRobin],
@@ -65,7 +66,7 @@ impl Theatre {
         }
     }
 
-    /// Runs one case and returns its error.
+    /// Runs one case in the given mode and MQTT version, and blocks until it ends or times out.
     pub(crate) fn play(&self, way: Way, version: Version, case: &Case) -> Result<()> {
         self.runtime.block_on(async {
             let number = self.cases.fetch_add(1, Ordering::Relaxed);
@@ -124,23 +125,23 @@ enum House {
     Moving(Place),
 }
 
-/// The environment of one case.
+/// A test case's access to the cluster. It opens connections according to the case's mode, MQTT version and tenant.
 pub(crate) struct Stage {
     way: Way,
     version: Version,
     house: House,
     tenant: Option<Tenant>,
-    /// Selects the node of the next connection in turn.
+    /// A counter that selects the node for the next connection. It advances only in round-robin mode.
     turn: AtomicUsize,
 }
 
 impl Stage {
-    /// The version of the clients, unless the case chooses another.
+    /// The MQTT version that this case's clients use by default.
     pub(crate) fn version(&self) -> Version {
         self.version
     }
 
-    /// How the connections are distributed.
+    /// The mode of this case, which decides how its connections are distributed over the nodes.
     pub(crate) fn way(&self) -> Way {
         self.way
     }
@@ -150,7 +151,7 @@ impl Stage {
         self.version.is_v5()
     }
 
-    /// Whether the brokers are Quartet, so that its own limits apply.
+    /// Whether the broker under test is Quartet, so that a case may assert Quartet's own limits and choices.
     pub(crate) fn is_ours(&self) -> bool {
         match &self.house {
             House::Still(brokers) => brokers.are_ours(),
@@ -158,27 +159,28 @@ impl Stage {
         }
     }
 
-    /// The bytes of the longest client id. A tenant's is stored behind its name and a slash, and both must fit into one MQTT string.
+    /// The maximum length of a client id, in bytes. A tenant's ids are stored as `tenant/id`, which must fit into one MQTT string.
     pub(crate) fn longest_client_id(&self) -> usize {
         65_535 - self.tenant.map_or(0, |tenant| tenant.name.len() + 1)
     }
 
-    /// Whether [`step`](Self::step) moves clients, whose connections then end without DISCONNECT.
+    /// Whether [`step`](Self::step) kills the clients' node, so that their connections end without DISCONNECT.
     pub(crate) fn is_moved(&self) -> bool {
         matches!(self.house, House::Moving(_))
     }
 
-    /// CONNECT of a client with its own identifier, whose session is kept.
+    /// Returns a CONNECT with a unique client id and a persistent session.
     pub(crate) fn kept(&self, label: &str) -> Connect {
         Connect::kept(self.version, unique(label))
     }
 
-    /// CONNECT of a client with its own identifier, whose session ends with its connection.
+    /// Returns a CONNECT with a unique client id, whose session ends with its connection.
     pub(crate) fn clean(&self, label: &str) -> Connect {
         Connect::clean(self.version, unique(label))
     }
 
-    /// The node of the next connection. `home` and `moved` (before the step) always use the same.
+    /// Returns the node address for the next connection. It is always the same in the `home` mode, and in the `moved` mode until that node
+    /// is killed.
     pub(crate) fn address(&self) -> SocketAddr {
         self.listener_of(match (&self.house, self.way) {
             (House::Still(brokers), Way::RoundRobin) => {
@@ -195,7 +197,8 @@ impl Stage {
         self.tenant.map_or(node, |tenant| tenant.address(node))
     }
 
-    /// A node that is not killed, for a client that only watches. In `round_robin` the next node in turn.
+    /// Returns the address of a node that is not killed during this case, for clients that only observe. In round-robin mode it is the next
+    /// node in turn.
     pub(crate) fn safe_address(&self) -> SocketAddr {
         match &self.house {
             House::Still(_) => self.address(),
@@ -207,7 +210,7 @@ impl Stage {
     ///
     /// # Errors
     ///
-    /// The connection cannot be opened.
+    /// Fails if the TCP connection cannot be opened.
     pub(crate) async fn open(&self, label: &str) -> Result<Client> {
         Client::open(self.address(), self.version, unique(label)).await
     }
@@ -216,7 +219,7 @@ impl Stage {
     ///
     /// # Errors
     ///
-    /// As [`Client::connect`].
+    /// Fails if the client cannot connect or is rejected, like [`Client::connect`].
     pub(crate) async fn connect(&self, connect: &Connect) -> Result<Client> {
         Client::connect_within(self.address(), connect, COMES_BACK).await
     }
@@ -225,7 +228,7 @@ impl Stage {
     ///
     /// # Errors
     ///
-    /// As [`Client::connect`].
+    /// Fails if the client cannot connect or is rejected, like [`Client::connect`].
     pub(crate) async fn connect_safely(&self, connect: &Connect) -> Result<Client> {
         Client::connect_within(self.safe_address(), connect, COMES_BACK).await
     }
@@ -235,7 +238,7 @@ impl Stage {
     ///
     /// # Errors
     ///
-    /// The connection stays open, or another code came.
+    /// Fails if the connection stays open, or is closed with a reason code that is not in `codes`.
     pub(crate) async fn closes(&self, client: &mut Client, codes: &[u8]) -> Result<()> {
         let said = client.closed_within(DEADLINE).await?;
         let is_right = match said {
@@ -246,13 +249,13 @@ impl Stage {
         Ok(())
     }
 
-    /// Call this right before the important step. In `moved` the node of these clients is killed, and each reconnects to another node, with
-    /// its session if it keeps one. As after any cut, packets that were received but not examined are lost. A second call moves the clients
-    /// without a kill. In the other ways nothing happens.
+    /// The failover point, which a case calls just before the step under test. In the `moved` mode it kills the node of `clients` and
+    /// reconnects them to other nodes, resuming persistent sessions. Packets that they have not read yet are lost. A second call reconnects
+    /// without a kill. In the other modes it does nothing.
     ///
     /// # Errors
     ///
-    /// A client is refused, or its session is missing.
+    /// Fails if a client is rejected when it reconnects, or its session is missing.
     pub(crate) async fn step<const N: usize>(&self, clients: [&mut Client; N]) -> Result<()> {
         let House::Moving(place) = &self.house else { return Ok(()) };
         place.node_is_killed().await.context("before the important step")?;

@@ -29,12 +29,12 @@ pub(crate) const BAD_STRINGS: [(&str, &[u8]); 11] = [
     ("U+0000 alone", b"\0"),
 ];
 
-/// A property with a string or binary value.
+/// Encodes a property with a string or binary value.
 pub(crate) fn string(id: u8, value: impl AsRef<[u8]>) -> Vec<u8> {
     [&[id][..], &frame::field(value)].concat()
 }
 
-/// A User Property.
+/// Encodes a User Property.
 pub(crate) fn pair(key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Vec<u8> {
     [&[0x26][..], &frame::field(key), &frame::field(value)].concat()
 }
@@ -86,8 +86,8 @@ async fn ill_formed_strings_in_connect_are_refused(stage: Stage) -> Result<()> {
     each_is_refused(stage, table).await
 }
 
-/// So are the strings in properties: both of a User Property, Response Topic and Content Type `[MQTT-1.5.7-1]` `[MQTT-3.3.2-13]`
-/// `[MQTT-3.3.2-19]` `[MQTT-1.5.4-1]` `[MQTT-1.5.4-2]`.
+/// Invalid UTF-8 or U+0000 in a string property (User Property key or value, Response Topic, Content Type, Reason String) closes the
+/// connection `[MQTT-1.5.7-1]` `[MQTT-3.3.2-13]` `[MQTT-3.3.2-19]` `[MQTT-1.5.4-1]` `[MQTT-1.5.4-2]`.
 async fn ill_formed_strings_in_properties_close(stage: Stage) -> Result<()> {
     let publish =
         |properties: &[u8]| frame::publish_with(Version::V5, "t", "x", 1, Some(7), false, false, properties);
@@ -116,7 +116,8 @@ async fn ill_formed_strings_in_properties_close(stage: Stage) -> Result<()> {
     each_closes(stage, table).await
 }
 
-/// So are those in CONNECT and in its will `[MQTT-1.5.4-1]` `[MQTT-1.5.4-2]` `[MQTT-1.5.7-1]`.
+/// A CONNECT is rejected if a string in its properties or its will properties has invalid UTF-8 or U+0000 `[MQTT-1.5.4-1]` `[MQTT-1.5.4-2]`
+/// `[MQTT-1.5.7-1]`.
 async fn ill_formed_strings_in_properties_of_connect_are_refused(stage: Stage) -> Result<()> {
     let mut table = Vec::new();
     for (what, bytes) in BAD_STRINGS {
@@ -161,8 +162,8 @@ async fn a_byte_order_mark_is_a_character(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// Control characters and non-characters may be refused (1.5.4), and common clients do so; they are never delivered. 5.0 clients get a
-/// reason code and stay connected; older ones are disconnected.
+/// The standard lets receivers reject control characters and non-characters (1.5.4), and common clients do, so topics with them are never
+/// delivered. A 5.0 publisher at QoS 1 or 2 gets a reason code and stays connected; other publishers are disconnected.
 async fn disallowed_characters_reach_nobody(stage: Stage) -> Result<()> {
     let name = unique("disallowed");
     let mut subscriber = stage.connect(&stage.kept("subscriber")).await?;
@@ -237,7 +238,7 @@ async fn binary_fields_pass_unchanged(stage: Stage) -> Result<()> {
     };
     let mut publisher = stage.connect(&connect).await?;
     stage.step([&mut subscriber, &mut publisher]).await?;
-    // QoS 0 comes last: by then its node knows the subscription.
+    // QoS 0 bypasses the log, so it is tested last, when the publisher's node is sure to know the subscription.
     for qos in [1, 2, 0] {
         let id = (qos > 0).then_some(7);
         let publish = frame::publish_with(stage.version(), &name, &bytes, qos, id, false, false, properties);

@@ -229,8 +229,8 @@ async fn subscribe_as(client: &mut Client, id: u16, filter: &str, identifier: Op
     Ok(())
 }
 
-/// A Subscription Identifier, the lowest or the highest, is in every copy, also after a resume. A subscription that is made again without
-/// one has none `[MQTT-3.3.4-3]` `[MQTT-3.8.4-3]`.
+/// Delivered messages carry the Subscription Identifier (tested with its smallest and largest value), also after a reconnect. Subscribing
+/// again without an identifier removes it `[MQTT-3.3.4-3]` `[MQTT-3.8.4-3]`.
 async fn identifiers_come_with_every_copy(stage: Stage) -> Result<()> {
     let connect = stage.kept("s");
     let mut client = stage.connect(&connect).await?;
