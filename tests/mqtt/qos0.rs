@@ -1,6 +1,6 @@
-//! QoS 0 between nodes: it does not pass the log, and reaches the subscribers of every node once and in order. Absent
-//! sessions get it only if the cluster queues it. A burst arrives complete at a client that reads, and QoS 0 never
-//! overtakes earlier messages through the log.
+//! Tests QoS 0 across nodes. It bypasses the Raft log, and reaches the subscribers of every node once and in order. Offline sessions get it
+//! only with `queue_qos0_messages`. A subscriber that keeps reading gets a whole burst, and QoS 0 never overtakes earlier messages that go
+//! through the log.
 
 use std::time::Instant;
 
@@ -10,19 +10,20 @@ use quartet_tests::{
     parse_numbered, story, tell, unique,
 };
 
-/// Messages of one burst: few enough for the mailboxes, so that none is dropped on an idle machine.
+/// The number of messages sent from each node: few enough to fit the subscribers' buffers, so that none is dropped on an idle machine.
 const COUNT: u64 = 500;
 
-/// Messages sent at once.
+/// The number of QoS 0 messages that the burst test sends in one write.
 const BURST: u64 = 100_000;
 
-/// Messages at QoS 0 and 1 in one write: so many in a row at QoS 0 that the broker stops reading once.
+/// The number of alternating QoS 1 and QoS 0 messages in one write: enough that the broker pauses reading the socket once.
 const WORDS: u64 = 1000;
 
-/// Connections of a client that starts anew while a node is paused.
+/// How often the publisher reconnects with a clean session while the subscriber's node is paused.
 const LIVES: u64 = 6;
 
-/// Messages of each publisher while a session is absent, and after its return; more than one step of a queue at QoS 0.
+/// The messages per publisher while the subscriber is offline (`AWAY`) and after it returns (`BACK`). That is more than a queue sends in
+/// one batch at QoS 0.
 const AWAY: u64 = 200;
 const BACK: u64 = 100;
 
@@ -37,7 +38,7 @@ fn qos_0_reaches_the_subscribers_of_every_node_in_order() -> Result<()> {
                 let connect = Connect::clean(BOTH[node % 2], unique("s"));
                 let mut client = Client::connect(cluster.address(node), &connect).await?;
                 client.subscribe(1, &[(&format!("{topic}/+"), granted)]).await?;
-                // A second, overlapping subscription adds no copy of a better QoS.
+                // A second subscription of the same client must not add a copy or raise the QoS.
                 client.subscribe(2, &[("elsewhere", granted)]).await?;
                 subscribers.push(client);
             }
@@ -86,9 +87,9 @@ fn qos_0_reaches_the_subscribers_of_every_node_in_order() -> Result<()> {
     })
 }
 
-/// An absent session gets no QoS 0 on its return; nor does one that has unsubscribed.
+/// By default, a QoS 0 message that is published while a session is offline is not delivered when its client returns.
 #[test]
-fn qos_0_is_not_kept() -> Result<()> {
+fn qos_0_is_not_queued_for_an_offline_session_by_default() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let topic = unique("not-kept");
@@ -111,8 +112,8 @@ fn qos_0_is_not_kept() -> Result<()> {
     })
 }
 
-/// If the cluster queues QoS 0, an absent session gets it on its return, and then direct messages: none is missed, and
-/// each publisher's messages stay in order.
+/// With `queue_qos0_messages`, a returning client gets its queued QoS 0 messages and then the live ones. None is missed, and each
+/// publisher's messages stay in order.
 #[test]
 fn queued_qos_0_reaches_returning_sessions() -> Result<()> {
     story(LIMIT, async {
@@ -131,7 +132,7 @@ fn queued_qos_0_reaches_returning_sessions() -> Result<()> {
             publishers.push(publisher);
         }
         client.reset()?;
-        // Its will shows each publisher that its own node knows of the absence.
+        // Receiving the subscriber's will shows that each publisher's node knows that the subscriber is offline.
         for publisher in &mut publishers {
             publisher.receive_publish().await?;
         }
@@ -149,7 +150,7 @@ fn queued_qos_0_reaches_returning_sessions() -> Result<()> {
             for (node, publisher) in publishers.iter_mut().enumerate() {
                 let payload = numbered(&node.to_string(), number, 0);
                 publisher.send(&frame::publish(Version::V5, &topic, payload, 0, None, false)).await?;
-                // So that the messages cover the change from the queue to the direct way.
+                // Pace the messages, so that they span the switch from queued to direct delivery.
                 publisher.ping().await?;
             }
         }
@@ -167,7 +168,7 @@ fn queued_qos_0_reaches_returning_sessions() -> Result<()> {
     })
 }
 
-/// A gateway sends everything at once. A fast subscriber misses nothing of it, on the publisher's node or another.
+/// A publisher sends 100,000 QoS 0 messages in one write. A fast subscriber gets all of them, on the publisher's node or on another.
 #[test]
 fn a_burst_reaches_clients_that_read() -> Result<()> {
     story(LIMIT, async {
@@ -182,7 +183,7 @@ fn a_burst_reaches_clients_that_read() -> Result<()> {
         }
         let connect = Connect::clean(Version::V311, unique("p"));
         let mut publisher = Client::connect(cluster.address(0), &connect).await?;
-        // Its node knows both subscriptions by then.
+        // After this PUBACK, the publisher's node has applied both subscriptions.
         publisher.publish(&topic, "known", 1, 1).await?;
         let mut burst = Vec::new();
         for number in 1..=BURST {
@@ -220,8 +221,8 @@ fn a_burst_reaches_clients_that_read() -> Result<()> {
     })
 }
 
-/// One write: SUBSCRIBE, then QoS 1 and 0 in turns, with or without DISCONNECT. Subscribers get it in this order, and
-/// so does the client itself.
+/// A client sends SUBSCRIBE and then alternating QoS 1 and QoS 0 messages in one write. All subscribers, including that client, get the
+/// messages in the order sent.
 #[test]
 fn qos_0_never_overtakes_earlier_packets() -> Result<()> {
     story(LIMIT, async {
@@ -236,7 +237,7 @@ fn qos_0_never_overtakes_earlier_packets() -> Result<()> {
         }
         let connect = Connect::clean(Version::V311, unique("p"));
         let mut publisher = Client::connect(cluster.address(0), &connect).await?;
-        // Its node knows both subscriptions by then.
+        // After this PUBACK, the publisher's node has applied both subscriptions.
         publisher.publish(&topic, "0", 1, 1).await?;
         let mut words = frame::subscribe(Version::V311, 2, &[(&topic, 0)]);
         for number in 1..=WORDS {
@@ -259,9 +260,9 @@ fn qos_0_never_overtakes_earlier_packets() -> Result<()> {
     })
 }
 
-/// QoS 0 of a new connection comes after the will of the connection before, also where the subscriber's node lags.
+/// A new connection's QoS 0 messages arrive after the will of the connection that it took over, even if the subscriber's node lags.
 #[test]
-fn qos_0_never_overtakes_the_will_before_it() -> Result<()> {
+fn qos_0_never_overtakes_the_will_of_the_clients_previous_connection() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let leader = cluster.leader().await?;
@@ -304,9 +305,10 @@ fn qos_0_never_overtakes_the_will_before_it() -> Result<()> {
     })
 }
 
-/// A QoS 0 message goes directly, and the next one takes the log because it follows a QoS 1 message. A paused node gets both at once.
+/// One QoS 0 message is sent directly between nodes. The next goes through the log, because it follows a QoS 1 message. The subscriber's
+/// node is paused and gets both at once; it may drop the first, but must not reorder them.
 #[test]
-fn a_message_through_the_log_does_not_overtake_a_direct_one() -> Result<()> {
+fn qos_0_sent_through_the_log_does_not_overtake_qos_0_sent_directly() -> Result<()> {
     const ROUNDS: u64 = 20;
     story(LIMIT, async {
         let cluster = Cluster::start().await?;

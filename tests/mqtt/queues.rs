@@ -1,10 +1,10 @@
-//! Queues of absent clients and of shared subscriptions: only deliverable messages take a place, on every node and
-//! after each was lost.
+//! Tests the queue limit of sessions and shared subscriptions. Expired messages do not count against it, even after all nodes restart, and
+//! a full queue can reject publishers.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, story, unique, until};
 
-/// Messages that fit into a queue here.
+/// The value of `maximum_queued_messages` in these tests.
 const PLACES: u16 = 10;
 
 async fn away(cluster: &Cluster, connect: &Connect, filter: &str) -> Result<()> {
@@ -22,7 +22,7 @@ async fn publish(client: &mut Client, topic: &str, payload: &str, id: u16, expir
 }
 
 #[test]
-fn expired_messages_take_no_place() -> Result<()> {
+fn expired_messages_do_not_count_against_the_queue_limit() -> Result<()> {
     story(LIMIT, async {
         let toml = format!("[settings]\nmaximum_queued_messages = {PLACES}\n");
         let mut cluster = Cluster::start_with(ClusterOptions { toml, ..ClusterOptions::default() }).await?;
@@ -34,7 +34,7 @@ fn expired_messages_take_no_place() -> Result<()> {
 
         let mut publisher =
             Client::connect(cluster.address(1), &Connect::clean(Version::V5, unique("p"))).await?;
-        // One message among them does not expire, so the expired ones have to leave from behind it.
+        // The first message never expires, so the expired ones must be removed although they are not at the front of the queue.
         publish(&mut publisher, &topic, "first", 1, &[]).await?;
         for id in 2..=PLACES {
             publish(&mut publisher, &topic, "old", id, &frame::message_expiry(1)).await?;
@@ -48,7 +48,7 @@ fn expired_messages_take_no_place() -> Result<()> {
             cluster.metric_becomes(node, "quartet_queued_messages", 2).await?;
         }
 
-        // Nodes that are killed load an older checkpoint and the log after it.
+        // The removal must survive a crash, after which the nodes load an older checkpoint and replay the log.
         cluster.kill_all()?;
         cluster.restart_all().await?;
         let mut publisher =
@@ -90,7 +90,8 @@ fn a_full_queue_can_refuse_its_publishers() -> Result<()> {
         ensure!(publish(&mut publisher, &topic, "12", 12, &[]).await? == 0x97, "it had success");
         other.silence().await?;
 
-        // Before 5.0 the message is accepted, and the next one waits in the socket until the client has received some.
+        // Clients before 5.0 cannot be told of a rejection. Their message is accepted, and their next one waits in the socket until the
+        // subscriber has received some.
         let mut old =
             Client::connect(cluster.address(2), &Connect::clean(Version::V311, unique("old"))).await?;
         for (payload, id) in [("12", 1), ("13", 2)] {
@@ -101,7 +102,7 @@ fn a_full_queue_can_refuse_its_publishers() -> Result<()> {
             ensure!(publish.payload == expected.to_string().as_bytes(), "{publish} in place of {expected}");
         }
         ensure!(publish(&mut publisher, &topic, "14", 14, &[]).await? == 0, "it is refused for ever");
-        // The publishers' node has applied all of it.
+        // Check the metrics on the publishers' node, which has applied all these publishes.
         cluster.metric_becomes(2, "quartet_messages_refused_total", 1).await?;
         cluster.metric_becomes(2, "quartet_messages_overflowed_total", 0).await
     })

@@ -19,7 +19,7 @@ pub(crate) const CASES: &[Case] = cases![
     V5: a_smaller_window_is_kept_on_resume, a_message_in_flight_does_not_expire, a_message_that_became_too_large_is_skipped;
 ];
 
-/// A subscriber to its own topic, and a publisher on a node that is not killed.
+/// Connects and returns a QoS 2 subscriber to `topic`, and a publisher on a node that is not killed.
 async fn pair(stage: &Stage, topic: &str, connect: &Connect) -> Result<(Client, Client)> {
     let mut subscriber = stage.connect(connect).await?;
     subscriber.subscribe(1, &[(topic, 2)]).await?;
@@ -39,12 +39,12 @@ async fn record(subscriber: &mut Client, id: u16) -> Result<()> {
     Ok(())
 }
 
-/// Its SUBACK shows that everything sent before was processed.
+/// Waits until the broker has processed everything that the client has sent, by means of a SUBSCRIBE and its SUBACK.
 async fn fence(subscriber: &mut Client) -> Result<()> {
     subscriber.subscribe(99, &[("fence", 0)]).await.map(drop)
 }
 
-/// After PUBCOMP nothing of the message comes again `[MQTT-4.3.3-5]` `[MQTT3-4.3.3-1]`.
+/// After PUBCOMP, neither PUBLISH nor PUBREL is resent on a reconnect `[MQTT-4.3.3-5]` `[MQTT3-4.3.3-1]`.
 async fn after_pubcomp_nothing_comes(stage: Stage) -> Result<()> {
     for cut in stage.cuts() {
         let topic = unique("done");
@@ -63,8 +63,8 @@ async fn after_pubcomp_nothing_comes(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// An unanswered PUBREL comes again, its PUBLISH never does; after the answer neither does `[MQTT-4.4.0-1]` `[MQTT3-4.4.0-1]`
-/// `[MQTT-4.3.3-6]` `[MQTT3-4.3.3-1]`.
+/// An unanswered PUBREL is resent on each reconnect, but its PUBLISH is not. After PUBCOMP, neither is resent `[MQTT-4.4.0-1]`
+/// `[MQTT3-4.4.0-1]` `[MQTT-4.3.3-6]` `[MQTT3-4.3.3-1]`.
 async fn an_unanswered_pubrel_comes_again(stage: Stage) -> Result<()> {
     for cut in stage.cuts() {
         let topic = unique("released");
@@ -140,7 +140,7 @@ async fn only_unfinished_messages_come_again_and_first(stage: Stage) -> Result<(
             publisher.publish(&topic, number.to_string(), 1 + (number % 2) as u8, number).await?;
             unfinished.push(subscriber.receive_publish().await?);
         }
-        // Every third is not answered; of the others QoS 1 is finished, and QoS 2 is released or finished.
+        // Leave every third message unacknowledged. Complete the others, except for some at QoS 2 that stop after PUBREL.
         let mut kept = Vec::new();
         for (place, publish) in unfinished.into_iter().enumerate() {
             let id = id(&publish)?;
@@ -164,7 +164,7 @@ async fn only_unfinished_messages_come_again_and_first(stage: Stage) -> Result<(
             }
             publisher.publish(&topic, number.to_string(), 2, number).await?;
         }
-        // Messages published just before the cut were never read, so they may be new or sent again.
+        // Messages published just before the connection was cut were never read, so they may arrive with or without DUP.
         let (mut publishes, mut pubrels) = (Vec::new(), Vec::new());
         while publishes.len() < kept.len() + 30 {
             match subscriber.receive().await? {
@@ -188,8 +188,8 @@ async fn only_unfinished_messages_come_again_and_first(stage: Stage) -> Result<(
     Ok(())
 }
 
-/// A client may send the answers that it owes as soon as it is back: the handshakes continue with their identifiers, and no new message
-/// gets one that is in use `[MQTT-2.2.1-4]` `[MQTT3-2.3.1-4]`.
+/// A client may send its outstanding PUBREC and PUBCOMP right after reconnecting, without waiting for resends. The handshakes continue, and
+/// no new message gets an identifier that is in use `[MQTT-2.2.1-4]` `[MQTT3-2.3.1-4]`.
 async fn old_answers_may_come_before_the_resend(stage: Stage) -> Result<()> {
     for cut in stage.cuts() {
         let topic = unique("answers");
@@ -210,7 +210,7 @@ async fn old_answers_may_come_before_the_resend(stage: Stage) -> Result<()> {
             if publish.payload == b"c" {
                 break publish;
             }
-            // The message was sent again before the answer arrived.
+            // Any other PUBLISH must be message `a`, which the broker resent before it saw the PUBREC.
             ensure!((publish.id, publish.dup) == (Some(ids[0]), true), "after {cut:?}: {publish}");
         };
         ensure!(new.id != Some(ids[0]) && !new.dup, "after {cut:?}: {new}");
@@ -273,7 +273,7 @@ async fn a_message_in_flight_keeps_its_qos(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// A session with open handshakes is resumed in another version.
+/// Open handshakes continue when a session is resumed with another MQTT version.
 async fn a_session_changes_its_version(stage: Stage) -> Result<()> {
     for cut in stage.cuts() {
         let topic = unique("other-version");
@@ -336,8 +336,8 @@ async fn a_smaller_window_is_kept_on_resume(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// A message that was sent once is completed though its Message Expiry Interval has ended; one that was never sent is dropped, and takes no
-/// place from the next `[MQTT-4.3.3-7]` `[MQTT-3.3.2-5]`.
+/// A message that was already sent completes its handshake even after it has expired. An expired message that was never sent is dropped and
+/// uses no in-flight slot `[MQTT-4.3.3-7]` `[MQTT-3.3.2-5]`.
 async fn a_message_in_flight_does_not_expire(stage: Stage) -> Result<()> {
     for cut in stage.cuts() {
         let topic = unique("brief");

@@ -45,7 +45,7 @@ async fn a_second_connection_takes_over(stage: Stage) -> Result<()> {
     second.ping().await
 }
 
-/// With a clean start the old connection ends too, and with it its session `[MQTT-3.1.4-3]` `[MQTT-3.1.4-4]` `[MQTT-3.1.2-4]`
+/// A takeover with a clean start closes the old connection and discards its session `[MQTT-3.1.4-3]` `[MQTT-3.1.4-4]` `[MQTT-3.1.2-4]`
 /// `[MQTT3-3.1.4-2]` `[MQTT3-3.1.4-3]` `[MQTT3-3.1.2-6]`.
 async fn a_clean_start_takes_over_too(stage: Stage) -> Result<()> {
     let connect = stage.kept("cleaned");
@@ -84,7 +84,7 @@ async fn open_handshakes_are_taken_over(stage: Stage) -> Result<()> {
     let mut first = stage.connect(&connect).await?;
     first.subscribe(1, &[(&incoming, 2)]).await?;
     stage.step([&mut first]).await?;
-    // The publisher has read PUBREC; the subscriber has read PUBLISH and not answered.
+    // Open a QoS 2 handshake in each direction: the client reads a PUBREC and a PUBLISH, and answers neither.
     first.send(&frame::publish(stage.version(), &outgoing, "out", 2, Some(7), false)).await?;
     first.receive_ack(AckKind::PubRec, 7).await?;
     other.publish(&incoming, "in", 2, 1).await?;
@@ -106,7 +106,8 @@ async fn open_handshakes_are_taken_over(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// The end of the old connection is no DISCONNECT: a will without delay is published `[MQTT-3.1.2-8]` `[MQTT3-3.1.2-8]`.
+/// A takeover ends the old connection without a DISCONNECT from its client, so a will without a delay is published `[MQTT-3.1.2-8]`
+/// `[MQTT3-3.1.2-8]`.
 async fn a_takeover_publishes_the_will(stage: Stage) -> Result<()> {
     for clean in [false, true] {
         let topic = unique("will");
@@ -141,7 +142,7 @@ async fn a_delayed_will_waits_for_the_end_of_its_session(stage: Stage) -> Result
         for _ in expected {
             came.push(watcher.receive_publish().await?.payload);
         }
-        // A will is published by a node, so it may arrive after messages that are published at the same time.
+        // The will may arrive after the marker, which is published at about the same time, so their order is ignored.
         came.sort_by_key(|payload| payload == b"marker");
         ensure!(came == expected, "clean {clean}: {came:?}");
         is_told_and_closed(first).await?;
@@ -164,8 +165,8 @@ async fn a_will_does_not_outlive_its_session(stage: Stage) -> Result<()> {
     is_told_and_closed(first).await
 }
 
-/// Of many simultaneous connections with one identifier, on all nodes, one survives. The others are closed, and it gets each message once
-/// `[MQTT-3.1.4-3]` `[MQTT3-3.1.4-2]`.
+/// When many connections with one client id race on all nodes, exactly one survives and receives the session's messages `[MQTT-3.1.4-3]`
+/// `[MQTT3-3.1.4-2]`.
 async fn of_many_connections_one_survives(stage: Stage) -> Result<()> {
     let connect = stage.kept("crowd");
     let topic = connect.client_id.clone();

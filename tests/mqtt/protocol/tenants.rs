@@ -1,5 +1,5 @@
-//! With `QUARTET_TEST_TENANTS=1`, two tenants play each case at once on one cluster, with equal client ids and topics. If anything crossed,
-//! a client would be taken over, or get a message twice.
+//! With `QUARTET_TEST_TENANTS=1`, two tenants run each case concurrently on one cluster, with the same client ids and topics. If their
+//! isolation failed, a client would be taken over or get a message twice.
 
 use std::net::SocketAddr;
 
@@ -10,27 +10,28 @@ use quartet_tests::{Cluster, ClusterOptions, until};
 #[derive(Clone, Copy)]
 pub(crate) struct Tenant {
     pub(crate) name: &'static str,
-    /// How far its port is above the node's usual one.
+    /// The offset of this tenant's listener port from the node's default MQTT port.
     ports_above: u16,
 }
 
-/// One name begins with the other, which finds a comparison that forgets the slash.
+/// The two test tenants. One name is a prefix of the other, to catch a prefix comparison that forgets the `/` after a tenant's name.
 pub(crate) const TENANTS: [Tenant; 2] =
     [Tenant { name: "acme", ports_above: 100 }, Tenant { name: "acme-2", ports_above: 200 }];
 
 impl Tenant {
-    /// Its listener on the node with this usual address.
+    /// Returns the address of this tenant's listener, given the node's default MQTT address.
     pub(crate) fn address(self, node: SocketAddr) -> SocketAddr {
         SocketAddr::new(node.ip(), node.port() + self.ports_above)
     }
 }
 
-/// Whether tenants play the cases.
+/// Whether `QUARTET_TEST_TENANTS` asks for the cases to be run as tenants.
 pub(crate) fn are_wanted() -> bool {
     std::env::var_os("QUARTET_TEST_TENANTS").is_some()
 }
 
-/// Three nodes that serve, with the tenants if they are wanted.
+/// Starts a three-node cluster and waits until it accepts clients. With `QUARTET_TEST_TENANTS`, it also adds the tenants and their
+/// listeners.
 pub(crate) async fn start_cluster() -> Result<Cluster> {
     if !are_wanted() {
         return Cluster::start_with(ClusterOptions::patient()).await;
@@ -45,11 +46,11 @@ pub(crate) async fn start_cluster() -> Result<Cluster> {
     }
     cluster.restart_all().await?;
     for Tenant { name, .. } in TENANTS {
-        // A new cluster gets the newest cluster version a moment after it serves.
+        // Retry, because tenants need the newest cluster version, which a new cluster reaches shortly after it starts to accept clients.
         let add = || async { cluster.run(0, &["tenant", "add", name]).await?.expect_code(0).map(|_| true) };
         until("the tenant is added", add).await?;
     }
-    // A CONNECT passes the log, so each node then knows the tenants.
+    // Connect to each node. A CONNECT goes through the log, so afterwards every node has applied the new tenants.
     cluster.serves().await?;
     Ok(cluster)
 }

@@ -43,7 +43,8 @@ async fn publish(client: &mut Client, topic: &str, number: u16, payload: &str, q
     Ok(())
 }
 
-/// A client that connects after the step, so that it has no aliases, and a subscriber.
+/// Returns a publisher that has set no aliases yet, and a subscriber to `root/#`. Already calls `Stage::step`, where the publisher's node
+/// may be killed.
 async fn pair(stage: &Stage, root: &str) -> Result<(Client, Client)> {
     let mut watcher = stage.connect_safely(&stage.kept("watcher")).await?;
     watcher.subscribe(1, &[(&format!("{root}/#"), 2)]).await?;
@@ -147,7 +148,7 @@ async fn aliases_end_with_the_connection(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// The property twice, or an alias for a topic with a wildcard, closes the connection `[MQTT-3.3.2-2]`.
+/// A PUBLISH with two Topic Alias properties, or with an alias for a topic that has a wildcard, closes the connection `[MQTT-3.3.2-2]`.
 async fn an_alias_twice_is_a_protocol_error(stage: Stage) -> Result<()> {
     stage.step([]).await?;
     let twice = [alias(1), alias(1)].concat();
@@ -209,7 +210,7 @@ fn seen(publish: &Publish) -> (Option<u16>, bool) {
     (number, publish.topic.is_empty())
 }
 
-/// Tracks the broker's aliases and returns the topic of each message, if the rules are followed.
+/// Resolves the topic aliases that the broker sends on one connection, and fails if one is out of range or was never set.
 struct Aliases {
     maximum: u16,
     topics: std::collections::BTreeMap<u16, String>,
@@ -257,7 +258,8 @@ async fn the_brokers_aliases_keep_to_the_clients_maximum(stage: Stage) -> Result
         stage.step([client]).await?;
         let mut aliases = Aliases { maximum: *maximum, topics: std::collections::BTreeMap::new() };
         let mut saved = 0;
-        // QoS 1 first: after its acknowledgement the publisher's node knows the subscriber's node.
+        // Publish at QoS 1 first. After the PUBACK, the publisher's node knows where the subscriber is connected, which it needs to route
+        // QoS 0.
         for qos in [1, 0, 2] {
             for topic in 0..10 {
                 let topic = format!("{root}/{topic}");
@@ -272,7 +274,7 @@ async fn the_brokers_aliases_keep_to_the_clients_maximum(stage: Stage) -> Result
     Ok(())
 }
 
-/// On the session's next connection no message uses an alias of the earlier one, also if it is sent again `[MQTT-3.3.2-7]`.
+/// After a reconnect the broker uses no topic alias from the previous connection, not even in resent messages `[MQTT-3.3.2-7]`.
 async fn the_brokers_aliases_end_with_the_connection(stage: Stage) -> Result<()> {
     let root = unique("resent");
     let connect = taking(&stage, Some(10));

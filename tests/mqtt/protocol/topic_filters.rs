@@ -49,7 +49,7 @@ const MATCHING: [(&str, &str, bool); 34] = [
     ("R/x", "R/\u{feff}x", false),
 ];
 
-/// Whether a message on this topic came before the marker.
+/// Receives messages until one arrives on the topic `marker`. Returns whether one arrived on `topic` before it.
 async fn hits(client: &mut Client, topic: &str, marker: &str) -> Result<bool> {
     let mut hit = false;
     loop {
@@ -72,7 +72,7 @@ async fn filters_match_live(stage: Stage) -> Result<()> {
     filters_match(stage, true).await
 }
 
-/// The same holds for messages that wait for a client `[MQTT-4.5.0-1]` `[MQTT3-3.1.2-5]`.
+/// Filters match by the same rules for an offline session as for a connected client `[MQTT-4.5.0-1]` `[MQTT3-3.1.2-5]`.
 async fn filters_match_what_waited(stage: Stage) -> Result<()> {
     filters_match(stage, false).await
 }
@@ -106,7 +106,7 @@ async fn filters_match(stage: Stage, live: bool) -> Result<()> {
             client = stage.connect(&kept).await?;
         }
         let hit = hits(&mut client, &topic, &marker).await?;
-        // Ends the subscription, because `#` would go on collecting.
+        // Unsubscribe, or a `#` filter would keep queueing the messages of other cases.
         client.unsubscribe(2, &[&filter, &marker]).await?;
         ensure!(hit == expected, "`{filter}` and `{topic}`: matched {hit}");
     }
@@ -140,7 +140,7 @@ async fn wildcards_do_not_see_dollar_topics(stage: Stage) -> Result<()> {
         if publish.topic == marker {
             return hidden.unsubscribe(2, &["#", "+/#", "+/y", &marker]).await.map(drop);
         }
-        // Messages of other cases match too, at any QoS.
+        // The wildcards also match messages of concurrent cases, at any QoS. Acknowledge and skip them.
         hidden.finish(&publish).await?;
     }
 }
@@ -174,7 +174,7 @@ async fn unusual_filters_are_granted(stage: Stage) -> Result<()> {
     Ok(())
 }
 
-/// A filter of 65,535 bytes and one of 10,000 levels are granted or refused alone, and the client stays connected `[MQTT-4.7.3-3]`
+/// An extreme filter (65,535 bytes, or 10,000 levels) is granted or rejected in the SUBACK, and the client stays connected `[MQTT-4.7.3-3]`
 /// `[MQTT3-4.7.3-3]`.
 async fn the_longest_filter_is_a_filter(stage: Stage) -> Result<()> {
     let mut client = stage.connect(&stage.kept("long")).await?;

@@ -1,15 +1,16 @@
-//! Two subscribers at QoS 2 that count a publisher's messages: one that is always connected, and one that was away at the time. Neither is
-//! on a node that is killed, so the first never gets DUP. The second may, because its connection can be over before the state knows it.
+//! Two QoS 2 subscribers that record a publisher's messages: one stays connected, and one is offline while they are published. Neither is
+//! on a node that is killed, so the first never gets DUP. The second may, because the broker can send to its old connection before learning
+//! that it has closed.
 
 use anyhow::{Context as _, Result, ensure};
 use quartet_tests::{Client, Connect, DEADLINE, frame};
 
 use crate::stage::Stage;
 
-/// The last message of each count. No case uses it as a payload.
+/// The payload of the end marker, which tells the subscribers that all earlier messages have arrived. No test case uses it otherwise.
 const MARKER: &[u8] = b"the marker of the watchers";
 
-/// The two subscribers.
+/// Two subscribers, one connected and one offline, that record which messages a topic delivers.
 pub(crate) struct Watchers {
     topic: String,
     there: Client,
@@ -17,7 +18,7 @@ pub(crate) struct Watchers {
 }
 
 impl Watchers {
-    /// Subscribes both; then one disconnects.
+    /// Subscribes two clients to `topic`, and disconnects one of them, so that its messages are queued.
     pub(crate) async fn of(stage: &Stage, topic: &str) -> Result<Self> {
         let mut there = stage.connect_safely(&stage.kept("there")).await?;
         there.subscribe(1, &[(topic, 2)]).await?;
@@ -29,7 +30,7 @@ impl Watchers {
         Ok(Self { topic: topic.to_owned(), there, away })
     }
 
-    /// The messages since the last call, which must be the same for both, in the same order.
+    /// Returns the payloads delivered since the last call. Fails unless both subscribers got the same ones in the same order.
     pub(crate) async fn saw(&mut self, stage: &Stage) -> Result<Vec<String>> {
         self.there.publish(&self.topic, MARKER, 2, 1000).await?;
         let there = until_the_marker(&mut self.there, false).await.context("the watcher that is there")?;

@@ -21,7 +21,7 @@ pub(crate) const CASES: &[Case] = cases![
         without_a_session_no_delay_counts, a_delayed_will_outlives_its_node, it_keeps_every_property;
 ];
 
-/// A topic, and a subscriber to it.
+/// Returns a unique will topic, and a subscriber to it on a node that is not killed.
 async fn watcher(stage: &Stage) -> Result<(String, Client)> {
     let topic = unique("will");
     let mut watcher = stage.connect_safely(&stage.kept("watcher")).await?;
@@ -40,8 +40,8 @@ async fn heard(watcher: &mut Client, payload: &str) -> Result<()> {
     watcher.silence().await
 }
 
-/// If the connection ends without DISCONNECT, in `moved` with its node, the will is published once `[MQTT-3.1.2-7]` `[MQTT-3.1.2-8]`
-/// `[MQTT3-3.1.2-8]`.
+/// If a connection ends without DISCONNECT, because its socket closes or its node is killed, the will is published once `[MQTT-3.1.2-7]`
+/// `[MQTT-3.1.2-8]` `[MQTT3-3.1.2-8]`.
 async fn a_lost_connection_publishes_it(stage: Stage) -> Result<()> {
     let (topic, mut watcher) = watcher(&stage).await?;
     let client = stage.connect(&with_will(&stage, Will::new(&topic, "gone", 1))).await?;
@@ -50,7 +50,7 @@ async fn a_lost_connection_publishes_it(stage: Stage) -> Result<()> {
     heard(&mut watcher, "gone").await
 }
 
-/// The same after a reset of the socket `[MQTT-3.1.2-8]` `[MQTT3-3.1.2-8]`.
+/// A TCP reset publishes the will once `[MQTT-3.1.2-8]` `[MQTT3-3.1.2-8]`.
 async fn a_reset_publishes_it(stage: Stage) -> Result<()> {
     let (topic, mut watcher) = watcher(&stage).await?;
     let mut client = stage.connect(&with_will(&stage, Will::new(&topic, "reset", 2))).await?;
@@ -73,7 +73,8 @@ async fn a_normal_disconnect_does_not(stage: Stage) -> Result<()> {
     heard(&mut watcher, "marker").await
 }
 
-/// A silent client is closed as if the network had failed `[MQTT-3.1.2-22]` `[MQTT3-3.1.2-24]` `[MQTT-3.1.2-8]` `[MQTT3-3.1.2-8]`.
+/// A keep-alive timeout publishes the will, as if the network had failed `[MQTT-3.1.2-22]` `[MQTT3-3.1.2-24]` `[MQTT-3.1.2-8]`
+/// `[MQTT3-3.1.2-8]`.
 async fn keep_alive_publishes_it(stage: Stage) -> Result<()> {
     let (topic, mut watcher) = watcher(&stage).await?;
     stage.step([]).await?;
@@ -93,7 +94,7 @@ async fn a_protocol_error_publishes_it(stage: Stage) -> Result<()> {
     heard(&mut watcher, "broken").await
 }
 
-/// The same after a takeover, if the will has no delay `[MQTT-3.1.2-8]` `[MQTT3-3.1.2-8]`.
+/// A takeover publishes the old connection's will once, if it has no delay `[MQTT-3.1.2-8]` `[MQTT3-3.1.2-8]`.
 async fn a_takeover_publishes_it(stage: Stage) -> Result<()> {
     let (topic, mut watcher) = watcher(&stage).await?;
     let connect = with_will(&stage, Will::new(&topic, "taken", 1));
@@ -104,12 +105,13 @@ async fn a_takeover_publishes_it(stage: Stage) -> Result<()> {
     heard(&mut watcher, "taken").await?;
     second.send(&frame::disconnect()).await?;
     second.closed().await?;
-    // The next CONNECT follows the end of that connection in the log.
+    // Connect again as a barrier: this CONNECT is applied after the second connection's end, so a wrong second will would be out by then.
     stage.connect(&without).await?;
     watcher.silence().await
 }
 
-/// Its QoS and RETAIN are those in CONNECT `[MQTT-3.1.2-14]` `[MQTT-3.1.2-15]` `[MQTT3-3.1.2-16]` `[MQTT3-3.1.2-17]`.
+/// A will is published with the QoS and RETAIN flag given in CONNECT `[MQTT-3.1.2-14]` `[MQTT-3.1.2-15]` `[MQTT3-3.1.2-16]`
+/// `[MQTT3-3.1.2-17]`.
 async fn it_is_published_as_it_was_given(stage: Stage) -> Result<()> {
     stage.step([]).await?;
     for qos in 0..=2 {
@@ -214,7 +216,7 @@ async fn a_delay_is_waited_for(stage: Stage) -> Result<()> {
     client.reset()?;
     let publish = watcher.take().await?;
     ensure!(publish.payload == b"late", "{publish}");
-    // The cluster's clock counts, which advances in steps.
+    // Allow some slack, because the delay is measured by the cluster's clock, which advances in steps.
     ensure!(since.elapsed() > Duration::from_millis(1500), "after {:?} of 2 s", since.elapsed());
     Ok(())
 }
@@ -233,7 +235,7 @@ async fn coming_back_in_time_revokes_it(stage: Stage) -> Result<()> {
     heard(&mut watcher, "alive").await
 }
 
-/// A clean start ends the session, and with it the delay `[MQTT-3.1.2-8]`.
+/// A clean start ends the old session, so its delayed will is published at once `[MQTT-3.1.2-8]`.
 async fn a_clean_start_publishes_it_at_once(stage: Stage) -> Result<()> {
     let (topic, mut watcher) = watcher(&stage).await?;
     let will = Will { delay: 3600, ..Will::new(&topic, "ended", 1) };
@@ -255,7 +257,7 @@ async fn the_sessions_end_comes_before_a_longer_delay(stage: Stage) -> Result<()
     heard(&mut watcher, "expired").await
 }
 
-/// A session that is not kept ends with its connection, so its will has no delay `[MQTT-3.1.2-8]`.
+/// A session without an expiry interval ends with its connection, so its will is published at once despite a delay `[MQTT-3.1.2-8]`.
 async fn without_a_session_no_delay_counts(stage: Stage) -> Result<()> {
     stage.step([]).await?;
     for session_expiry in [None, Some(0)] {
