@@ -41,22 +41,23 @@ pub struct Config {
     pub dial: Arc<dyn Dial>,
     /// This node's address for MQTT clients, `host:port`; may be empty.
     pub client_address: String,
-    /// The node's site and role. Whether it is a standby counts only when it joins a site that has no member yet.
+    /// The node's site and role. The standby flag applies only when the node joins a site that has no member yet.
     pub placement: Placement,
-    /// Proposed once, when the cluster is formed.
+    /// The initial replicated settings. They are proposed once, when the cluster is formed.
     pub settings: Settings,
-    /// The configuration names an ACL: clients are served only after
+    /// Whether the configuration names an ACL. If so, clients are served only after
     /// [`Replica::set_access_list_settled`](crate::Replica::set_access_list_settled).
     pub access_list: bool,
-    /// Where an import leaves its state. While it is there, this node forms no empty cluster.
+    /// The path where an import from another broker leaves its state. While that state is there, this node refuses to form an empty
+    /// cluster.
     pub first_state: Option<PathBuf>,
-    /// Bounds in bytes and counts.
+    /// Limits on the sizes of entries, buffers and caches.
     pub limits: Limits,
     /// Intervals and time-outs.
     pub timing: Timing,
     /// A checkpoint is due after this many bytes of applied log. A restart replays about as much.
     pub checkpoint_bytes: u64,
-    /// Bytes of log kept behind the newest checkpoint. A node that missed less than that needs no snapshot.
+    /// How many bytes of log are kept although the newest checkpoint covers them. A node that missed less than that needs no snapshot.
     pub log_kept: u64,
     /// For tests: each checkpoint is read back, and its digest and messages are checked. From [`TestSwitch::VerifyCheckpoints`].
     pub verify_checkpoints: bool,
@@ -68,28 +69,30 @@ pub struct Config {
     pub fault_on_topic: Option<String>,
 }
 
-/// Bounds in bytes and counts. They are independent of each other: an item that is larger than a bound is sent alone.
+/// Limits on the sizes of entries, buffers and caches. They are independent of each other: an item that exceeds a limit is sent alone.
 #[derive(Clone, Debug)]
 pub struct Limits {
     /// Maximum bytes of commands in one log entry. A larger command gets its own entry.
     pub batch_bytes: usize,
     /// Maximum commands in one log entry. It bounds the time for which one entry delays the next.
     pub batch_commands: u32,
-    /// Entries that the leader proposes before the first of them is applied. A higher number only makes smaller batches.
+    /// The maximum number of entries that the leader has proposed and not yet applied. A higher number only makes batches smaller.
     pub entries_in_flight: usize,
     /// Largest gRPC message accepted from a peer. Do not lower it: an entry that a node cannot receive stops that node. So it has room
     /// for the largest packet that any configuration allows.
     pub grpc_message: usize,
     /// Largest gRPC message that a node of release 0.2.0 with the same configuration accepts.
     pub older_message: usize,
-    /// The node's memory mark, in bytes. Buffers and caches take at most their share of it, whatever the other limits say.
+    /// The node's memory budget (`limits.memory_mark`), in bytes. Buffers and caches each take at most a fixed share of it, whatever the
+    /// other limits say.
     pub memory: u64,
     /// Bytes of commands that this node may have proposed and not yet applied.
     pub window: usize,
     /// Bytes of messages in memory, besides those that no checkpoint has written yet. Beyond it the oldest messages are kept on disk
     /// only.
     pub message_memory: u64,
-    /// Bytes of log entries that RocksDB keeps in a memtable; for short times twice as much. With less, more entries are written twice.
+    /// The size of the Raft log's memtable in bytes; twice as much is in use during a flush. A smaller memtable makes RocksDB write more
+    /// entries twice.
     pub log_memory: u64,
     /// Bytes of QoS 0 messages that wait for one peer. Beyond it the newest message is dropped.
     pub qos0_queue: usize,
@@ -100,26 +103,26 @@ pub struct Limits {
 pub struct Timing {
     /// Interval between heartbeats.
     pub heartbeat: Duration,
-    /// The least time between two small entries. Commands wait for half of it before they go to the leader.
+    /// The minimum time between two small log entries. Commands are held back for half of this time before they are sent to the leader.
     pub commit_interval: Duration,
     /// Shortest time from the end of the leader's lease until a follower starts an election.
     pub election_min: Duration,
-    /// Longest such time, and the leader's lease: after a heartbeat no node votes for another leader for this long. So a dead leader is
-    /// replaced after the lease and one election time-out.
+    /// The longest election time-out. It is also the leader's lease: after a heartbeat no node votes for another leader for this long. So a
+    /// dead leader is replaced after the lease and one election time-out.
     pub election_max: Duration,
     /// A node closes its clients after this time without a leader.
     pub leaderless: Duration,
-    /// The leader declares a silent node's boot over after this time. It is longer than any stalled fsync.
+    /// The leader declares a node down after it has been silent for this long. The time is longer than any stalled fsync.
     pub silence: Duration,
     /// Interval between updates of `$SYS`; zero disables `$SYS`.
     pub system: Duration,
-    /// How long every member must have known a newer cluster version of the replicated state before the leader puts it in force. Until then any
-    /// node can go back to the previous release.
+    /// How long all members must have supported a newer cluster version before the leader activates it. Until then any node can go back to
+    /// the previous release.
     pub upgrade_after: Duration,
-    /// The time limit of each step of a shutdown: the change of leader, the end of the boot, and the checkpoint.
+    /// The time limit for each step of a shutdown: handing over leadership, declaring this node down, and writing a checkpoint.
     pub shutdown: Duration,
-    /// How long the end of the boot waits until the last commands of clients are applied: long enough for a change of leader, and short
-    /// enough to leave it time within its step of the shutdown.
+    /// How long a stopping node waits for its clients' last commands to be applied before it declares itself down. Long enough for a change
+    /// of leader, and short enough to leave time within that step's `shutdown` limit.
     pub last_commands: Duration,
 }
 
@@ -152,11 +155,11 @@ impl Config {
     /// Refuses settings that contradict each other.
     ///
     /// # Errors
-    /// [`Error::Config`].
+    /// [`Error::Config`], with the first contradiction found and its remedy.
     pub fn check(&self) -> Result<(), Error> {
         let refuse = |what: String, remedy| Err(Error::Config { what, remedy });
         let Limits { batch_bytes, batch_commands, entries_in_flight, grpc_message, window, .. } = self.limits;
-        // A peer that cannot receive an entry receives no later one either.
+        // The largest entry must fit in a gRPC message: a peer that cannot receive one entry receives no later one either.
         let entry = batch_bytes.max(quartet_acl::MAXIMUM_TEXT).saturating_add(HEADS);
         if entry > grpc_message {
             let what = format!(
@@ -202,10 +205,11 @@ pub const ANY_ENTRY_SIZE: u16 = 3;
 /// Maximum bytes that the headers of commands, entries and messages add to their contents.
 pub(crate) const HEADS: usize = 64 << 10;
 
-/// The smallest window, in bytes. A quarter of it is for large payloads.
+/// The minimum size of the proposal window (commands proposed but not yet applied), in bytes. A quarter of the window is for large
+/// payloads.
 const SMALLEST_WINDOW: usize = 256 << 10;
 
-/// The largest MQTT packet, and 32 MiB for the rest of its entry and message: headers and commands of the cluster, such as an ACL.
+/// The default limit on a gRPC message: the largest MQTT packet (256 MiB), plus 32 MiB for headers and cluster commands such as an ACL.
 const LARGEST_MESSAGE: usize = (256 + 32) << 20;
 
 impl Default for Limits {
@@ -218,7 +222,7 @@ impl Default for Limits {
             older_message: 16 << 20,
             memory: u64::MAX,
             window: 64 << 20,
-            // 200,000 small messages at once. A healthy peer receives them within a second.
+            // Enough for a burst of 200,000 small messages. A healthy peer receives them within a second.
             qos0_queue: 32 << 20,
             message_memory: 512 << 20,
             log_memory: 16 << 20,

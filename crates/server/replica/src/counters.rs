@@ -14,7 +14,7 @@ macro_rules! counters {
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
         pub struct CounterValues { $($(#[$doc])* pub $name: u64,)* }
 
-        /// The counters. Relaxed ordering is enough: no decision depends on them.
+        /// The replica's live counters. Relaxed ordering is enough: no decision depends on them.
         #[derive(Debug, Default)]
         pub(crate) struct Counters {
             $(pub(crate) $name: Counter,)*
@@ -42,7 +42,7 @@ impl Counter {
         self.0.fetch_add(n, Ordering::Relaxed);
     }
 
-    /// For a counter that is a maximum.
+    /// Raises the counter to `to` if it is lower. For counters that track a maximum.
     pub(crate) fn raise(&self, to: u64) {
         self.0.fetch_max(to, Ordering::Relaxed);
     }

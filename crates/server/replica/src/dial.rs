@@ -29,7 +29,7 @@ impl Dial for PlainDial {
 pub struct CertifiedNodes(pub Arc<[String]>);
 
 impl CertifiedNodes {
-    /// Whether the certificate is valid for this node.
+    /// Whether the certificate is valid for the node called `name`.
     pub(crate) fn include(&self, name: &str) -> bool {
         self.0.iter().any(|node| node == name)
     }

@@ -1,8 +1,8 @@
 //! The data of a node on disk: checkpoints of the state beside the Raft log, and what is made from them: backups, recovery after a loss,
 //! and inspection.
 //!
-//! A PUBLISH is on disk in the log first. When the member asks for a checkpoint, the changed sessions and the queued messages are written
-//! as rows ([`checkpoint`]), and the log behind them is purged.
+//! A PUBLISH first reaches the disk in the Raft log. When a checkpoint is due, the changed sessions and the queued messages are written as
+//! rows ([`checkpoint`]), and the older part of the log is purged.
 
 pub(crate) mod backlog;
 pub(crate) mod backup;

@@ -6,8 +6,8 @@
 //!                                     └─► the member: its window, its boot, digests, checkpoints
 //! ```
 //!
-//! It runs on Raft's thread and never waits for the server. The state is behind a lock for the few readers between two entries
-//! (inspection, the leader's tasks). `apply` holds the lock for one entry at a time.
+//! The state machine runs on Raft's thread and never waits for the server. The state is behind a lock, so that the few other readers
+//! (inspection, the leader's tasks) can read it between two entries. `apply` holds the lock for one entry at a time.
 
 use std::io;
 use std::pin::pin;
@@ -57,9 +57,9 @@ impl StateMachine {
         Self { log, applier, checkpoints, entry_reader, member, shutdown, performer }
     }
 
-    /// Writes a checkpoint at once if backlogs or other messages grow faster than the usual ones write them. Publishers wait meanwhile,
-    /// since their windows fill.
-    /// Raft and the member do not hear of it: their own checkpoints stay due, and purge the log.
+    /// Writes an extra checkpoint at once if unwritten messages pile up in memory faster than regular checkpoints write them. Publishers
+    /// wait meanwhile, because their nodes' proposal windows fill. Raft and the `Member` are not notified, so the regular checkpoints,
+    /// which purge the log, stay due.
     async fn write_backlogs(&mut self) -> Result<(), Error> {
         let most = 2 * self.checkpoints.memory.unwritten_backlog;
         let is_full = move |applier: &StateLock| {
@@ -95,7 +95,7 @@ impl StateMachine {
             match long_work::run(is_long, || self.try_apply(entry))? {
                 Err(panicked) => self.recover(panicked).await?,
                 Ok(Some(Failure::Diverged(index))) => {
-                    // On disk before this node stops, so that its next start rebuilds the state.
+                    // Record the divergence on disk before this node stops, so that its next start rebuilds the state.
                     let membership = self.applier.lock().membership.clone();
                     DivergenceMark { index, membership }.save(&self.log).await?;
                     return Err(Error::Diverged { index });
@@ -105,7 +105,8 @@ impl StateMachine {
         }
     }
 
-    /// Returns the member's verdict, or the command that has panicked.
+    /// Applies one entry and performs its effects. The inner result is the failure that the `Member` detected afterwards, if any, or `Err`
+    /// with the command that panicked.
     fn try_apply(&mut self, entry: &Entry) -> Result<Result<Option<Failure>, Poisoned>, Error> {
         let (own, begun) = (self.member.read(Member::origin), Instant::now());
         let mut applier = self.applier.lock();
@@ -212,7 +213,8 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         };
         let checkpoints = Arc::clone(&self.checkpoints);
         let wanted = meta.clone();
-        // A checkpoint must not write the changes of this state into the new database. It waits for the state that replaces it.
+        // Mark the old state as unusable, so that no checkpoint writes its changes into the new database. A checkpoint waits until the
+        // state is replaced.
         self.applier.lock().torn = true;
         let adopted = tokio::task::spawn_blocking(move || checkpoints.adopt(&wanted, &snapshot)).await;
         let applier = match adopted.map_err(io::Error::other)? {

@@ -1,7 +1,7 @@
-//! Says in the log which receivers have missed messages, and why.
+//! Logs which receivers (sessions, links, streams and so on) have missed messages, and why.
 //!
-//! A receiver has its first line for a reason at once, and then one a minute for all that it has missed since. Beyond a few receivers
-//! for one reason, all others share a line.
+//! The first loss for a receiver and reason is logged at once. Later losses are summed up in one line a minute. Only a few receivers are
+//! named for each reason; all others share one line.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,10 +11,12 @@ use quartet_broker::{Receiver, ReceiverKind, Undelivered};
 /// The time between two lines about one receiver and reason.
 const INTERVAL: Duration = Duration::from_secs(60);
 
-/// Receivers with a line of their own for one reason: enough to see what they have in common. Each session has its own counts.
+/// How many receivers get their own log line for one reason: enough to see what they have in common. Each session also keeps its own
+/// counts.
 const NAMED: usize = 10;
 
-/// Messages that a receiver, or all those that are not named, will never get.
+/// A count of messages that a receiver will never get, with the reason. `receiver` is `None` for the total of all receivers without a line
+/// of their own.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Missed {
     pub(crate) receiver: Option<Receiver>,
@@ -22,7 +24,7 @@ pub(crate) struct Missed {
     pub(crate) count: u64,
 }
 
-/// What has not been said yet.
+/// Collects counts of undelivered messages until their log lines are due.
 #[derive(Debug, Default)]
 pub(crate) struct UndeliveredLog {
     reasons: BTreeMap<Undelivered, OfReason>,
@@ -146,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_receiver_has_a_line_at_once_and_then_one_a_minute() {
+    fn undelivered_messages_are_logged_at_once_and_then_once_a_minute_per_receiver() {
         let (mut log, start, full) = (UndeliveredLog::default(), Instant::now(), Undelivered::QueueFull);
         log.add(missed(1, full, 2), start);
         assert_eq!(log.lines(start), [missed(1, full, 2)]);
@@ -161,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn many_receivers_share_a_line_and_no_message_is_left_out() {
+    fn receivers_beyond_the_named_limit_are_summed_in_one_log_line() {
         let (mut log, start, reason) = (UndeliveredLog::default(), Instant::now(), Undelivered::CleanStart);
         (0..1000).for_each(|client| log.add(missed(client, reason, 2), start));
         assert_eq!(log.lines(start).len(), NAMED);

@@ -2,32 +2,34 @@
 
 use super::{Config, SMALLEST_WINDOW};
 
-/// The sizes in force, in bytes. With the defaults, those of the disk add up to about 150 MiB at their peak, and the allocator
-/// keeps up to half as much again for a second.
+/// The effective sizes of the replica's buffers and caches, in bytes. With the defaults, the storage buffers peak at about 150 MiB in
+/// total, and the allocator keeps up to half as much again for a second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MemoryShares {
-    /// Commands that are proposed and not yet applied.
+    /// Maximum bytes of commands that are proposed and not yet applied.
     pub(crate) window: usize,
-    /// Messages at the heads of queues.
+    /// Maximum bytes of messages held in memory for the front parts of queues.
     pub(crate) messages: u64,
-    /// One memtable of the log. There are two while one is flushed.
+    /// The size in bytes of one memtable of the Raft log. There are two while one is flushed.
     pub(crate) log_memtable: usize,
-    /// The newest entries of the log.
+    /// Maximum bytes of the newest log entries that are cached in memory.
     pub(crate) log_tail: usize,
-    /// Entries that wait for the disk.
+    /// Maximum bytes of log entries that wait to be written to disk.
     pub(crate) log_queue: usize,
-    /// One memtable of the checkpoints' database. Each of its two families has up to two.
+    /// The size in bytes of one memtable of the checkpoint database. Each of its two column families has up to two memtables.
     pub(crate) checkpoint_memtable: usize,
     /// The size of the checkpoint database's cache of blocks and indexes, in bytes.
     pub(crate) block_cache: usize,
-    /// Items and messages of backlogs that no checkpoint has written. Beyond it a checkpoint is due, and at twice as much `apply` waits.
+    /// How many bytes destined for backlogs (the on-disk parts of queues) may wait in memory. Above this a checkpoint is due, and at twice
+    /// as much `apply` waits.
     pub(crate) unwritten_backlog: u64,
 }
 
 impl MemoryShares {
     pub(crate) fn of(config: &Config) -> Self {
         let limits = &config.limits;
-        // A part of the mark, but not so little that RocksDB makes a file for every few writes.
+        // Each buffer gets a fraction of the memory budget, up to its usual size. It gets at least 1 MiB, or RocksDB would create a file
+        // every few writes.
         let share = |part: u64, usual: u64| (limits.memory / part).min(usual).max(1 << 20);
         let size = |bytes: u64| usize::try_from(bytes).unwrap_or(usize::MAX);
         let log = quartet_raft_log::Config::new("");
@@ -54,7 +56,7 @@ impl Default for MemoryShares {
 mod tests {
     use super::*;
 
-    /// The most that the disk's buffers and caches hold at once.
+    /// The peak memory use of the storage buffers and caches, in bytes.
     fn peak(shares: MemoryShares) -> u64 {
         let MemoryShares { log_memtable, log_tail, checkpoint_memtable, block_cache, .. } = shares;
         (2 * log_memtable + log_tail + 4 * checkpoint_memtable + block_cache) as u64
@@ -62,14 +64,14 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_leave_room_in_300_megabytes() {
+    fn default_storage_buffers_need_at_most_152_mib() {
         let usual = MemoryShares::default();
         assert_eq!(usual.log_memtable, quartet_raft_log::Config::new("").memtable_bytes);
         assert!(peak(usual) <= 152 << 20, "{usual:?}");
     }
 
     #[test]
-    fn every_share_follows_a_small_mark() {
+    fn buffers_shrink_to_fit_a_small_memory_limit() {
         let mut config = Config::new("n", "/n", Vec::new());
         config.limits.memory = 128 << 20;
         let small = MemoryShares::of(&config);

@@ -1,4 +1,5 @@
-//! Internal faults that the broker found in its accounts on this node since the process started, for the log and the metrics.
+//! Counts the inconsistencies that the broker has found in its own bookkeeping on this node since the process started, for the log and the
+//! metrics.
 
 use parking_lot::Mutex;
 use quartet_broker::Faults;

@@ -1,4 +1,4 @@
-//! The messages of backlogs, in files that never change.
+//! Stores the messages of backlogs (the on-disk parts of queues) in immutable files.
 //!
 //! ```text
 //!   checkpoint ─► FilesWriter ─► <database>/backlog/<first>-<last>.<generation> ─► MessageReader ─► connections and links
@@ -6,8 +6,8 @@
 //!                                  └ sweep ─┘  deletes, rewrites and merges files
 //! ```
 //!
-//! A message has the same number and the same bytes on every node. How the messages are divided into files is each node's own matter.
-//! A message that no queue refers to never comes back, so the files for one checkpoint also serve every later state.
+//! A message has the same number and the same bytes on every node, but each node divides messages into files in its own way. Once no queue
+//! refers to a message, none ever will again, so the files of one checkpoint stay valid for every later state.
 
 pub(crate) mod block;
 mod damage;

@@ -1,4 +1,5 @@
-//! A block: some messages with ascending numbers. It has the same bytes in a file, in a snapshot stream and in a call.
+//! A block is a run of messages with ascending numbers. It is encoded in the same way in a file, in a snapshot stream and in an RPC between
+//! peers.
 //!
 //! ```text
 //!   number(8) length(4) message        big-endian; the message as `quartet_codec::message` encodes it
@@ -9,10 +10,11 @@ use std::ops::{Range, RangeInclusive};
 
 use bytes::Bytes;
 
-/// A block ends with the message that takes it beyond this size. A reader of one message reads and checks that much in vain.
+/// The target size of a block: it ends with the message that reaches this size. Reading one message means reading and checking its whole
+/// block.
 pub(crate) const BLOCK_BYTES: usize = 32 << 10;
 
-/// Bytes in front of each message.
+/// The length in bytes of the header before each message: its number and its length.
 pub(crate) const FRONT: usize = 12;
 
 /// Appends a message; `None` if it is longer than any MQTT packet.
@@ -33,7 +35,7 @@ pub(crate) struct Block {
 
 impl Block {
     /// # Errors
-    /// What is wrong with the bytes.
+    /// Returns a description of the fault if `bytes` is not a valid block.
     pub(crate) fn parse(bytes: Bytes) -> Result<Self, &'static str> {
         let (mut places, mut rest) = (Vec::<(u64, Range<usize>)>::new(), &bytes[..]);
         while !rest.is_empty() || places.is_empty() {
@@ -51,7 +53,7 @@ impl Block {
         Ok(Self { bytes, places })
     }
 
-    /// The numbers of its first and its last message.
+    /// The range from the block's first message number to its last.
     pub(crate) fn numbers(&self) -> RangeInclusive<u64> {
         self.places[0].0..=self.places[self.places.len() - 1].0
     }
@@ -60,7 +62,8 @@ impl Block {
         self.places.iter().map(|(number, place)| (*number, &self.bytes[place.clone()]))
     }
 
-    /// One message, in memory of its own: a small message must not keep the block alive.
+    /// Returns the message with this number, if the block has it. A small message is copied, so that it does not keep the whole block in
+    /// memory.
     pub(crate) fn get(&self, number: u64) -> Option<Bytes> {
         let at = self.places.binary_search_by_key(&number, |(number, _)| *number).ok()?;
         let place = self.places[at].1.clone();
@@ -68,7 +71,7 @@ impl Block {
         Some(if is_most { self.bytes.slice(place) } else { Bytes::copy_from_slice(&self.bytes[place]) })
     }
 
-    /// The block of those messages that have these numbers, with its first number; `None` if there are none.
+    /// Cuts out the messages in `numbers` as a smaller block. Returns its first number and its bytes; `None` if no message is in the range.
     pub(crate) fn part(&self, numbers: &RangeInclusive<u64>) -> Option<(u64, Bytes)> {
         let (first, start) = self.places.iter().find(|(number, _)| numbers.contains(number))?;
         let (_, end) = self.places.iter().rfind(|(number, _)| numbers.contains(number))?;

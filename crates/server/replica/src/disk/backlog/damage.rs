@@ -10,14 +10,14 @@ use parking_lot::Mutex;
 use crate::Error;
 use crate::counters::Counters;
 
-/// Ranges that are listed at once. Further ones are found again when these are repaired.
+/// The maximum number of damaged ranges in the list. Further damage is found again once these are repaired.
 const MOST: usize = 1024;
 
-/// Messages that cannot be read.
+/// A range of messages that cannot be read from this node's disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Damage {
     pub(crate) numbers: RangeInclusive<u64>,
-    /// The file, or its directory if it is missing.
+    /// The damaged file, or its directory if the file is missing.
     pub(crate) path: PathBuf,
     pub(crate) why: String,
 }
@@ -35,22 +35,23 @@ impl From<Damage> for Error {
     }
 }
 
-/// The known damage of one directory.
+/// The known unreadable message ranges in one directory of backlog files.
 #[derive(Default)]
 pub(crate) struct DamageList {
-    /// Each with whether the peers were asked for it in vain.
+    /// Each damaged range, with a flag that is true if the peers were asked and none could supply it.
     found: Mutex<Vec<(Damage, bool)>>,
-    /// Set while a running node uses the files. Otherwise nobody repairs them, and the caller reports the damage.
+    /// The counters that damage is reported to, while a running node uses the files. With `None` nobody repairs them, and the caller
+    /// reports the damage.
     counters: Mutex<Option<Arc<Counters>>>,
 }
 
 impl DamageList {
-    /// Says whether new damage is logged and counted.
+    /// Sets the counters for new damage. With `None`, new damage is neither counted nor logged.
     pub(crate) fn report_to(&self, counters: Option<Arc<Counters>>) {
         *self.counters.lock() = counters;
     }
 
-    /// Lists the damage, unless it is known.
+    /// Adds `damage` to the list, unless it is already covered or the list is full.
     pub(crate) fn note(&self, damage: &Damage) {
         let mut found = self.found.lock();
         if found.len() >= MOST || found.iter().any(|(known, _)| covers(&known.numbers, &damage.numbers)) {
@@ -85,7 +86,7 @@ impl DamageList {
         found.iter().filter(|(_, is_unsupplied)| *is_unsupplied).map(|(damage, _)| damage.clone()).collect()
     }
 
-    /// No peer has supplied it. Returns whether that is news.
+    /// Records that no peer could supply these damaged messages. Returns true the first time.
     pub(crate) fn set_unsupplied(&self, damage: &Damage) -> bool {
         let mut found = self.found.lock();
         let known = found.iter_mut().find(|(known, _)| known == damage);

@@ -24,10 +24,10 @@ use super::block::Block;
 
 pub(super) const VERSION: u8 = 1;
 
-/// Bytes of a line of the index, and of the end.
+/// The size in bytes of one index record, and also of the file's trailer.
 const LINE: u64 = 16;
 
-/// What the name of a file says.
+/// The parsed name of a message file: its first and last message number, and its generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileName {
     pub(crate) first: u64,
@@ -50,7 +50,7 @@ impl FileName {
     }
 }
 
-/// A complete file. Once it is retired, it is deleted when its last user drops it.
+/// A completely written message file. After `retire` is called, the file is deleted when its last user drops it.
 #[derive(Debug)]
 pub(crate) struct MessageFile {
     pub(crate) name: FileName,
@@ -136,13 +136,13 @@ impl MessageFile {
 impl Drop for MessageFile {
     fn drop(&mut self) {
         if self.is_retired() {
-            // A file that stays is found again at the next start.
+            // Ignore a failure to delete the file: the next start finds it again.
             fs::remove_file(&self.path).ok();
         }
     }
 }
 
-/// A line of the index.
+/// One record of a file's index: a block's first message number, position and checksum.
 #[derive(Clone, Copy)]
 pub(super) struct BlockPlace {
     pub(super) first: u64,
@@ -151,7 +151,7 @@ pub(super) struct BlockPlace {
     pub(super) checksum: u32,
 }
 
-/// The end of a file with these blocks, and with `last` as its last message.
+/// Encodes the index and trailer that end a file. `last` is the number of the file's last message.
 pub(super) fn index_bytes(blocks: &[BlockPlace], last: u64) -> Vec<u8> {
     let mut out = Vec::new();
     for place in blocks {
@@ -160,21 +160,21 @@ pub(super) fn index_bytes(blocks: &[BlockPlace], last: u64) -> Vec<u8> {
         out.put_u32(place.checksum);
     }
     out.put_u64(last);
-    // Four billion blocks would be 128 TiB.
+    // The cast cannot overflow: four billion blocks would be 128 TiB.
     out.put_u32(blocks.len() as u32);
     let checksum = crc32fast::hash(&out);
     out.put_u32(checksum);
     out
 }
 
-/// A descriptor and an index.
+/// An open message file, with its index of blocks in memory.
 pub(super) struct OpenFile {
     file: File,
     blocks: Vec<BlockPlace>,
 }
 
 impl OpenFile {
-    /// The block that would have this message.
+    /// Returns the index of the block whose range covers message `number`.
     pub(super) fn block_of(&self, number: u64) -> usize {
         self.blocks.partition_point(|place| place.first <= number).saturating_sub(1)
     }

@@ -1,4 +1,4 @@
-//! The list of the files in one directory. Their ranges of numbers do not overlap.
+//! The list of the backlog message files in one directory. Their ranges of message numbers do not overlap.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
@@ -16,20 +16,21 @@ use super::writer::PART;
 use super::{Damage, MessageFile, failed, make_directory, sync};
 use crate::Error;
 
-/// Files by their last number. One costs about 200 bytes of memory, for up to 16 MiB of disk.
+/// The files, keyed by their last message number. Each costs about 200 bytes of memory, for up to 16 MiB of disk.
 type List = BTreeMap<u64, Arc<MessageFile>>;
 
-/// The directory is created with its first file.
+/// The message files in one directory. The directory is created when the first file is written.
 pub(crate) struct MessageFiles {
     dir: PathBuf,
     list: Mutex<List>,
     generation: AtomicU64,
-    /// The files that were read last, by generation; the newest use first.
+    /// A cache of open files with their generation numbers, most recently used first.
     open: Mutex<VecDeque<(u64, Arc<OpenFile>)>>,
-    /// A quarter of a database's descriptors: 64 as a rule, each with an index of 12 KiB.
+    /// The maximum number of cached open files: a quarter of a database's limit. Usually 64, each with an index of 12 KiB in memory.
     most_open: usize,
     pub(crate) damage: DamageList,
-    /// Whether it is known that no file was lost while the node did not run. Until then a message that is not found counts as damage.
+    /// Whether it has been verified that no file was lost while the node was down. Until then, a message that is not found counts as
+    /// damaged rather than deleted.
     is_checked: AtomicBool,
 }
 
@@ -50,7 +51,7 @@ impl MessageFiles {
         Ok(files)
     }
 
-    /// For a directory that another process changes. Blocks.
+    /// Rescans a directory that another process is changing, and forgets cached files and known damage. Blocks the thread.
     pub(crate) fn list_again(&self) -> Result<(), Error> {
         *self.list.lock() = scan(&self.dir)?.0;
         self.open.lock().clear();
@@ -87,12 +88,13 @@ impl MessageFiles {
         (list.len() as u64, list.values().map(|file| file.bytes).sum())
     }
 
-    /// The number after the last message.
+    /// One past the highest message number in any file; 0 if there are no files.
     pub(crate) fn end(&self) -> u64 {
         self.list.lock().last_key_value().map_or(0, |(last, _)| last + 1)
     }
 
-    /// All files in order, at the moment at which `meanwhile` runs. They stay on disk until they are dropped.
+    /// Returns all files in order, and the result of `meanwhile`, which runs while the list is locked. The files stay on disk until they
+    /// are dropped.
     pub(crate) fn hold<T>(&self, meanwhile: impl FnOnce() -> T) -> (Vec<Arc<MessageFile>>, T) {
         let list = self.list.lock();
         (list.values().cloned().collect(), meanwhile())
@@ -103,7 +105,7 @@ impl MessageFiles {
         overlapping(&self.list.lock(), numbers).cloned().collect()
     }
 
-    /// The numbers around one that is in no file, from the file before it to the file after it, and at most up to `last`.
+    /// Returns the gap between files that contains message `number`, as a range of message numbers capped at `last`.
     pub(crate) fn gap(&self, number: u64, last: u64) -> RangeInclusive<u64> {
         let list = self.list.lock();
         let start = list.range(..number).next_back().map_or(0, |(before, _)| before + 1);
@@ -111,7 +113,8 @@ impl MessageFiles {
         start..=after.map_or(last, |after| after.min(last)).max(number)
     }
 
-    /// The damage of a message that should be here and is not. `last` is the highest number that may be missing with it.
+    /// Builds the `Damage` for message `number`, which should be on disk but is not. `last` is the highest number that may be missing with
+    /// it.
     pub(crate) fn missing(&self, number: u64, last: u64) -> Damage {
         match self.within(&(number..=number)).first() {
             Some(file) => file.damage(format!("it lacks the message {number}")),
@@ -141,7 +144,7 @@ impl MessageFiles {
         }
         list.extend(new.into_iter().map(|file| (file.name.last, file)));
         drop(list);
-        // An open descriptor would keep the disk space.
+        // Close the replaced files: an open descriptor would keep their disk space in use.
         self.open.lock().retain(|(generation, _)| old.iter().all(|file| file.name.generation != *generation));
         true
     }
@@ -175,7 +178,8 @@ impl MessageFiles {
             return Ok(());
         }
         self.replace(&files, Vec::new());
-        // Now, and not by `Drop`: other files get these numbers next, and a crash must not bring the old ones back.
+        // Delete the files now instead of on drop: new files will reuse these message numbers, and a crash must not bring the old files
+        // back.
         for file in &files {
             match fs::remove_file(&file.path) {
                 Err(error) if error.kind() != io::ErrorKind::NotFound => {
@@ -187,7 +191,8 @@ impl MessageFiles {
         sync(&self.dir)
     }
 
-    /// Adds files of another directory: by hard links, or by copies where there are none. It ends before a file that is gone. Blocks.
+    /// Adds files from another directory by hard-linking them, or by copying if linking fails. Stops at the first file that no longer
+    /// exists. Blocks the thread.
     pub(crate) fn link(&self, others: &[Arc<MessageFile>]) -> Result<(), Error> {
         if others.is_empty() {
             return Ok(());
@@ -205,7 +210,7 @@ impl MessageFiles {
         sync(&self.dir)
     }
 
-    /// The descriptor and the index of a file.
+    /// Opens `file` and reads its index, or takes both from the cache of open files.
     pub(super) fn opened(&self, file: &MessageFile) -> Result<Arc<OpenFile>, Damage> {
         let generation = file.name.generation;
         let known = {
@@ -241,7 +246,7 @@ fn overlapping<'a>(
     list.range(*numbers.start()..).map(|(_, file)| file).take_while(move |file| file.name.first <= end)
 }
 
-/// The valid files of a directory, and those that a crash has left: partial ones, and those that a newer file replaces.
+/// Scans a directory. Returns the valid files, and the paths of leftovers from a crash: partial files, and files that a newer one replaces.
 fn scan(dir: &Path) -> Result<(List, Vec<PathBuf>), Error> {
     let (mut files, mut left) = (Vec::new(), Vec::new());
     let entries = match fs::read_dir(dir) {
@@ -251,7 +256,7 @@ fn scan(dir: &Path) -> Result<(List, Vec<PathBuf>), Error> {
     for entry in entries {
         let entry = entry.map_err(|error| failed(dir, "listing it", &error))?;
         if let Some(name) = entry.file_name().to_str().and_then(FileName::parse) {
-            // A file without a size cannot be read either, which its first reader reports.
+            // If the size is unavailable, use 0. Such a file cannot be read either, and its first reader reports that.
             files.push(MessageFile::new(dir, name, entry.metadata().map_or(0, |about| about.len())));
         } else if entry.path().extension().is_some_and(|ending| ending == PART) {
             left.push(entry.path());

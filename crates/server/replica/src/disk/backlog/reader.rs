@@ -16,13 +16,14 @@ impl<'a> MessageReader<'a> {
         Self { files, block: None }
     }
 
-    /// An encoded message; `None` if it was swept. Damage is noted, so that it is repaired. Blocks.
+    /// Reads an encoded message; `None` if it was deleted as no longer needed. Any damage is recorded for repair. Blocks the thread.
     pub(crate) fn get(&mut self, number: u64) -> Result<Option<Bytes>, Damage> {
         if let Some(message) = self.block.as_ref().and_then(|block| block.get(number)) {
             return Ok(Some(message));
         }
         let files = self.files;
-        // Both before the search: a repaired file is listed first, and then its damage is forgotten.
+        // Read the damage list and the flag before searching the files, to avoid a race: a repair first adds the new file, and then clears
+        // the damage.
         let (known, is_checked) = (files.damage.within(&(number..=number)), files.is_checked());
         if let Some(file) = files.within(&(number..=number)).first() {
             let block = files.opened(file).and_then(|open| open.block(file, open.block_of(number)));

@@ -1,4 +1,5 @@
-//! Tests of the files: what is written is read, damage is never returned, and crashes leave a valid list.
+//! Tests of the backlog's message files: written messages are read back, damaged data is never returned, and a crash leaves a valid set of
+//! files.
 
 use std::fs;
 use std::sync::Arc;
@@ -51,7 +52,7 @@ fn messages_are_read_back_from_many_files() {
 }
 
 #[test]
-fn the_bytes_of_a_file_stay() {
+fn message_file_format_matches_the_pinned_bytes() {
     let dir = tempfile::tempdir().unwrap();
     let mut writer = FilesWriter::new(&open(dir.path()), FILE_BYTES);
     writer.push(10, b"a").unwrap();
@@ -66,7 +67,7 @@ fn the_bytes_of_a_file_stay() {
 }
 
 #[test]
-fn every_changed_byte_and_every_cut_is_damage() {
+fn any_changed_byte_or_truncation_of_a_file_is_reported_as_damage() {
     let dir = tempfile::tempdir().unwrap();
     let file = write(&open(dir.path()), 1..4, FILE_BYTES).remove(0);
     let whole = fs::read(&file.path).unwrap();
@@ -83,7 +84,7 @@ fn every_changed_byte_and_every_cut_is_damage() {
 }
 
 #[test]
-fn a_message_without_a_file_is_damage_until_the_files_are_checked() {
+fn absent_message_counts_as_damaged_until_the_files_are_verified() {
     let dir = tempfile::tempdir().unwrap();
     let files = open(dir.path());
     [1..4, 10..14].into_iter().for_each(|numbers| files.add(write(&files, numbers, FILE_BYTES)).unwrap());
@@ -95,7 +96,7 @@ fn a_message_without_a_file_is_damage_until_the_files_are_checked() {
 }
 
 #[test]
-fn a_held_file_stays_and_a_crash_leaves_its_replacement() {
+fn replaced_file_is_deleted_only_when_released_or_after_a_crash() {
     let dir = tempfile::tempdir().unwrap();
     let files = open(dir.path());
     [1..10, 10..20].into_iter().for_each(|numbers| files.add(write(&files, numbers, FILE_BYTES)).unwrap());

@@ -11,19 +11,20 @@ use super::file::{BlockPlace, FileName, MessageFile, VERSION, index_bytes};
 use super::{MessageFiles, failed, make_directory, sync};
 use crate::Error;
 
-/// A file ends with the block that takes it beyond this size. It is the unit in which disk comes back, and in which damage is repaired.
+/// The target size of a message file: it ends with the block that reaches this size. Disk space is freed, and damage repaired, one file at
+/// a time.
 pub(crate) const FILE_BYTES: u64 = 16 << 20;
 
 /// The extension of a file that is being written.
 pub(super) const PART: &str = "part";
 
-/// Takes messages with ascending numbers. Files that were not [taken](Self::take) are removed on drop.
+/// Writes messages, in ascending order of number, into new files. Files that were not [taken](Self::take) are deleted on drop.
 pub(crate) struct FilesWriter {
     files: Arc<MessageFiles>,
     file_bytes: u64,
     part: Option<PartialFile>,
     block: Vec<u8>,
-    /// The first message of the block.
+    /// The number of the first message in the block being filled.
     first: u64,
     last: Option<u64>,
     complete: Vec<Arc<MessageFile>>,
@@ -44,7 +45,7 @@ impl FilesWriter {
         Self { files: Arc::clone(files), file_bytes, part, block, first, last, complete }
     }
 
-    /// The number of the last message that it was given.
+    /// The number of the last message pushed; `None` before the first.
     pub(crate) fn last(&self) -> Option<u64> {
         self.last
     }
@@ -80,7 +81,7 @@ impl FilesWriter {
         part.blocks.push(BlockPlace { first: self.first, offset: part.bytes, length, checksum });
         part.write(&self.block).map_err(|error| failed(&part.path, "writing it", &error))?;
         self.block.clear();
-        // One large message must not decide the memory of all later blocks.
+        // Shrink the buffer, so that one large message does not keep it large for all later blocks.
         self.block.shrink_to(2 * BLOCK_BYTES);
         Ok(())
     }
@@ -98,7 +99,7 @@ impl FilesWriter {
         sync(self.files.dir())
     }
 
-    /// The files that are complete. Give them to the list of files.
+    /// Takes the files completed so far. The caller must add them to `MessageFiles`.
     pub(crate) fn take(&mut self) -> Vec<Arc<MessageFile>> {
         mem::take(&mut self.complete)
     }
@@ -135,7 +136,7 @@ impl PartialFile {
 
 impl Drop for PartialFile {
     fn drop(&mut self) {
-        // After its rename there is nothing to remove.
+        // Ignore the error: a completed file was renamed, so there is nothing to remove.
         fs::remove_file(&self.path).ok();
     }
 }

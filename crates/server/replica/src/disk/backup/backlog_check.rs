@@ -1,4 +1,5 @@
-//! Checks the backlogs of a backup while it is read: every item has its piece, and every message is in a block.
+//! Checks, while a backup is read, that its backlogs (the on-disk parts of queues) are complete. Every item must be in a *piece* (a row of
+//! items), and every message in a block.
 
 use bytes::Bytes;
 use quartet_broker::Row;
@@ -9,15 +10,16 @@ use quartet_replica_core::backlog::Sweep;
 use super::contents::countable;
 use crate::disk::backlog::block::Block;
 
-/// Checks the backlogs of a backup. Give it the rows, the pieces and the blocks, in this order.
+/// Checks that a backup's backlogs are complete. Feed it the state's rows, then the pieces (rows of backlog items), then the message
+/// blocks.
 pub(super) struct BacklogCheck {
     sweep: Sweep,
-    /// The items of all backlogs.
+    /// The total number of items in the backlogs seen so far.
     items: u64,
     last_piece: Option<Vec<u8>>,
-    /// The number after the last message.
+    /// One past the highest message number seen so far.
     below: u64,
-    /// Needed messages that were seen.
+    /// How many of the messages that backlogs refer to have been seen.
     found: u64,
 }
 
