@@ -16,8 +16,9 @@
 //! on, so that a checkpoint of a few rows does not become a table file. The payloads of long queues are therefore written twice here, and
 //! once in the Raft log.
 //!
-//! The items of backlogs are rows behind those of the state, and their messages are files beside the database ([`backlog`]). The files
-//! are synced before the batch. A start reads neither, and a sweep deletes both (`maintenance`).
+//! The items of backlogs (the on-disk parts of queues) are rows that sort after the state's rows. Their messages are in files beside the
+//! database ([`backlog`]), which are synced before the batch. Startup reads neither; a background sweep deletes both once they are unneeded
+//! (`maintenance`).
 //!
 //! A peer that is far behind receives all rows of one database snapshot ([`outgoing`], [`stream`]) and writes them into a second database
 //! ([`reception`], [`incoming`]). Once that is complete, synced and loaded, one renamed file puts it in use ([`directory`]).
@@ -68,10 +69,10 @@ pub(crate) use write::{CheckpointSource, write_whole};
 
 pub(crate) type Meta = SnapshotMetaOf<TypeConfig>;
 
-/// A checkpoint in the form that Raft passes on.
+/// The data of a Raft snapshot: a local checkpoint, or one received from a peer.
 #[derive(Clone)]
 pub(crate) enum CheckpointData {
-    /// The newest checkpoint of the database in use at the time when it is sent.
+    /// This node's database. Whichever checkpoint is newest at the time of sending is the one sent.
     Own(Arc<Database>),
     /// A checkpoint received from a peer.
     Received(ReceivedCheckpoint),
@@ -97,15 +98,15 @@ pub(crate) struct Checkpoints {
     /// Locked while a checkpoint is written or read back, and while the database is replaced.
     writing: Mutex<()>,
     current: Mutex<CurrentDatabase>,
-    /// The number of the next database.
+    /// The number for the next database, which is also the name of its subdirectory.
     next: AtomicU64,
     reception: Mutex<Reception>,
 }
 
 struct CurrentDatabase {
-    /// Created with the first checkpoint, so that the directory of a new node stays empty.
+    /// The database in use. It is created with the first checkpoint, so that the directory of a new node stays empty.
     database: Option<Arc<Database>>,
-    /// The header of the newest checkpoint in it.
+    /// The header of the newest checkpoint in `database`.
     head: Option<CheckpointHead>,
 }
 
@@ -113,7 +114,7 @@ impl Checkpoints {
     /// Opens the directory and loads the state of the newest checkpoint, or the empty state. Blocks.
     ///
     /// # Errors
-    /// [`Error::Checkpoint`].
+    /// [`Error::Checkpoint`] if the directory cannot be read or is damaged.
     pub(crate) fn open(
         dir: &Path,
         cluster_id: u128,
@@ -128,7 +129,8 @@ impl Checkpoints {
             directory::remove_others(dir, number)?;
             let opened = Database::open(&directory::database(dir, number), memory)?;
             (applier, head) = load(&opened, cluster_id)?;
-            // They belong to a checkpoint that was not completed. The replay writes them again.
+            // Delete message files that are newer than the loaded state: they belong to an unfinished checkpoint. The log replay writes
+            // them again.
             opened.files.remove_from(applier.broker.next_message().0)?;
             opened.files.damage.report_to(Some(Arc::clone(&counters)));
             database = Some(Arc::new(opened));
@@ -147,7 +149,7 @@ impl Checkpoints {
             return Ok(Arc::clone(database));
         }
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        // The name is written first: a database without one cannot come from a crash.
+        // Write the CURRENT file first, so that a crash can never leave a database without it.
         directory::switch(&self.dir, number)?;
         let database = Arc::new(Database::open(&directory::database(&self.dir, number), self.memory)?);
         database.files.set_checked();
@@ -159,7 +161,7 @@ impl Checkpoints {
     /// Loads the state of the newest checkpoint again, for a replay. Blocks, also while a checkpoint is written.
     ///
     /// # Errors
-    /// [`Error::Checkpoint`].
+    /// [`Error::Checkpoint`] if the checkpoint cannot be read or is damaged.
     pub(crate) fn load_newest(&self) -> Result<Applier, Error> {
         let _alone = self.writing.lock();
         match self.database() {
@@ -197,15 +199,16 @@ impl Checkpoints {
     /// Starts to receive a checkpoint from a peer. Blocks.
     ///
     /// # Errors
-    /// [`Error::Checkpoint`].
+    /// [`Error::Checkpoint`] if the receiving database cannot be created.
     pub(crate) fn receive(&self) -> Result<IncomingCheckpoint, Error> {
         self.incoming(Some(self.cluster_id))
     }
 
-    /// Like [`receive`](Self::receive), but of any cluster. The next checkpoint after it is adopted has the id of this cluster.
+    /// Like [`receive`](Self::receive), but accepts a checkpoint from any cluster. Once it is adopted, the next checkpoint is written with
+    /// this cluster's id.
     ///
     /// # Errors
-    /// [`Error::Checkpoint`].
+    /// [`Error::Checkpoint`] if the receiving database cannot be created.
     pub(crate) fn receive_foreign(&self) -> Result<IncomingCheckpoint, Error> {
         self.incoming(None)
     }
@@ -219,7 +222,7 @@ impl Checkpoints {
     /// Replaces the database in use by a received one, and returns its state. Blocks.
     ///
     /// # Errors
-    /// [`Error::Checkpoint`], also if it does not match `meta`.
+    /// [`Error::Checkpoint`] on a disk error, or if the received checkpoint does not match `meta`.
     pub(crate) fn adopt(&self, meta: &Meta, received: &ReceivedCheckpoint) -> Result<Applier, Error> {
         let refuse = |why: &str| {
             let why = why.to_owned();
@@ -241,7 +244,7 @@ impl Checkpoints {
         self.database().inspect(|old| old.files.damage.report_to(None));
         // A task that still sends rows of the old database finds its files gone, and sends the new one on its next attempt.
         *self.current.lock() = CurrentDatabase { database: Some(Arc::new(database)), head };
-        // Databases that are being received now have higher numbers.
+        // Remove only older databases. Any that are still being received have higher numbers.
         directory::remove_below(&self.dir, number);
         Ok(applier)
     }

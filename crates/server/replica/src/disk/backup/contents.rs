@@ -15,29 +15,30 @@ use crate::disk::checkpoint::CheckpointHead;
 use crate::disk::checkpoint::{RowFamily, SnapshotReader, StreamFamily};
 use crate::tick::wall_clock;
 
-/// Sessions must have slots below this number. The state has a table up to the highest slot, even if few are left: 2 GiB for this number.
-/// A cluster only gets there with so many sessions at once, in more than 70 GiB of memory on each node.
+/// The exclusive upper bound on a session's slot (its index in the session table). The table extends to the highest slot even if few
+/// sessions are left, and takes 2 GiB at this bound. A real cluster only gets there with that many sessions at once, in more than 70 GiB of
+/// memory per node.
 const SLOTS: u32 = 1 << 25;
 
-/// Counters stay below this number: a million a second for two thousand years.
+/// The exclusive upper bound on counters in a backup. Counting a million a second would take two thousand years to reach it.
 const COUNTED: u64 = 1 << 56;
 
-/// The contents of a backup.
+/// A summary of a backup: its origin, and counts of what it contains.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BackupContents {
-    /// The release that wrote it.
+    /// The release that wrote the backup.
     pub release: String,
     /// When the backup was made, in milliseconds since 1970 by the clock of its node.
     pub made: u64,
     /// The backup's size in bytes.
     pub bytes: u64,
-    /// The cluster that it was made from.
+    /// The id of the cluster that was backed up.
     pub cluster_id: u128,
-    /// Term and index of the last entry in it.
+    /// The term and index of the last log entry that the backup includes.
     pub last: (u64, LogIndex),
-    /// The members at that time, ordered by id.
+    /// The cluster's members when the backup was made, ordered by id.
     pub members: Vec<(NodeId, String)>,
-    /// The cluster version in force at that time.
+    /// The cluster version in force when the backup was made.
     pub cluster_version: u16,
     /// The number of sessions.
     pub sessions: u64,
@@ -51,15 +52,15 @@ pub struct BackupContents {
     pub unreleased: u64,
     /// Retained messages, without those of `$SYS`.
     pub retained_messages: u64,
-    /// The users of the cluster, whose hashes it holds.
+    /// The number of users. The backup contains their password hashes.
     pub users: u64,
-    /// The tokens of the API.
+    /// The number of API tokens.
     pub tokens: u64,
-    /// Messages in streams.
+    /// The number of messages in streams.
     pub stream_messages: u64,
-    /// Delayed messages.
+    /// The number of delayed messages.
     pub delayed_messages: u64,
-    /// Rules of the ACL; `None` if there is no list.
+    /// The number of ACL rules; `None` if there is no ACL.
     pub access_rules: Option<u64>,
 }
 
@@ -87,7 +88,7 @@ impl BackupContents {
 /// Checks a backup while its bytes arrive.
 #[derive(Default)]
 pub struct BackupExaminer {
-    /// The first line, until it is complete.
+    /// Buffers the backup's first line until it is complete.
     line: BytesMut,
     titled: bool,
     reader: SnapshotReader,
@@ -98,7 +99,7 @@ pub struct BackupExaminer {
 }
 
 impl BackupExaminer {
-    /// Takes the next bytes. They may be cut anywhere.
+    /// Checks the next chunk of the backup. Chunks may be split at any byte.
     ///
     /// # Errors
     /// [`Error::Backup`] with the position, as soon as something is wrong.
@@ -116,14 +117,14 @@ impl BackupExaminer {
             let wrong = |why: String| none(format!("from byte {at} on: {why}"));
             let Some(record) = self.reader.next().map_err(wrong)? else { return Ok(rest) };
             if let Err(why) = self.count(record.family, &record.key, record.value) {
-                // Rows of a later cluster version are not damage.
+                // The row may be unreadable because it is from a later cluster version. If so, report that instead of damage.
                 self.contents.check_cluster_version()?;
                 return Err(wrong(why));
             }
         }
     }
 
-    /// All bytes were given.
+    /// Ends the check after the last chunk, and returns the backup's summary.
     ///
     /// # Errors
     /// [`Error::Backup`] if the backup is incomplete.
@@ -247,7 +248,7 @@ mod tests {
     use super::*;
     use quartet_codec::rows::{put_key, put_row};
 
-    /// A backup whose first row is this one.
+    /// Builds the start of a backup whose first row has this key and value.
     fn of_row(key: &[u8], value: &[u8]) -> Vec<u8> {
         let mut body = vec![RowFamily::State.number(), 0, u8::try_from(key.len()).expect("a short key")];
         body.extend(key);
@@ -284,9 +285,9 @@ mod tests {
         broker
     }
 
-    /// With these numbers a restore would use up the memory, or panic.
+    /// A huge session slot or node id would make a restore run out of memory or panic.
     #[test]
-    fn impossible_numbers_are_refused_as_damage() {
+    fn backup_with_a_huge_session_slot_or_node_id_is_rejected() {
         let examine = |key: RowKey, row: Row| {
             let (mut name, mut value) = (Vec::new(), BytesMut::new());
             put_key(&key, &mut name);
@@ -315,9 +316,9 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_of_a_later_release_is_not_called_damaged() {
+    fn backup_from_a_later_release_is_reported_as_newer_not_as_damaged() {
         let refused = |cluster_version: u16| {
-            // A header with this cluster version, and nothing else that reads.
+            // A header row in which only the cluster version can be decoded.
             let cluster_version = u8::try_from(cluster_version).expect("one byte long as an integer");
             let header = [0, 0, 0, 0, 0, 0, 0, 0, cluster_version, 0xFF];
             let error = BackupExaminer::default().push(&of_row(&[1], &header)).expect_err("it does not read");

@@ -1,4 +1,4 @@
-//! The backup of a state that no cluster has held: one that was imported from another broker.
+//! Writes a state that was imported from another broker as a backup, from which a new cluster can start.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
@@ -21,7 +21,7 @@ use crate::tick::wall_clock;
 /// Writes the backup from which [`restore`](super::restore()) begins a cluster with this state and these settings.
 ///
 /// # Errors
-/// Those of `out`.
+/// Returns any error from writing to `out`.
 pub fn write_first_state(state: ImportedState, settings: Settings, mut out: impl Write) -> io::Result<()> {
     let now = wall_clock();
     let (broker, messages) = state.build(rand::random(), settings, now);
@@ -57,14 +57,14 @@ pub fn write_first_state(state: ImportedState, settings: Settings, mut out: impl
     out.flush()
 }
 
-/// Refuses to begin empty while an import's state waits: devices would come back to a cluster without their sessions, and a restore is
-/// no longer possible then. A file that cannot be read may be one. Blocks.
+/// Fails if an imported state is waiting to be restored, so that the node does not start empty: devices would reconnect to a cluster
+/// without their sessions, and a restore would no longer be possible. An unreadable file is assumed to be such a state. Blocks the thread.
 ///
 /// # Errors
-/// [`Error::FirstStateWaits`].
+/// [`Error::FirstStateWaits`], with the path of the imported state.
 pub(crate) fn check_none_waits(config: &Config) -> Result<(), Error> {
     let Some(path) = config.first_state.as_deref().filter(|path| path.exists()) else { return Ok(()) };
-    // The backup of a cluster has members.
+    // A file that lists members is an ordinary backup, not an import, and does not prevent the start.
     if examine(path).is_some_and(|contents| !contents.members.is_empty()) {
         return Ok(());
     }

@@ -1,4 +1,4 @@
-//! Restores a backup as a new cluster, on one node with an empty data directory that is not running.
+//! Restores a backup as a new cluster. This is done on one stopped node with an empty data directory.
 //!
 //! ```text
 //!   this node                  the only voter, so that it serves as soon as it runs
@@ -38,7 +38,7 @@ pub struct RestoredCluster {
     pub identity: Identity,
     /// The contents of the backup.
     pub contents: BackupContents,
-    /// The other members. Start them with empty disks.
+    /// The names of the other members, which the operator must start with empty disks.
     pub awaited: Vec<String>,
 }
 
@@ -55,7 +55,7 @@ pub async fn restore(config: &Config, backup: impl Read + Send + 'static) -> Res
     let writing = config.clone();
     let restored = blocking(move || {
         let written = write(&writing, backup).and_then(|restored| {
-            // A node that was started in the meantime has found an empty directory, and may have joined a cluster.
+            // Check again: a node started in the meantime would have found the directory empty, and may have joined a cluster.
             data_directory::check_no_node(&writing)?;
             Ok(restored)
         });
@@ -110,7 +110,8 @@ fn write(config: &Config, backup: impl Read) -> Result<RestoredCluster, Error> {
         },
         ..MemberRecord::default()
     };
-    // A restore on a standby makes its site the main one. The others stand by, unless they turn out to be in that site.
+    // Restoring on a standby node makes its site the main one. The other seeds become standbys, unless they turn out to be in the same
+    // site.
     let has = |capability: Capability| {
         config.placement.is_standby && capability.is_in(applier.broker.cluster_version())
     };

@@ -2,31 +2,31 @@
 
 use crate::Error;
 
-/// The start of the line, with the format of the rest of the file.
+/// The prefix of a backup's first line, including the file's format version.
 const FORMAT: &str = "quartet backup 1";
 
-/// The start without the format. It distinguishes a backup of a later release from other files.
+/// The first line's prefix without the format version. It distinguishes a backup of a later release from files that are not backups.
 const ANY_FORMAT: &str = "quartet backup ";
 
-/// Maximum length of the line in bytes: the name of a release and a few numbers.
+/// The maximum length in bytes of a backup's first line, which holds a release name and a few numbers.
 pub(crate) const LONGEST: usize = 128;
 
 /// The release that made a backup, and when.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BackupTitle {
     pub(crate) release: String,
-    /// Milliseconds since 1970 by the clock of its node.
+    /// When the backup was made, in milliseconds since 1970 by the clock of the node that made it.
     pub(crate) made: u64,
 }
 
 impl BackupTitle {
-    /// The line with its line feed.
+    /// Formats the backup's first line, including its checksum and line feed.
     pub(crate) fn line(&self) -> String {
         let told = format!("{FORMAT} {} {}", self.release, self.made);
         format!("{told} {}\n", checksum(&told))
     }
 
-    /// Reads the line without its line feed.
+    /// Parses a backup's first line, given without its line feed.
     pub(crate) fn read(line: &[u8]) -> Result<Self, Error> {
         let told = str::from_utf8(line).ok().filter(|line| line.starts_with(ANY_FORMAT));
         let Some((told, sum)) = told.and_then(|line| line.rsplit_once(' ')) else {
@@ -44,7 +44,7 @@ impl BackupTitle {
         };
         let title = words.split_once(' ').and_then(|(release, made)| {
             let made = made.parse().ok()?;
-            // The release is printed, and the file may be malicious.
+            // Reject control characters, because the release name is printed and the file may be malicious.
             let plain = !release.contains(char::is_control);
             plain.then(|| Self { release: release.to_owned(), made })
         });
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_line_reads_back_and_each_fault_is_named() {
+    fn backup_title_round_trips_and_each_kind_of_bad_title_has_its_own_error() {
         let title = BackupTitle { release: "0.2.0".to_owned(), made: 1_766_082_000_000 };
         let line = title.line();
         assert!(line.starts_with("quartet backup 1 0.2.0 1766082000000 ") && line.len() < LONGEST, "{line}");

@@ -1,4 +1,5 @@
-//! The backlogs of a checkpoint: pieces among its rows, and messages in its files. How they are written, read and checked.
+//! Writes, reads and checks a checkpoint's backlogs (the on-disk parts of queues). Their items are stored in rows called *pieces*, and
+//! their messages in files.
 
 use std::sync::Arc;
 
@@ -13,11 +14,11 @@ use super::database::{CheckpointBatch, Database, DatabaseSnapshot, RowFamily};
 use crate::Error;
 use crate::disk::backlog::{Damage, FILE_BYTES, FilesWriter, MessageFile, MessageReader};
 
-/// The keys of the state's rows, and those of pieces.
+/// The key range of the state's rows, and that of the pieces (rows of backlog items), which sort after them.
 pub(super) const STATE_KEYS: (&[u8], Option<&[u8]>) = (&[], Some(&[PIECE]));
 pub(super) const PIECE_KEYS: (&[u8], Option<&[u8]>) = (&[PIECE], None);
 
-/// Reads messages of both kinds from one database.
+/// Reads a checkpoint's messages, whether they are stored in rows or in backlog files.
 pub(crate) struct StoredMessages<'a> {
     database: &'a Database,
     backlog: MessageReader<'a>,
@@ -28,7 +29,8 @@ impl<'a> StoredMessages<'a> {
         Self { database, backlog: MessageReader::new(&database.files) }
     }
 
-    /// A message; `None` if it was released. A peer can repair the inner error, but not the outer one. Blocks.
+    /// Reads a message; `None` if it was released. The inner error is a damaged backlog file, which a peer can repair; the outer error
+    /// cannot be repaired that way. Blocks the thread.
     pub(crate) fn get(&mut self, handle: MessageHandle) -> Result<Result<Option<Message>, Damage>, Error> {
         if !handle.is_in_backlog() {
             return self.database.message(handle).map(Ok);
@@ -43,7 +45,8 @@ impl<'a> StoredMessages<'a> {
 }
 
 impl Database {
-    /// Writes and syncs the files of a checkpoint, and adds its pieces to the batch. Copies are read from `source`. Blocks.
+    /// Writes and syncs the new backlog messages as files, and adds the rows of backlog items to `batch`. Messages that are copies of
+    /// stored ones are read from `source`. Blocks the thread.
     pub(super) fn write_backlog(
         &self,
         unwritten: &UnwrittenBacklog,
@@ -62,7 +65,8 @@ impl Database {
                         encode_message(&message, &mut copy);
                         writer.push(number, &copy)?;
                     }
-                    // The peers have made the same copy. `apply` must not wait for them.
+                    // The original is unreadable. Record the copy as lost, to be repaired from peers that made the same copy: `apply` must
+                    // not wait for them.
                     Ok(None) | Err(_) => lost = Some((lost.map_or(number, |(first, _)| first), number)),
                 },
             }
@@ -78,8 +82,9 @@ impl Database {
 }
 
 impl DatabaseSnapshot<'_> {
-    /// Finds what this checkpoint needs of its pieces and of `files`. `dead` gets the key and the size of every other piece. It ends
-    /// with [`Error::Stopped`] once `stopped` says so. Blocks.
+    /// The mark phase of garbage collection: finds the pieces (rows of backlog items) and the messages in `files` that this checkpoint
+    /// needs. Calls `dead` with the key and size of every unneeded piece. Returns [`Error::Stopped`] once `stopped` is true. Blocks the
+    /// thread.
     pub(crate) fn mark(
         &self,
         files: &[Arc<MessageFile>],
@@ -132,12 +137,12 @@ impl DatabaseSnapshot<'_> {
     }
 }
 
-/// The backlog and the last place of a piece.
+/// Decodes the key of a piece (a row of backlog items) into the backlog's id and the position of the piece's last item.
 fn piece_of(key: &[u8]) -> Option<(BacklogId, u64)> {
     decode_piece_key(key).filter(|(_, last)| *last < u64::MAX)
 }
 
-/// Reads a whole file, in which `sweep` has found `needed` messages. Blocks.
+/// Reads a whole file and checks that it contains all `needed` messages that `sweep` marked as live in it. Blocks the thread.
 pub(crate) fn check_file(file: &MessageFile, sweep: &Sweep, needed: u64) -> Result<(), Damage> {
     let mut found = 0;
     for block in file.blocks(0) {

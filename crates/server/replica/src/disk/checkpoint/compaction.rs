@@ -1,5 +1,5 @@
-//! When the checkpoints' database is compacted. RocksDB gives back the space of deleted rows only when later writes push them down, and a
-//! cluster that refuses messages for lack of disk has no later writes.
+//! Decides when to compact the checkpoint database. RocksDB frees the space of deleted rows only when later writes trigger compactions, and
+//! a cluster that rejects messages for lack of disk space has no later writes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -7,10 +7,10 @@ use quartet_broker::Statistics;
 
 use super::RowFamily;
 
-/// A smaller family is not worth a compaction.
+/// The minimum size in bytes at which a column family is worth compacting.
 const SMALLEST: u64 = 2 << 20;
 
-/// About the bytes of a deleted row of the state, with its tombstone.
+/// The approximate size in bytes of a deleted state row, including its tombstone.
 const ROW_BYTES: u64 = 32;
 
 /// What was deleted since the last compaction.
@@ -21,7 +21,7 @@ pub(super) struct Garbage {
 }
 
 impl Garbage {
-    /// An earlier run may have deleted messages.
+    /// The estimate for a database that was just opened. It counts one deleted message, because an earlier run may have deleted some.
     pub(super) fn unknown() -> Self {
         Self { state_bytes: AtomicU64::new(0), messages: AtomicU64::new(1) }
     }
@@ -31,13 +31,14 @@ impl Garbage {
         self.messages.fetch_add(deleted.messages, Ordering::Relaxed);
     }
 
-    /// Whether a family of `size` bytes is a quarter garbage. Then a compaction writes at most three bytes for each that it frees.
+    /// Whether about a quarter or more of a column family of `size` bytes is garbage. Then a compaction writes at most three bytes for each
+    /// that it frees.
     pub(super) fn is_much(&self, family: RowFamily, size: u64, live: &Statistics) -> bool {
         let deleted = self.of(family).load(Ordering::Relaxed);
         let is_much = match family {
             RowFamily::State => deleted >= size / 4,
-            // The sizes of deleted messages are not known. Their number misleads if they were large, and the sum of the queues if they
-            // share messages.
+            // The sizes of deleted messages are unknown, so use two estimates. Counting deletions misses garbage if the messages were
+            // large; comparing with the queues' total bytes misses it if queues share messages.
             RowFamily::Messages => {
                 let most = live.queued_bytes + live.retained_bytes + live.messages * ROW_BYTES;
                 deleted >= live.messages / 3 || size / 2 > most

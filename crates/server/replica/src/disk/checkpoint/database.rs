@@ -1,7 +1,7 @@
 //! The RocksDB database with the newest checkpoint: rows of the state in one column family, messages in another.
 //!
-//! A checkpoint is one synced write batch over both, so after a crash it is there completely or not at all. Every read verifies RocksDB's
-//! checksums, and loading verifies the digest of the state.
+//! A checkpoint is one synced write batch over both column families, so after a crash it is there completely or not at all. Every read
+//! verifies RocksDB's checksums, and loading verifies the digest of the state.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -38,7 +38,7 @@ const MESSAGES: &str = "messages";
 /// The directory of message files, inside that of the database.
 const BACKLOG: &str = "backlog";
 
-/// Bytes that may stay in memtables after a checkpoint. An idle node would keep them for ever.
+/// If the memtables hold more bytes than this after a checkpoint, they are flushed. An idle node would otherwise keep that memory for ever.
 const KEPT_BYTES: u64 = 4 << 20;
 /// Maximum bytes of RocksDB's write-ahead log that a restart has to replay.
 const WAL_BYTES: u64 = 32 << 20;
@@ -46,13 +46,13 @@ const WAL_BYTES: u64 = 32 << 20;
 const SYNC_EVERY: u64 = 1 << 20;
 /// Messages from this size on are in blob files, and are not copied when rows are merged.
 const BLOB_BYTES: u64 = 512;
-/// Read-ahead for reading all rows: at a start, and for a peer.
+/// The read-ahead in bytes when scanning all rows, as at startup or when sending a snapshot.
 const READ_AHEAD: usize = 2 << 20;
-/// RocksDB's own diagnostic log files.
+/// How many of its own diagnostic log files RocksDB keeps.
 const INFO_LOGS: usize = 2;
 const INFO_LOG_BYTES: usize = 4 << 20;
 
-/// The two column families. They have numbers in snapshot streams.
+/// The two column families of the checkpoint database.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RowFamily {
     State,
@@ -69,7 +69,7 @@ impl RowFamily {
         }
     }
 
-    /// The number in a snapshot stream.
+    /// The number that identifies this column family in a snapshot stream.
     pub(crate) fn number(self) -> u8 {
         match self {
             Self::State => 1,
@@ -86,7 +86,7 @@ impl RowFamily {
 pub(crate) struct Database {
     db: DB,
     path: PathBuf,
-    /// The messages of backlogs.
+    /// The files with the messages of backlogs (the on-disk parts of queues).
     pub(crate) files: Arc<MessageFiles>,
     garbage: Garbage,
     /// The files held open for a read-only database.
@@ -98,7 +98,8 @@ fn options() -> Options {
     options.create_if_missing(true);
     options.create_missing_column_families(true);
     options.set_max_total_wal_size(WAL_BYTES);
-    // A torn tail is an incomplete checkpoint. If more is lost, the Raft log does not reach back to the rest, which is detected.
+    // A partly written end of the write-ahead log is an incomplete checkpoint, and is dropped. If more is lost, a gap between the remaining
+    // checkpoint and the Raft log is detected.
     options.set_wal_recovery_mode(DBRecoveryMode::PointInTime);
     options.set_atomic_flush(true);
     options.set_bytes_per_sync(SYNC_EVERY);
@@ -143,7 +144,7 @@ impl Database {
         options.create_if_missing(false);
         // Open all table files at once: RocksDB may delete them later.
         options.set_max_open_files(-1);
-        // An error means, for example, a read-only medium. Then no node deletes files either.
+        // Continue if the files cannot be held open, for example on a read-only medium. There, no node deletes files either.
         let held = HeldFiles::open(path)
             .inspect_err(|error| tracing::debug!(%error, "files are not held open"))
             .ok();
@@ -158,7 +159,7 @@ impl Database {
         &self.path
     }
 
-    /// The header of its checkpoint; `None` if it is empty.
+    /// Reads the header of the stored checkpoint; `None` if the database is empty.
     pub(crate) fn head(&self) -> Result<Option<CheckpointHead>, Error> {
         let found = self.db.get_cf(self.family(RowFamily::State), HEAD_KEY);
         let found = found.map_err(|error| self.failed("reading its head", &error))?;
@@ -190,7 +191,8 @@ impl Database {
         self.db.flush_cfs_opt(&families, &wait).map_err(|error| self.failed("syncing it", &error))
     }
 
-    /// Starts a flush if the memtables hold much. An error is not returned: the next write fails for the same reason and reports it.
+    /// Starts a flush if the memtables hold more than `KEPT_BYTES`. An error is not returned: the next write fails for the same reason and
+    /// reports it.
     pub(crate) fn free_memtables(&self) {
         let families = RowFamily::ALL.map(|family| self.family(family));
         let sizes = families.map(|family| {
@@ -215,7 +217,8 @@ impl Database {
 
     /// Like [`snapshot`](Self::snapshot), with the message files of its checkpoint. They stay on disk until they are dropped.
     pub(crate) fn hold(&self) -> Result<(DatabaseSnapshot<'_>, Vec<Arc<MessageFile>>), Error> {
-        // At one moment: a checkpoint lists its files before its batch, and a sweep removes files after a later batch.
+        // Take the file list and the snapshot atomically. The list then has every file that the snapshot needs: a checkpoint adds its files
+        // before writing its batch, and files are removed only after a later batch.
         let (mut files, snapshot) = self.files.hold(|| self.snapshot());
         if !files.is_empty() {
             let next = snapshot.next_message()?;
@@ -239,7 +242,7 @@ impl Database {
         }
     }
 
-    /// The families that hold much garbage, if the state has these `live` contents.
+    /// Returns the column families with enough garbage to be worth compacting. `live` describes what the state currently holds.
     pub(crate) fn wasteful_families(&self, live: &Statistics) -> Vec<RowFamily> {
         let sizes = [
             "rocksdb.total-sst-files-size",
@@ -253,12 +256,13 @@ impl Database {
         RowFamily::ALL.into_iter().filter(is_wasteful).collect()
     }
 
-    /// Whether a transfer or a backup keeps deleted rows alive.
+    /// Whether a RocksDB snapshot is open, for a transfer or a backup. It prevents compaction from dropping deleted rows.
     pub(crate) fn is_held(&self) -> bool {
         self.db.property_int_value("rocksdb.num-snapshots").ok().flatten().is_some_and(|count| count > 0)
     }
 
-    /// Rewrites a family without its garbage, with its blob files. The write-ahead log goes too. Blocks.
+    /// Compacts a whole column family, including its blob files, to drop deleted data. Flushes first, which also frees the write-ahead log.
+    /// Blocks the thread.
     pub(crate) fn compact(&self, family: RowFamily) -> Result<(), Error> {
         self.garbage.clear(family);
         self.flush()?;
@@ -272,16 +276,16 @@ impl Database {
         whole.set_exclusive_manual_compaction(false);
         whole.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
         self.db.compact_range_cf_opt(family, None::<&[u8]>, None::<&[u8]>, &whole);
-        // RocksDB's default.
+        // Restore RocksDB's default cutoff.
         move_blobs("0.25")
     }
 
-    /// Ends a compaction early, and all later ones. Only for a node that stops.
+    /// Cancels the running compaction and prevents later ones. Call it only when the node is stopping.
     pub(crate) fn end_compactions(&self) {
         self.db.cancel_all_background_work(false);
     }
 
-    /// The first piece of a backlog that ends at this place or later.
+    /// Reads the first piece (row of items) of `backlog` that ends at position `place` or later.
     pub(crate) fn piece(&self, backlog: BacklogId, place: u64) -> Result<Option<Piece>, Error> {
         let mut read = ReadOptions::default();
         read.set_iterate_upper_bound(piece_key(backlog, u64::MAX));
@@ -294,14 +298,14 @@ impl Database {
         Ok(cursor.item().and_then(piece))
     }
 
-    /// Whether there is any piece or any message file.
+    /// Whether the database has any backlog data: rows of items, or message files.
     pub(crate) fn has_backlog(&self) -> bool {
         let mut cursor = self.db.raw_iterator_cf(self.family(RowFamily::State));
         cursor.seek([PIECE]);
         cursor.valid() || cursor.status().is_err() || self.files.end() > 0
     }
 
-    /// The approximate size of its rows in bytes.
+    /// The approximate total size of the database's rows, in bytes.
     pub(crate) fn estimate(&self) -> u64 {
         let sizes = [
             "rocksdb.estimate-live-data-size",
@@ -316,7 +320,7 @@ impl Database {
             .sum()
     }
 
-    /// One message that is in no backlog; `None` if it has no row.
+    /// Reads a message that is stored as a row rather than in a backlog file; `None` if there is no such row.
     pub(crate) fn message(&self, handle: MessageHandle) -> Result<Option<Message>, Error> {
         let found = self.db.get_cf(self.family(RowFamily::Messages), handle.0.to_be_bytes());
         let found = found.map_err(|error| self.failed("reading a message", &error))?;
@@ -378,7 +382,7 @@ impl CheckpointBatch<'_> {
         }
     }
 
-    /// One by one: a range deletion is cheap to write, but makes later reads slow.
+    /// Deletes the rows for a range of queue positions one by one: a range deletion is cheap to write, but makes later reads slow.
     fn delete_places(&mut self, places: Range<u64>, key: impl Fn(u64) -> RowKey) {
         self.rows += places.end - places.start;
         self.deleted.rows += places.end - places.start;
@@ -403,14 +407,14 @@ impl CheckpointBatch<'_> {
         self.deleted.messages += 1;
     }
 
-    /// Deletes a piece of `bytes`.
+    /// Deletes a piece (a row of backlog items). Its size, `bytes`, counts towards the next compaction.
     pub(crate) fn delete_piece(&mut self, key: &[u8], bytes: usize) {
         self.batch.delete_cf(self.database.family(RowFamily::State), key);
         self.rows += 1;
         self.deleted.piece_bytes += bytes as u64;
     }
 
-    /// Adds a row as it was in a snapshot stream.
+    /// Adds a row whose key and value are already encoded, as in a snapshot stream.
     pub(crate) fn raw(&mut self, family: RowFamily, key: &[u8], value: &[u8]) {
         self.batch.put_cf(self.database.family(family), key, value);
         self.rows += 1;
@@ -445,7 +449,7 @@ impl DatabaseSnapshot<'_> {
         self.rows_between(family, (&[], None), each)
     }
 
-    /// Like [`rows`](Self::rows), from one key on and below another.
+    /// Like [`rows`](Self::rows), but only for keys from `from` (inclusive) to `below` (exclusive).
     pub(crate) fn rows_between(
         &self,
         family: RowFamily,
@@ -475,7 +479,7 @@ impl DatabaseSnapshot<'_> {
             .transpose()
     }
 
-    /// All messages of the checkpoint have numbers below this one.
+    /// Returns the next unused message number. All messages of the checkpoint have lower numbers.
     pub(crate) fn next_message(&self) -> Result<u64, Error> {
         let mut key = Vec::new();
         put_key(&RowKey::Header, &mut key);
@@ -491,7 +495,7 @@ impl DatabaseSnapshot<'_> {
         }
     }
 
-    /// Loads the state from the rows and checks it. Its messages and its pieces stay on disk. `None` if there are no rows.
+    /// Loads the state from the rows and checks it. Messages and backlog items stay on disk. `None` if there are no rows.
     pub(crate) fn load(&self, cluster_id: u128) -> Result<Option<Applier>, Error> {
         let damaged = |why: String| self.database.damaged(why);
         let (mut found, mut thaw): (Option<CheckpointHead>, Option<BrokerBuilder>) = (None, None);

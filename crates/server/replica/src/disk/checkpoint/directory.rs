@@ -64,10 +64,10 @@ pub(crate) fn write_part(dir: &Path, number: u64) -> Result<(), Error> {
     write().map_err(|error| failed(&part, "writing it", &error))
 }
 
-/// Removes the databases with lower numbers. The last of them may still be open, and add files until its directory is gone. What remains
-/// costs only space, so it does not stop the node.
+/// Removes the databases numbered below `number`. Retries, because the previous database may still be open and creating files. A failure
+/// only wastes disk space, so it is logged and does not stop the node.
 pub(crate) fn remove_below(dir: &Path, number: u64) {
-    /// Only the first attempt has much to remove, so a new file rarely comes during a later one.
+    /// How often the removal is tried. Only the first attempt takes long, so a new file rarely disturbs a later one.
     const ATTEMPTS: u32 = 10;
     let attempt = || remove(dir, |other| other < number);
     if !(1..ATTEMPTS).any(|_| attempt().is_ok())

@@ -1,4 +1,4 @@
-//! The first row of a checkpoint, with Raft's values.
+//! The header row of a checkpoint: the cluster id, the last applied log id and the membership.
 
 use bytes::{Bytes, BytesMut};
 use quartet_codec::Malformed;
@@ -10,7 +10,7 @@ use quartet_raft_log::{LogId, StoredMembership};
 
 use crate::state::Applier;
 
-/// The cluster of a stored state, and the last entry in it.
+/// A checkpoint's header: its cluster, the last log entry that it includes, and the membership at that entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CheckpointHead {
     pub(crate) cluster_id: u128,
@@ -23,7 +23,7 @@ impl CheckpointHead {
         Self { cluster_id, last_log_id: applier.last_applied, membership: applier.membership.clone() }
     }
 
-    /// The index of its last entry.
+    /// The index of the last log entry in the checkpoint; 0 if there is none.
     pub(crate) fn index(&self) -> u64 {
         self.last_log_id.map_or(0, |last| last.index)
     }

@@ -18,7 +18,8 @@ use std::path::{Path, absolute};
 
 use tempfile::TempDir;
 
-/// Open files and the directory of links. Both are removed on drop.
+/// The open blob files, and a temporary directory of symlinks to the database's files. Dropping this closes the files and removes the
+/// directory.
 pub(super) struct HeldFiles {
     links: TempDir,
     _files: Vec<File>,
@@ -33,7 +34,7 @@ impl HeldFiles {
             let mut leads_to = entry.path();
             if leads_to.extension().is_some_and(|extension| extension == "blob") {
                 let file = match File::open(&leads_to) {
-                    // It was deleted since it was listed: the state that is opened next does not need it.
+                    // The file was deleted after it was listed, so the state that is opened next does not need it.
                     Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                     opened => opened?,
                 };

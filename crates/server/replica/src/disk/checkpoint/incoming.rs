@@ -16,25 +16,26 @@ use crate::disk::backlog::{FILE_BYTES, FilesWriter, MessageFiles};
 use crate::disk::checkpoint::CheckpointHead;
 use crate::state::Applier;
 
-/// Bytes of rows in one write.
+/// Received rows are written to the database in batches of up to about this many bytes.
 const BATCH: u64 = 4 << 20;
 
 /// A checkpoint that is being received. It is removed on drop unless it is finished.
 pub(crate) struct IncomingCheckpoint {
-    // Closed before its directory is removed.
+    // Declared before `place`, so that the database is closed before its directory is removed.
     database: Option<Database>,
-    /// Where the messages of backlogs are collected: beside the database, or where they outlive a failed transfer.
+    /// The files that receive backlog messages: either the new database's own, or those in a separate directory that survives a failed
+    /// transfer.
     files: Arc<MessageFiles>,
     writer: FilesWriter,
-    /// The last row that was written.
+    /// The column family and key of the last row written, after which an interrupted transfer resumes.
     reached: Option<(RowFamily, Vec<u8>)>,
     place: ReceivingDirectory,
-    /// The cluster that it must come from; `None` for any cluster.
+    /// The cluster that the checkpoint must come from; `None` accepts any cluster.
     cluster_id: Option<u128>,
     reader: SnapshotReader,
 }
 
-/// A directory that is removed on drop unless it was adopted.
+/// The directory of a checkpoint that is being received. It is removed on drop, unless the checkpoint was put in use.
 pub(super) struct ReceivingDirectory {
     pub(super) number: u64,
     path: PathBuf,
@@ -56,7 +57,7 @@ pub(crate) struct ReceivedCheckpoint {
     contents: Arc<Mutex<Option<ReceivedState>>>,
 }
 
-// The database is closed before its directory is removed.
+// Field order matters: the database is closed before its directory is removed.
 pub(super) struct ReceivedState {
     pub(super) applier: Applier,
     pub(super) database: Database,
@@ -107,12 +108,12 @@ impl IncomingCheckpoint {
         Ok(Self { database: Some(database), files, writer, reached: None, place, cluster_id, reader })
     }
 
-    /// Continues these files instead of beginning its own. Call it before the first bytes.
+    /// Appends received backlog messages to `files` instead of the new database's own files. Call it before the first `write`.
     pub(super) fn collect_in(&mut self, files: &Arc<MessageFiles>) {
         (self.files, self.writer) = (Arc::clone(files), FilesWriter::new(files, FILE_BYTES));
     }
 
-    /// Ends a stream that broke, and says where the next one goes on. Blocks.
+    /// Ends an interrupted stream, and returns the position at which the next stream should resume. Blocks the thread.
     pub(super) fn interrupt(&mut self) -> Result<StreamPosition, Error> {
         self.reader = SnapshotReader::default();
         self.writer.end_file()?;
@@ -120,7 +121,7 @@ impl IncomingCheckpoint {
         Ok(StreamPosition { row: self.reached.clone(), backlog_below: self.files.end() })
     }
 
-    /// Adds the next bytes. After an error it must be dropped. Blocks.
+    /// Stores the next chunk of the snapshot stream. After an error, `self` must be dropped. Blocks the thread.
     pub(crate) fn write(&mut self, chunk: &[u8]) -> Result<(), Error> {
         let Some(database) = &self.database else { return Err(Error::Stopped) };
         self.reader.push(chunk);
@@ -154,7 +155,8 @@ impl IncomingCheckpoint {
         self.reader.is_complete()
     }
 
-    /// All bytes were given: the database is synced and loaded, so that every fault is found now. Blocks.
+    /// Call after the last chunk. Syncs, loads and checks the database, so that any fault is found before it is put in use. Blocks the
+    /// thread.
     pub(crate) fn finish(mut self) -> Result<ReceivedCheckpoint, Error> {
         let Some(database) = self.database.take() else { return Err(Error::Stopped) };
         if !self.reader.is_complete() {
@@ -172,7 +174,7 @@ impl IncomingCheckpoint {
         snapshot.check_messages(&applier)?;
         database.files.remove_from(applier.broker.next_message().0)?;
         if let Err(damage) = snapshot.check_backlog(&database.files.hold(|| ()).0)? {
-            // The next transfer brings the files from there on.
+            // Delete the files from the damaged one on, so that the next transfer sends them again.
             self.files.remove_from(*damage.numbers.start())?;
             return Err(wrong(&self.place, damage.to_string()));
         }

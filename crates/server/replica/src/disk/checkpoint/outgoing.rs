@@ -12,7 +12,7 @@ use super::stream::{SnapshotWriter, StreamFamily};
 use crate::Error;
 use crate::disk::backlog::MessageFile;
 
-/// Most dead ranges in an offer, of up to 20 bytes each.
+/// The maximum number of ranges of unneeded message numbers that a snapshot offer lists. Each takes up to 20 bytes.
 const DEAD_RANGES: usize = 1024;
 
 pub(crate) enum SnapshotPart {
@@ -21,16 +21,17 @@ pub(crate) enum SnapshotPart {
     Chunk(Bytes),
 }
 
-/// What a receiver has already. The default is nothing.
+/// How much of a snapshot stream the receiver already has. The default means nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StreamPosition {
-    /// The last row.
+    /// The column family and key of the last row that the receiver has.
     pub(crate) row: Option<(RowFamily, Vec<u8>)>,
     /// The receiver needs no backlog message below this number.
     pub(crate) backlog_below: u64,
 }
 
-/// One checkpoint. It can be sent again and again, whatever is written meanwhile; the disk keeps its data until it is dropped.
+/// A checkpoint pinned for sending. It can be sent repeatedly, whatever is written meanwhile, because its data stays on disk until this is
+/// dropped.
 pub(crate) struct OutgoingCheckpoint<'a> {
     database: &'a Database,
     snapshot: DatabaseSnapshot<'a>,
@@ -41,13 +42,13 @@ pub(crate) struct OutgoingCheckpoint<'a> {
 /// Calls `give` with all parts of the newest checkpoint until it returns false. Blocks.
 ///
 /// # Errors
-/// [`Error::Checkpoint`], also if there is no checkpoint yet.
+/// [`Error::Checkpoint`] if there is no checkpoint yet, it cannot be read, or `give` returns false.
 pub(crate) fn send(database: &Database, give: impl FnMut(SnapshotPart) -> bool) -> Result<(), Error> {
     OutgoingCheckpoint::of(database)?.send(&StreamPosition::default(), give)
 }
 
 impl<'a> OutgoingCheckpoint<'a> {
-    /// The newest checkpoint. Blocks.
+    /// Pins the newest checkpoint of `database` for sending. Blocks the thread.
     pub(crate) fn of(database: &'a Database) -> Result<Self, Error> {
         let (snapshot, files) = database.hold()?;
         let head = snapshot.head()?.ok_or_else(|| gone(database, "it holds no checkpoint yet"))?;
@@ -58,7 +59,8 @@ impl<'a> OutgoingCheckpoint<'a> {
         !self.files.is_empty()
     }
 
-    /// The longest ranges of message numbers that it does not need. A node that may have lost a file names none.
+    /// Returns the longest ranges of message numbers that this checkpoint does not need, so that the receiver can delete them. Empty if
+    /// this node may have lost a file.
     pub(crate) fn dead(&self) -> Vec<RangeInclusive<u64>> {
         let known = &self.database.files;
         if !known.is_checked() || !known.damage.all().is_empty() {
@@ -100,7 +102,7 @@ impl<'a> OutgoingCheckpoint<'a> {
         for family in RowFamily::ALL {
             let first = match &from.row {
                 Some((reached, _)) if *reached > family => continue,
-                // The lowest key after that one.
+                // Appending a zero byte gives the lowest key after the last one received.
                 Some((reached, key)) if *reached == family => [key, &[0][..]].concat(),
                 Some(_) | None => Vec::new(),
             };

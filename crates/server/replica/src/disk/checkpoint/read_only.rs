@@ -9,13 +9,14 @@ use super::directory;
 use crate::Error;
 use crate::disk::checkpoint::CheckpointHead;
 
-/// A node only replaces its database when it was far behind, which does not happen twice in a row.
+/// How often opening is tried if the node replaces its database meanwhile. A node does that only when it was far behind, so not twice in a
+/// row.
 const TRIES: usize = 3;
 
 /// Opens a consistent view of the database in use; `None` if there is no checkpoint yet. Blocks.
 ///
 /// # Errors
-/// [`Error::Checkpoint`].
+/// [`Error::Checkpoint`] if the database cannot be read, or its files keep changing.
 pub(crate) fn open_read_only(dir: &Path) -> Result<Option<(Database, CheckpointHead)>, Error> {
     for _ in 0..TRIES {
         if !dir.exists() {
@@ -23,7 +24,7 @@ pub(crate) fn open_read_only(dir: &Path) -> Result<Option<(Database, CheckpointH
         }
         let Some(number) = directory::current(dir)? else { return Ok(None) };
         let path = directory::database(dir, number);
-        // CURRENT names the database before it is created.
+        // The database may not exist yet, because its number is recorded before it is created. Look for RocksDB's own CURRENT file.
         let is_made = path.join("CURRENT").exists();
         let opened = is_made.then(|| open_consistently(&path, || Database::open_read_only(&path)));
         if directory::current(dir)? != Some(number) {

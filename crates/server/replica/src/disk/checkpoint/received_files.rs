@@ -1,11 +1,11 @@
-//! The message files of snapshots that did not complete. They serve every later snapshot, over restarts and changes of leader.
+//! Keeps the message files of incomplete snapshot transfers. Later transfers reuse them, even after a restart or a change of leader.
 //!
 //! ```text
 //!   <dir>/received/<first>-<last>.<generation>   every message below the end of the last file that is alive at the index
 //!   <dir>/received/INDEX                         that index: the highest of the checkpoints that the files came from
 //! ```
 //!
-//! They begin as hard links to this node's own files. Nothing here is trusted: a snapshot is checked before it is used.
+//! The set starts out as hard links to this node's own message files. None of it is trusted: a snapshot is checked before it is used.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -36,7 +36,7 @@ impl ReceivedFiles {
         }
     }
 
-    /// Begins with the files of this node's own checkpoint, up to the first known damage. Blocks.
+    /// Starts a new set by linking the message files of this node's own checkpoint, up to the first known damage. Blocks the thread.
     pub(super) fn begin(checkpoints: &Path, own: Option<&Database>) -> Result<Self, Error> {
         let dir = checkpoints.join(RECEIVED);
         remove(&dir)?;
@@ -53,7 +53,7 @@ impl ReceivedFiles {
         Ok(received)
     }
 
-    /// Files of the checkpoint at `index` follow. Blocks.
+    /// Durably raises the recorded checkpoint index to `index`. Call it before adding files from that checkpoint. Blocks the thread.
     pub(super) fn raise(&mut self, index: u64) -> Result<(), Error> {
         if index <= self.index {
             return Ok(());
@@ -70,14 +70,14 @@ impl ReceivedFiles {
         sync(dir)
     }
 
-    /// Blocks.
+    /// Deletes the received files and their directory. Blocks the thread.
     pub(super) fn remove(self) -> Result<(), Error> {
         remove(self.files.dir())
     }
 }
 
 fn remove(dir: &Path) -> Result<(), Error> {
-    // The index first: what a crash leaves of the files is then removed at the next start.
+    // Delete the INDEX file first. If a crash leaves other files behind, the next start then removes them.
     fs::remove_file(dir.join(INDEX)).ok();
     match fs::remove_dir_all(dir) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(failed(dir, "removing it", &error)),
