@@ -37,7 +37,8 @@ pub(crate) struct Disk {
     pub(crate) checkpoints: Checkpoints,
     /// The state of the newest checkpoint, or the empty one.
     pub(crate) applier: Applier,
-    /// The mark of a diverged state. The state was set aside, and has to be rebuilt before anything runs.
+    /// `Some` if this node's state was found to differ from the majority's. That state was moved aside, and must be rebuilt before anything
+    /// runs.
     pub(crate) diverged: Option<DivergenceMark>,
 }
 
@@ -45,40 +46,41 @@ const LOG: &str = "raft-log";
 const CHECKPOINTS: &str = "checkpoints";
 const RECOVERING: &str = "recovering";
 const BEFORE_RECOVERY: &str = "before-recovery";
-/// The start of the directory name for a diverged state. The number of the log entry follows.
+/// The name prefix of the directory that keeps a diverged state. The log index at which it diverged follows.
 const DIVERGED: &str = "diverged-";
-/// The start of the directory name for the data of a replaced cluster. Its id follows.
+/// The name prefix of the directory that keeps the data of a replaced cluster. That cluster's id follows.
 pub(crate) const RETIRED: &str = "retired-";
 
-/// Slots of the Raft log that this crate uses: the mark of a diverged state, and the note of a new cluster's first settings.
+/// The numbers of the slots (small values stored beside the Raft log) that this crate uses. These two record a diverged state, and a new
+/// cluster's first settings.
 pub(crate) const DIVERGED_SLOT: u8 = 0;
 pub(crate) const FIRST_RULES_SLOT: u8 = 1;
-/// Set if the cluster waited for an ACL when it was formed.
+/// The log slot that is set if the cluster waited for an ACL when it was formed.
 pub(crate) const ACCESS_AWAITED_SLOT: u8 = 2;
-/// The last version of the access file that this node has processed.
+/// The log slot with the last version of the ACL file that this node has processed.
 pub(crate) const ACCESS_FILE_SLOT: u8 = 3;
-/// Set if the disk was found to have forgotten its boots.
+/// The log slot that is set if the disk was found to be stale: it produced a boot number that the cluster had already seen.
 pub(crate) const STALE_SLOT: u8 = 4;
-/// The last good keys of the server of `authentication.jwt.jwks_url`, in JSON.
+/// The log slot with the last valid keys fetched from `authentication.jwt.jwks_url`, as JSON.
 pub(crate) const TOKEN_KEYS_SLOT: u8 = 5;
-/// Set if another cluster has replaced that of this disk.
+/// The log slot that is set if another cluster has replaced this disk's cluster.
 pub(crate) const FENCED_SLOT: u8 = 6;
 
-/// The lineage of that cluster. A fence of 0.5.0 has none.
+/// The log slot with the `Lineage` of the cluster that replaced this one. Release 0.5.0 did not write it.
 pub(crate) const FENCED_BY_SLOT: u8 = 7;
 
-/// This file marks a recovery as complete. It may have the name of the directory for the old data.
+/// The file that marks a recovery as complete. If it is not empty, it contains the name of the directory to move the old data to.
 pub(crate) const COMPLETE: &str = "complete";
 
-/// File systems create this directory.
+/// File systems create this directory themselves, so it is tolerated in a data directory.
 const LOST_AND_FOUND: &str = "lost+found";
 
-/// A killed process releases the lock when the system has cleaned it up, which takes a moment if it had much memory. So the next process
-/// waits this long.
+/// How long a starting process waits for the directory's lock. A killed process keeps the lock until the system has cleaned it up, which
+/// takes a moment if it used much memory.
 const LET_GO: Duration = Duration::from_secs(5);
 
-/// Interval between two attempts. A process that ends closes one file after the other: the log's lock is released within this time after
-/// this one.
+/// The interval between attempts to lock the directory. It is also waited once more after a contended lock is taken, because the exiting
+/// process may release the Raft log's lock slightly later.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Locks the data directory until the returned file is dropped, and creates the directory if needed. Blocks for [`LET_GO`] at most.
@@ -87,7 +89,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// able to go back to it.
 ///
 /// # Errors
-/// [`quartet_raft_log::Error::Locked`] and [`quartet_raft_log::Error::Io`].
+/// [`quartet_raft_log::Error::Locked`] if another process holds the lock, or [`quartet_raft_log::Error::Io`].
 pub(crate) fn hold(dir: &Path) -> Result<File, Error> {
     let io = |error: io::Error| {
         let (dir, why) = (dir.to_owned(), error.to_string());
@@ -96,9 +98,9 @@ pub(crate) fn hold(dir: &Path) -> Result<File, Error> {
     let absolute = std::path::absolute(dir).map_err(io)?;
     let new = absolute.ancestors().take_while(|path| !path.exists()).count();
     dir.parent().map_or(Ok(()), fs::create_dir_all).map_err(io)?;
-    // It holds messages, and the hashes of passwords.
+    // Only the owner gets access, because the directory holds messages and password hashes.
     fs::DirBuilder::new().recursive(true).mode(0o700).create(dir).map_err(io)?;
-    // A power cut must not take away the name of a new directory, with all that was synced in it.
+    // Sync the parent of each new directory. Otherwise a power cut could lose the directory, with everything that was synced in it.
     absolute
         .ancestors()
         .skip(1)
@@ -158,8 +160,8 @@ pub(crate) fn checkpoints_below(dir: &Path) -> PathBuf {
     dir.join(CHECKPOINTS)
 }
 
-/// Completes a finished recovery: it replaces the old log and checkpoints, at whichever step a crash has interrupted it. An unfinished
-/// recovery is removed. Call this before reading anything else.
+/// If a recovery is marked complete, moves its log and checkpoints into place, resuming wherever a crash interrupted that. An incomplete
+/// recovery is deleted. Call this before reading anything else.
 pub(crate) fn finish_recovery(config: &Config) -> Result<(), Error> {
     let dir = recovering_dir(config);
     let finish = || -> io::Result<()> {
@@ -193,7 +195,7 @@ pub(crate) fn finish_recovery(config: &Config) -> Result<(), Error> {
 /// Refuses a directory with unknown files: it is probably a wrong path, and nothing may be written there.
 fn refuse_foreign(dir: &Path) -> Result<(), Error> {
     let Ok(entries) = dir.read_dir() else {
-        // It does not exist or cannot be read. Formatting it reports the reason.
+        // The directory does not exist or cannot be read. Formatting it later reports any error.
         return Ok(());
     };
     let names = entries.filter_map(|entry| entry.ok().map(|entry| entry.file_name()));
@@ -224,7 +226,7 @@ pub(crate) fn check_unused(config: &Config) -> Result<(), Error> {
 /// Refuses a data directory with the data of a node. Blocks.
 ///
 /// # Errors
-/// [`Error::Backup`].
+/// [`Error::Backup`] if the directory holds a log or checkpoints.
 pub(crate) fn check_no_node(config: &Config) -> Result<(), Error> {
     let dir = &config.data_dir;
     let used = |name: &&str| dir.join(name).read_dir().is_ok_and(|mut files| files.next().is_some());
@@ -305,7 +307,7 @@ pub(crate) fn open(config: &Config, counters: &Arc<Counters>) -> Result<Option<D
     Ok(Some(Disk { identity, log, checkpoints, applier, diverged }))
 }
 
-/// The range of the log.
+/// The range of indexes that the Raft log covers.
 pub(crate) struct Reach {
     /// The last purged entry.
     pub(crate) purged: Option<u64>,
@@ -314,7 +316,8 @@ pub(crate) struct Reach {
 }
 
 impl Disk {
-    /// Refuses a log that starts after the end of the state, unless the state is to be rebuilt.
+    /// Returns the log's range. Fails if entries are missing between the checkpoint and the start of the log, unless the state is to be
+    /// rebuilt anyway.
     pub(crate) async fn check_reach(&mut self) -> Result<Reach, Error> {
         let state = self.log.get_log_state().await.map_err(|error| Error::Raft { why: error.to_string() })?;
         let purged = state.last_purged_log_id.map(|purged| purged.index);

@@ -1,4 +1,4 @@
-//! The mark of a state that differs from the majority's. The next start rebuilds it (`peers/rebuild.rs`).
+//! The on-disk marker that this node's state differs from the majority's. The next start then rebuilds the state (`peers/rebuild.rs`).
 
 use quartet_broker::LogIndex;
 use quartet_raft_log::codec::{decode_stored_membership, encode_stored_membership};
@@ -7,10 +7,10 @@ use quartet_raft_log::{RaftLog, StoredMembership};
 use crate::Error;
 use crate::disk::data_directory::DIVERGED_SLOT;
 
-/// The format of the mark.
+/// The format version of an encoded `DivergenceMark`.
 const VERSION: u8 = 1;
 
-/// The mark: the entry after which the state was found to differ, and the members to ask for their state.
+/// Records that this node's state has diverged: after which log entry, and which members to ask for a correct state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DivergenceMark {
     pub(crate) index: LogIndex,
@@ -40,7 +40,7 @@ impl DivergenceMark {
     /// The mark on this disk, if there is one.
     ///
     /// # Errors
-    /// [`Error::Log`], also if another release wrote the mark.
+    /// [`Error::Log`] if the marker cannot be read, or has the format of another release.
     pub(crate) fn read(log: &RaftLog) -> Result<Option<Self>, Error> {
         Self::found(log.slot(DIVERGED_SLOT)?)
     }
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_mark_reads_back() {
+    fn divergence_mark_round_trips_and_invalid_bytes_are_rejected() {
         let members = BTreeMap::from([(1, MemberRecord { name: "a".into(), ..MemberRecord::default() })]);
         let membership = openraft::Membership::new(vec![BTreeSet::from([1])], members).unwrap();
         let membership = StoredMembership::new(Some(LogId::new_term_index(1, 2)), membership);

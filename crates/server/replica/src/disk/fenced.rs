@@ -1,4 +1,5 @@
-//! The disk of a cluster that has been replaced. No node runs on it again, and nothing on it is deleted.
+//! Handles a *fenced* disk: one whose cluster has been replaced by another. No node runs on its data again, and none of the data is
+//! deleted.
 
 use std::fs::{self, File};
 use std::io;
@@ -19,10 +20,11 @@ use crate::error::{Error, Fence};
 use crate::state::roster::Roster;
 use crate::status::MemberStatus;
 
-/// In `recovering`: the lineage of the cluster that the node is about to join. It is written when all else there is durable.
+/// The file in the `recovering` directory that identifies the cluster which the node is about to join. It is written once everything else
+/// there is durable.
 const SUCCESSOR: &str = "successor";
 
-/// Notes a failure, if it is a fence that lasts.
+/// Marks the disk as fenced if `failure` says that another cluster has permanently replaced this one.
 pub(crate) async fn note(log: &RaftLog, failure: &Error) {
     let Error::Fenced(fence) = failure else { return };
     let mut cut = Vec::new();
@@ -36,7 +38,7 @@ pub(crate) async fn note(log: &RaftLog, failure: &Error) {
     }
 }
 
-/// The fence in the slots of a log.
+/// Reads the fence (the record that another cluster has replaced this one) from a log's slots; `None` if there is none.
 pub(super) fn read<T: AsRef<[u8]>>(
     slot: impl Fn(u8) -> Result<Option<T>, quartet_raft_log::Error>,
 ) -> Result<Option<Fence>, Error> {
@@ -48,7 +50,7 @@ pub(super) fn read<T: AsRef<[u8]>>(
     Ok(Some(fence))
 }
 
-/// Refuses a disk that has the note.
+/// Fails with `Error::Fenced` if the disk is marked as belonging to a replaced cluster.
 pub(crate) fn check(log: &RaftLog) -> Result<(), Error> {
     read(|slot| log.slot(slot))?.map_or(Ok(()), |fence| Err(Error::Fenced(fence.into())))
 }
@@ -68,7 +70,8 @@ fn retired_dirs(config: &Config) -> impl Iterator<Item = PathBuf> {
     entries.filter(|entry| entry.file_name().to_string_lossy().starts_with(RETIRED)).map(|entry| entry.path())
 }
 
-/// A directory for old data. A node can leave one cluster twice.
+/// Chooses the directory to move a replaced cluster's data to. Adds a counter if the name is taken, because a node can leave the same
+/// cluster twice.
 pub(super) fn retired_dir(data_dir: &Path, cluster_id: u128) -> PathBuf {
     let is_taken = |dir: &Path| {
         log_below(dir).exists() || (checkpoints_below(dir).exists() && checkpoints_below(data_dir).exists())
@@ -111,10 +114,10 @@ impl StoppedDisk {
         }
     }
 
-    /// The disk's fence, if its node has met the new cluster.
+    /// Returns the record that this disk's cluster was replaced. It exists only if the node has been in contact with the new cluster.
     ///
     /// # Errors
-    /// [`Error::Log`].
+    /// [`Error::Log`] if the record cannot be read.
     pub fn fence(&self) -> Result<Option<Fence>, Error> {
         read(|slot| self.content.log.slot(slot))
     }
@@ -125,10 +128,10 @@ impl StoppedDisk {
         decode_lineage(&fs::read(recovering_dir(&self.config).join(SUCCESSOR)).ok()?).ok()
     }
 
-    /// Its cluster and the members, at the end of its log.
+    /// Replays the whole log, and returns the cluster's lineage (its id, rank and predecessors) and its members.
     ///
     /// # Errors
-    /// Those of [`DiskInspector::replay`].
+    /// Returns the errors of [`DiskInspector::replay`].
     pub fn cluster(&self) -> Result<(Lineage, Vec<MemberStatus>), Error> {
         let end = LogIndex(u64::MAX);
         let mut replay = self.content.replay(self.content.replay_start(end)?)?;
@@ -136,7 +139,8 @@ impl StoppedDisk {
         Ok((Roster::of(&replay.applier).lineage(self.content.identity().cluster_id), replay.members()))
     }
 
-    /// The longest log of that cluster which this node has set aside.
+    /// Opens the old data that this node has kept from cluster `cluster_id`. Of several copies, it takes the one whose log reaches
+    /// furthest.
     #[must_use]
     pub fn earlier(&self, cluster_id: u128) -> Option<DiskInspector> {
         let disks = retired_dirs(&self.config)
@@ -153,10 +157,11 @@ impl StoppedDisk {
         retired_dir(&self.config.data_dir, self.content.identity().cluster_id)
     }
 
-    /// Moves the data aside. The node starts on the state of its [successor](Self::successor) if it has copied that, or else with an empty disk.
+    /// Moves the replaced cluster's data aside. The node then starts with the state of the [successor](Self::successor) cluster if it has
+    /// copied that, or else with an empty disk.
     ///
     /// # Errors
-    /// [`Error::Checkpoint`]. It can be done again.
+    /// [`Error::Checkpoint`] if the data cannot be moved. The call can be retried.
     pub fn retire(self) -> Result<(), Error> {
         let (aside, data_dir) = (self.retired_dir(), &self.config.data_dir);
         if self.successor().is_some() && log_below(&recovering_dir(&self.config)).exists() {
@@ -164,7 +169,7 @@ impl StoppedDisk {
         }
         let steps = || -> io::Result<()> {
             fs::create_dir_all(&aside)?;
-            // The log is last, since it has the fence.
+            // Move the log last, because it holds the marker that stops the node from running on this data.
             for below in [checkpoints_below, log_below] {
                 if below(data_dir).try_exists()? {
                     fs::rename(below(data_dir), below(&aside))?;

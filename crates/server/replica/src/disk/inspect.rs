@@ -30,11 +30,11 @@ pub use client_tracker::{ClientTracker, CommandOutcome};
 pub use logged_entry::{LoggedCommand, LoggedCommands, LoggedContent, LoggedEntry};
 pub use replay::{Replay, ReplayStart, ReplayedEntry};
 
-/// Attempts while the node purges its log: it makes a checkpoint every few megabytes. If checkpoint and log never match, they are
-/// damaged, which is reported when a state is requested.
+/// How often to try for a matching checkpoint and log, since a running node checkpoints and purges every few megabytes. If the two never
+/// match they are damaged, which is reported when a state is requested.
 const TRIES: usize = 10;
 
-/// The data directory at one moment.
+/// A read-only snapshot of a node's data directory: its log and its newest checkpoint.
 pub struct DiskInspector {
     pub(super) log: quartet_raft_log::ReadOnlyLog,
     poisoned: Arc<BTreeSet<Poisoned>>,
@@ -47,7 +47,7 @@ impl DiskInspector {
     /// Opens the data directory. Blocks.
     ///
     /// # Errors
-    /// [`Error::Log`]. A damaged checkpoint is an error only if a state is requested.
+    /// [`Error::Log`] if the log cannot be opened. A damaged checkpoint is an error only once a state is requested.
     pub fn open(data_dir: &Path) -> Result<Self, Error> {
         let mut look = Self::open_once(data_dir)?;
         for _ in 1..TRIES {
@@ -109,7 +109,7 @@ impl DiskInspector {
         torn.into_iter().chain(checkpoint).chain(diverged).collect()
     }
 
-    /// All entries of the log from this one on.
+    /// Iterates over the log's entries from index `from` on.
     pub fn entries(&self, from: LogIndex) -> impl Iterator<Item = LoggedEntry> {
         self.log.entries(from.0..u64::MAX).map(move |found| LoggedEntry::new(found, &self.poisoned))
     }
@@ -119,7 +119,7 @@ impl DiskInspector {
     pub fn client_tracker(&self) -> ClientTracker {
         let mut tracker = ClientTracker::default();
         if let Ok(Some((database, _))) = &self.checkpoint {
-            // A client that is not found only lacks its name in the output.
+            // A failure is harmless: an unknown client merely lacks its name in the output.
             let read =
                 connected(database, |connection, client_id, user| tracker.knows(connection, client_id, user));
             if let Err(error) = read {

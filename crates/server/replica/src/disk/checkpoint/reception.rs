@@ -1,11 +1,12 @@
-//! The snapshot that this node is receiving from its leader, over as many calls as it takes.
+//! Receives a snapshot from the leader. A transfer whose RPC breaks is resumed by the next RPC.
 //!
 //! ```text
 //!   position(transfer) ─► begin ─► write … ✗ the call breaks
 //!   position(transfer) ─► begin ─► write … ─► finish
 //! ```
 //!
-//! Rows belong to one transfer, since another one has another checkpoint. Message files serve later transfers too.
+//! Received rows are valid only within their transfer, because another transfer sends a different checkpoint. Message files are reused by
+//! later transfers.
 
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
@@ -16,14 +17,14 @@ use super::received_files::ReceivedFiles;
 use super::{Checkpoints, IncomingCheckpoint, ReceivedCheckpoint, StreamPosition};
 use crate::Error;
 
-/// The rows of a transfer are removed after this time without a call. Its sender gives up earlier.
+/// An unfinished transfer's rows are deleted after this long without an RPC. The sender gives up sooner.
 const ABANDONED: Duration = Duration::from_secs(45);
 
-/// How long a call waits for the one before it, which may be checking a whole snapshot. Then its sender asks again.
+/// How long an RPC waits for the previous one, which may be checking a whole snapshot. After that it fails, and the sender retries.
 const WAIT: Duration = Duration::from_secs(5);
 
 pub(super) struct Reception {
-    /// Counts the calls. A call that broke unnoticed must not write after the next one has begun.
+    /// The number of the latest RPC. It stops an earlier RPC that broke unnoticed from writing after the next one has begun.
     attempt: u64,
     partial: Option<PartialSnapshot>,
     received: Option<ReceivedFiles>,
@@ -44,35 +45,35 @@ struct PartialSnapshot {
 /// A checkpoint that a leader is about to send.
 #[derive(Clone, Debug)]
 pub(crate) struct SnapshotOffer {
-    /// A random number, the same for all attempts.
+    /// The transfer's random id, which stays the same across retries.
     pub(crate) transfer: u64,
     /// The index of the snapshot's last entry.
     pub(crate) index: u64,
     pub(crate) has_backlog: bool,
-    /// The numbers of messages that it does not need.
+    /// Ranges of message numbers that the snapshot does not need, and that the receiver may delete.
     pub(crate) dead: Vec<RangeInclusive<u64>>,
 }
 
-/// The answer to an offer.
+/// The receiver's answer to a `SnapshotOffer`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum OfferAnswer {
-    /// Send what comes after this.
+    /// The leader should send the part of the snapshot after this position.
     From(StreamPosition),
-    /// The files here are of a later checkpoint. Offer one with at least this entry.
+    /// The receiver already has files from a later checkpoint. The leader must offer a checkpoint with at least this log index.
     AtLeast(u64),
 }
 
-/// One call that writes.
+/// Identifies one RPC that streams snapshot data. Only the latest one may write.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Attempt(u64);
 
 impl Checkpoints {
-    /// Prepares for a transfer, or for its next attempt. Blocks.
+    /// Answers a leader's snapshot offer, and prepares to start or resume that transfer. Blocks the thread.
     pub(crate) fn position(&self, offer: SnapshotOffer) -> Result<OfferAnswer, Error> {
         let mut reception = self.reception()?;
         reception.attempt += 1;
         if let Some(mut partial) = reception.partial.take() {
-            // Also for another transfer: it completes the last file.
+            // Interrupt even if the offer is for a different transfer: this completes the last message file, so that it can be reused.
             let position = partial.incoming.interrupt()?;
             if partial.transfer == offer.transfer {
                 reception.partial = Some(PartialSnapshot { touched: Instant::now(), ..partial });
@@ -91,7 +92,8 @@ impl Checkpoints {
                 return Ok(OfferAnswer::AtLeast(received.index));
             }
             received.raise(offer.index)?;
-            // The disk may not hold both states. What is dead at a committed entry stays dead, however this node gets there.
+            // Delete files that the snapshot does not need, because the disk may be too small for both states. This is safe: a message that
+            // is unneeded at a committed entry stays so, however this node reaches that entry.
             if own < offer.index {
                 received.files.remove_within(&offer.dead);
                 self.database().iter().for_each(|own| own.files.remove_within(&offer.dead));
@@ -144,7 +146,8 @@ impl Checkpoints {
             .is_some_and(|reception| reception.partial.is_some() || reception.received.is_some())
     }
 
-    /// Removes the rows of an abandoned transfer, and files that this node's own checkpoint has passed. Blocks.
+    /// Deletes the rows of an abandoned transfer, and the received files once this node's own checkpoint is at least as new. Blocks the
+    /// thread.
     pub(crate) fn tidy_reception(&self) -> Result<(), Error> {
         let Some(mut reception) = self.reception.try_lock() else { return Ok(()) };
         if let Some(mut partial) = reception.partial.take_if(|partial| partial.touched.elapsed() >= ABANDONED)

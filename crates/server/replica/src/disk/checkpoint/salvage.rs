@@ -1,6 +1,6 @@
-//! Finds the queued messages that the last disk of a cluster has lost, and gives up only those.
+//! Salvages a cluster's last surviving disk: finds the queued messages that cannot be read, so that only those are lost.
 //!
-//! Each becomes a [`Message::lost`], so no queue has to change. Its receiver passes over it when it is its turn.
+//! Each unreadable message is replaced by a [`Message::lost`] placeholder, so no queue has to change. Delivery skips the placeholder.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -25,12 +25,13 @@ pub struct LostMessages {
     pub numbers: BTreeSet<u64>,
     /// The files with damaged blocks.
     pub files: Vec<PathBuf>,
-    /// For each receiver in whose backlog some wait: how many, and their first and last place there. In a stream these are positions.
+    /// Maps each affected receiver's name to how many messages it lost, and the first and last of their positions in its backlog. For a
+    /// stream, these are stream positions.
     pub receivers: BTreeMap<String, (u64, RangeInclusive<u64>)>,
 }
 
 impl Database {
-    /// Reads every block of the message files. Blocks.
+    /// Finds the queued messages that cannot be read, by scanning every block of the message files. Blocks the thread.
     pub(crate) fn find_lost(&self) -> Result<LostMessages, Error> {
         let (snapshot, files) = self.hold()?;
         let sweep = snapshot.mark(&files, &|| false, |_, _| Ok(()))?;
@@ -57,7 +58,7 @@ impl Database {
         Ok(lost)
     }
 
-    /// Writes the damaged and the missing files anew, with all that can be read of them. Blocks.
+    /// Rewrites damaged and missing files, keeping every readable message and storing a placeholder for each lost one. Blocks the thread.
     pub(super) fn give_up(&self, lost: &LostMessages) -> Result<(), Error> {
         let mut stand_in = BytesMut::new();
         encode_message(&Message::lost(), &mut stand_in);
@@ -102,7 +103,7 @@ impl LostMessages {
                 Ok(Row::Collector(_, one)) => {
                     one.backlogs().for_each(|backlog| add(one.rules().kind().name(), one.name(), backlog))
                 }
-                // The sweep has read all rows, so only the head does not decode.
+                // A decoding error can only be the checkpoint's header row, because `mark` has already decoded all other rows.
                 Ok(_) | Err(_) => {}
             }
             Ok(())

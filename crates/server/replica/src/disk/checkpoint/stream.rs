@@ -7,8 +7,8 @@
 //!   length(4) crc32(4)  0 rows(8)                              the end, with the number of rows
 //! ```
 //!
-//! The families come in order: 1 is the state, 2 its messages, 3 the blocks of backlogs. Numbers are big-endian.
-//! The bytes may be divided at any position.
+//! Rows are ordered by their family byte: 1 is the state, 2 its messages, 3 the blocks of backlog messages. Integers are big-endian. The
+//! stream may be split into chunks at any byte.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -18,18 +18,18 @@ const VERSION: u8 = 1;
 const END: u8 = 0;
 const BLOCKS: u8 = 3;
 
-/// Bytes in one message: large enough to keep the disk busy, small compared to the limit of gRPC messages.
+/// The size of a chunk in bytes: large enough to keep the disk busy, and small compared to the limit on gRPC messages.
 pub(crate) const CHUNK: usize = 1 << 20;
 
 /// Maximum length of a row from a peer. A session with all subscriptions that the settings allow is far smaller.
 const MAXIMUM_ROW: usize = 512 << 20;
 
-/// What a row of the stream is.
+/// The kind of a row in a snapshot stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StreamFamily {
     /// A row of the database.
     Rows(RowFamily),
-    /// A block of a backlog's messages, under the number of the first.
+    /// A block of backlog messages, keyed by the number of its first message.
     Blocks,
 }
 
@@ -108,7 +108,7 @@ fn put_body(out: &mut BytesMut, body: impl FnOnce(&mut BytesMut)) {
 #[derive(Default)]
 pub(crate) struct SnapshotReader {
     bytes: BytesMut,
-    /// All bytes received so far.
+    /// The total number of bytes received so far.
     pushed: u64,
     begun: bool,
     rows: u64,
@@ -132,7 +132,7 @@ impl SnapshotReader {
         self.pushed - self.bytes.len() as u64
     }
 
-    /// The next complete row, or what is wrong with the bytes.
+    /// Decodes the next row. Returns `None` if more bytes are needed or the stream has ended, and a description if the bytes are invalid.
     pub(crate) fn next(&mut self) -> Result<Option<SnapshotRow>, String> {
         if !self.begun {
             match self.bytes.first() {

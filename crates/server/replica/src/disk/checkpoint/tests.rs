@@ -28,7 +28,7 @@ fn text(text: String) -> Utf8String {
 
 const ORIGIN: Origin = Origin { node: NodeId(1), boot: Boot(1) };
 
-/// A state with its messages that is changed by commands.
+/// A test fixture: a broker state and its message store, which the tests change by applying commands.
 struct Living {
     applier: StateLock,
     number: u64,
@@ -36,7 +36,7 @@ struct Living {
 }
 
 impl Living {
-    /// Connected sessions, queues, and handshakes at every step.
+    /// Creates a state with connected sessions, queued messages, and handshakes at every step.
     fn new() -> Self {
         let settings = Settings { maximum_inflight: 2, ..Settings::default() };
         let broker = Broker::new(7, settings);
@@ -183,7 +183,8 @@ fn open(dir: &Path) -> (Checkpoints, Applier) {
     Checkpoints::open(dir, CLUSTER, Arc::default(), true, MemoryShares::default()).unwrap()
 }
 
-/// The directory as a crash would leave it. An old database may be removed meanwhile, so what has vanished is left out.
+/// Copies a directory as a crash would leave it. Files that vanish during the copy are skipped, because an old database may be removed
+/// meanwhile.
 fn copy(from: &Path, to: &Path) {
     let copied = fs::metadata(from).and_then(|found| {
         if !found.is_dir() {
@@ -217,7 +218,7 @@ fn transfer(from: &Checkpoints, to: &Checkpoints, mut each: impl FnMut()) -> (Me
 }
 
 #[test]
-fn each_checkpoint_builds_on_the_one_before() {
+fn incremental_checkpoints_write_few_rows_and_restore_the_whole_state() {
     let dir = tempfile::tempdir().unwrap();
     let mut living = Living::new();
     let statistics = living.applier.lock().broker.statistics();
@@ -298,7 +299,7 @@ fn changes_during_the_write_are_not_part_of_a_checkpoint() {
 }
 
 #[test]
-fn a_torn_state_is_not_written() {
+fn checkpoint_waits_until_a_state_broken_by_a_panic_is_rebuilt() {
     let dir = tempfile::tempdir().unwrap();
     let mut living = Living::new();
     let (checkpoints, _) = open(dir.path());
@@ -365,11 +366,11 @@ fn a_snapshot_is_installed_completely_or_not_at_all() {
             old.is(&loaded);
         }
         assert_eq!(fs::read_dir(&copied).unwrap().count(), 2, "{what}: CURRENT and one database");
-        // It can still receive a snapshot.
+        // After the simulated crash, the node can still receive a snapshot.
         let (again, received) = transfer(&ahead, &checkpoints, || ());
         living.is(&checkpoints.adopt(&again, &received).unwrap());
     }
-    // The state and its checkpoints continue.
+    // The installed state can be changed and checkpointed further.
     *living.applier.lock() = adopted;
     living.publish(200);
     living.checkpoint(&behind);
@@ -410,7 +411,7 @@ fn an_incomplete_or_damaged_stream_is_refused() {
 }
 
 #[test]
-fn a_database_without_its_file_or_of_another_cluster_is_refused() {
+fn open_rejects_another_clusters_checkpoint_or_a_bad_current_file() {
     let dir = tempfile::tempdir().unwrap();
     let (checkpoints, _) = open(dir.path());
     Living::new().checkpoint(&checkpoints);
@@ -431,7 +432,7 @@ fn a_database_without_its_file_or_of_another_cluster_is_refused() {
     }
 }
 
-/// The node may continue, and delete the files with the messages.
+/// While an external reader has a checkpoint open, the node may keep running and delete the blob files with its messages.
 #[test]
 fn an_outside_reader_can_read_messages_that_the_node_has_deleted() {
     let dir = tempfile::tempdir().unwrap();
@@ -518,7 +519,7 @@ fn a_whole_state_is_written_into_a_new_directory() {
 }
 
 #[test]
-fn a_state_of_a_newer_cluster_version_is_not_served() {
+fn checkpoint_of_an_unknown_cluster_version_fails_to_open() {
     let dir = tempfile::tempdir().unwrap();
     let mut living = Living::new();
     let checkpoints =
@@ -526,7 +527,7 @@ fn a_state_of_a_newer_cluster_version_is_not_served() {
     living.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION }));
     living.checkpoint(&checkpoints);
     living.is(&checkpoints.load_newest().unwrap());
-    // Applied directly to the state, as a later release does it.
+    // Apply the upgrade directly to the state, to imitate a later release.
     living.apply(ClusterCommand::Upgrade(Upgrade { cluster_version: NEWEST_CLUSTER_VERSION + 1 }));
     living.checkpoint(&checkpoints);
     drop(checkpoints);

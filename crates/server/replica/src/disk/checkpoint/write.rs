@@ -17,15 +17,15 @@ use crate::state::Applier;
 use crate::state::lock::StateLock;
 use crate::{Error, LostMessages};
 
-/// Sessions fetched in one step. `apply` waits for 10 to 100 microseconds.
+/// How many sessions a checkpoint copies in one step, during which `apply` waits for 10 to 100 microseconds.
 const SESSIONS: usize = 256;
 
-/// Messages fetched in one step.
+/// How many messages a checkpoint fetches from the state in one step.
 const MESSAGES: usize = 512;
 
 const EVICTED: usize = 512;
 
-/// Bytes of pieces in one batch when they are copied to another database.
+/// The batch size in bytes for copying pieces (rows of backlog items) to another database.
 const PIECES_AT_ONCE: u64 = 16 << 20;
 
 /// Interval between two checks of a state that is being rebuilt after a panic.
@@ -69,7 +69,8 @@ impl Checkpoints {
         }
     }
 
-    /// Returns `None` if a command panics in the meantime. Nothing was written then.
+    /// Tries once to write a checkpoint, and returns its header. Returns `None`, having written nothing, if a command panics in the
+    /// meantime.
     fn attempt(
         &self,
         source: &CheckpointSource<'_>,
@@ -113,7 +114,7 @@ impl Checkpoints {
         applier.messages.written();
         applier.messages.backlog.written();
         drop(applier);
-        // Here the buffer is freed, without delaying `apply`.
+        // Free the backlog buffer here, outside the lock, so that `apply` is not delayed.
         drop(taken.backlog);
         let counters = &self.counters;
         counters.checkpoints_written.one();
@@ -186,7 +187,7 @@ fn verify(database: &Database, cluster_id: u128) -> Result<(), Error> {
         return Err(database.damaged("a checkpoint just written has a digest that is not its own"));
     }
     snapshot.check_messages(&loaded)?;
-    // Files that are lost or damaged are no fault of this checkpoint, and are repaired.
+    // Do not fail verification over lost or damaged files: they are not this checkpoint's fault, and are repaired separately.
     let is_sound = database.files.is_checked() && database.files.damage.all().is_empty();
     match snapshot.check_backlog(&files)? {
         Err(damage)
@@ -198,11 +199,11 @@ fn verify(database: &Database, cluster_id: u128) -> Result<(), Error> {
     }
 }
 
-/// Writes a complete state into a new directory of checkpoints. `old` has what the state does not hold in memory. Returns
-/// the queued messages that it could not read there. Blocks.
+/// Writes a complete state into a new checkpoint directory. Data that the state does not hold in memory is copied from the database `old`.
+/// Returns the queued messages that could not be read. Blocks the thread.
 ///
 /// # Errors
-/// [`Error::Checkpoint`].
+/// [`Error::Checkpoint`] if the old database cannot be read or the new one cannot be written.
 pub(crate) fn write_whole(
     dir: &Path,
     head: &CheckpointHead,
@@ -232,7 +233,7 @@ pub(crate) fn write_whole(
             if batch.bytes() < PIECES_AT_ONCE {
                 return Ok(());
             }
-            // The directory is of no use before it is marked as complete.
+            // Writing several batches is safe here, because the directory is not used until it is marked as complete.
             database.write(std::mem::replace(&mut batch, database.batch()))
         })?;
     }

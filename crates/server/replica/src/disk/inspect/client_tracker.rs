@@ -1,5 +1,5 @@
-//! Follows the log and keeps the state that single commands do not contain: the client of each connection, and the numbers that are
-//! applied.
+//! Follows the log to supply what a single command does not show: which client a connection belongs to, and which command numbers were
+//! already applied.
 //!
 //! A proposal with an unknown result is sent again under its old number, so a command may be in the log more than once, but it counts
 //! once. The rules are those of the state (`broker/stores/cluster/command_stream.rs`), as far as the log shows them. Whether a connection still owned its
@@ -14,8 +14,8 @@ use quartet_packet::Utf8String;
 
 use super::LoggedCommand;
 
-/// Maximum number of connections that are remembered. Beyond it the oldest are forgotten. A node has fewer, and connections that end are
-/// removed.
+/// The maximum number of connections remembered; beyond it the oldest are forgotten. A node has fewer connections than this, and ended ones
+/// are removed.
 const MAXIMUM_CONNECTIONS: usize = 1 << 20;
 
 const PAGE: usize = 1000;
@@ -27,18 +27,18 @@ pub enum CommandOutcome {
     Counted,
     /// The command was applied before, and its node has sent it again.
     Repeated,
-    /// A command before it is missing, so its node sends both again.
+    /// The command was skipped because an earlier one is missing. Its node sends both again.
     Gap,
-    /// The boot of its node had ended.
+    /// The command was skipped because its node had since restarted or been declared down.
     BootOver,
 }
 
-/// The known connections and streams.
+/// Tracks, while the log is read, the client of each connection and the last applied command number of each node.
 #[derive(Debug, Default)]
 pub struct ClientTracker {
     /// The client id and the user of each connection.
     clients: BTreeMap<ConnectionId, (Utf8String, Utf8String)>,
-    /// The last number of each node's boot; `None` if the boot has ended.
+    /// For each node: its latest boot (incarnation), and the number of that boot's last applied command, or `None` if the boot has ended.
     streams: BTreeMap<NodeId, (Boot, Option<u64>)>,
 }
 
@@ -66,7 +66,7 @@ impl ClientTracker {
 
     /// Records the client of a connection.
     pub(super) fn knows(&mut self, connection: ConnectionId, client_id: &Utf8String, user: &Principal) {
-        // A copy: the text is a slice of its entry.
+        // Copy the strings, which would otherwise keep their whole log entry in memory.
         self.clients.insert(connection, (client_id.detach(), user.0.detach()));
         if self.clients.len() > MAXIMUM_CONNECTIONS {
             self.clients.pop_first();
@@ -79,12 +79,12 @@ impl ClientTracker {
         self.clients.get(&connection).map(|(client_id, _)| client_id)
     }
 
-    /// The user of a connection, likewise.
+    /// The user of a connection, if the connection is known.
     pub(crate) fn user(&self, connection: ConnectionId) -> Option<&Utf8String> {
         self.clients.get(&connection).map(|(_, user)| user)
     }
 
-    /// Whether a client has a connection that ends with this node's boot.
+    /// Whether the client has a known connection on `node`.
     #[must_use]
     pub fn is_connected(&self, client_id: &str, node: NodeId) -> bool {
         let from = |node| ConnectionId { node, boot: Boot(0), serial: 0 };
@@ -107,17 +107,17 @@ impl ClientTracker {
         (client, standing)
     }
 
-    /// Entries could not be read: the next number of each node is accepted.
+    /// Call after skipping unreadable entries. Whatever command number comes next from each node is then accepted.
     pub fn missed(&mut self) {
         self.streams.clear();
     }
 
-    /// The first number of a stream is accepted as the next one.
+    /// Decides from a command's number whether it was applied. The first number seen from a node is assumed to be in sequence.
     fn admit(&mut self, origin: Origin, number: u64) -> CommandOutcome {
         let fresh = (origin.boot, Some(number.saturating_sub(1)));
         let stream = self.streams.entry(origin.node).or_insert(fresh);
         if stream.0 < origin.boot {
-            // The log does not reach back to its NodeUp.
+            // A newer boot of the node, whose NodeUp is not in the available log: start counting afresh.
             *stream = fresh;
         }
         match &mut stream.1 {
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_is_tracked_through_its_connections() {
+    fn tracker_names_each_commands_client_and_detects_repeats_gaps_and_restarts() {
         let mut tracker = ClientTracker::default();
         let alice = Some(Utf8String::try_from("alice").unwrap());
         let mut met = |command| tracker.follow(&command);

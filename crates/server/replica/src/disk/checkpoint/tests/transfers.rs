@@ -1,4 +1,4 @@
-//! Tests of snapshots with backlogs: what a receiver keeps after a break, and what it refuses.
+//! Tests of snapshot transfers with backlogs: what the receiver keeps after an interruption, and what it rejects.
 
 use super::*;
 use crate::disk::backup::BackupExaminer;
@@ -33,7 +33,7 @@ fn stream(outgoing: &OutgoingCheckpoint<'_>, from: &StreamPosition) -> Vec<u8> {
     sent.map(|()| bytes).unwrap()
 }
 
-/// One attempt that breaks after `most` bytes. Returns the bytes that were to be sent, too.
+/// Makes one transfer attempt that is cut off after `most` bytes. Returns the length of the uncut stream, and the result.
 fn attempt(
     outgoing: &OutgoingCheckpoint<'_>,
     to: &Checkpoints,
@@ -49,13 +49,13 @@ fn attempt(
 }
 
 #[test]
-fn a_transfer_goes_on_after_every_break() {
+fn snapshot_transfer_resumes_after_each_interruption() {
     let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let ((ahead, _), (behind, _), mut living) = (open(from.path()), open(to.path()), Living::new());
     grow(&mut living, &ahead, 200);
     let database = ahead.database().unwrap();
     let outgoing = OutgoingCheckpoint::of(&database).unwrap();
-    // First amid the rows, and then amid the blocks.
+    // Interrupt the transfer first within the rows, and then within the message blocks.
     let mut sizes = [3000; 5].into_iter().chain([50_000; 9]);
     let received = sizes.find_map(|most| attempt(&outgoing, &behind, 7, most).1.ok()).expect("it arrives");
     living.is(&behind.adopt(&meta(&outgoing.head), &received).unwrap());
@@ -67,7 +67,7 @@ fn a_transfer_goes_on_after_every_break() {
 }
 
 #[test]
-fn files_outlive_a_restart_and_serve_only_later_checkpoints() {
+fn received_files_are_reused_after_a_restart_but_not_for_an_older_snapshot() {
     let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let ((ahead, _), (behind, _), mut living) = (open(from.path()), open(to.path()), Living::new());
     grow(&mut living, &ahead, 200);
@@ -90,7 +90,7 @@ fn files_outlive_a_restart_and_serve_only_later_checkpoints() {
 }
 
 #[test]
-fn a_damaged_file_of_the_receiver_is_refused_and_sent_again() {
+fn damaged_received_file_fails_the_transfer_and_the_next_transfer_succeeds() {
     let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let ((ahead, _), (behind, _), mut living) = (open(from.path()), open(to.path()), Living::new());
     grow(&mut living, &ahead, 200);
@@ -109,7 +109,7 @@ fn a_damaged_file_of_the_receiver_is_refused_and_sent_again() {
 }
 
 #[test]
-fn a_stream_without_a_piece_or_a_block_is_refused() {
+fn snapshot_or_backup_missing_backlog_items_or_messages_is_rejected() {
     let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let ((ahead, _), (behind, _), mut living) = (open(from.path()), open(to.path()), Living::new());
     grow(&mut living, &ahead, 100);
@@ -140,7 +140,7 @@ fn a_snapshot_is_installed_while_the_old_database_is_compacted() {
     living.checkpoint(&ahead);
     let (sent, received) = transfer(&ahead, &behind, || ());
     let old = behind.database().unwrap();
-    // With these, the removal takes long enough for a compaction to add a file.
+    // Filler files slow down the directory's removal enough for a compaction to add a file meanwhile.
     (0..5000).for_each(|number| fs::write(old.path().join(format!("filler-{number}")), "").unwrap());
     std::thread::scope(|scope| {
         let adopting = scope.spawn(|| behind.adopt(&sent, &received));
