@@ -1,4 +1,5 @@
-//! `quartet apply` and `quartet export` on clusters. How their file is read has unit tests.
+//! Tests `quartet apply`, which makes a cluster match a TOML file, and `quartet export`, which prints such a file. Parsing the file is
+//! covered by unit tests.
 
 use std::fs;
 
@@ -41,7 +42,7 @@ async fn one_node() -> Result<Plant> {
     Ok(plant)
 }
 
-/// All that the command prints.
+/// Runs `quartet apply` on a file with `text`, expects the exit code `code`, and returns stdout followed by stderr.
 async fn apply(plant: &Plant, text: &str, flags: &str, code: i32) -> Result<String> {
     let file = plant.cluster.directory().join("cluster.toml");
     fs::write(&file, text)?;
@@ -50,7 +51,7 @@ async fn apply(plant: &Plant, text: &str, flags: &str, code: i32) -> Result<Stri
 }
 
 #[test]
-fn an_export_makes_the_same_cluster_and_a_second_run_changes_nothing() -> Result<()> {
+fn applying_an_export_reproduces_the_cluster_and_reapplying_changes_nothing() -> Result<()> {
     story(LIMIT, async {
         let (one, other) = tokio::try_join!(one_node(), one_node())?;
         ensure!(apply(&one, ALL, "--dry-run", 3).await?.contains("+ streams.orders"));
@@ -77,7 +78,7 @@ fn an_export_makes_the_same_cluster_and_a_second_run_changes_nothing() -> Result
         apply(&other, &exported, "--secrets -", 0).await?;
         ensure!(other.run("export").await? == exported);
 
-        // What a section leaves out gets its default.
+        // A key that is removed from a section is reset to its default.
         let fewer = ALL
             .replace("window = 3\ndead_letters = \"failed\"\n", "")
             .replace("messages = 5", "age = \"1d\"");
@@ -92,7 +93,7 @@ fn an_export_makes_the_same_cluster_and_a_second_run_changes_nothing() -> Result
 }
 
 #[test]
-fn a_named_url_is_printed_nowhere() -> Result<()> {
+fn link_url_read_from_a_file_is_never_printed_by_apply_or_export() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         fs::write(plant.cluster.directory().join("url"), "http://127.0.0.1:9/sesame\n")?;
@@ -111,7 +112,7 @@ fn a_named_url_is_printed_nowhere() -> Result<()> {
 }
 
 #[test]
-fn all_mistakes_are_named_before_anything_changes() -> Result<()> {
+fn apply_reports_all_errors_with_line_numbers_and_changes_nothing() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         let before = plant.run("export").await?;
@@ -135,7 +136,7 @@ fn all_mistakes_are_named_before_anything_changes() -> Result<()> {
 }
 
 #[test]
-fn only_what_apply_has_made_is_pruned_and_no_message_goes_without_force() -> Result<()> {
+fn apply_prunes_only_what_it_created_and_needs_force_to_drop_messages() -> Result<()> {
     story(LIMIT, async {
         let mut plant = one_node().await?;
         let stream = |name: &str| format!("[streams.{name}]\nfilters = [\"{name}\"]\n");
@@ -191,7 +192,7 @@ fn only_what_apply_has_made_is_pruned_and_no_message_goes_without_force() -> Res
 }
 
 #[test]
-fn a_run_that_is_killed_goes_on_with_the_same_secrets() -> Result<()> {
+fn rerunning_a_killed_apply_keeps_the_secrets_it_had_generated() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let [file, secrets] =
@@ -221,7 +222,7 @@ fn a_run_that_is_killed_goes_on_with_the_same_secrets() -> Result<()> {
 }
 
 #[test]
-fn of_two_runs_at_once_none_succeeds_with_a_secret_that_does_not_count() -> Result<()> {
+fn of_two_concurrent_applies_only_one_succeeds_with_a_secret_and_it_is_valid() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         let file = plant.cluster.directory().join("cluster.toml");
@@ -242,7 +243,7 @@ fn of_two_runs_at_once_none_succeeds_with_a_secret_that_does_not_count() -> Resu
 }
 
 #[test]
-fn a_restart_of_dev_undoes_no_change_by_hand() -> Result<()> {
+fn restarting_dev_with_an_apply_file_keeps_manual_changes() -> Result<()> {
     story(LIMIT, async {
         let home = tempfile::tempdir()?;
         let file = home.path().join("cluster.toml");

@@ -1,4 +1,4 @@
-//! The quick build says that it is one, and has the same data as the release build.
+//! Tests that the quick (non-release) build identifies itself as such, and that it and the release build can read each other's data.
 
 use std::path::PathBuf;
 
@@ -9,7 +9,7 @@ use tokio::process::Command;
 use crate::storage::backlog_operator::{SHORT_HEADS, leave, one_node, publish_many};
 
 #[test]
-fn only_the_quick_build_says_so_in_its_version_and_in_a_benchmark() -> Result<()> {
+fn version_and_bench_output_say_quick_build_only_for_a_non_release_binary() -> Result<()> {
     story(LIMIT, async {
         let cluster = one_node("").await?;
         let program = env!("CARGO_BIN_EXE_quartet");
@@ -30,7 +30,8 @@ fn only_the_quick_build_says_so_in_its_version_and_in_a_benchmark() -> Result<()
     })
 }
 
-/// The two builds may have different copies of RocksDB. `make test-long` names the release build in `QUARTET_BIN`.
+/// The quick and the release build may link different copies of RocksDB, so each must be able to open the other's files. `make test-long`
+/// puts the release build's path in `QUARTET_BIN`.
 #[test]
 fn each_build_opens_the_data_of_the_other() -> Result<()> {
     story(LIMIT, async {
@@ -40,7 +41,8 @@ fn each_build_opens_the_data_of_the_other() -> Result<()> {
             one_node(&format!("[storage]\ncheckpoint_after = \"64 KiB\"\n{SHORT_HEADS}")).await?;
         let away = Connect::kept(Version::V5, "away");
         leave(&cluster, &away, "t").await?;
-        // Each start turns RocksDB's log into tables, so each build reads both kinds of file of the other.
+        // Each start converts RocksDB's write-ahead log into table files, so each build reads both the log and the tables that the other
+        // wrote.
         for next in [&quick, &release, &quick] {
             let before = cluster.metric(0, "quartet_checkpoint_index").await?;
             ensure!(publish_many(&cluster, "t", 500, 1000).await? == 0);

@@ -11,7 +11,7 @@ use quartet_tests::{
 };
 use serde_json::Value;
 
-/// Waits until `quartet cluster status` ends with this code: an election passes through others.
+/// Waits until `quartet cluster status` exits with `code`. During an election it may return other codes.
 async fn status(dev: &Dev, code: i32) -> Result<Finished> {
     eventually(&format!("the status is {code}"), SOON, || async {
         dev.run(&["cluster", "status"]).await?.expect_code(code).map(Some)
@@ -33,7 +33,7 @@ impl ByHand {
 
 impl Drop for ByHand {
     fn drop(&mut self) {
-        // It may have ended already.
+        // Ignore errors: the process may already have exited.
         drop(self.0.kill());
         drop(self.0.wait());
     }
@@ -58,7 +58,7 @@ fn a_handshake_finishes_through_the_balancer_after_its_node_was_killed() -> Resu
             publisher.read().await?;
             subscriber.read().await?;
 
-            // The status shows its node and its step.
+            // `session show` must report the publisher's node and the step of its open handshake.
             let shown = dev.run(&["session", "show", &bob, "--json"]).await?.expect_code(0)?.json()?;
             let step = shown.pointer("/handshakes/0/step").and_then(Value::as_str);
             ensure!(step == Some("awaiting-pubrel"), "bob's handshake: {shown:#}");
@@ -74,7 +74,7 @@ fn a_handshake_finishes_through_the_balancer_after_its_node_was_killed() -> Resu
             subscriber.join(dev.address()).await?;
             subscriber.drain(1).await?;
 
-            // It stays down, and the status says so. Started by hand, it returns.
+            // The killed node stays down, and the status is degraded. The node rejoins when it is started by hand.
             let degraded = status(&dev, 1).await?;
             ensure!(degraded.stdout.contains("degraded"), "{degraded:?}");
             let by_hand = ByHand::start(&dev.node_directory(node).join("quartet.toml"))?;
@@ -84,7 +84,7 @@ fn a_handshake_finishes_through_the_balancer_after_its_node_was_killed() -> Resu
             let mut client =
                 Client::connect(dev.node_address(node), &Connect::clean(version, unique("c"))).await?;
             client.ping().await?;
-            // It is stopped by hand too; the next round needs three nodes.
+            // Kill the hand-started node and restart `quartet dev`, because the next round needs all three nodes.
             drop(by_hand);
             status(&dev, 1).await?;
             dev.interrupt().await?;
@@ -94,9 +94,9 @@ fn a_handshake_finishes_through_the_balancer_after_its_node_was_killed() -> Resu
     })
 }
 
-/// Texts and exit codes of the status: 0 healthy, 1 degraded, 2 nothing is acknowledged, 2 nobody answers.
+/// Checks the texts and exit codes of `cluster status`: 0 for healthy, 1 for degraded, and 2 if the majority is lost or no node answers.
 #[test]
-fn status_and_wait_tell_how_it_is() -> Result<()> {
+fn cluster_status_text_and_exit_code_reflect_how_many_nodes_are_down() -> Result<()> {
     story(LIMIT, async {
         let home = tempfile::tempdir()?;
         let directory = home.path().join("dev");
@@ -138,7 +138,7 @@ fn status_and_wait_tell_how_it_is() -> Result<()> {
 
 /// Ctrl-C ends every process, and the next start on the same directory has all data.
 #[test]
-fn it_starts_again_with_all_its_data() -> Result<()> {
+fn dev_cluster_keeps_sessions_and_messages_across_ctrl_c_and_restart() -> Result<()> {
     story(LIMIT, async {
         let home = tempfile::tempdir()?;
         let mut dev = Dev::prepare(&home.path().join("dev"), &[])?;
@@ -167,7 +167,7 @@ fn it_starts_again_with_all_its_data() -> Result<()> {
         subscriber.join(dev.address()).await?;
         subscriber.drain(1).await?;
 
-        // A second one on the same directory is refused and disturbs nothing.
+        // A second `quartet dev` on the same directory must fail without disturbing the running cluster.
         let directory = dev.directory().to_string_lossy().into_owned();
         let second = quartet(["dev", "--dir", &directory]).await?;
         ensure!(second.code == Some(1), "a second quartet dev on one directory: {second:?}");
@@ -177,7 +177,7 @@ fn it_starts_again_with_all_its_data() -> Result<()> {
 
 /// With `--respawn-after` a killed node is started again.
 #[test]
-fn a_killed_node_is_started_again_if_asked() -> Result<()> {
+fn respawn_after_flag_restarts_a_killed_node() -> Result<()> {
     story(LIMIT, async {
         let home = tempfile::tempdir()?;
         let mut dev = Dev::prepare(&home.path().join("dev"), &["--respawn-after", "1"])?;
@@ -191,9 +191,9 @@ fn a_killed_node_is_started_again_if_asked() -> Result<()> {
     })
 }
 
-/// `quartet pub` and `quartet sub` are enough for the first minute.
+/// A newcomer can try `quartet dev` with just `quartet pub` and `quartet sub`, without another MQTT client.
 #[test]
-fn its_own_clients_are_enough_for_a_first_minute() -> Result<()> {
+fn quartet_sub_receives_what_quartet_pub_sends_at_every_qos() -> Result<()> {
     story(LIMIT, async {
         let home = tempfile::tempdir()?;
         let mut dev = Dev::prepare(&home.path().join("dev"), &[])?;
@@ -221,7 +221,7 @@ fn its_own_clients_are_enough_for_a_first_minute() -> Result<()> {
                 .expect_code(0)?
                 .stdout;
             let mut lines: Vec<&str> = said.lines().collect();
-            // Order holds within one QoS only.
+            // Sort the lines, because MQTT only guarantees order among messages of the same QoS.
             lines.sort_unstable();
             ensure!(lines == ["hello 0", "hello 1", "hello 2"], "sub printed `{said}`");
         }

@@ -1,5 +1,5 @@
-//! Texts for operators and users: a refused or lost client has a line in the log, a normal client has none. `quartet
-//! pub` and `sub` end where another try cannot help.
+//! Tests the diagnostics for operators and users. A rejected or lost client gets a log line, and a normal client does not. `quartet pub`
+//! and `sub` exit with an error when retrying cannot help.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 /// A command that cannot succeed must end before a person gives up waiting.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The largest packet of this cluster's nodes: small, so that the system accepts all of a message that is too large.
+/// Configures a small maximum packet size, so that an oversized message still fits completely into the operating system's socket buffers.
 const SMALL: &str = "[limits]\nmaximum_packet_size = \"64 KiB\"\n";
 
 /// The lines of a node's log about a client.
@@ -21,14 +21,14 @@ fn lines(cluster: &Cluster, node: usize, client: &str) -> Result<Vec<String>> {
 }
 
 #[test]
-fn each_refusal_has_a_line_that_says_who_and_why() -> Result<()> {
+fn each_rejection_is_logged_with_client_id_and_reason() -> Result<()> {
     story(LIMIT, async {
         let toml = SMALL.to_owned();
         let cluster =
             Cluster::start_with(ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() }).await?;
         let address = cluster.address(0);
 
-        // A will that no client may have.
+        // A will under `$SYS` is forbidden for every client, so the CONNECT is rejected and logged.
         let will = Some(Will::new("$SYS/broker/uptime", "0", 1));
         let refused = Connect { will, ..Connect::clean(Version::V311, "false-prophet") };
         let mut client = Client::open(address, Version::V311, "false-prophet").await?;
@@ -38,14 +38,14 @@ fn each_refusal_has_a_line_that_says_who_and_why() -> Result<()> {
         ensure!(said.contains("WARN") && said.contains("3.1.1") && said.contains("127."), "{said}");
         ensure!(said.contains("topics that begin with $"), "{said}");
 
-        // A packet that is too large.
+        // An oversized packet closes the connection, and the log names the limit.
         let mut client = Client::connect(address, &Connect::clean(Version::V311, "photographer")).await?;
         client.send(&frame::publish(Version::V311, "photo", vec![7; 70_000], 0, None, false)).await?;
         client.closed().await?;
         let said = cluster.logs(0, &["photographer"]).await?;
         ensure!(said.contains("WARN") && said.contains("maximum_packet_size"), "{said}");
 
-        // An invalid filter; the client continues.
+        // An invalid topic filter is rejected and logged, and the client stays connected.
         let mut client = Client::connect(address, &Connect::clean(Version::V5, "listener")).await?;
         ensure!(client.subscribe(1, &[("a/#/b", 0), ("a", 0)]).await? == [0x8f, 0]);
         let said = cluster.logs(0, &["listener"]).await?;
@@ -53,14 +53,14 @@ fn each_refusal_has_a_line_that_says_who_and_why() -> Result<()> {
         ensure!(said.contains("topic=\"a/#/b\""), "{said}");
         ensure!(client.subscribe(2, &[("$queue/nope", 1)]).await? == [0x83]);
         cluster.logs(0, &["no work queue of this name", "topic=\"$queue/nope\"", "quartet why"]).await?;
-        // A message to a topic of the broker.
+        // A PUBLISH to a reserved `$SYS` topic is rejected and logged.
         let mut client = Client::connect(address, &Connect::clean(Version::V5, "usurper")).await?;
         client.send(&frame::publish(Version::V5, "$SYS/broker/uptime", "1", 1, Some(1), false)).await?;
         ensure!(client.receive_ack(AckKind::PubAck, 1).await? == 0x90);
         let said = cluster.logs(0, &["usurper"]).await?;
         ensure!(said.contains("message refused") && said.contains("0x90"), "{said}");
 
-        // They stay connected, since their ends would add lines.
+        // Keep these clients connected, because losing them would add log lines and upset the count below.
         let mut connected = Vec::new();
         for (id, qos, topic, cause) in
             [("timer", 0, "$delayed/10s/a", "without a unit"), ("boss", 1, "$queue/jobs", "only for workers")]
@@ -71,12 +71,12 @@ fn each_refusal_has_a_line_that_says_who_and_why() -> Result<()> {
             connected.push(client);
         }
 
-        // A client that vanishes has a line, but no warning.
+        // A client whose connection is reset is logged at level INFO, not as a warning.
         Client::connect(address, &Connect::clean(Version::V5, "vanished")).await?.reset()?;
         let said = cluster.logs(0, &["vanished"]).await?;
         ensure!(said.contains("INFO"), "{said}");
 
-        // A normal DISCONNECT and a balancer's probe have no line.
+        // Neither a normal DISCONNECT nor a load balancer's TCP probe is logged.
         let mut client = Client::connect(address, &Connect::clean(Version::V5, "polite")).await?;
         client.send(&frame::disconnect()).await?;
         client.closed().await?;
@@ -84,7 +84,7 @@ fn each_refusal_has_a_line_that_says_who_and_why() -> Result<()> {
         for _ in 0..5 {
             drop(TcpStream::connect(address).await?);
         }
-        // Sent behind all of them.
+        // This last client is a marker: once its line is in the log, lines about the earlier connections would be there too.
         Client::connect(address, &Connect::clean(Version::V5, "the-last")).await?.reset()?;
         cluster.logs(0, &["the-last"]).await?;
         let lines_now = cluster.log(0)?.lines().count();
@@ -118,7 +118,7 @@ fn repeated_refusals_do_not_fill_the_log() -> Result<()> {
     })
 }
 
-/// `quartet pub` with a message of this size.
+/// Runs `quartet pub` with a payload of `size` bytes and the extra arguments `more`. Fails if it takes longer than `PATIENCE`.
 async fn publish(cluster: &Cluster, size: usize, more: &[&str]) -> Result<Finished> {
     let file = cluster.directory().join(format!("{size}.bin"));
     std::fs::write(&file, vec![7; size])?;
@@ -133,7 +133,7 @@ async fn publish(cluster: &Cluster, size: usize, more: &[&str]) -> Result<Finish
 }
 
 #[test]
-fn publishing_to_an_http_port_says_so() -> Result<()> {
+fn quartet_pub_to_an_http_port_fails_and_explains_that_the_port_speaks_http() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
         for address in [cluster.http_address(0), cluster.websocket_address(0)] {
@@ -145,7 +145,7 @@ fn publishing_to_an_http_port_says_so() -> Result<()> {
 }
 
 #[test]
-fn publishing_what_is_too_large_ends_with_an_error() -> Result<()> {
+fn quartet_pub_exits_with_an_error_for_an_oversized_message() -> Result<()> {
     story(LIMIT, async {
         let toml = SMALL.to_owned();
         let cluster =

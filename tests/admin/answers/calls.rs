@@ -1,4 +1,4 @@
-//! What the golden files cannot hold: calls that no command makes, and what 0.3.0 did not say.
+//! Tests the admin answers that the golden files cannot cover: calls that no command makes, and output added after release 0.3.0.
 
 use anyhow::{Result, ensure};
 use quartet_admin::links::PauseLink;
@@ -11,7 +11,7 @@ use quartet_tests::{Cluster, ClusterOptions, LIMIT, SOON, quartet, story};
 use crate::upgrade::release;
 
 #[test]
-fn a_route_is_a_call_too_and_an_older_node_says_that_it_lacks_it() -> Result<()> {
+fn http_operations_work_on_the_cluster_port_and_old_nodes_report_unsupported_ones() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 2, ..ClusterOptions::default() })?;
         cluster.node(1).set_binary(Some(release("0.5.0")?));
@@ -43,7 +43,7 @@ fn a_route_is_a_call_too_and_an_older_node_says_that_it_lacks_it() -> Result<()>
 }
 
 #[test]
-fn the_status_names_the_switches_for_tests() -> Result<()> {
+fn status_lists_test_only_environment_variables_that_are_set() -> Result<()> {
     story(LIMIT, async {
         const SWITCH: &str = "QUARTET_TEST_VERIFY_CHECKPOINTS";
         let cluster = Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;

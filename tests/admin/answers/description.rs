@@ -1,4 +1,4 @@
-//! Holds real answers against the OpenAPI description that a node serves.
+//! Validates real HTTP responses against the OpenAPI description that a node serves.
 
 use std::net::SocketAddr;
 
@@ -16,7 +16,7 @@ impl Description {
         Ok(Self { document })
     }
 
-    /// Each method with its path.
+    /// Returns the HTTP method and path of every described route.
     pub(crate) fn routes(&self) -> Vec<(String, String)> {
         let keys =
             |value: &Value| Vec::from_iter(value.as_object().into_iter().flat_map(|all| all.keys().cloned()));
@@ -27,7 +27,7 @@ impl Description {
         keys(paths).into_iter().flat_map(of_path).collect()
     }
 
-    /// Fails unless the answer is described, with exactly its fields.
+    /// Fails unless the OpenAPI document describes this response. The body must have all required fields and no undescribed ones.
     pub(crate) fn check(&self, method: &str, target: &str, status: &str, body: &str) -> Result<()> {
         let path = target.split('?').next().unwrap_or_default();
         let fits = |route: &str| {

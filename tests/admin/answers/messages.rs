@@ -10,7 +10,7 @@ async fn run(cluster: &Cluster, words: &str) -> Result<String> {
     Ok(cluster.run(0, &Vec::from_iter(words.split(' '))).await?.expect_code(0)?.stdout)
 }
 
-/// The items of all pages that a command prints.
+/// Runs the command `words` with `--json`, and collects the array field `list` from every page of its output.
 async fn items(cluster: &Cluster, words: &str, list: &str) -> Result<Vec<Value>> {
     let mut all = Vec::new();
     for page in run(cluster, &format!("{words} --json")).await?.lines() {
@@ -19,7 +19,8 @@ async fn items(cluster: &Cluster, words: &str, list: &str) -> Result<Vec<Value>>
     Ok(all)
 }
 
-/// Waits until each handshake of `stuck` has this topic and this kind of age.
+/// Waits until the handshakes of the client `stuck` are listed as `expected`. Each entry is a topic followed by `exact` or `minimum` for
+/// the handshake's age; `?` means unknown.
 async fn handshakes_become(cluster: &Cluster, expected: [&str; 4]) -> Result<()> {
     eventually("the handshakes are listed", SOON, || async {
         let found = items(cluster, "session handshakes stuck", "handshakes").await?;
@@ -61,7 +62,7 @@ fn a_handshake_shows_its_topic_and_age_only_where_they_are_known() -> Result<()>
 }
 
 #[test]
-fn a_queue_and_the_publishers_of_retained_messages_are_listed_across_a_restart() -> Result<()> {
+fn queue_listing_and_publishers_of_retained_messages_survive_a_restart() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         run(&cluster, "settings set queued_in_memory=4").await?;
@@ -75,7 +76,7 @@ fn a_queue_and_the_publishers_of_retained_messages_are_listed_across_a_restart()
         let mut sender = Client::connect(cluster.address(0), &Connect::kept(Version::V5, "sender")).await?;
         sender.send(&frame::publish_with(Version::V5, "state/a", "on", 1, Some(1), false, true, &[])).await?;
         sender.receive_ack(AckKind::PubAck, 1).await?;
-        // Together they are more than one page may read.
+        // These payloads total more bytes than one page of the queue listing may read.
         let payloads = Vec::from_iter((0..30).map(|number| format!("\x1b{number}{}", "x".repeat(50_000))));
         for payload in &payloads {
             sender.publish("orders", payload, 1, 1).await?;

@@ -1,13 +1,13 @@
-//! The answers that operators get, held by golden files that were recorded from release 0.3.0.
+//! Compares the answers of the HTTP API and of operator commands with golden files recorded from release 0.3.0.
 //!
-//! A file is also its own script. A line at the margin is a step, and the indented lines below it are its answer:
+//! A golden file is also the test's script. An unindented line is a step, and the indented lines below it are the expected answer:
 //!
 //! ```text
 //!   METHOD PATH [BODY]   a request to /api/v1 of node-1, with the token of a writer
 //!   $ WORDS              a command
 //!   ! ACTION             see `Plant::act`
 //! ```
-//! `QUARTET_BLESS=1` writes the answers anew. Only additions may differ then.
+//! `QUARTET_BLESS=1` rewrites the expected answers. The resulting diff may only contain additions.
 
 mod calls;
 pub(crate) mod description;
@@ -26,31 +26,32 @@ use tokio::time::{Instant, sleep};
 
 use plant::{Plant, last_release};
 
-/// Fields whose values differ between two runs, or two releases. Their types count.
+/// JSON fields whose values differ between runs or releases. Only their types are compared.
 const VOLATILE: &str = "applied behaviour boot cluster_id committed digest index lag last_log leader_id loaded messages_received \
     messages_sent newest_behaviour node_id process_id release serial since stream term time version at";
 
 #[test]
-fn the_api_answers_as_recorded() -> Result<()> {
+fn http_api_responses_match_the_golden_file() -> Result<()> {
     story(LIMIT, async { follow("http.txt", None, quartet_binary()?).await })
 }
 
 #[test]
-fn commands_answer_as_recorded() -> Result<()> {
+fn command_output_matches_the_golden_file() -> Result<()> {
     story(LIMIT, async { follow("commands.txt", None, quartet_binary()?).await })
 }
 
 #[test]
-fn commands_of_the_last_release_get_these_answers() -> Result<()> {
+fn previous_release_cli_against_current_nodes_matches_the_golden_file() -> Result<()> {
     story(LIMIT, async { follow("commands.txt", None, last_release()?).await })
 }
 
 #[test]
-fn nodes_of_the_last_release_give_these_answers() -> Result<()> {
+fn current_cli_against_previous_release_nodes_matches_the_golden_file() -> Result<()> {
     story(LIMIT, async { follow("commands.txt", Some(last_release()?), quartet_binary()?).await })
 }
 
-/// Takes the steps of a file, with these programs for the nodes and for commands.
+/// Runs the steps of a golden file and compares the answers. `nodes` is the binary for the nodes (`None`: the current build), and
+/// `commands` the binary for the command line.
 async fn follow(file: &str, nodes: Option<PathBuf>, commands: PathBuf) -> Result<()> {
     let is_older = commands != quartet_binary()?;
     let blesses = std::env::var_os("QUARTET_BLESS").is_some() && nodes.is_none() && !is_older;
@@ -60,7 +61,8 @@ async fn follow(file: &str, nodes: Option<PathBuf>, commands: PathBuf) -> Result
     while let Some(step) = lines.next() {
         let below = std::iter::from_fn(|| lines.next_if(|line| line.starts_with(' ')));
         let expected: String = below.map(|line| format!("{line}\n")).collect();
-        // A node may apply a change a moment after the one that has answered, so a step that only reads is repeated.
+        // The queried node may apply a change slightly later than the node that confirmed it, so read-only steps are retried until they
+        // match.
         let reads =
             step.starts_with("GET") || step.split(' ').any(|word| ["list", "show", "status"].contains(&word));
         if reads && blesses {
@@ -69,7 +71,8 @@ async fn follow(file: &str, nodes: Option<PathBuf>, commands: PathBuf) -> Result
         let until = Instant::now() + SOON;
         let answer = loop {
             let answer: String = plant.take(step).await?.lines().map(|line| format!("  {line}\n")).collect();
-            // A command checks the backup that it gets, and cannot do that for a behaviour that is newer than itself.
+            // The backup command verifies the backup that it receives. An older binary cannot do that for a newer cluster version, so
+            // accept that error.
             let is_too_new =
                 is_older && step.starts_with("$ backup") && answer.contains("this release knows");
             if blesses || is_too_new || answer == expected {
@@ -89,7 +92,7 @@ async fn follow(file: &str, nodes: Option<PathBuf>, commands: PathBuf) -> Result
     Ok(())
 }
 
-/// An answer without what differs between runs: JSON on one line, or text without its numbers.
+/// Normalizes an answer by masking what differs between runs. JSON is printed on one line; in plain text, numbers become `#`.
 fn steady(text: &str) -> String {
     match serde_json::from_str(text) {
         Ok(mut value) => {
@@ -120,24 +123,24 @@ fn steady_json(key: &str, value: &mut Value) {
     let is_volatile = VOLATILE.split(' ').any(|known| known == key) || key.contains("_milliseconds");
     match value {
         Value::Object(fields) => {
-            // Only nodes under test have them.
+            // Only nodes started by tests report `test_switches`.
             fields.remove("test_switches");
-            // 0.3.0 lacks them. `tests/storage/backlog_operator.rs` and `tests/clients/browser` check them.
+            // Drop objects that release 0.3.0 lacks. `tests/storage/backlog_operator.rs` and `tests/clients/browser` check them.
             fields.retain(|key, value| {
                 !(["backlog", "limits", "machine"].contains(&key.as_str()) && value.is_object())
             });
-            // 0.3.0 lacks these too. `tests/security/users` and `tests/storage/collectors` check them.
+            // Drop more fields that release 0.3.0 lacks. `tests/security/users` and `tests/storage/collectors` check them.
             if fields.contains_key("made_milliseconds") || fields.contains_key("removed") {
                 fields.retain(|key, _| {
                     !["users", "tokens", "stream_messages", "delayed_messages", "empty_groups", "loaded"]
                         .contains(&key.as_str())
                 });
             }
-            // 0.5.0 lacks these. `tests/restarts` checks them.
+            // Drop fields that release 0.5.0 lacks. `tests/restarts` checks them.
             let of_restarts =
                 ["resumed_handshakes", "open_resumed_handshakes", "stuck", "qos2_window", "idempotency_keys"];
             fields.retain(|key, _| !of_restarts.contains(&key.as_str()));
-            // 0.5.0 lacks these too. `messages.rs` checks them.
+            // Drop the time and publisher of retained messages, which release 0.5.0 lacks. `messages.rs` checks them.
             fields.retain(|key, _| !["set_at", "set_by"].contains(&key.as_str()));
             if fields.contains_key("definition") {
                 fields.retain(|key, _| {
@@ -153,7 +156,8 @@ fn steady_json(key: &str, value: &mut Value) {
                     .contains(&key.as_str())
                 });
             }
-            // A link's runner starts and stops by itself. The size of a backup depends on its release.
+            // Mask a link's runtime status, because its task starts and stops on its own. Mask a backup's size, which depends on the
+            // release.
             let own = match (fields.get("definition"), fields.get("made_milliseconds")) {
                 (Some(_), _) if fields["state"] == "paused" => "node last_error last_error_milliseconds_ago",
                 (Some(_), _) => "node last_error last_error_milliseconds_ago state",
@@ -165,14 +169,14 @@ fn steady_json(key: &str, value: &mut Value) {
             }
             fields.iter_mut().for_each(|(key, value)| steady_json(key, value));
         }
-        // New settings are no change of the API.
+        // Compare only two of the settings, because adding a setting does not change the API.
         Value::Array(items) if key == "settings" => {
             items.retain(|one| one["key"] == "maximum_sessions" || one["key"] == "maximum_session_expiry");
         }
         Value::Array(items) => items.iter_mut().for_each(|item| steady_json(key, item)),
         Value::Number(_) if is_volatile => *value = json!(0),
         Value::String(_) if is_volatile => *value = json!("*"),
-        // The port of a client.
+        // Mask a client's address, whose port differs between runs.
         Value::String(text) if key == "address" && text.starts_with("127.") => *value = json!("*"),
         _ => {}
     }

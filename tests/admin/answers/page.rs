@@ -17,7 +17,7 @@ A request needs [a token](users.md#api-tokens): [examples](operations.md#the-sam
 ";
 
 #[test]
-fn the_page_of_the_http_api_is_up_to_date() -> Result<()> {
+fn http_api_doc_page_matches_the_openapi_description() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
         let document: Value =

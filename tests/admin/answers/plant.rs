@@ -1,4 +1,5 @@
-//! A small cluster with one of everything that operators can look at, and the steps that are taken on it.
+//! The fixture of the golden-file tests: a small cluster with one of everything that operators can inspect, and the code that runs each
+//! script step.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,17 +21,17 @@ const WRITER: &str = "Authorization: Bearer 0f1e2d3c4b5a69788796a5b4";
 const READER: &str = "Authorization: Bearer 1f1e2d3c4b5a69788796a5b4";
 const TOKENS: &str = "ops 0f1e2d3c4b5a69788796a5b4\nguest 1f1e2d3c4b5a69788796a5b4 read\n";
 
-/// Each request has these: a key for publishing, and what a WebSocket needs.
+/// Headers sent with every request: an idempotency key for publishing, and the headers of a WebSocket upgrade.
 const HEADERS: &str = "Idempotency-Key: 1\r\nSec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\nSec-WebSocket-Version: 13\r\n\
     Sec-WebSocket-Protocol: mqtt";
 
-/// The program of the last release.
+/// The path of the `quartet` binary of the previous release.
 pub(super) fn last_release() -> Result<PathBuf> {
     Ok(crate::upgrade::last_release()?.1)
 }
 
-/// Two voters and a node that waits to be added. `alice` is connected to node-2 with a will and open handshakes; `bob/ä` is away, and
-/// has a queue.
+/// The test cluster: two voters, and a third node that waits to be added. The client `alice` is connected to node-2 with a will and open
+/// handshakes. The client `bob/ä` is offline and has queued messages.
 pub(super) struct Plant {
     cluster: Cluster,
     description: Description,
@@ -66,11 +67,11 @@ impl Plant {
         let will = Some(Will { delay: 30, retain: true, ..Will::new("gone/alice", "x", 1) });
         let connect = Connect { will, ..Connect::kept(Version::V5, "alice") };
         let mut alice = Client::connect(cluster.address(1), &connect).await?;
-        // With Retain As Published and the identifier 9.
+        // Subscribe at QoS 2 with Retain As Published and Subscription Identifier 9.
         alice.send(&frame::subscribe_with(Version::V5, 1, &[("plant/+", 0b1010)], &[0x0B, 9])).await?;
         alice.receive_suback(1).await?;
         alice.subscribe(2, &[("$share/crew/jobs/#", 1)]).await?;
-        // The second has a Message Expiry Interval and a Content Type.
+        // The second message has a Message Expiry Interval and a Content Type.
         for (id, topic, properties) in
             [(7, "plant/a", &[][..]), (8, "plant/b", &[2, 0, 1, 0, 0, 3, 0, 1, b't'])]
         {
@@ -83,7 +84,8 @@ impl Plant {
         Ok(Self { cluster, description, alice, commands })
     }
 
-    /// Takes a step, and returns its answer. `HOST` stands for the cluster's address, and `DIR` for its directory.
+    /// Runs one step of a golden file and returns its normalized answer. In both, `HOST` stands for the cluster's address and `DIR` for its
+    /// directory.
     pub(super) async fn take(&mut self, step: &str) -> Result<String> {
         let host = format!("{}:", self.cluster.address(0).ip());
         let directory = self.cluster.directory().display().to_string();
@@ -105,7 +107,8 @@ impl Plant {
         Ok(command)
     }
 
-    /// The exit code, and the output or else the error. The name of the node that was asked is left out of errors.
+    /// Runs a command. Returns its exit code, and its stdout or, if that is empty, its stderr. Node names in stderr are masked, because
+    /// either node may answer.
     async fn run(&self, words: &str) -> Result<(String, String)> {
         let ended = self.command(words)?.output().await?;
         let error = String::from_utf8(ended.stderr)?.replace("node-1", "NODE").replace("node-2", "NODE");
@@ -113,7 +116,8 @@ impl Plant {
         Ok((ended.status.code().context("a signal")?.to_string(), text))
     }
 
-    /// The status with the headers that differ between routes, and the body. Of a stream it reads only the beginning.
+    /// Sends an HTTP request. Returns the status with the route-specific headers, and the body. Of a streaming response, only the first
+    /// record is read.
     async fn request(&mut self, method: &str, rest: &str) -> Result<(String, String)> {
         let (path, body) = rest.split_once(' ').unwrap_or((rest, ""));
         let body = if body == "LARGE" { " ".repeat((1 << 20) + 1) } else { body.to_owned() };
@@ -174,7 +178,7 @@ impl Plant {
             "alice is traced" => {
                 let mut trace =
                     self.command("trace alice")?.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-                // Its first line says that it watches.
+                // Wait for the first line on stderr, which says that the trace has started.
                 let mut errors = BufReader::new(trace.stderr.take().context("piped")?).lines();
                 errors.next_line().await?;
                 self.alice.publish("traced", "x", 1, 20).await?;

@@ -1,4 +1,4 @@
-//! Configurations of Mosquitto on a machine in memory, and databases with any damage.
+//! Tests the import of Mosquitto configurations from an in-memory file system, and of intact and corrupted `mosquitto.db` files.
 
 #[cfg(test)]
 mod tests {
@@ -14,7 +14,7 @@ mod tests {
     use quartet_import::mosquitto::Placement;
     use quartet_import::{CertificateHolder, Installation, Machine, Node, Outcome, mosquitto};
 
-    /// The files, and the paths that were read.
+    /// A fake `Machine`: the file contents by path, and a record of every path that was read.
     struct Files(BTreeMap<PathBuf, Vec<u8>>, RefCell<Vec<PathBuf>>);
 
     impl Machine for Files {
@@ -89,7 +89,7 @@ mod tests {
         installation.configuration(&nodes[0], &nodes, "data").parse().expect("TOML")
     }
 
-    /// Each listener as its address, with `open` if it takes anonymous clients, and its identity.
+    /// Summarizes the generated listeners as text: for each its address, `open` if it admits anonymous clients, and its `identity` setting.
     fn listeners(installation: &Installation, hosts: &[&str]) -> String {
         let shown = |listener: &toml::Value| {
             let text = |key| listener.get(key).and_then(toml::Value::as_str);
@@ -174,14 +174,14 @@ mod tests {
         installation.state.users.iter().map(line).collect()
     }
 
-    /// The note whose original has these words.
+    /// Returns the outcome and text of the first report note whose `original` contains `words`.
     fn note<'a>(installation: &'a Installation, words: &str) -> (Outcome, &'a str) {
         let note = installation.notes.iter().find(|note| note.original.contains(words)).expect(words);
         (note.outcome, &note.text)
     }
 
     #[test]
-    fn a_listener_that_lets_nobody_in_gives_the_others_no_password_file() {
+    fn listener_that_admits_nobody_is_dropped_and_adds_no_password_file() {
         let installation =
             read("per_listener_settings true; listener 1 ::1; listener 2 ::1; allow_anonymous true");
         assert_eq!(
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_is_for_no_listener_of_another_file() {
+    fn option_in_an_included_file_does_not_apply_to_a_listener_of_another_file() {
         let included: [(&str, &[u8]); 2] =
             [("/etc/m/d/a.conf", b"listener 2 ::1"), ("/etc/m/d/b.conf", b"allow_anonymous true")];
         let conf = "per_listener_settings true\nlistener 1 ::1\ninclude_dir d\npassword_file passwd";
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn plugins_that_read_files_are_those_files_and_any_other_closes_everything() {
+    fn password_and_acl_file_plugins_are_imported_and_unknown_plugins_deny_all_access() {
         let (users, list) = (
             "/lib/mosquitto_password_file.so; plugin_opt_password_file passwd",
             r"C:\m\mosquitto_acl_file.dll; auth_opt_acl_file acl",
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_inside_a_level_allows_nothing_that_mosquitto_2_1_did_not() {
+    fn allow_pattern_with_placeholder_inside_a_level_is_disabled_for_mosquitto_2_1() {
         let list: &[u8] = b"pattern a/x%c\npattern deny b/%u-\npattern read c/%c\ntopic read $share/g/d\n";
         let copy = |conf| {
             file(&read_with(conf, &[("/etc/m/list", list)]).expect("read"), "access-list").expect("a list")
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_that_mosquitto_passes_over_are_left_out_and_not_shown() {
+    fn password_lines_that_mosquitto_ignores_are_skipped_without_leaking_secrets() {
         let odd: &[u8] =
             b"# K\xfcche\nsesame\nann:$6$old\nbob:sesame\neve:$2b$unknown\n ann : $7$new:remark\n";
         let installation =
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn the_files_of_go_auth_allow_nothing_that_it_denied() {
+    fn import_of_go_auth_files_allows_nothing_that_the_plugin_denied() {
         let passwords: &[u8] = b"ann:PBKDF2$sha512$100$c2FsdA==$aGFzaA==\nbob:$2y$10$of-another-hasher\na+b:PBKDF2$sha512$100$c2FsdA==$aGFzaA==\n";
         let list: &[u8] =
             b"topic read news/#\ntopic deny +/secret\npattern own/%u/#\nuser ann\ntopic #\ntopic read $SYS/#\nuser nobody\ntopic #\n";
@@ -284,7 +284,7 @@ mod tests {
         for (user, action, topic, allowed) in [
             ("ann", Action::Publish, "news/today", true),
             ("ann", Action::Receive, "$SYS/load", true),
-            // There a denial wins over the rules of a user, and its wildcard matches `$SYS`.
+            // In go-auth a general denial overrides a user's own rules, and its leading wildcard also matches `$SYS`.
             ("ann", Action::Publish, "news/secret", false),
             ("ann", Action::Receive, "$SYS/secret", false),
             ("cy", Action::Receive, "news/today", true),
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn certificates_are_followed_on_this_machine_and_copied_for_others() {
+    fn certificates_are_used_in_place_locally_and_copied_for_other_machines() {
         let conf = "listener 1 ::1\ncertfile /etc/m/pem\nkeyfile /mosquitto/pem\nconnection b\naddress h\nbridge_cafile pem\ntopic a";
         let here = read_with(conf, &[]).expect("read");
         assert_eq!(table(&here, &[])["listener"][0]["certificate"].as_str(), Some("/etc/m/pem"));
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn what_devices_notice_has_a_note_without_a_line_and_the_rest_is_the_same() {
+    fn report_flags_differences_that_clients_notice_even_for_unconfigured_defaults() {
         let installation = read(
             "pid_file p; log_dest file l; log_dest topic; listener 1 ::1; certfile pem; keyfile pem; password_file passwd",
         );
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_listen_at_their_own_addresses() {
+    fn listener_addresses_are_rewritten_to_the_address_of_each_node() {
         let installation =
             read("allow_anonymous true; listener 1 192.0.2.9; listener 2 127.0.0.1; listener 2883 ::");
         let machines = ["192.0.2.1", "two.example", "2001:db8::3"];
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn each_line_of_each_file_has_one_note() {
+    fn each_option_line_of_main_and_included_files_gets_one_report_note() {
         let conf = "# a comment\n\n\tmax_queued_messages 5\ninclude_dir conf.d\nno_such_option secret\npersistent_client_expiration 2w\n";
         let included: [(&str, &[u8]); 4] = [
             ("/etc/m/conf.d/B.conf", b"max_queued_messages 7"),
@@ -406,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_name_their_line() {
+    fn invalid_configuration_fails_with_an_error_that_names_line_and_cause() {
         for (conf, wanted) in [
             ("listener x", "m.conf:1: listener: write a port"),
             ("listener 1 nowhere", "its host has no address"),
@@ -456,7 +456,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_that_end_inside_a_level_rename_the_same_topics() {
+    fn bridge_prefixes_that_end_inside_a_topic_level_are_extended_to_whole_levels() {
         for (topic, wanted) in [
             (
                 r#"/devices/# out 2 "" site"#,
@@ -481,7 +481,8 @@ mod tests {
         );
     }
 
-    /// A session with a subscription and a message at each step, as a machine of this byte order and padding writes it.
+    /// Builds a `mosquitto.db` with one session, a subscription, and a message at each handshake step. `native` and `padding` give the byte
+    /// order and struct padding of the machine that writes it.
     fn database(native: fn(u64) -> [u8; 8], padding: &[u8]) -> Vec<u8> {
         let record = |kind: u8, parts: &[&[u8]]| {
             [&[0, 0, 0, kind, 0, 0, 0, parts.concat().len() as u8][..], &parts.concat()].concat()
@@ -529,10 +530,11 @@ mod tests {
     }
 
     #[test]
-    fn databases_of_all_machines_give_the_same_state() {
+    fn database_gives_the_same_state_in_any_byte_order_and_padding() {
         let broker = build(&database(u64::to_le_bytes, &[0; 4])).expect("read");
         let found = broker.statistics();
-        // The expired message stays in flight and leaves the queue. The unreleased one is routed.
+        // The expired message is kept where it is in flight, and dropped where it is only queued. The client's QoS 2 message that awaits
+        // PUBREL is routed.
         assert_eq!(
             (found.inflight, found.queued_messages, found.unreleased, found.retained_messages),
             (2, 2, 1, 1)
@@ -541,9 +543,9 @@ mod tests {
     }
 
     #[test]
-    fn zeros_at_the_end_are_refused_with_the_part_that_is_sound() {
+    fn database_with_zeroed_tail_is_rejected_and_the_error_gives_the_intact_length() {
         let whole = database(u64::to_le_bytes, &[0; 4]);
-        // The last record has 16 bytes.
+        // Always zero at least the whole last record, which has 16 bytes.
         for kept in 40..=whole.len() - 16 {
             let zeroed = [&whole[..kept], &vec![0; whole.len() - kept]].concat();
             let said = build(&zeroed).expect_err("refused");
@@ -559,7 +561,7 @@ mod tests {
     }
 
     #[test]
-    fn a_database_that_is_not_there_yet_is_told_from_one_that_is_never_written() {
+    fn report_distinguishes_unwritten_empty_disabled_and_sqlite_databases() {
         let said = |conf, files: &[(&str, &[u8])]| {
             note(&read_with(conf, files).expect("read"), "the database").1.to_owned()
         };
@@ -570,7 +572,7 @@ mod tests {
     }
 
     #[test]
-    fn any_damage_is_refused_or_gives_a_sound_state() {
+    fn corrupted_database_is_rejected_or_gives_a_state_that_meets_all_invariants() {
         let whole = database(u64::to_le_bytes, &[0; 4]);
         let mut refused = (0..whole.len()).filter(|length| build(&whole[..*length]).is_err()).count();
         for (at, value) in

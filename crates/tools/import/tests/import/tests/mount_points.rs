@@ -21,7 +21,7 @@ fn list(installation: &Installation) -> &str {
 }
 
 #[test]
-fn what_cannot_become_a_tenant_stays_closed() {
+fn listener_is_left_out_if_its_mount_point_cannot_become_a_tenant() {
     let named = ["a", "/a/", "a/b/", "a b/", "$a/", "spBv1.0/"].map(|name| {
         (read(&format!("allow_anonymous false; {}", TWO.replace("a/", name))), "a name and one slash")
     });
@@ -81,7 +81,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 300, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_tenant_gets_no_more_than_below_its_mount_point_and_less_only_with_a_note(lines in vec(line(), 1..7)) {
+    fn tenant_gains_no_rights_over_its_mount_point_and_lost_rights_are_reported(lines in vec(line(), 1..7)) {
         let installation = with_rules(&lines.concat());
         prop_assume!(!installation.state.tenants.is_empty());
         let [old, new] = [&lines.concat(), list(&installation)].map(|text| AccessList::parse(text).expect(text));
