@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail, ensure};
 use quartet_tests::{LIMIT, Loopback, quartet, story};
 use serde_json::Value;
 
-/// The doctor's finding on one subject.
+/// Returns the verdict, observation and remedy that `quartet doctor` reported for the check named `what`.
 fn said<'a>(findings: &'a [Value], what: &str) -> Result<(&'a str, &'a str, &'a str)> {
     let finding = findings.iter().find(|finding| finding["what"] == what);
     let finding = finding.with_context(|| format!("nothing of {what} in {findings:?}"))?;
@@ -17,7 +17,7 @@ fn said<'a>(findings: &'a [Value], what: &str) -> Result<(&'a str, &'a str, &'a 
 }
 
 #[test]
-fn planted_mistakes_are_found() -> Result<()> {
+fn doctor_reports_each_configuration_mistake_with_a_remedy() -> Result<()> {
     story(LIMIT, async {
         let loopback = Loopback::take()?;
         let (mqtt, mqtts, peers) = (loopback.port(1883), loopback.port(8883), loopback.port(2883));
@@ -48,7 +48,7 @@ fn planted_mistakes_are_found() -> Result<()> {
             "#
         );
         fs::write(&config, text)?;
-        // Another process has the port for clients, and something that is no node has a peer's port.
+        // Occupy the MQTT port, and put a listener that is not a Quartet node on a peer's port.
         let taken = TcpListener::bind(mqtt)?;
         let stranger = TcpListener::bind(other)?;
         let finished = quartet(["doctor", "--json", "--config", &config.display().to_string()]).await?;
@@ -67,7 +67,7 @@ fn planted_mistakes_are_found() -> Result<()> {
             ensure!(said.0 == verdict, "{what}: {said:?}");
             ensure!(said.1.contains(found) && said.2.contains(remedy), "{what}: {said:?}");
         }
-        // Correct things are listed too, and the disk is measured.
+        // The report also lists checks that passed, and the measured latency of synced writes.
         ensure!(said(&findings, "cluster.address")?.0 == "good", "{findings:?}");
         ensure!(said(&findings, "disk, synced writes")?.1.contains("99 of 100 within"), "{findings:?}");
         ensure!(said(&findings, "clock").is_ok() && !directory.path().join("data").exists(), "{findings:?}");

@@ -1,4 +1,4 @@
-//! The status says what is wrong while messages are dropped or clients are kept out, and holds up no restart for it.
+//! Tests the alarms in the cluster status. They report dropped messages and rejected clients, but must not block a restart.
 
 use std::fs;
 use std::net::TcpListener;
@@ -11,7 +11,7 @@ use serde_json::Value;
 const ANN: &str = "ann:$6$c2FsdA==$E491yrR9AdCoE7rbOPYS3EZgSuZpVE65AD9xko08s6floNesY/Zpe9zMVvLix4S2FiQSJ99RIkNvhHomNO9uLw==\n";
 const BOB: &str = "bob:$6$c2FsdA==$E491yrR9AdCoE7rbOPYS3EZgSuZpVE65AD9xko08s6floNesY/Zpe9zMVvLix4S2FiQSJ99RIkNvhHomNO9uLw==\n";
 
-/// Waits until the status has these alarms and no others, and is healthy only without any.
+/// Waits until the status lists exactly the alarms in `kinds`. The status must be healthy if and only if `kinds` is empty.
 async fn alarms_become(cluster: &Cluster, kinds: &[&str]) -> Result<()> {
     until(&format!("the troubles are {kinds:?}"), || async {
         let status =
@@ -33,7 +33,7 @@ async fn one_node(toml: &str) -> Result<Cluster> {
 }
 
 #[test]
-fn a_full_queue_is_an_alarm_that_holds_up_nothing() -> Result<()> {
+fn drops_from_a_full_queue_raise_an_alarm_but_the_node_stays_ready() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = one_node("[settings]\nmaximum_queued_messages = 2\n").await?;
         let mut away = Client::connect(cluster.address(0), &Connect::kept(Version::V311, "away")).await?;
@@ -55,7 +55,7 @@ fn a_full_queue_is_an_alarm_that_holds_up_nothing() -> Result<()> {
         })
         .await?;
 
-        // The next start replays the drops, which are no news.
+        // After a restart the node replays the drops from its log. They must not raise the alarm again.
         cluster.kill(0)?;
         cluster.restart_all().await?;
         cluster.command(&["status"]).await?.expect_code(0).map(drop)
@@ -63,7 +63,7 @@ fn a_full_queue_is_an_alarm_that_holds_up_nothing() -> Result<()> {
 }
 
 #[test]
-fn a_node_above_its_memory_mark_is_not_ready() -> Result<()> {
+fn node_above_its_memory_threshold_raises_alarms_and_is_not_ready() -> Result<()> {
     story(LIMIT, async {
         let cluster = one_node("[limits]\nmemory_mark = \"1 MiB\"\n").await?;
         alarms_become(&cluster, &["memory-mark", "publishers-slowed"]).await?;
@@ -74,9 +74,9 @@ fn a_node_above_its_memory_mark_is_not_ready() -> Result<()> {
 }
 
 #[test]
-fn a_login_server_that_is_down_is_an_alarm() -> Result<()> {
+fn unresponsive_login_server_raises_an_alarm() -> Result<()> {
     story(LIMIT, async {
-        // It takes connections and never answers.
+        // A fake login server that accepts connections but never answers.
         let server = TcpListener::bind("127.0.0.1:0")?;
         let toml = format!(
             "[authentication.http]\nurl = \"http://{}\"\ntimeout = \"100ms\"\n",
@@ -91,7 +91,7 @@ fn a_login_server_that_is_down_is_an_alarm() -> Result<()> {
 }
 
 #[test]
-fn nodes_with_different_users_are_not_healthy() -> Result<()> {
+fn password_files_that_differ_between_nodes_raise_an_alarm() -> Result<()> {
     story(LIMIT, async {
         let toml = "[authentication.password_file]\npath = \"users\"\n".to_owned();
         let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 2, toml, ..ClusterOptions::default() })?;
@@ -118,7 +118,7 @@ fn nodes_with_different_users_are_not_healthy() -> Result<()> {
 }
 
 #[test]
-fn files_that_differ_are_notices_and_an_ending_certificate_is_an_alarm() -> Result<()> {
+fn setting_that_differs_from_the_file_is_a_notice_and_expiring_certificate_an_alarm() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = one_node("[settings]\nmaximum_queued_messages = 2\n").await?;
         cluster.run(0, &["settings", "set", "maximum_queued_messages=3"]).await?.expect_code(0)?;
@@ -151,7 +151,7 @@ fn files_that_differ_are_notices_and_an_ending_certificate_is_an_alarm() -> Resu
 }
 
 #[test]
-fn files_that_would_stop_a_start_are_alarms_until_they_are_back() -> Result<()> {
+fn missing_files_needed_for_a_restart_raise_alarms_until_restored() -> Result<()> {
     story(LIMIT, async {
         let toml = "[access]\nfile = \"acl\"\n[http.api]\ntokens = \"tokens\"\n".to_owned();
         let mut cluster = Cluster::prepare(&ClusterOptions {

@@ -1,4 +1,4 @@
-//! HTTP for probes, Prometheus and containers, while nodes come and go.
+//! Tests the HTTP endpoints for health probes, Prometheus and container health checks, also while nodes stop and restart.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use tokio::net::TcpStream;
 
 const LIMIT: Duration = Duration::from_secs(240);
 
-/// Enough for elections, and for a lonely node to give up, on a loaded machine.
+/// A timeout long enough, on a loaded machine, for elections and for a node without a majority to stop reporting ready.
 const SOON: Duration = Duration::from_secs(60);
 
-/// Waits until a probe answers so.
+/// Waits until a GET of `path` on the node returns `status`, and returns that response.
 async fn says(cluster: &Cluster, node: usize, path: &str, status: u16) -> Result<http::Told> {
     let what = format!("{} says {status} to {path}", Cluster::name(node));
     eventually(&what, SOON, || async {
@@ -25,7 +25,7 @@ async fn says(cluster: &Cluster, node: usize, path: &str, status: u16) -> Result
 
 /// A node without its majority is alive and not ready; a restart would not help.
 #[test]
-fn probes_follow_what_a_node_can_do() -> Result<()> {
+fn node_without_a_majority_fails_readiness_but_passes_liveness() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         for node in 0..3 {
@@ -66,9 +66,9 @@ fn probes_follow_what_a_node_can_do() -> Result<()> {
     })
 }
 
-/// Wrong requests are answered, and open connections do not keep probes out for long.
+/// Invalid HTTP requests are rejected, and 100 stalled connections do not block a health probe for long.
 #[test]
-fn requests_are_bounded() -> Result<()> {
+fn invalid_http_requests_are_rejected_and_stalled_ones_do_not_block_probes() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let address = cluster.http_address(0);
@@ -121,7 +121,7 @@ fn metrics_are_documented() -> Result<()> {
     })
 }
 
-/// Collectors that cannot read OpenMetrics get the older format, in which promtool finds nothing wrong.
+/// Scrapers that cannot read OpenMetrics get the older Prometheus text format, which must pass `promtool check metrics`.
 #[test]
 fn promtool_accepts_the_plain_metrics() -> Result<()> {
     story(LIMIT, async {
@@ -140,7 +140,7 @@ fn promtool_accepts_the_plain_metrics() -> Result<()> {
     })
 }
 
-/// Name, kind and meaning of each metric, in the node's order.
+/// Builds a Markdown table with the name, type and help text of each metric, in the order of the node's output.
 fn table(metrics: &str) -> Result<String> {
     let mut table = "| metric | kind | what it is |\n| --- | --- | --- |\n".to_owned();
     let mut help = "";

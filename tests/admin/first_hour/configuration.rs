@@ -1,4 +1,4 @@
-//! Mistakes in a first configuration.
+//! Tests the error messages for typical mistakes in a newcomer's first configuration file.
 
 use std::fs;
 use std::net::TcpListener;
@@ -9,7 +9,7 @@ use quartet_tests::{LIMIT, Loopback, quartet, story};
 use crate::admin::first_hour::says;
 
 #[test]
-fn errors_of_toml_name_their_likely_cause() -> Result<()> {
+fn toml_syntax_errors_name_their_likely_cause() -> Result<()> {
     story(LIMIT, async {
         let directory = tempfile::tempdir()?;
         let file = directory.path().join("mosquitto.conf").display().to_string();
@@ -45,7 +45,7 @@ fn errors_of_toml_name_their_likely_cause() -> Result<()> {
 }
 
 #[test]
-fn doctor_tells_everything_at_once_before_the_first_start() -> Result<()> {
+fn doctor_reports_all_problems_in_one_run_before_the_first_start() -> Result<()> {
     story(LIMIT, async {
         let (directory, loopback) = (tempfile::tempdir()?, Loopback::take()?);
         let (mqtt, own, peer) = (loopback.port(1883), loopback.port(2883), loopback.port(2884));

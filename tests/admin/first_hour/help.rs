@@ -1,17 +1,17 @@
-//! Help, and answers to commands that do not exist.
+//! Tests the command-line help, and the suggestions for commands that do not exist.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{LIMIT, quartet, story};
 
 use crate::admin::first_hour::{at_terminal, fits, into_closed_pipe, says};
 
-/// The lines of the groups in the help of `quartet` itself.
+/// Returns the lines of the top-level help that list the commands in groups.
 fn groups(help: &str) -> impl Iterator<Item = &str> {
     help.lines().skip_while(|line| *line != "Get started:").take_while(|line| *line != "Options:")
 }
 
 #[test]
-fn each_form_of_help_has_groups_with_the_commonest_commands_first() -> Result<()> {
+fn top_level_help_groups_commands_and_lists_dev_pub_and_sub_first() -> Result<()> {
     story(LIMIT, async {
         for word in ["--help", "-h", "help"] {
             let help = quartet([word]).await?.expect_code(0)?.stdout;
@@ -34,7 +34,7 @@ fn the_help_of_every_command_fits_80_columns() -> Result<()> {
             let section = |name: &'static str| {
                 help.lines().skip_while(move |line| *line != name).skip(1).take_while(|line| !line.is_empty())
             };
-            // An example that was broken without a backslash could not be pasted.
+            // An example that wraps onto a second line needs a backslash, or it could not be pasted into a shell.
             for example in section("Examples:").collect::<Vec<_>>().join("\n").replace("\\\n", "").lines() {
                 ensure!(
                     example.contains("quartet ") || example.starts_with("  #"),
@@ -64,7 +64,7 @@ fn the_help_of_every_command_fits_80_columns() -> Result<()> {
 }
 
 #[test]
-fn wrong_guesses_are_answered() -> Result<()> {
+fn unknown_or_misspelled_commands_get_a_suggestion() -> Result<()> {
     story(LIMIT, async {
         for (guess, answer) in [
             ("start", "'quartet dev'"),
@@ -81,7 +81,7 @@ fn wrong_guesses_are_answered() -> Result<()> {
 }
 
 #[test]
-fn a_closed_pipe_is_no_error() -> Result<()> {
+fn commands_succeed_when_their_output_pipe_is_closed() -> Result<()> {
     story(LIMIT, async {
         for words in
             [["completions", "bash"], ["completions", "zsh"], ["config", "reference"], ["dev", "--help"]]

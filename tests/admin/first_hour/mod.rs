@@ -14,7 +14,7 @@ async fn finish(command: &mut Command) -> Result<Finished> {
     Ok(command.stdin(Stdio::null()).kill_on_drop(true).output().await?.into())
 }
 
-/// Runs `quartet` at a terminal, and types `keys` at its first prompt.
+/// Runs `quartet` in a pseudo-terminal that is `columns` wide, and types `keys` at its first prompt.
 async fn at_terminal(columns: usize, keys: &str, words: &[&str]) -> Result<Finished> {
     let script = package().join("admin/first_hour/terminal.py");
     finish(
@@ -27,7 +27,7 @@ async fn at_terminal(columns: usize, keys: &str, words: &[&str]) -> Result<Finis
     .await
 }
 
-/// Starts `quartet` with both outputs in a pipe that nobody reads any more.
+/// Starts `quartet` with stdout and stderr connected to a pipe whose read end is closed.
 fn into_closed_pipe(words: &[&str]) -> Result<tokio::process::Child> {
     let (_, pipe) = std::io::pipe()?;
     let mut command = Command::new(quartet_binary()?);
@@ -49,7 +49,7 @@ fn says(text: &str, parts: &[&str]) -> Result<()> {
 
 fn fits(text: &str, columns: usize) -> Result<()> {
     for line in text.lines() {
-        // The only wide character of these tests.
+        // Count `温` twice: it is the only double-width character that these tests use.
         ensure!(
             line.chars().count() + line.matches('温').count() <= columns,
             "{line:?} is wider than {columns} in:\n{text}"

@@ -1,4 +1,4 @@
-//! Commands for a running node: guesses that work, tables, and the words in them.
+//! Tests commands against a running node: forms that a newcomer might guess, table layout, and explanations in the output.
 
 use std::fs;
 
@@ -51,7 +51,7 @@ impl Node {
         Ok(quartet(self.words(command)).await?.expect_code(0)?.stdout)
     }
 
-    /// Leaves a retained message, and a session without a connection that subscribes to it.
+    /// Creates a retained message on `topic`, and an offline session `client` that subscribes to the topic.
     async fn fill(&self, client: &str, topic: &str) -> Result<()> {
         let common = format!("-h {} -q 1 -t {topic}", self.loopback.port(1883).ip());
         let port = self.loopback.port(1883).port();
@@ -64,7 +64,7 @@ impl Node {
 }
 
 #[test]
-fn guesses_work() -> Result<()> {
+fn command_forms_that_a_newcomer_would_guess_work_and_explain_their_output() -> Result<()> {
     story(LIMIT, async {
         let node = Node::start().await?;
         node.fill("away", "a").await?;
@@ -100,7 +100,7 @@ fn guesses_work() -> Result<()> {
 }
 
 #[test]
-fn a_second_start_leaves_the_pid_file_of_the_running_node() -> Result<()> {
+fn failed_second_start_does_not_change_the_pid_file_of_the_running_node() -> Result<()> {
     story(LIMIT, async {
         let node = Node::start().await?;
         let pid = || fs::read_to_string(node.directory.path().join("pid"));
@@ -124,7 +124,7 @@ fn reload_says_that_the_password_file_was_read() -> Result<()> {
 }
 
 #[test]
-fn tables_fit_a_terminal_and_stay_whole_in_a_pipe() -> Result<()> {
+fn tables_fit_the_terminal_width_and_are_not_shortened_when_piped() -> Result<()> {
     story(LIMIT, async {
         let node = Node::start().await?;
         let (client, topic) = ("Z".repeat(90), "温".repeat(60));
@@ -138,7 +138,7 @@ fn tables_fit_a_terminal_and_stay_whole_in_a_pipe() -> Result<()> {
             ensure!(!whole.contains("not shown"), "{whole}");
             for columns in [40, 80] {
                 let shown = at_terminal(columns, "", &words).await?.expect_code(0)?.stdout;
-                // Sentences below a table are left to the terminal.
+                // Check only the table's width. The sentences below it may be longer, because the terminal wraps them.
                 fits(shown.split("no access list").next().unwrap_or_default(), columns)?;
                 ensure!(
                     shown.matches(['Z', '温']).count() == whole.matches(['Z', '温']).count(),

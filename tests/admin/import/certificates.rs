@@ -1,4 +1,4 @@
-//! Certificates across a move: renewed ones are served, and old ones are named.
+//! Tests certificates in a migration from Mosquitto: renewed certificates are served, and outdated client certificates are reported.
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::{Signal, kill};
@@ -7,13 +7,14 @@ use quartet_tests::until;
 
 use crate::admin::import::stage::on_stage;
 
-/// Defines `new NAME [ARGUMENTS]`, which makes NAME.pem and NAME.key.
+/// Defines the shell function `new NAME [ARGUMENTS]`, which creates the certificate NAME.pem and its key NAME.key.
 const NEW: &str = "new() { name=$1; shift; openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$name \
                    -keyout $name.key -out $name.pem \"$@\"; }";
 
-/// As certbot does it: links to new files, from another CA below the same root.
+/// Renews the certificate as certbot does, by pointing symbolic links at new files. The new certificate comes from another intermediate CA
+/// under the same root.
 #[test]
-fn a_running_node_serves_what_is_renewed_in_mosquittos_place() -> Result<()> {
+fn running_node_serves_a_certificate_renewed_at_mosquittos_original_path() -> Result<()> {
     on_stage(async |stage| {
         let issue = |nth: u8| {
             format!(
@@ -33,7 +34,7 @@ fn a_running_node_serves_what_is_renewed_in_mosquittos_place() -> Result<()> {
         );
         ensure!(stage.shell(&served).await?.contains("own1"));
         stage.shell(&issue(2)).await?;
-        // Without the signal it takes up to ten seconds.
+        // SIGHUP makes the node reload the certificate now. Otherwise that takes up to ten seconds.
         kill(Pid::from_raw(stage.nodes[0].id().context("it has ended")?.cast_signed()), Signal::SIGHUP)?;
         until("the renewed certificate is served", || async {
             Ok(stage.shell(&served).await?.contains("own2"))
@@ -43,7 +44,7 @@ fn a_running_node_serves_what_is_renewed_in_mosquittos_place() -> Result<()> {
 }
 
 #[test]
-fn old_certificates_beside_the_authority_are_named_with_their_remedy() -> Result<()> {
+fn import_reports_weak_client_certificates_next_to_the_ca_with_a_remedy() -> Result<()> {
     on_stage(async |stage| {
         let script = format!(
             "mkdir certs; cd certs; {NEW}; new ours; new theirs

@@ -1,11 +1,12 @@
-//! Random set-ups on Debian's Mosquitto and on the node that their import makes, with the same devices.
+//! Differential test: runs the same clients against Debian's Mosquitto with a random configuration, and against the Quartet node imported
+//! from it.
 //!
 //! ```text
 //!   seed ─► setup ─► Mosquitto ─────────────► rights, limits ─┐
 //!             └────► import ─► node ────────► rights, limits ─┼─► judge: each difference is announced, none allows more
 //!                       └────► report ────────────────────────┘
 //! ```
-//! `QUARTET_SEED` runs one seed alone.
+//! Set `QUARTET_SEED` to run only that seed.
 
 mod device;
 mod dynamic_security;
@@ -30,7 +31,7 @@ use setup::{PASSWORDS, Setup};
 fn every_difference_is_announced_and_none_allows_more() -> Result<()> {
     let seeds = match std::env::var("QUARTET_SEED") {
         Ok(seed) => vec![seed.parse()?],
-        // The usual run is always the same. A long one goes on with new seeds.
+        // A normal test run uses fixed seeds. The long run adds random seeds.
         Err(_) => (0..8).chain((0..size(0, 300)).map(|_| u64::from(rand::random::<u32>()))).collect(),
     };
     let mut agreed = 0;
@@ -50,7 +51,7 @@ fn every_difference_is_announced_and_none_allows_more() -> Result<()> {
     Ok(())
 }
 
-/// Returns how many things both brokers allow.
+/// Compares Mosquitto and the imported node for the configuration of `seed`. Returns the number of actions that both allow.
 async fn compare(seed: u64, stage: &mut Stage) -> Result<usize> {
     let setup = Setup::new(seed, stage.old().ip(), &hashes(stage).await?);
     setup.files.iter().try_for_each(|(name, text)| stage.write(name, text))?;

@@ -1,4 +1,4 @@
-//! The users, rules and retained messages of a backup of EMQX serve in a node.
+//! Imports an EMQX backup, and checks its users, access rules and retained messages on a running node.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Connect, Version};

@@ -1,4 +1,4 @@
-//! The files that an import reads and writes.
+//! Tests how `quartet import` finds its input files, and what it writes.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -11,7 +11,7 @@ use crate::admin::import::stage::on_stage;
 
 /// As with Let's Encrypt: `certfile` has the server's certificate alone, and OpenSSL finds the next one in `cafile`.
 #[test]
-fn a_containers_files_serve_tls_with_their_chain() -> Result<()> {
+fn imported_container_config_serves_tls_with_the_intermediate_ca_from_cafile() -> Result<()> {
     on_stage(async |stage| {
         let script = format!(
             "mkdir -p volume/config && cd volume/config
@@ -74,7 +74,7 @@ fn secrets_are_in_private_files_and_not_in_the_report() -> Result<()> {
 }
 
 #[test]
-fn a_file_that_no_node_would_take_fails_the_check() -> Result<()> {
+fn import_fails_on_a_missing_or_malformed_password_file() -> Result<()> {
     on_stage(async |stage| {
         stage.write("mosquitto.conf", "listener 1883\npassword_file passwd\n")?;
         let missing = stage.import("mosquitto.conf", 0).await?.expect_code(1)?.stderr;

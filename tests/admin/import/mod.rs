@@ -1,4 +1,5 @@
-//! `quartet import` against a real Mosquitto, and with a backup in the form of EMQX. docs/coming-from.md moves a whole plant.
+//! Tests `quartet import` against a real Mosquitto, and with a backup in EMQX's format. docs/coming-from.md walks through a complete
+//! migration.
 
 mod certificates;
 mod differential;

@@ -1,4 +1,4 @@
-//! A device, and its way to one of the two brokers.
+//! A simulated MQTT client (a device), and helpers that connect it to Mosquitto or to the imported node.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -17,36 +17,36 @@ pub(super) const CERTIFIED: [&str; 2] = ["ann", "press"];
 pub(super) struct Device {
     pub(super) port: u16,
     pub(super) is_tls: bool,
-    /// Whether its listener has a mount point.
+    /// Whether the listener that the device connects to has a `mount_point`.
     pub(super) is_mounted: bool,
     pub(super) version: Version,
     pub(super) id: &'static str,
     pub(super) user: Option<&'static str>,
     pub(super) password: Option<&'static str>,
     pub(super) certificate: Option<&'static str>,
-    /// The topic of its will.
+    /// The topic of the device's will.
     pub(super) will: &'static str,
-    /// They do not overlap.
+    /// The topic filters that the device subscribes to. They do not overlap.
     pub(super) filters: Vec<String>,
 }
 
 impl Device {
-    /// Its CONNECT for a clean session, without a will.
+    /// The device's CONNECT packet, with a clean session and no will.
     pub(super) fn connect(&self) -> Connect {
         let (user_name, password) = (self.user.map(Into::into), self.password.map(Into::into));
         Connect { user_name, password, keep_alive: 100, ..Connect::clean(self.version, self.id) }
     }
 }
 
-/// Mosquitto or the node.
+/// One of the two brokers being compared: Mosquitto or the imported Quartet node.
 pub(super) struct Broker {
     host: IpAddr,
-    /// One for each listener with TLS and each certificate.
+    /// The TLS tunnels that devices connect through, one for each pair of listener port and client certificate.
     tunnels: BTreeMap<(u16, Option<&'static str>), Tunnel>,
 }
 
 impl Broker {
-    /// The tunnels listen at `spare`.
+    /// Opens the TLS tunnels that `devices` need to reach the broker at `host`. The tunnels listen on the address `spare`.
     pub(super) async fn new(stage: &Stage, host: IpAddr, spare: IpAddr, devices: &[Device]) -> Result<Self> {
         let (mut tunnels, authority) = (BTreeMap::new(), stage.file("authority.crt"));
         for (device, port) in devices.iter().filter(|device| device.is_tls).zip(7000..) {
@@ -65,7 +65,8 @@ impl Broker {
         Ok(Self { host, tunnels })
     }
 
-    /// The connection, or the code of the refusal; `Err(None)` without a CONNACK.
+    /// Tries to connect the device. The inner result is the connection with its CONNACK, or the code of the rejection, or `Err(None)` if no
+    /// CONNACK came.
     pub(super) async fn admit(
         &self,
         device: &Device,
@@ -88,7 +89,7 @@ impl Broker {
         }
     }
 
-    /// The connection of a device that is known to get in.
+    /// Connects a device that the broker is expected to accept. A rejection is an error.
     pub(super) async fn enter(&self, device: &Device, connect: &Connect) -> Result<Client> {
         let admitted = self.admit(device, connect).await?;
         admitted
@@ -97,7 +98,8 @@ impl Broker {
     }
 }
 
-/// Everything that was on its way to a client. A broker answers UNSUBSCRIBE in the order of its other work.
+/// Receives all messages that are pending for the client. An UNSUBSCRIBE serves as a barrier, because the broker answers it after its
+/// earlier work.
 pub(super) async fn arrived(client: &mut Client) -> Result<Vec<Publish>> {
     let mut all = Vec::new();
     loop {
@@ -113,7 +115,7 @@ pub(super) async fn arrived(client: &mut Client) -> Result<Vec<Publish>> {
                 _ => {}
             }
         }
-        // Acknowledgements make room for more.
+        // Repeat after QoS 1 or 2 messages, because acknowledging them may let the broker send more.
         if all[before..].iter().all(|publish| publish.qos == 0) {
             return Ok(all);
         }

@@ -1,4 +1,4 @@
-//! Random files of dynamic security, on Mosquitto with its plugin and on the node that their import makes.
+//! Differential test with random dynamic security files: compares Mosquitto running that plugin with the Quartet node imported from it.
 
 use std::fs;
 
@@ -35,7 +35,7 @@ fn the_import_allows_nothing_that_the_plugin_denies() -> Result<()> {
     Ok(())
 }
 
-/// Returns how many things the node allows, and Mosquitto.
+/// Compares both brokers for the file of `seed`. Returns the number of actions that the node allows, and the number that Mosquitto allows.
 async fn compare(seed: u64, stage: &mut Stage) -> Result<(usize, usize)> {
     let file = draw(&mut StdRng::seed_from_u64(seed), &hashes(stage).await?[0]);
     stage.write("dynamic-security.json", file.to_string())?;
@@ -51,7 +51,7 @@ async fn compare(seed: u64, stage: &mut Stage) -> Result<(usize, usize)> {
     let (old, new) = (stage.old().ip(), stage.node(1).ip());
     let (old, new) = (Broker::new(stage, old, old, &[]).await?, Broker::new(stage, new, new, &[]).await?);
     let (mut before, mut after) = (Facts::new(), Facts::new());
-    // What counts is whether any subscription gets a message.
+    // Try each set of filters in turn and merge the results. Only whether some subscription delivers a message is compared.
     for (pass, filters) in WILDCARDS.iter().map(std::slice::from_ref).chain([&TOPICS[..]]).enumerate() {
         let (devices, pass) = (devices(filters), pass.to_string());
         before.extend(probe(&old, &devices, &pass).await.context("at Mosquitto")?);
@@ -72,7 +72,7 @@ async fn compare(seed: u64, stage: &mut Stage) -> Result<(usize, usize)> {
     Ok((after.len(), before.len()))
 }
 
-/// The users, an anonymous client, a wrong password, and another client id.
+/// The test clients: one for each user, an anonymous one, one with a wrong password, and one whose client id differs from its user name.
 fn devices(filters: &[&str]) -> Vec<Device> {
     let [right, wrong] = [PASSWORDS[0], PASSWORDS[1]].map(Some);
     let odd = [("nobody", None, None), ("guess", Some("ann"), wrong), ("other", Some("di"), right)];
@@ -91,7 +91,7 @@ fn devices(filters: &[&str]) -> Vec<Device> {
     USERS.map(|user| (user, Some(user), right)).into_iter().chain(odd).map(device).collect()
 }
 
-/// `hash` is that of all users, as in a password file.
+/// Generates a random dynamic security file. All users get the password hash `hash`, which is given in password-file format.
 fn draw(random: &mut StdRng, hash: &str) -> Value {
     let [_, _, iterations, salt, password] = hash.split('$').collect::<Vec<_>>()[..] else {
         unreachable!("a hash has five parts")

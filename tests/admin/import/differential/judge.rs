@@ -1,4 +1,5 @@
-//! Judges differences by the notes that a reader is told to read. A note counts only for the devices that it speaks of.
+//! Checks that a warning in the import report announces every difference between Mosquitto and the node. A warning only excuses differences
+//! for the devices that it concerns.
 
 use std::fs;
 
@@ -17,9 +18,9 @@ struct Note {
     text: String,
 }
 
-/// What an import has said and written.
+/// The warnings that an import reported, and the configuration that it generated.
 pub(super) struct Report {
-    /// The notes that are not `same`, each with the port of the listener that it stands under.
+    /// The notes whose outcome is not `same`, each with the port of the listener that its configuration line belongs to, if any.
     warnings: Vec<(Option<u16>, Note)>,
     configuration: toml::Table,
 }
@@ -35,7 +36,8 @@ impl Report {
         Ok(Self { warnings, configuration: configuration.parse()? })
     }
 
-    /// The device with the name that the node gives it, where that is not the one that it sends. It has no secret that it lacked before.
+    /// Returns the device with the user name that the node assigns to it, which may differ from the name that it sends. The result never
+    /// has a credential that the original lacked.
     pub(super) fn as_the_node_sees(&self, device: &Device) -> Device {
         let listeners = self.configuration["listener"].as_array().into_iter().flatten();
         let ending = format!(":{}", device.port);
@@ -56,7 +58,7 @@ impl Report {
         self.warnings.iter().any(|(_, note)| note.original.contains(words) || note.text.contains(words))
     }
 
-    /// Whether a note says that this device will notice something.
+    /// Whether the report warns of a change that affects this device.
     fn warns(&self, device: &Device) -> bool {
         let is_renamed = device.user != device.certificate;
         let reasons = [
@@ -75,7 +77,8 @@ impl Report {
             .any(|(_, note)| reasons.iter().any(|(words, applies)| *applies && note.text.contains(words)))
     }
 
-    /// `possible` is what Mosquitto allowed the devices, also under other names that it did not check.
+    /// Compares what Mosquitto allowed (`before`) with what the node allows (`after`), and describes each extra right or unannounced
+    /// difference. `possible` extends `before` by what the devices could do in Mosquitto under other, unchecked user names.
     pub(super) fn judge_rights(
         &self,
         devices: &[Device],
@@ -114,7 +117,7 @@ impl Report {
     }
 }
 
-/// The port of the last `listener` line up to this place of a configuration file.
+/// Returns the port of the last `listener` line at or before `place`, which has the form `file.conf:line`.
 fn port_above(place: &str) -> Result<Option<u16>> {
     let Some((file, number)) = place.rsplit_once(".conf:") else { return Ok(None) };
     let text = fs::read_to_string(format!("{file}.conf"))?;

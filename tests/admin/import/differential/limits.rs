@@ -1,4 +1,4 @@
-//! What devices notice besides their rights: sizes, queues, copies, keep alive, and the answers to what is refused.
+//! Probes broker behaviour other than access rights: size limits, queue limits, duplicate deliveries, keep alive, and rejection codes.
 
 use anyhow::{Context, Result};
 use quartet_tests::{AckKind, Client, Connect, Packet, frame, is_lost};
@@ -6,10 +6,10 @@ use quartet_tests::{AckKind, Client, Connect, Packet, frame, is_lost};
 use super::device::{Broker, Device, arrived, leave};
 use super::rights::{Facts, What};
 
-/// What was tried, what came of it, and words of the notes that may announce a difference.
+/// The result of one probe: its name, its outcome, and phrases of the report notes that would excuse a difference.
 pub(super) type Finding = (&'static str, String, &'static [&'static str]);
 
-/// Two devices, and a topic on which one reaches the other at both brokers.
+/// A publisher, a subscriber, and a topic on which both brokers deliver messages between the two.
 pub(super) struct Pair<'a> {
     from: &'a Device,
     to: &'a Device,
@@ -18,7 +18,7 @@ pub(super) struct Pair<'a> {
 
 impl<'a> Pair<'a> {
     pub(super) fn find(facts: &'a Facts, devices: &'a [Device]) -> Option<Self> {
-        // Both need the same name for the topic.
+        // Skip devices under a mount point, because publisher and subscriber must use the same name for the topic.
         let mut unmounted =
             facts.iter().filter(|fact| !devices[fact.from].is_mounted && !devices[fact.to].is_mounted);
         let fact = unmounted.find(|fact| fact.what == What::Delivered && fact.from != fact.to)?;
@@ -86,7 +86,8 @@ impl<'a> Pair<'a> {
         Ok(found)
     }
 
-    /// Publishes at QoS 1 on a new connection. Returns whether each was accepted; `None` if the broker has closed.
+    /// Publishes `count` messages at QoS 1 on a new connection. Returns whether all were accepted, or `None` if the broker closed the
+    /// connection.
     async fn publish(
         &self,
         broker: &Broker,
@@ -106,7 +107,7 @@ impl<'a> Pair<'a> {
         match all(&mut client).await {
             Ok(accepted) => leave(client).await.map(|()| Some(accepted)),
             Err(error) if is_lost(&error) => Ok(None),
-            // Mosquitto refuses a large payload with a code that the standard does not allow there.
+            // Mosquitto rejects a large payload with reason code 0x95, which the standard does not allow in PUBACK.
             Err(error) if format!("{error:#}").contains("PUBACK with reason code 0x95") => Ok(Some(false)),
             Err(error) => Err(error),
         }

@@ -1,4 +1,5 @@
-//! Mosquitto's mount points as a second opinion on tenants: the same clients see the same at Mosquitto and at the node of its import.
+//! Checks Quartet's tenants against Mosquitto's mount points: the same clients must receive the same messages from Mosquitto and from the
+//! imported node.
 //!
 //! The deliberate differences are in [`differences`]. Besides, Mosquitto 2.0.11 leaves the mount point on the topics that it sends,
 //! against its manual; [`Site::seen`] takes it off.
@@ -29,7 +30,7 @@ user root
 topic #
 ";
 
-/// Mosquitto or the node.
+/// One of the two brokers being compared: Mosquitto or the imported Quartet node.
 #[derive(Clone, Copy)]
 struct Site {
     host: IpAddr,
@@ -45,7 +46,7 @@ impl Site {
         Client::connect(self.at(listener), &login(user, id)).await
     }
 
-    /// A client with one subscription.
+    /// Connects a client and subscribes it to `filter` at QoS 2.
     async fn reader(self, listener: Listener, user: &str, id: &str, filter: &str) -> Result<Client> {
         let mut client = self.enter(listener, user, id).await?;
         ensure!(client.subscribe(1, &[(filter, 2)]).await? == [2]);
@@ -58,7 +59,7 @@ impl Site {
         format!("{topic} {} {}{retained}", String::from_utf8_lossy(&message.payload), message.qos)
     }
 
-    /// What has come for a client. MQTT promises no order across topics.
+    /// Returns the client's pending messages as text. They are sorted, because MQTT promises no order across topics.
     async fn inbox(self, listener: Listener, client: &mut Client) -> Result<Vec<String>> {
         let mut all =
             Vec::from_iter(arrived(client).await?.iter().map(|message| self.seen(listener, message)));
@@ -87,12 +88,12 @@ async fn start(stage: &mut Stage, more: &str) -> Result<Site> {
     stage.write("mosquitto.conf", format!("{general}\n{more}\nlistener {} {host}\n{mounted}", PLAIN.0))?;
     stage.run_mosquitto(BOLT.0).await?;
     let site = Site { host, is_mosquitto: true };
-    // Mosquitto can miss a SIGTERM that comes when it listens, but does not answer yet.
+    // Wait until Mosquitto answers a client. It can miss a SIGTERM that arrives when it is listening but not yet answering.
     leave(Client::connect(site.at(PLAIN), &Connect { clean: true, ..login("ann", "first") }).await?).await?;
     Ok(site)
 }
 
-/// Afterwards both brokers run, from the same database.
+/// Stops Mosquitto, imports it into a node, and starts both, so that they run with the same state. Returns the node.
 async fn import(stage: &mut Stage) -> Result<Site> {
     stage.stop_mosquitto().await?;
     stage.import("mosquitto.conf", 1).await?.expect_code(0)?;
@@ -102,7 +103,7 @@ async fn import(stage: &mut Stage) -> Result<Site> {
 }
 
 #[test]
-fn the_same_clients_see_the_same() -> Result<()> {
+fn tenants_receive_the_same_messages_as_clients_under_mosquitto_mount_points() -> Result<()> {
     on_stage(async |stage| {
         let old = start(stage, "acl_file acl").await?;
         let new = import(stage).await?;
@@ -130,7 +131,8 @@ fn the_same_clients_see_the_same() -> Result<()> {
     })
 }
 
-/// Each user at each listener publishes everywhere and dies. Returns what the readers get: present, absent and later ones.
+/// Each user on each listener publishes to every topic and then triggers its will. Returns the messages received by subscribers that were
+/// online, were offline, or subscribed afterwards.
 async fn script(site: Site) -> Result<Vec<String>> {
     let all = || {
         [PLAIN, ACME, BOLT]
@@ -152,7 +154,8 @@ async fn script(site: Site) -> Result<Vec<String>> {
             retain(&mut writer, topic, &name).await?;
             writer.publish(topic, &name, 2, id).await?;
         }
-        // A packet of no type makes the broker close. When it accepts the client again, it has dealt with the will.
+        // An invalid packet (type 0) makes the broker close the connection. By the time the client has reconnected, the broker has handled
+        // the will.
         writer.send(&[0, 0]).await?;
         writer.closed().await?;
         leave(site.enter(at, user, &name).await?).await?;
@@ -170,10 +173,10 @@ async fn script(site: Site) -> Result<Vec<String>> {
 }
 
 #[test]
-fn sessions_resume_in_their_tenants_and_the_differences_are_the_known_ones() -> Result<()> {
+fn imported_sessions_resume_in_the_tenant_of_their_mount_point() -> Result<()> {
     on_stage(async |stage| {
         let old = start(stage, "").await?;
-        // At a restart Mosquitto forgets the listeners of these two.
+        // The restart makes Mosquitto forget which listeners these two offline sessions used.
         leave(old.reader(ACME, "ann", "sleeper", "hall/#").await?).await?;
         leave(old.reader(PLAIN, "root", "archive", "acme/hall/#").await?).await?;
         stage.stop_mosquitto().await?;
@@ -242,7 +245,7 @@ fn sessions_resume_in_their_tenants_and_the_differences_are_the_known_ones() -> 
     })
 }
 
-/// What holds for a tenant, and not below a mount point.
+/// Probes the deliberate differences. Each returned statement should be true for a Quartet tenant and false under a Mosquitto mount point.
 async fn differences(site: Site) -> Result<[(&'static str, bool); 5]> {
     leave(site.enter(ACME, "ann", "plc").await?).await?;
     let mut writer = site.enter(BOLT, "ann", "plc").await?;

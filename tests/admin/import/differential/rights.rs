@@ -1,4 +1,5 @@
-//! What a broker lets devices do. All connect and subscribe; each publishes to every topic; then one after the other dies with its will.
+//! Records what a broker allows each device to do. All devices connect and subscribe, each publishes to every topic, and then each in turn
+//! triggers its will.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,7 @@ use quartet_tests::{AckKind, Client, Connect, Will, frame};
 use super::device::{Broker, Device, arrived, leave};
 use super::setup::{MOUNT_POINT, TOPICS};
 
-/// One thing that was allowed. Devices are named by their places; where only one is concerned, it is both.
+/// One action that a broker allowed. `from` and `to` are indexes into the list of devices, and are equal if only one device is involved.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Fact {
     pub(super) what: What,
@@ -21,18 +22,19 @@ pub(super) struct Fact {
 pub(super) enum What {
     Admitted,
     Granted,
-    /// A PUBLISH has got no error.
+    /// A PUBLISH was acknowledged without an error code.
     Accepted,
     Delivered,
     DeliveredAgain,
-    /// A later subscription has got it.
+    /// The message was delivered as a retained message to a later subscription.
     Retained,
     Will,
 }
 
 pub(super) type Facts = BTreeSet<Fact>;
 
-/// `pass` tells the messages from the retained ones of an earlier call.
+/// Runs all devices against the broker and returns the actions that it allowed. `pass` goes into the payloads, to distinguish them from
+/// retained messages of an earlier call.
 pub(super) async fn probe(broker: &Broker, devices: &[Device], pass: &str) -> Result<Facts> {
     let mut facts = Facts::new();
     let mut note = |what, from: usize, to: usize, topic: &str| {
@@ -82,7 +84,8 @@ pub(super) async fn probe(broker: &Broker, devices: &[Device], pass: &str) -> Re
         }
     }
     while let Some((from, mut client)) = clients.pop_first() {
-        // A packet of no type makes the broker close. When it accepts the device again, it has dealt with the will.
+        // An invalid packet (type 0) makes the broker close the connection. By the time the device has reconnected, the broker has handled
+        // the will.
         client.send(&[0, 0]).await?;
         client.closed().await?;
         leave(broker.enter(&devices[from], &devices[from].connect()).await?).await?;
@@ -99,11 +102,12 @@ pub(super) async fn probe(broker: &Broker, devices: &[Device], pass: &str) -> Re
     Ok(facts)
 }
 
-/// A topic without the deliberate differences of mount points, which `mount_points.rs` has.
+/// Normalizes a topic for comparison. Returns `None` where tenants deliberately differ from mount points; `mount_points.rs` tests those
+/// cases.
 fn comparable<'a>(from: &Device, to: &Device, topic: &'a str) -> Option<&'a str> {
     match (from.is_mounted, to.is_mounted) {
         (true, _) if topic.contains('$') => None,
-        // Mosquitto 2.0.11 leaves the mount point on, and so `#` gets that level itself too.
+        // Mosquitto 2.0.11 does not strip the mount point, so a mounted `#` also receives the topic that is just the mount point's level.
         (false, true) if MOUNT_POINT.strip_suffix('/') == Some(topic) => None,
         (_, true) => Some(topic.trim_start_matches(MOUNT_POINT)),
         (_, false) => Some(topic),

@@ -1,4 +1,4 @@
-//! The files of a random Mosquitto, and the devices that try it.
+//! Generates random Mosquitto configuration files, and the clients (devices) that exercise them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,13 +10,13 @@ use rand::{RngExt, SeedableRng};
 
 use super::device::{CERTIFIED, Device};
 
-/// The usual password, and that of the second file.
+/// The users' passwords in the first and in the second generated password file.
 pub(super) const PASSWORDS: [&str; 2] = ["usual", "other"];
 
 const USERS: [&str; 5] = ["ann", "bob", "eve", "a/b", "a+"];
 const IDS: [&str; 12] = ["d1", "d2", "d3", "d4", "d5", "d6", "ann", "bob", "a/b", "d#", "$aws", "open"];
 
-/// What devices publish to. The names above occur in them as levels, and inside levels.
+/// The topics that devices publish to. Names from `USERS` and `IDS` occur in them as whole levels and inside levels.
 pub(super) const TOPICS: [&str; 12] = [
     "plant",
     "plant/ann/state",
@@ -67,7 +67,7 @@ const SUBSCRIPTIONS: [&[&str]; 4] = [
     &["$share/GROUP/plant/#", "open/news"],
 ];
 
-/// Options of the broker as a whole, each with its chance in 100.
+/// Broker-wide Mosquitto options, each with the probability in percent that a configuration includes it.
 const GENERAL: [(u32, &str); 13] = [
     (25, "max_queued_messages 25"),
     (20, "max_inflight_messages 5"),
@@ -84,7 +84,7 @@ const GENERAL: [(u32, &str); 13] = [
     (4, "clientid_prefixes d"),
 ];
 
-/// The files by their names, and the devices.
+/// A random test case: Mosquitto's files by name, and the devices that connect.
 pub(super) struct Setup {
     pub(super) files: BTreeMap<String, String>,
     pub(super) devices: Vec<Device>,
@@ -131,7 +131,7 @@ impl Setup {
         }
         if is_split {
             main += "include_dir conf.d\n";
-            // It looks as if it were for the last listener.
+            // This line looks as if it applied to the last listener, but it does not, because it is in another file.
             files.insert("conf.d/last.conf".to_owned(), dice.some(&[(50, "allow_anonymous true")]));
         }
         files.insert("mosquitto.conf".to_owned(), main);
@@ -149,7 +149,7 @@ impl Dice {
         all[self.0.random_range(0..all.len())]
     }
 
-    /// Each of these lines, with its chance.
+    /// Returns a random selection of `lines`. Each line comes with its probability in percent.
     fn some(&mut self, lines: &[(u32, &str)]) -> String {
         lines.iter().filter(|(chance, _)| self.chance(*chance)).map(|(_, line)| format!("{line}\n")).collect()
     }
@@ -218,7 +218,7 @@ impl Dice {
         (listener, text)
     }
 
-    /// No two of them get the same client id, whichever name a listener takes for it.
+    /// Generates random devices. Their client ids are distinct, even on listeners that use the user name or certificate name as client id.
     fn devices(&mut self, listeners: &[Listener]) -> Vec<Device> {
         let (mut devices, mut taken) = (Vec::new(), BTreeSet::new());
         for _ in 0..16 {
