@@ -51,7 +51,8 @@ pub trait Transport: Send {
     /// Like [`read`](Self::read), but asks the kernel directly, because the runtime's cached readiness may lag behind.
     fn read_now(&mut self, into: &mut BytesMut, most: usize) -> ReadOutcome;
 
-    /// Bytes that were read but belong to an incomplete frame, and the bytes of that frame that are still missing.
+    /// The number of bytes that the transport has read but not yet returned: an incomplete WebSocket message, and the unread part of the
+    /// last complete one.
     fn unfinished(&self) -> usize {
         0
     }
