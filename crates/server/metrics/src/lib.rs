@@ -72,7 +72,7 @@ pub struct Metrics {
     messages_dropped: Family<OfDrop, Counter>,
     /// How often a connection's mailbox (its queue of outgoing items) exceeded its bound. This indicates a bug in the broker.
     pub mailbox_overflows: Counter,
-    /// Orphaned sessions that could not be disconnected at once.
+    /// Sessions whose connection was already gone when its CONNACK was ready, and that could not be disconnected at once.
     pub orphaned_sessions_dropped: Counter,
     /// Bytes read from clients.
     pub bytes_read: Counter,
