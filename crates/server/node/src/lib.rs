@@ -7,7 +7,7 @@
 //! ```
 //! Ports are bound first: a port that is in use is reported before the disk is touched. A node that stops stays a member of the cluster.
 //!
-//! Its parts are crates, and each uses only those below it:
+//! A node is built from these crates, and each uses only those below it:
 //!
 //! ```text
 //!   operators       admin service, HTTP, probes, reload, log lines, the console
@@ -67,9 +67,9 @@ pub enum Error {
         "{what} {address} is not loopback, and accepts everybody who can reach it; use 127.0.0.1, or allow it with node.insecure = true"
     )]
     NotLoopback {
-        /// The kind of port.
+        /// What the port is for, such as "MQTT listener".
         what: &'static str,
-        /// The address.
+        /// The address that other machines could reach.
         address: SocketAddr,
     },
     /// An address cannot be bound.
@@ -87,13 +87,13 @@ pub enum Error {
     /// The replica did not start, or failed.
     #[error(transparent)]
     Replica(quartet_replica::Error),
-    /// The node must not run on its disk again.
+    /// The data directory can no longer be trusted, so the node must be rebuilt from an empty one.
     #[error(
         "{why}; to rebuild it, empty {}, start the node, and run `quartet cluster replace {name}` (if it was the only node: \
          `quartet backup restore`)", .data_dir.display()
     )]
     LostDisk {
-        /// What the replica found.
+        /// The replica's error, which says what is wrong with the data.
         why: Box<quartet_replica::Error>,
         /// The node's name.
         name: String,
@@ -119,8 +119,8 @@ fn lines(faults: &[authentication::AuthFileError]) -> String {
     faults.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")
 }
 
-/// Runs a node until `stop` resolves (SIGTERM, Ctrl-C), then stops it in order. `services` makes the gRPC services that are mounted beside
-/// that of the peers (the admin service) from the handle of the running node.
+/// Runs a node until `stop` resolves (SIGTERM, Ctrl-C), then shuts it down gracefully. `services` gets the handle of the running node, and
+/// builds the admin service, which shares the gRPC port with the peer service.
 ///
 /// # Errors
 /// Why the node could not start (a port in use, a refused address, the directory of another node), or why it stopped by itself (a disk that
@@ -146,7 +146,7 @@ pub async fn run(
     let probes = Arc::new(Probes::new(Arc::clone(&life)));
     let https = config.http.as_ref().and_then(|http| http.tls.clone()).map(|files| certificates.load(files));
     let asked = Arc::new(http::Sources::new(Arc::clone(&probes), https.transpose()?));
-    // Answers until the node has stopped.
+    // The HTTP server runs until `_http` is dropped, so probes are answered until the node has stopped.
     let http = config.http.as_ref().map(|http| Http::bind(http)?.start(Arc::clone(&asked)));
     let _http = http.transpose()?;
 
@@ -304,7 +304,7 @@ async fn release_orphaned(context: Arc<ClientContext>, mut orphaned: mpsc::Recei
     }
 }
 
-/// A listener that refuses every client would look broken.
+/// Logs a warning if there are no users yet, because a listener that refuses every client would look broken.
 async fn report_no_users(context: Arc<ClientContext>) {
     let serves = context.replica.serving().wait_for(|serving| serving.is_yes()).await.is_ok();
     let has_users = context.replica.read(|broker| !broker.registry().users().is_empty());

@@ -1,4 +1,4 @@
-//! Stops a node: in order when a stop is requested, at once after a failure.
+//! Stops a node: gracefully when a stop is requested, and at once after a failure.
 //!
 //! ```text
 //!   unready, clients served as before ─► no accepts ─► leadership handed over
@@ -19,14 +19,14 @@ use quartet_operators::life::{Life, Phase};
 /// How long clients have to receive their last bytes. A client that does not read must not delay the stop.
 const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Clients that are disconnected at once.
+/// The number of clients that are disconnected in one batch during a shutdown.
 const SLICE: usize = 100;
 
-/// Pause between two slices. This makes ten thousand clients a second, which the other nodes can take without falling behind (each CONNECT
-/// is a part of a log entry).
+/// The pause between two batches of disconnects. This gives ten thousand clients a second, whose reconnects the other nodes can handle
+/// without falling behind (each CONNECT goes through the Raft log).
 const SLICE_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Disconnecting clients takes at most this part (one third) of the shutdown time-out. Slices grow so that it fits.
+/// Disconnecting clients may take at most `1 / PACE_SHARE` of the shutdown timeout. The batches are enlarged to fit.
 const PACE_SHARE: u32 = 3;
 
 /// Reports the node as not ready, and serves clients as before until balancers have noticed.
@@ -43,18 +43,18 @@ pub(crate) async fn let_balancers_notice(context: &ClientContext, life: &Life) {
     }
 }
 
-/// Stops a node whose listeners are closed.
+/// Shuts a node down gracefully. Its listeners must already be closed.
 pub(crate) async fn in_order(context: &ClientContext, grpc: grpc::GrpcServer) {
     tracing::info!(
         connections = context.metrics.connections(),
         "handing over leadership and closing client connections"
     );
     let steps = async {
-        // First the leadership: the cluster goes on under another leader while clients are closed.
+        // Transfer leadership first, so that the cluster continues under another leader while clients are disconnected.
         context.replica.transfer_leadership().await;
         disconnect_clients(context).await;
         close_clients(context, StopReason::ServerStopping).await;
-        // Peers must be able to reach this node until the end of its boot is committed.
+        // Close gRPC last: peers must be able to reach this node until the end of its boot (this run of the process) is committed.
         context.replica.shutdown().await;
         grpc.close().await;
     };
@@ -78,7 +78,7 @@ async fn in_time(context: &ClientContext, steps: impl Future<Output = ()>) {
     }
 }
 
-/// Disconnects clients in slices, so that they do not reach the other nodes in one wave.
+/// Disconnects clients in batches, so that they do not all reconnect to the other nodes at once.
 async fn disconnect_clients(context: &ClientContext) {
     let serials = context.mailboxes.serials();
     let steps = (context.reloadable().shutdown_timeout / PACE_SHARE).as_millis() / SLICE_INTERVAL.as_millis();
@@ -95,7 +95,7 @@ async fn disconnect_clients(context: &ClientContext) {
 
 async fn close_clients(context: &ClientContext, stop: StopReason) {
     context.mailboxes.stop_all(stop);
-    // This also reaches clients whose CONNECT is held.
+    // Stop again with `ServerStopping`, because that reason also closes clients whose CONNECT is still waiting to be admitted.
     context.mailboxes.stop_all(StopReason::ServerStopping);
     context.tasks.close();
     if tokio::time::timeout(DISCONNECT_TIMEOUT, context.tasks.wait()).await.is_err() {

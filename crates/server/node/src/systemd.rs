@@ -10,7 +10,8 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 /// A change that is reported to systemd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Notification<'a> {
-    /// The start is complete: ports are open and the state is read. It does not wait for other nodes, since they may wait for this one.
+    /// Startup is complete: the ports are open and the state is loaded. This is sent without waiting for other nodes, since they may be
+    /// waiting for this one.
     Ready,
     /// The process is about to end.
     Stopping,
@@ -49,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_datagram_a_change_to_a_file_or_an_abstract_name() {
+    fn each_notification_is_one_datagram_to_a_path_or_an_abstract_socket() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("notify");
         let name = format!("quartet-test-{}", std::process::id());

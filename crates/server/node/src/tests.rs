@@ -19,7 +19,7 @@ use super::*;
 use quartet_edge::limits::{Limits, connects};
 use quartet_edge::listener::{Listener, Protocol};
 
-/// Far longer than any step takes on a busy machine.
+/// The timeout for each step of a test: far longer than any step takes on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn free_address() -> SocketAddr {
@@ -225,7 +225,7 @@ fn counted(node: &Node, line: &str) -> u64 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn addresses_that_anybody_could_reach_are_refused() {
+async fn node_does_not_start_with_an_anonymous_listener_beyond_loopback() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let data = directory.path().join("data");
     let mut config = config(&data);
@@ -237,7 +237,7 @@ async fn addresses_that_anybody_could_reach_are_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_taken_port_is_one_clear_line() {
+async fn port_in_use_fails_the_start_before_the_disk_is_touched() {
     let directory = tempfile::tempdir().expect("a temporary directory");
     let data = directory.path().join("data");
     let config = config(&data);
@@ -249,7 +249,7 @@ async fn a_taken_port_is_one_clear_line() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_client_id_connects_only_so_often() {
+async fn connects_with_one_client_id_are_delayed_to_the_rate_limit() {
     let node = Node::start(|config| config.limits.connects.of_client = (1, 2)).await;
     let began = Instant::now();
     for _ in 0..4 {
@@ -262,7 +262,7 @@ async fn one_client_id_connects_only_so_often() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn connections_are_bounded_and_the_next_waits() {
+async fn client_beyond_the_connection_limit_waits_until_another_disconnects() {
     let node = Node::start(|config| config.limits.capacity.connections = Some(1)).await;
     let (first, code) = Client::connect(&node, "a").await;
     assert_eq!(code, 0);
@@ -303,7 +303,7 @@ async fn a_subscriber_that_does_not_read_loses_qos_0() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_subscriber_that_does_not_read_loses_its_socket() {
+async fn subscriber_that_does_not_read_is_disconnected_after_the_write_timeout() {
     let node = Node::start(|config| config.limits.write_timeout = Duration::from_secs(3)).await;
     let _deaf = flood_a_deaf_subscriber(&node).await;
     let ended = "quartet_connections_ended_total{reason=\"slow_peer\"}";
@@ -311,9 +311,9 @@ async fn a_subscriber_that_does_not_read_loses_its_socket() {
     node.stop().await;
 }
 
-/// The oldest socket without a CONNECT is closed. A socket whose CONNECT was read does not count.
+/// At the half-open limit, the oldest socket without a CONNECT is closed. A socket whose CONNECT was read does not count towards the limit.
 #[tokio::test(flavor = "multi_thread")]
-async fn half_open_sockets_make_room_for_clients() {
+async fn oldest_half_open_socket_is_evicted_for_a_new_client() {
     let node = Node::start(|config| config.limits.maximum_half_open = 3).await;
     let mut silent = Vec::new();
     for _ in 0..3 {
@@ -334,10 +334,10 @@ async fn half_open_sockets_make_room_for_clients() {
     node.stop().await;
 }
 
-/// Above the mark new clients wait, far above it QoS 0 is dropped, and QoS 2 goes on.
+/// Above `limits.memory_mark`, new clients have to wait. Far above it, QoS 0 is dropped, but QoS 2 is still delivered.
 #[tokio::test(flavor = "multi_thread")]
-async fn short_of_memory_a_node_takes_no_clients_then_drops_qos_0_and_never_qos_2() {
-    /// Far more than the tests that run at the same time use.
+async fn node_short_of_memory_delays_connects_and_drops_qos_0_but_delivers_qos_2() {
+    /// The margin around the memory thresholds, in bytes: far more than concurrent tests in this process use.
     const STEP: u64 = 256 << 20;
     let before = quartet_edge::system::anonymous_memory().expect("a Linux system");
     let node = Node::start(|config| config.limits.memory_mark = Some(before + STEP)).await;
@@ -366,7 +366,7 @@ async fn short_of_memory_a_node_takes_no_clients_then_drops_qos_0_and_never_qos_
     until("memory is free again", || counted(&node, "quartet_memory_used_bytes") < before + STEP / 2).await;
     match waiting.receive().await {
         Some(Packet::ConnAck(connack)) => assert_eq!(connack.reason.value(), 0),
-        // The CONNECT was held for too long and the socket closed.
+        // The CONNECT waited so long that the node closed the socket, so connect again.
         None => assert_eq!(Client::connect(&node, "waits").await.1, 0),
         other => panic!("in place of CONNACK: {other:?}"),
     }
@@ -374,7 +374,7 @@ async fn short_of_memory_a_node_takes_no_clients_then_drops_qos_0_and_never_qos_
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_count_though_the_client_closed_before_connack() {
+async fn message_is_delivered_even_if_its_publisher_closed_before_connack() {
     const ROUNDS: usize = 20;
     let node = Node::start(|_| {}).await;
     let (mut watcher, _) = Client::connect(&node, "watcher").await;
@@ -383,7 +383,7 @@ async fn messages_count_though_the_client_closed_before_connack() {
         let mut gone = Client::open(&node).await;
         let message = publish("t", QoS::ExactlyOnce, 1, Bytes::from_static(b"of the gone"));
         gone.send(&[connect(&format!("gone-{round}")), message]).await;
-        // The FIN follows the message, mostly before the CONNECT is applied: that takes an fsync.
+        // Close right after the message. The FIN usually arrives before the CONNECT is applied, which takes an fsync.
         gone.socket.shutdown().await.expect("open");
     }
     for _ in 0..ROUNDS {
@@ -400,11 +400,11 @@ async fn messages_count_though_the_client_closed_before_connack() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_connect_of_a_closed_socket_takes_no_session_over() {
+async fn connect_from_an_already_closed_socket_does_not_take_over_the_session() {
     let node = Node::start(|config| config.limits.capacity.connections = Some(2)).await;
     let (mut living, _) = Client::connect(&node, "a").await;
     let (holder, _) = Client::connect(&node, "holder").await;
-    // It waits in the system's backlog until CONNECT and FIN are both there.
+    // The node is at its connection limit, so this socket stays in the accept queue until both its CONNECT and its FIN have arrived.
     let mut gone = Client::open(&node).await;
     let clean = Connect::new(Version::V5, Utf8String::try_from("a").expect("a string"));
     gone.send(&[Packet::Connect(clean.into())]).await;
@@ -417,7 +417,7 @@ async fn a_connect_of_a_closed_socket_takes_no_session_over() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_client_that_reads_slowly_gets_everything_owed_in_order() {
+async fn slow_reader_receives_all_qos_1_messages_in_order() {
     let node = Node::start(|_| {}).await;
     let (mut reader, _) = Client::connect(&node, "reader").await;
     reader.subscribe("t", QoS::AtLeastOnce).await;
@@ -442,7 +442,7 @@ async fn a_client_that_reads_slowly_gets_everything_owed_in_order() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stop_tells_every_client_and_frees_the_ports() {
+async fn shutdown_sends_disconnect_to_clients_and_frees_the_port() {
     let node = Node::start(|_| {}).await;
     let (mut client, _) = Client::connect(&node, "a").await;
     let mut silent = Client::open(&node).await;
@@ -458,9 +458,9 @@ async fn a_stop_tells_every_client_and_frees_the_ports() {
     std::net::TcpListener::bind(address).expect("the port is free again");
 }
 
-/// MQTT 5.0, 4.11. A socket without a CONNECT does not delay the stop.
+/// Tests server redirection (MQTT 5.0, 4.11). A socket without a CONNECT must not delay the shutdown.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_stop_says_where_else_to_go() {
+async fn shutdown_sends_the_server_reference_in_disconnect() {
     let node = Node::start(|config| config.server_reference = Some("b.example:1883 c.example".into())).await;
     let mut silent = Client::open(&node).await;
     let mut clients = Vec::new();
@@ -479,7 +479,7 @@ async fn a_stop_says_where_else_to_go() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_panic_leaves_no_session_attached() {
+async fn panic_in_a_connection_task_disconnects_only_that_session() {
     let node = Node::start(|_| {}).await;
     let (mut alice, _) = Client::connect(&node, "alice").await;
     let (mut bob, _) = Client::connect(&node, "bob").await;

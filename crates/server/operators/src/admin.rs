@@ -1,4 +1,4 @@
-//! The handlers of the operations that the crate `admin` describes, a file for each subject, and their server for gRPC.
+//! The handlers of the operations that the `admin` crate defines, with one file per subject, and their gRPC server.
 
 mod access;
 pub(crate) mod actor;
@@ -54,11 +54,11 @@ pub use session::session;
 pub(crate) use status::node_name;
 pub use users::MAXIMUM_SLOW;
 
-/// The admin service, in two forms.
+/// The admin service, in the forms that the gRPC and HTTP servers need.
 #[derive(Default)]
 pub struct Services {
-    /// For the cluster's port (gRPC).
+    /// The gRPC routes to serve on the cluster port.
     pub routes: tonic::service::Routes,
-    /// For HTTP.
+    /// The service that the HTTP API calls.
     pub admin: Option<std::sync::Arc<Service>>,
 }

@@ -1,4 +1,5 @@
-//! What a device costs on the heap. The allocator counts for the whole process, so this file has one test.
+//! Measures the heap memory per session and per connection. The allocator's statistics cover the whole process, so this file has only one
+//! test.
 
 use std::alloc::System;
 use std::io::{Read, Write};
@@ -20,10 +21,11 @@ static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// Nearly a power of two, so that the lists are full. Their unused end is never touched, and takes no memory of the machine.
+/// The number of sessions measured. It is just below a power of two, so that vectors have little spare capacity: that would be counted,
+/// although it takes no physical memory.
 const SESSIONS: u32 = 4090;
 
-/// Both ends of them fit the usual limit of 1,024 open files.
+/// The number of connections measured. Their client and server sockets together fit the usual limit of 1,024 open files.
 const CONNECTIONS: usize = 400;
 
 fn heap() -> usize {
@@ -31,7 +33,7 @@ fn heap() -> usize {
     stats.bytes_allocated - stats.bytes_deallocated
 }
 
-/// A device subscribes, gets a message, and leaves.
+/// The commands with which a device connects, subscribes, gets one message, and disconnects.
 fn visit(connection: ConnectionId, session: SessionSlot, read_at: LogIndex) -> [ConnectionCommand; 5] {
     let (name, packet_id) = (format!("meter-{}", 100_000 + session.0), PacketId::MIN);
     let filter = format!("fleet/{name}/commands/#").as_str().try_into().expect("a filter");
@@ -78,7 +80,7 @@ fn visit(connection: ConnectionId, session: SessionSlot, read_at: LogIndex) -> [
     ]
 }
 
-/// Bytes in the state and in the routes.
+/// Measures the heap bytes of one offline session, in the broker's state and in its routing table.
 fn absent_session() -> usize {
     let (mut broker, mut index) = (Broker::new(3, Settings::default()), LogIndex(0));
     let mut entry = |command: Command| {
@@ -104,7 +106,7 @@ fn absent_session() -> usize {
     (heap() - before) / SESSIONS as usize
 }
 
-/// Connects with a lasting session, and publishes at QoS 1.
+/// Connects with a persistent session, and publishes at QoS 1.
 fn greet(mut stream: impl Read + Write, number: usize) {
     let connect = format!("\x10\x15\0\x04MQTT\x04\0\0\0\0\x09meter-{number:03}");
     for (request, expected) in [(connect.as_bytes(), 0x20), (b"\x32\x09\0\x01t\0\x0171.5", 0x40)] {
@@ -114,7 +116,7 @@ fn greet(mut stream: impl Read + Write, number: usize) {
     }
 }
 
-/// The client's side keeps only its socket, which is not on the heap.
+/// Connects a client and returns only its socket, so that no client state remains on the measured heap.
 fn connect(address: SocketAddr, tls: Option<&Arc<rustls::ClientConfig>>, number: usize) -> TcpStream {
     let mut socket = TcpStream::connect(address).expect("a listener");
     socket.set_nodelay(true).and_then(|()| socket.set_read_timeout(Some(PATIENCE))).expect("a socket");
@@ -127,7 +129,8 @@ fn connect(address: SocketAddr, tls: Option<&Arc<rustls::ClientConfig>>, number:
     socket
 }
 
-/// Bytes that the end of an idle connection frees. Its beginning also grows the log.
+/// Measures the heap bytes of one idle connection, as the memory freed when it closes. Measuring when it opens would include the growth of
+/// the Raft log.
 fn idle_connection(
     runtime: &tokio::runtime::Runtime,
     address: SocketAddr,
@@ -136,7 +139,7 @@ fn idle_connection(
     let sockets = Vec::from_iter((0..CONNECTIONS).map(|number| connect(address, tls, number)));
     let (connected, tasks) = (heap(), runtime.metrics().num_alive_tasks());
     drop(sockets);
-    // The node has a few tasks of its own that come and go.
+    // Wait until the connection tasks have ended, allowing for a few short-lived tasks of the node itself.
     until(|| runtime.metrics().num_alive_tasks() + CONNECTIONS <= tasks + 5);
     (connected - heap()) / CONNECTIONS
 }
@@ -149,7 +152,7 @@ fn until(condition: impl Fn() -> bool) {
     }
 }
 
-/// Without TLS, and with it.
+/// Measures the heap bytes of an idle connection, first without TLS and then with TLS.
 fn idle_connections() -> [usize; 2] {
     let directory = tempfile::tempdir().expect("a directory");
     let identity = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
@@ -192,7 +195,7 @@ fn is_ready(http: SocketAddr) -> std::io::Result<bool> {
 }
 
 #[test]
-fn a_device_takes_little_memory() {
+fn offline_session_and_idle_connection_stay_within_their_memory_budgets() {
     let (session, [connection, with_tls]) = (absent_session(), idle_connections());
     assert!(
         session <= 920 && connection <= 4000 && with_tls <= 12_000,

@@ -21,7 +21,7 @@ fn in_force(service: &Service) -> AccessState {
     service.replica().access().borrow().clone()
 }
 
-/// Reads an ACL as people type it. The error has a line for each problem.
+/// Parses the text of an ACL that an operator wrote. The error has one line per problem.
 pub(super) fn parse(text: &str) -> Result<quartet_acl::AccessList, Status> {
     let line =
         |problem: &Problem| format!("line {}, column {}: {}", problem.line, problem.column, problem.text);
@@ -30,7 +30,8 @@ pub(super) fn parse(text: &str) -> Result<quartet_acl::AccessList, Status> {
     })
 }
 
-/// Refuses a list that the cluster cannot load yet, so that a dry run says it too, and `apply` before its first change.
+/// Rejects an ACL that the current cluster version does not support. This is checked early, so that a dry run reports it too, and `quartet
+/// apply` fails before its first change.
 pub(super) fn check_version(replica: &Replica, list: &quartet_acl::AccessList) -> Result<(), Status> {
     if list.has_scopes() && !Capability::Tenants.is_in(replica.cluster_version()) {
         return Err(refused(

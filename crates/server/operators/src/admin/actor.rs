@@ -1,4 +1,4 @@
-//! The operator of the request that a task carries out.
+//! Records which operator made the request that the current task handles.
 
 use std::net::SocketAddr;
 
@@ -7,10 +7,11 @@ use quartet_configuration::tokens::Operator;
 
 use quartet_units::words::shortened;
 
-/// Most characters of each field in the audit trail. A client id may have 65,535.
+/// The maximum number of characters in a field of an audit record. A client id could otherwise take 65,535.
 const LONGEST: usize = 300;
 
-/// The most characters in the subject of a change, which may list many users. An audit trail full of such records takes 40 MB.
+/// The maximum number of characters in the subject of an audit record, which may list many users. An audit trail full of such records takes
+/// 40 MB.
 pub(super) const LONGEST_SUBJECT: usize = 4000;
 
 tokio::task_local! {
@@ -18,18 +19,19 @@ tokio::task_local! {
     static ACTOR: Option<Actor>;
 }
 
-/// Who asks, what has proved that, and from where.
+/// The operator who made a request: the name, the method of authentication (`proof`), and the network address.
 #[derive(Clone, Debug)]
 pub(crate) struct Actor {
     pub(crate) who: String,
     pub(crate) proof: &'static str,
     pub(crate) from: String,
-    /// What it may do over HTTP. `None` on the cluster's port, where it may do everything.
+    /// The permissions of a caller over HTTP. `None` on the cluster port, where a caller may do everything.
     pub(crate) operator: Option<Operator>,
 }
 
 impl Actor {
-    /// `forwarded_for` is what a proxy says of its client. Only one on this machine is believed.
+    /// Creates the actor of a request. `forwarded_for` is the client address that a proxy reports. It is trusted only if the proxy connects
+    /// over loopback.
     pub(crate) fn new(who: &str, proof: &'static str, from: SocketAddr, forwarded_for: Option<&str>) -> Self {
         let from = from.ip().to_canonical();
         let client = forwarded_for.filter(|_| from.is_loopback()).and_then(|all| all.rsplit(',').next());
@@ -48,7 +50,7 @@ impl Actor {
         }
     }
 
-    /// Runs `work` for this operator.
+    /// Runs `work` with `actor` as the task's current operator, which `Actor::now` returns.
     pub(crate) async fn run<T>(actor: Option<Self>, work: impl Future<Output = T>) -> T {
         ACTOR.scope(actor, work).await
     }

@@ -1,4 +1,4 @@
-//! Addresses of nodes for operators, from a configuration or from the files of a certificate.
+//! Builds the `Address` with which an operator's command reaches a node, from a node's configuration or from certificate files.
 
 use quartet_admin::Address;
 
@@ -6,18 +6,18 @@ use quartet_configuration::Config;
 use quartet_edge::grpc::connector::{ClientTls, Connector};
 use quartet_edge::tls::{self, TlsConfigs, TlsFileError};
 
-/// A node that speaks TLS, with the certificate in these files.
+/// The address of the node at `at`, to be reached over TLS with the client certificate in `files`.
 ///
 /// # Errors
-/// The first fault of the files.
+/// The first problem found in the certificate files.
 pub fn certified(at: impl Into<String>, files: &tls::Config) -> Result<Address, TlsFileError> {
     Ok(Address::plain(at).with_tls(Connector::to_any(ClientTls::Once(TlsConfigs::read(files)?.client))))
 }
 
-/// The node with this configuration, with its own certificate.
+/// The address of the node that `config` describes. With TLS, the node's own certificate is used as the client certificate.
 ///
 /// # Errors
-/// The first fault of its files.
+/// The first problem found in the node's certificate files.
 pub fn of(config: &Config) -> Result<Address, TlsFileError> {
     let at = config.cluster.address.to_string();
     match &config.cluster.certificates {

@@ -16,7 +16,8 @@ use super::clock::rfc3339;
 use super::scan::in_turn;
 use super::service::Service;
 
-/// How long a change waits for its record: enough for an election. A cluster without a majority must still be open to repairs.
+/// How long an operation waits for its audit record to commit: enough for an election. It then proceeds, because a cluster without a
+/// majority must still be repairable.
 const LONGEST: Duration = Duration::from_secs(3);
 
 impl Audit for Service {

@@ -1,4 +1,4 @@
-//! Shows the backlog, and changes the limits of single users, sessions and links.
+//! Shows the backlog (the queued messages and their disk budget), and changes the queue limits of individual users, sessions and links.
 
 use quartet_admin::Perform;
 use quartet_admin::backlog::{
@@ -22,7 +22,7 @@ use quartet_clients::internal_connection::ANSWER_TIMEOUT;
 const UNLIMITED: &str = "unlimited";
 const NEVER: &str = "never";
 
-/// The longest name with limits, in bytes. Every change hashes and stores the names of all rules.
+/// The maximum length in bytes of a name that has its own queue limits. Every change hashes and stores the names of all rules.
 const LONGEST_NAME: usize = 1024;
 
 impl Perform<GetBacklog> for Service {
@@ -63,7 +63,7 @@ impl Perform<RemoveQueueRule> for Service {
 }
 
 impl Service {
-    /// Makes the rule of a holder what `change` makes of it, and waits until that is applied here.
+    /// Replaces the queue limits of `holder` with the result of `change`, and waits until this node has applied that.
     async fn set_rule(
         &self,
         holder: &RuleHolder,
@@ -72,7 +72,7 @@ impl Service {
         let replica = self.replica();
         self.check_serving()?;
         check_cluster_version(replica, Capability::Backlogs.since(), "limits of single queues")?;
-        // A change of any other rule in between voids the command. It is then made again.
+        // The command is ignored if any queue rule has changed since the rules were read, so retry until it takes effect.
         let until_done = async {
             let mut proposed = None;
             loop {
@@ -120,7 +120,8 @@ pub(super) fn holder(kind: Holder, name: &str) -> Result<RuleHolder, Status> {
     Ok(if kind == Holder::User { RuleHolder::User(text) } else { RuleHolder::Session(text) })
 }
 
-/// A rule goes with its link, so one for a misspelt link would stay for ever.
+/// Rejects new limits for a link or work queue that does not exist. Limits are deleted with their link, so those for a misspelt name would
+/// stay for ever.
 fn check_link(broker: &Broker, holder: &RuleHolder) -> Result<(), Status> {
     let RuleHolder::Session(id) = holder else { return Ok(()) };
     match link_name(id.as_str()).filter(|name| {
@@ -136,7 +137,7 @@ fn check_link(broker: &Broker, holder: &RuleHolder) -> Result<(), Status> {
     }
 }
 
-/// The rule with the values that are written.
+/// Returns `rule` with the limits that `values` specifies replaced. The others are unchanged.
 pub(super) fn changed(rule: QueueRule, values: &RuleValues) -> Result<QueueRule, String> {
     let messages = |text: &str| match text {
         UNLIMITED => Some(u64::MAX),
@@ -207,7 +208,7 @@ fn value<T>(
     }
 }
 
-/// A rule in the words in which it is set.
+/// Formats a rule's queue limits in the syntax in which operators set them.
 pub fn shown(holder: &RuleHolder, rule: QueueRule) -> backlog::QueueRule {
     let (holder, name) = match holder {
         RuleHolder::User(name) => (Holder::User, name.as_str().to_owned()),
@@ -236,14 +237,14 @@ pub fn shown(holder: &RuleHolder, rule: QueueRule) -> backlog::QueueRule {
 mod tests {
     use super::*;
 
-    /// An empty text is a value that is not written.
+    /// Builds `RuleValues` from four texts. An empty text means that the value is not specified.
     fn values(texts: [&str; 4]) -> RuleValues {
         let [messages, bytes, age, when_full] = texts.map(|text| (!text.is_empty()).then(|| text.to_owned()));
         RuleValues { messages, bytes, age, when_full }
     }
 
     #[test]
-    fn what_is_shown_reads_back_and_only_what_is_named_changes() {
+    fn queue_limits_round_trip_as_text_and_unspecified_ones_are_kept() {
         let user = holder(Holder::User, "ann").expect("a name");
         for texts in [["5", "10 GiB", "7 d", "drop-oldest"], ["unlimited", "unlimited", "never", "keep"]] {
             let rule = changed(QueueRule::default(), &values(texts)).expect("valid");
@@ -254,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_values_and_names_are_refused() {
+    fn invalid_queue_limits_and_holder_names_are_rejected() {
         for (place, wrong) in [
             (0, "0"),
             (0, "-1"),

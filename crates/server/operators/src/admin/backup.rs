@@ -1,4 +1,4 @@
-//! Makes a backup, and counts it when it is stored.
+//! Streams a backup to an operator, and counts it in the metrics once it is stored.
 
 use futures::{StreamExt, stream};
 use quartet_admin::nodes::{Backup, BackupPart, ConfirmBackup};
@@ -9,15 +9,16 @@ use tonic::Status;
 
 use super::service::{Service, refused};
 
-/// The last cluster version whose backups a command before 0.6.0 stores. It fetches a later one, and then refuses it.
+/// The newest cluster version whose backups a CLI older than 0.6.0 can store. Such a CLI downloads a newer backup, but then rejects it.
 const KNOWN_TO_OLD_COMMANDS: u16 = 5;
 
 impl Perform<Backup> for Service {
     async fn perform(&self, Backup { will_confirm }: Backup) -> Result<Parts<BackupPart>, Status> {
         let backup = self.replica().backup().map_err(refused)?;
-        // It changes nothing, but it takes the hashes of all users away.
+        // A backup changes nothing, but it is audited because it exports the password hashes of all users.
         self.record(("backup create", String::new()), false).await;
-        // HTTP and commands before 0.6.0 confirm nothing. That they take the last part is all that a node learns.
+        // HTTP clients and CLIs before 0.6.0 never confirm that they stored the backup. For them it counts as made once its last part is
+        // sent.
         let counts_when_sent = match will_confirm {
             Some(will_confirm) => !will_confirm,
             None => self.replica().cluster_version() <= KNOWN_TO_OLD_COMMANDS,

@@ -1,13 +1,14 @@
-//! The ends of users, secrets, bans and tokens: as operators write them, and in replicated time.
+//! Converts the expiry times of users, secrets, bans and tokens between the operator's text and the cluster's replicated time.
 
 use jiff::civil::{Date, DateTime};
 use jiff::tz::Offset;
 use quartet_broker::{Broker, Capability, Timestamp};
 
-/// A smaller difference between the two clocks is only the age of the last entry, in milliseconds.
+/// The wall clock and replicated time count as equal if they differ by at most this many milliseconds. Such a difference is only the age of
+/// the last log entry.
 const SAME: u64 = 30_000;
 
-/// The wall clock of this node, and how far replicated time is behind it. That happens after a downtime of more than a day.
+/// This node's wall clock, and by how many milliseconds replicated time lags behind it. It lags after a downtime of more than a day.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Clock {
     pub(super) wall: Timestamp,
@@ -15,12 +16,13 @@ pub(crate) struct Clock {
 }
 
 impl Clock {
-    /// For a cluster whose time is `replicated`; `None` without a cluster.
+    /// Reads the wall clock, and compares it with the cluster's time `replicated`. Pass `None` if there is no cluster.
     pub(super) fn now(replicated: Option<Timestamp>) -> Self {
         Self::at(quartet_replica::wall_clock(), replicated)
     }
 
-    /// A cluster with a date is right where this machine's clock differs from it.
+    /// Returns the clock for `broker`. If the cluster keeps its own date (`Capability::Calendar`) and this machine's clock disagrees, the
+    /// cluster's date is used.
     pub(super) fn of(broker: &Broker) -> Self {
         let own = Self::now(Some(broker.date()));
         if own.behind != 0 && Capability::Calendar.is_in(broker.cluster_version()) {
@@ -35,7 +37,8 @@ impl Clock {
         Self { wall, behind: behind.filter(|behind| behind.unsigned_abs() > SAME).unwrap_or(0) }
     }
 
-    /// Reads a date, a time, a span from now, or `never`. A date is the start of that day, and times without an offset are UTC.
+    /// Parses an expiry: a date, a time, a span from now, or `never`, which gives `None`. A date means the start of that day, and times
+    /// without an offset are UTC.
     pub(super) fn read_end(self, text: &str) -> Result<Option<Timestamp>, String> {
         if text == "never" {
             return Ok(None);
@@ -69,7 +72,7 @@ impl Clock {
     }
 }
 
-/// A time of the wall clock, in whole seconds.
+/// Formats a wall clock time as RFC 3339, in whole seconds.
 pub(super) fn rfc3339(time: Timestamp) -> String {
     let time =
         i64::try_from(time.0 / 1000).ok().and_then(|seconds| jiff::Timestamp::from_second(seconds).ok());
@@ -81,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_end_comes_at_its_date_also_where_replicated_time_is_behind() {
+    fn expiry_keeps_its_wall_clock_date_when_replicated_time_lags() {
         let (wall, day) = (Timestamp(1_800_000_000_000), 86_400_000);
         for behind in [0, 5 * day] {
             let clock = Clock::at(wall, Some(Timestamp(wall.0 - behind - if behind == 0 { 900 } else { 0 })));

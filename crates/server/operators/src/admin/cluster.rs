@@ -1,5 +1,4 @@
-//! The other nodes, for operations that need them. This node asks each as the command line does, for that node alone, so no request goes
-//! in circles.
+//! Sends admin requests to the other nodes. As with the CLI, each node is asked to answer only for itself, so requests cannot loop.
 
 use futures::future::join_all;
 use quartet_admin::{Address, Error, Forward, Operation};
@@ -40,7 +39,7 @@ impl Service {
     }
 }
 
-/// The answer to a request that the node `name` has not carried out.
+/// Converts the error of a request that was sent on to the node `name` into the status for the operator.
 pub(super) fn failed(name: &str, error: Error) -> Status {
     match error {
         Error::Declined(why) | Error::Unfinished(why) | Error::Absent(why) => refused(why),

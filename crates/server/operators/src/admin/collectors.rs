@@ -1,4 +1,5 @@
-//! What the handlers of streams and work queues share: each is added, changed and removed as a link is.
+//! Code shared by the handlers of streams and work queues, together called collectors. They are added, changed and removed with the same
+//! log command as links.
 
 use quartet_broker::{
     Broker, Capability, Collector, CollectorKind, CollectorRules, LinkChange, MAX_COLLECTORS, Namespace,
@@ -11,11 +12,11 @@ use tonic::Status;
 use super::links::commit;
 use super::service::{Service, check_cluster_version, refused, topic_filter};
 
-/// Longest filter or topic of a rule, in bytes. Each checkpoint writes the rules.
+/// The maximum length in bytes of a filter or topic in the rules of a stream or work queue. Every checkpoint writes these rules.
 pub(super) const LONGEST_TOPIC: usize = 1024;
 
 impl Service {
-    /// Adds a stream or a work queue, unless it is there with these rules.
+    /// Adds a stream or a work queue. Does nothing if it exists with the same rules, and fails if it exists with other rules.
     pub(super) async fn add_collector(&self, name: &str, rules: CollectorRules) -> Result<(), Status> {
         let (kind, word) = (rules.kind(), rules.kind().name());
         check_name(name, &rules)?;
@@ -29,7 +30,7 @@ impl Service {
         .await
     }
 
-    /// Makes the change that `plan` makes of the state, and waits until that is applied here.
+    /// Commits the change to a stream or work queue that `plan` derives from the current state, and waits until this node has applied it.
     pub(super) async fn change_collector(
         &self,
         kind: CollectorKind,
@@ -52,7 +53,8 @@ impl Service {
     }
 }
 
-/// A dead letter has its job's topic and payload, so a tenant gets only those of its own topics.
+/// Rejects a dead-letter topic inside a tenant unless the queue's filter is in the same tenant, because a dead letter reveals its job's
+/// topic and payload.
 fn check_dead_letters(broker: &Broker, rules: &WorkRules) -> Result<(), Status> {
     let tenant_of = |text: &str| broker.registry().tenants().of_topic(text).map(|tenant| &tenant.name);
     match rules.dead_letters.as_ref().and_then(|topic| tenant_of(topic.as_str())) {
@@ -65,7 +67,7 @@ fn check_dead_letters(broker: &Broker, rules: &WorkRules) -> Result<(), Status> 
     }
 }
 
-/// Checks a name, which is `NAME` or `TENANT:NAME`, and that a tenant's collector has only topics of that tenant.
+/// Checks that the name is `NAME` or `TENANT:NAME`, and that a tenant's stream or work queue uses only topics of that tenant.
 pub(super) fn check_name(name: &str, rules: &CollectorRules) -> Result<(), Status> {
     let word = rules.kind().name();
     let (tenant, own) = Namespace::split_name(name).filter(|(tenant, _)| tenant.is_valid()).unzip();
@@ -101,7 +103,7 @@ pub(super) fn check_room(broker: &Broker, kind: CollectorKind, name: &str) -> Re
     }
 }
 
-/// Whether the link with this name belongs to a collector with these rules.
+/// Whether the stream or work queue that is stored under the internal link name `link` has exactly these rules.
 pub(super) fn has_rules(broker: &Broker, link: &str, rules: &CollectorRules) -> bool {
     broker
         .receivers()
@@ -115,7 +117,7 @@ pub(super) fn not_found(kind: CollectorKind, name: &str) -> Status {
     Status::not_found(format!("there is no {0} {name:?}; see quartet {0} list", kind.name()))
 }
 
-/// A filter whose messages can be collected.
+/// Parses a topic filter, and checks that a stream or work queue may use it.
 pub(super) fn collected_filter(text: &str) -> Result<TopicFilter, Status> {
     let filter = topic_filter(text)?;
     match () {
@@ -131,7 +133,7 @@ pub(super) fn collected_filter(text: &str) -> Result<TopicFilter, Status> {
     .map_err(Status::invalid_argument)
 }
 
-/// Whole seconds, at least `least`. The word `endless` is `u32::MAX`.
+/// Parses a duration of whole seconds, which must be at least `least`. If `text` equals the keyword given as `endless`, returns `u32::MAX`.
 pub(super) fn seconds(what: &str, text: &str, least: u32, endless: Option<&str>) -> Result<u32, Status> {
     let span = parse_span(text)
         .ok()

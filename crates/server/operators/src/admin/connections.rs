@@ -1,4 +1,4 @@
-//! Lists and closes the connections of clients. Only their own node has their addresses and sockets.
+//! Lists and closes client connections. Only the node that a client is connected to has its address and socket.
 
 use quartet_admin::sessions::{
     ConnectionSummary, Connections, ConnectionsHere, Kick, KickClient, KickHere, ListConnections, page_size,
@@ -54,7 +54,7 @@ fn matches(request: &ConnectionsHere, view: &ConnectionView<'_>) -> bool {
 
 impl Perform<KickClient> for Service {
     async fn perform(&self, request: KickClient) -> Result<Kick, Status> {
-        // It has its record already.
+        // Run without an actor, so that the kick is not written to the audit trail a second time.
         let here = Actor::run(None, self.perform(KickHere { client_id: request.client_id.clone() })).await?;
         let on = here.node().to_owned();
         let answer = everywhere::kick(&self.nodes()?, &request.client_id, here).await;
