@@ -21,12 +21,12 @@ use super::links::{commit, find, look_up, no_such_link};
 use super::service::{Service, check_cluster_version, refused};
 use quartet_clients::links::session::TakenLink;
 
-/// Messages of a page, by default and at most.
+/// The default number of dead letters on one page of the list.
 const USUAL_PAGE: usize = 100;
 const LARGEST_PAGE: usize = 1000;
-/// Most bytes of a payload in a list. A page then stays below the size of an answer.
+/// Payloads are cut to this many bytes in a list, so that a page stays below the maximum response size.
 const SHOWN_BYTES: usize = 1024;
-/// Most messages that one request retries: they take about a second.
+/// The maximum number of dead letters that one request retries. That many take about a second.
 const RETRIED_AT_ONCE: u64 = 10_000;
 
 impl Service {
@@ -60,7 +60,7 @@ impl Perform<ListRefused> for Service {
     }
 }
 
-/// A message that was retried meanwhile is left out.
+/// Loads these dead letters and formats them for the list. One that was retried in the meantime is left out.
 fn shown(replica: &Replica, handles: &[MessageHandle]) -> Vec<RefusedMessage> {
     let one = |handle: &MessageHandle| {
         let quartet_link::DeadLetter { position, time, refusal, message } =

@@ -11,7 +11,7 @@ use tonic::Status;
 
 use super::service::{topic_filter, topic_name};
 
-/// A request in the names that its client sees.
+/// An ACL test request, with the client id and the topic as the client sees them: without the tenant's prefix.
 struct SeenRequest {
     tenant: Option<Box<str>>,
     client_id: String,
@@ -19,7 +19,8 @@ struct SeenRequest {
 }
 
 impl SeenRequest {
-    /// With the client id `TENANT/ID` the topic has the prefix too; `None` if it has not. With another id, the tenant is that of the user.
+    /// Finds the request's tenant and strips its prefix. If the client id is `TENANT/ID`, the topic must have that prefix too, or `None` is
+    /// returned. For any other id, the user's tenant is used.
     fn of(broker: &Broker, TestAccess { user, client_id, topic, .. }: &TestAccess) -> Option<Self> {
         let (users, tenants) = (broker.registry().users(), broker.registry().tenants());
         let Some((namespace, seen_id)) =
@@ -37,7 +38,7 @@ impl SeenRequest {
     }
 }
 
-/// What the ACL says.
+/// Decides whether the ACL allows the action in `request`, and gives the reason.
 pub(super) fn by_acl(replica: &Replica, request: &TestAccess) -> Result<Decision, Status> {
     if matches!(request.action, Action::Publish)
         && is_of_broker(&published_topic(replica, &request.topic)?)
@@ -59,7 +60,7 @@ pub(super) fn by_acl(replica: &Replica, request: &TestAccess) -> Result<Decision
     Ok(Decision { allowed: decision.allowed, reason: list.reason(decision) })
 }
 
-/// What the ACL says, and the client's token too while it is connected.
+/// Like `by_acl`, but for a connected client the permissions in its token must allow the action too.
 pub(super) fn by_acl_and_token(replica: &Replica, request: &TestAccess) -> Result<Decision, Status> {
     let acl = by_acl(replica, request)?;
     let grants = replica.read(|broker| broker.inspect().grants_of(&request.client_id));
@@ -70,13 +71,13 @@ pub(super) fn by_acl_and_token(replica: &Replica, request: &TestAccess) -> Resul
     })
 }
 
-/// A topic without its `$once/KEY/`, if the cluster has keys.
+/// Parses a topic, and strips its `$once/KEY/` prefix if the cluster uses idempotency keys.
 pub(super) fn published_topic(replica: &Replica, text: &str) -> Result<Topic, Status> {
     let topic = topic_name(text)?;
     Ok(without_key(&topic).filter(|_| replica.uses_keys()).unwrap_or(topic))
 }
 
-/// What one list says, without the search for the line of its rule.
+/// Evaluates `request` against one access list. It does not look up the source line of the deciding rule.
 pub(super) fn ask(
     replica: &Replica,
     list: &AccessList,
@@ -93,7 +94,8 @@ pub(super) fn ask(
     });
     let subject = Subject { tenant: tenant.as_deref(), ..Subject::new(user, client_id).in_groups(&groups) };
     let rights = ClientRights { list, subject, cluster_version: replica.cluster_version() };
-    // Who receives a Sparkplug certificate needs the right to its birth too.
+    // To receive a Sparkplug certificate (the cluster's copy of a birth message), a client must also be allowed to receive the birth's own
+    // topic.
     let (decision, certificates) = match action {
         Action::Publish => (rights.publish(&published_topic(replica, topic)?), None),
         Action::Receive => (rights.receive(&topic_name(topic)?), TopicFilter::try_from(topic.as_str()).ok()),

@@ -15,10 +15,10 @@ use super::scan::in_turn;
 use super::service::{Service, refused, topic_filter};
 use quartet_clients::internal_connection::ANSWER_TIMEOUT;
 
-/// Each message of a page is read from disk. After this time the page ends.
+/// The time limit for building one page of the list, because each message is read from disk.
 const READING: Duration = Duration::from_secs(1);
 
-/// Most bytes of a text in a list. A page then stays below the size of an answer.
+/// Topics, keys and client ids are cut to this many bytes in a list, so that a page stays below the maximum response size.
 const SHOWN_BYTES: usize = 1024;
 
 impl Perform<ListDelayed> for Service {
@@ -48,7 +48,7 @@ impl Perform<ListDelayed> for Service {
                         Some(format!("{}:{}", rows[at - 1].due_time(&calendar).0, rows[at - 1].number));
                     break;
                 }
-                // One that was published meanwhile is left out.
+                // Skip a delayed message that was published in the meantime.
                 let Some(message) = replica.message(row.handle()) else { continue };
                 let delay = Delay::of(&message.topic)
                     .filter(|delay| filter.as_ref().is_none_or(|filter| matches(filter, &delay.topic)));

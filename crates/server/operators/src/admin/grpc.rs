@@ -1,4 +1,5 @@
-//! Serves the table of operations on the cluster's port. `edge/grpc/caller.rs` has let only operators and nodes through.
+//! Serves the admin operations over gRPC on the cluster port. `edge/grpc/caller.rs` has already rejected all callers but operators and
+//! nodes.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -19,10 +20,10 @@ use super::{Service, TABLE};
 use crate::logging::requests::{LoggedRequest, call_in_words};
 use quartet_edge::grpc::caller::{Caller, Connection};
 
-/// gRPC's usual limit. A request may carry one saved message on top of it.
+/// The base size limit of a request in bytes, which is gRPC's default. Space for one MQTT message in JSON is added to it.
 const LARGEST_REQUEST: usize = 4 << 20;
 
-/// The bytes that JSON takes for a control character in a payload.
+/// The worst-case size in JSON of one payload byte: a control character is escaped as six bytes.
 const JSON_ESCAPE: usize = 6;
 
 #[derive(Clone)]
@@ -87,7 +88,7 @@ impl ServerStreamingService<Bytes> for Call {
     }
 }
 
-/// The operator of a call; `None` if a node passes it on.
+/// Identifies the operator who made a call. `None` if another node forwarded the call.
 fn actor(connection: Option<&Connection>, metadata: &MetadataMap) -> Option<Actor> {
     let Connection { caller, from } = connection?;
     let login =

@@ -1,4 +1,4 @@
-//! Lists, repeats and deletes the jobs of a work queue.
+//! Lists, retries and deletes the jobs of a work queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -18,16 +18,16 @@ use super::scan::in_turn;
 use super::service::{Service, check_cluster_version, refused};
 use crate::stalls::{JobId, cut, key_of};
 
-/// Most ids in one request. Each may cost a read of the disk.
+/// The maximum number of job ids in one request. Each may cost a disk read.
 const MAXIMUM_IDS: usize = 100;
 
-/// Most listed jobs in one log entry: about a millisecond of `apply`.
+/// The maximum number of jobs that one log entry retries. Applying that many takes about a millisecond.
 const IN_AN_ENTRY: usize = 2000;
 
-/// After this time a request answers with what it has.
+/// After this time, a request that lists or retries jobs returns a partial result.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The last entry that was applied before jobs were read, and the link of their queue then.
+/// The applied log index and the work queue's link record, as read before a change. They are used to detect concurrent changes.
 type Seen = (LogIndex, Option<LinkView>);
 
 impl Perform<ListJobs> for Service {
@@ -132,7 +132,7 @@ impl Service {
             .ok_or_else(|| not_found(CollectorKind::Queue, name))
     }
 
-    /// A change counts only if no operator has changed the queue since this call.
+    /// Reads the work queue's current version for `change_jobs`, which succeeds only if no operator has changed the queue since.
     fn see(&self, name: &str) -> Result<Seen, Status> {
         self.check_serving()?;
         check_cluster_version(self.replica(), Capability::CommonGates.since(), "changes of jobs")?;
@@ -147,12 +147,12 @@ impl Service {
         commit(self.replica(), &CollectorKind::Queue.link(name), read_at, link.as_ref(), change).await
     }
 
-    /// The end of a list, and the number of its jobs.
+    /// Returns the end position of the queue's list of failed or in-doubt jobs, and the number of jobs in that list.
     fn extent(&self, name: &str, list: JobList) -> Result<(u64, u64), Status> {
         self.of_queue(name, |queue| queue.list(list).map_or((0, 0), |listed| (listed.end, listed.messages())))
     }
 
-    /// A cluster that lists no job may be too old for the command.
+    /// Deletes all in-doubt jobs of a queue. If there are none it proposes nothing, because the cluster may be too old to know the command.
     async fn purge_in_doubt(&self, name: &str) -> Result<ChangedJobs, Status> {
         let (seen, (_, jobs)) = (self.see(name)?, self.extent(name, JobList::InDoubt)?);
         if jobs > 0 {
@@ -161,7 +161,7 @@ impl Service {
         Ok(ChangedJobs { jobs, left: 0 })
     }
 
-    /// Up to `most` jobs of a list among these places.
+    /// Reads up to `most` failed or in-doubt jobs whose positions in `list` are within `places`.
     async fn read_listed(
         &self,
         name: &str,
@@ -183,7 +183,7 @@ impl Service {
         Ok(jobs)
     }
 
-    /// Jobs that are listed again meanwhile are not repeated a second time.
+    /// Retries the jobs that are in `list` now. A job that returns to the list in the meantime is not retried a second time.
     async fn retry_list(&self, name: &str, list: JobList) -> Result<ChangedJobs, Status> {
         let (end, all) = self.extent(name, list)?;
         let (began, mut jobs) = (Instant::now(), 0);
@@ -198,7 +198,7 @@ impl Service {
         Ok(ChangedJobs { jobs, left: all.saturating_sub(jobs) })
     }
 
-    /// Changes nothing unless all of these jobs can be changed.
+    /// Retries or deletes the jobs with these ids. Changes nothing if one of them is missing, or is held by a connected worker.
     async fn change_named(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! Shows what a link would make of a message, and checks its target from this node.
+//! Dry-runs a link (a bridge to another system): shows how it would transform a message, and checks its target from this node.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ impl Perform<TestLink> for Service {
         let mut record = message(body)
             .map_err(Status::invalid_argument)?
             .map(|message| Record::outside(position, self.replica().read(Broker::date), message));
-        // The topic of a record from Kafka is none of this cluster.
+        // Skip the tenant lookup for a link that reads from Kafka: its record's topic is not an MQTT topic of this cluster.
         if let Some(record) = record.as_mut().filter(|_| plan.definition.from.is_none()) {
             let slot = link.as_ref().map(|link| link.slot);
             record.tenant_since = self
@@ -53,7 +53,7 @@ impl Perform<TestLink> for Service {
             .filter(|_| matches!(plan.target, TargetPlan::Local(_)))
             .and_then(|record| self.republisher_on(record.message.topic.as_str()));
         let runner = self.handle.links.runner(name.clone(), stream, plan, Arc::new(LinkProgress::new(&name)));
-        // Not on the threads of clients: jq may take a tenth of a second.
+        // Run the trial on a blocking thread, so that clients are not delayed: jq may take a tenth of a second.
         let runtime = tokio::runtime::Handle::current();
         let replica = self.replica().clone();
         let work = move || {
@@ -81,7 +81,7 @@ impl Perform<TestLink> for Service {
 }
 
 impl Service {
-    /// A link that may republish on this topic.
+    /// Returns the name of a link that may republish messages on `topic` within this cluster, if there is one.
     fn republisher_on(&self, topic: &str) -> Option<String> {
         self.replica().read(|broker| Vec::from_iter(broker.inspect().links())).iter().find_map(|view| {
             let definition = LinkDefinition::from_json(&view.link.definition)

@@ -1,4 +1,4 @@
-//! Shows and changes links.
+//! The admin operations that show and change links (bridges to other systems).
 
 use quartet_admin::links::{
     ChangeLink, ChangedLink, DismissLosses, GetLink, KafkaPlace, Link, LinkAction, LinkState, Links,
@@ -176,12 +176,12 @@ pub(super) fn find(handle: &Handle, name: &str) -> Option<Link> {
     list(handle).into_iter().find(|link| link.name == name)
 }
 
-/// The link as this node has it, and the index of that state.
+/// Returns this node's applied log index, and the link `name` as of that index if it exists.
 pub(super) fn look_up(handle: &Handle, name: &str) -> Result<(LogIndex, Option<LinkView>), Status> {
     if !handle.context.serves() {
         return Err(refused("this node has no leader or lags behind; see quartet cluster status"));
     }
-    // Dead-letter queues have names that no operator can give.
+    // Ignore names that an operator could not give a link. They belong to internal links such as dead-letter queues.
     let is_name = quartet_link::check_name("link", name).is_ok();
     Ok(handle.replica.read(|broker| (broker.index(), broker.inspect().link(name).filter(|_| is_name))))
 }
@@ -190,7 +190,8 @@ pub(super) fn no_such_link(name: &str) -> Status {
     Status::not_found(format!("there is no link {name:?}; see quartet link list"))
 }
 
-/// Proposes a change of a link that was seen like this, and waits until it is applied here.
+/// Proposes a change to a link, and waits until this node has applied it. `before` is the link as read at index `read_at`. Fails if a
+/// concurrent change got there first.
 pub(super) async fn commit(
     replica: &Replica,
     name: &str,
@@ -253,7 +254,7 @@ fn is_done(change: &LinkChange, broker: &Broker, name: &str) -> bool {
     }
 }
 
-/// Checks a new definition, also against the one before. Its stream need not exist yet.
+/// Validates a link's new definition, and that it may replace the previous one. A stream that the link reads need not exist yet.
 pub(super) fn checked_plan(
     replica: &Replica,
     request: &ChangeLink,
@@ -274,7 +275,7 @@ pub(super) fn checked_plan(
     }
     let old = before.map(|view| read(&view.link.definition).map_err(refused)).transpose()?;
     plan.retire(old.as_ref().map(LinkPlan::remote_subscriptions).unwrap_or_default());
-    // With these filters it may be too long for a runner to read.
+    // Parse the definition again: `retire` added the old remote filters, which may have made it too long for the link's runner to read.
     read(&plan.definition.to_json()).map_err(Status::invalid_argument)?;
     if old.as_ref().is_none_or(|old| old.check_new().is_ok()) {
         plan.check_new().map_err(|why| Status::invalid_argument(why.to_string()))?;
@@ -285,14 +286,14 @@ pub(super) fn checked_plan(
                 "the link {name} exists with another definition; change it with --replace"
             )));
         }
-        // Its waiting messages were queued for the handshakes of that kind.
+        // The kind of target cannot change, because the waiting messages were queued for the handshakes of the old kind.
         Some(old) if old.kind() != plan.kind() => {
             return Err(refused(format!(
                 "the link {name} goes {}; for another kind of target, add another link",
                 old.kind()
             )));
         }
-        // Another filter or start would read the past again, or skip the rest of it.
+        // A link that reads a stream must keep its filter and start. Changing them would read old messages again, or skip unread ones.
         Some(old) if old.definition.reading() != plan.definition.reading() => {
             return Err(refused(format!(
                 "the link {name} keeps its stream, its start and their filter; for others, add another link"
@@ -342,7 +343,7 @@ fn stream_filter(
 ) -> Result<TopicFilter, Status> {
     super::streams::find(broker, name).map_err(|status| refused(status.message()))?;
     let start = start_of(plan)?;
-    // Another filter would read the past again.
+    // Keep the filter of the existing subscription, because a different filter would read the stream's old messages again.
     let kept = before.and_then(|view| broker.receivers().link_epochs(view.slot).pop()?.subscriptions.pop());
     let (start, new) = (Some(start), subscriptions(broker, plan));
     let filter = kept

@@ -84,7 +84,8 @@ impl Perform<DrainMember> for Service {
 }
 
 impl Service {
-    /// A node that is being stopped still answers the leader, so each is asked whether it stays.
+    /// Builds the rule by which a membership change must keep a majority. Asks each node whether it is shutting down, because such a node
+    /// still answers the leader.
     async fn majority_rule(&self, force: bool) -> Result<MajorityRule, Status> {
         let nodes = self.nodes()?;
         let answers = join_all(nodes.iter().map(|(_, address)| address.ask(GetNode {}))).await;
@@ -98,7 +99,7 @@ fn changed(change: Result<MembershipChange, Error>) -> Result<MembersChanged, St
     Ok(MembersChanged { node_id: node.0, warnings })
 }
 
-/// Why a change was refused. By the code the client knows whether to ask another node.
+/// Converts the error of a membership change to a gRPC status. The status code tells the client whether to try another node.
 pub(super) fn not_changed(error: Error) -> Status {
     match error {
         Error::NotLeader { .. } => Status::aborted(error.to_string()),

@@ -23,14 +23,14 @@ use aws_lc_rs::digest::{SHA256, digest};
 use quartet_clients::http_publishers::HTTP_CLIENT_ID;
 use quartet_clients::internal_connection::check_message;
 
-/// What became of a message: `None` if that is unknown, and an error if the message is not valid.
+/// The outcome of publishing one message. `Ok(None)` if the outcome is unknown, and an error if the message is invalid.
 pub(crate) type PublishResult = Result<Option<PublishOutcome>, Status>;
 
-/// Who asks.
+/// Who publishes a message through the HTTP or admin API.
 pub(crate) enum HttpPublisher {
     Operator(String),
     User(ClientIdentity, IpAddr, Option<Tenancy>),
-    /// A message of a lost site, with the user who had sent it over HTTP.
+    /// The message was saved from a lost site and is being published again. Holds the user who originally sent it over HTTP, if any.
     Saved(Option<String>),
 }
 
@@ -39,7 +39,8 @@ impl HttpPublisher {
         if let Self::User(.., tenancy) = self { tenancy.as_ref() } else { None }
     }
 
-    /// No operator's name has a NUL, so a user and an operator of one name have different keys.
+    /// Hashes an idempotency key together with the publisher's name. Operator names contain no NUL, so a user and an operator with the same
+    /// name get different hashes.
     pub(super) fn key(&self, key: &[u8]) -> [u8; 16] {
         match self {
             Self::Operator(name) => hash(&[name.as_bytes(), b"\n", key].concat()),
@@ -58,7 +59,7 @@ impl HttpPublisher {
 }
 
 impl Service {
-    /// Publishes a message, unless this publisher has used the key before.
+    /// Publishes a message, unless this publisher has used the idempotency key `key` before.
     pub(crate) async fn publish(
         &self,
         publisher: &HttpPublisher,
@@ -70,7 +71,7 @@ impl Service {
         results.remove(0)
     }
 
-    /// The same for several messages, in their order.
+    /// Like `publish`, for several messages in order. Returns one result per message.
     pub(crate) async fn publish_all(
         self: &Arc<Self>,
         publisher: &HttpPublisher,
@@ -80,7 +81,7 @@ impl Service {
         let is_single = pending.len() == 1;
         match pending.pop_if(|(_, publish)| is_single && self.fits_a_group(publish)) {
             Some((place, publish)) => results[place] = Ok(self.publish_in_group(publish).await.ok()),
-            // Boxed, so that the task of each single message stays small.
+            // Box this large future, so that the task stays small for requests with a single message.
             None => {
                 Box::pin(self.publish_in_rounds(pending, |place, outcome| results[place] = Ok(Some(outcome))))
                     .await
@@ -89,7 +90,8 @@ impl Service {
         results
     }
 
-    /// The results so far, and the commands of the messages that this node does not refuse, each with its place.
+    /// Validates the messages. Returns one result per message with the local rejections filled in, and the log commands for the accepted
+    /// messages, each with its index in the request.
     fn commands(
         &self,
         publisher: &HttpPublisher,
@@ -113,7 +115,8 @@ impl Service {
         (results, pending)
     }
 
-    /// The key in a header, without the quotes that the IETF draft puts around it. Before cluster version 6 they were a part of the key.
+    /// Returns the key in an `Idempotency-Key` header, without the quotes that the IETF draft puts around it. The quotes are kept for keys
+    /// from before cluster version 6, which included them.
     pub(crate) fn unquoted_key<'a>(&self, publisher: &HttpPublisher, header: &'a [u8]) -> &'a [u8] {
         let is_earlier = |broker: &Broker| {
             !Capability::KeyTable.is_in(broker.cluster_version())
@@ -142,9 +145,9 @@ impl Service {
         let mut encoded = BytesMut::with_capacity(message.size() as usize + 32);
         encode_message(&message, &mut encoded);
         Ok(PublishOnce {
-            // It is set when the command is proposed.
+            // A placeholder: the real requester is filled in when the command is proposed.
             requester: ConnectionId { node: NodeId(0), boot: Boot(0), serial: 0 },
-            // A message without a key still needs one, since it may be proposed several times.
+            // A message without an idempotency key gets a random one, because its command may be proposed several times.
             key: PublishKey(key.map_or_else(rand::random, |key| publisher.key(key))),
             scope: match key {
                 _ if !Capability::KeyTable.is_in(self.replica().cluster_version()) => KeyScope::Earlier,
@@ -158,7 +161,7 @@ impl Service {
         })
     }
 
-    /// Names the publisher in the message, and returns the login of a user.
+    /// Records the publisher in `message.published_by`. Returns the login details if the publisher is a user.
     fn sign(&self, publisher: &HttpPublisher, message: &mut Message) -> Result<Option<Box<Login>>, Status> {
         let by = |client_id: &str, user: &str| {
             Some(
@@ -207,7 +210,7 @@ impl Service {
         })
     }
 
-    /// The rules that a client's message has to keep.
+    /// Checks a message's topic, size and properties by the rules that apply to MQTT clients.
     pub(super) fn check(&self, message: &Message) -> Result<(), String> {
         let is_delayed = Delay::of(&message.topic).is_some()
             && Capability::Collectors.is_in(self.replica().cluster_version());
@@ -231,7 +234,7 @@ impl Service {
     }
 }
 
-/// The first bytes of SHA-256.
+/// The first `N` bytes of the SHA-256 hash of `bytes`.
 fn hash<const N: usize>(bytes: &[u8]) -> [u8; N] {
     let hash = digest(&SHA256, bytes);
     std::array::from_fn(|place| hash.as_ref()[place])

@@ -1,9 +1,10 @@
-//! Makes a change of the registry, and answers when it holds everywhere.
+//! Changes the registry (users, tenants, bans and tokens), and answers once the change is in effect on all nodes.
 //!
 //! ```text
 //!   proposed until it is applied here ─► its connections are closed in the state ─► each other node has performed that, or its boot is over
 //! ```
-//! The log alone fences what goes through it. The last step is for what does not: QoS 0, and the check of a password on a node that lags.
+//! Commands in the Raft log are subject to a change as soon as it is committed. Waiting for the other nodes covers what bypasses the log:
+//! QoS 0 messages, and password checks on a lagging node.
 
 use std::time::Duration;
 
@@ -22,23 +23,25 @@ use super::actor::Actor;
 use super::clock::Clock;
 use super::service::{Service, check_cluster_version, refused};
 
-/// Seconds for which a proposal counts and is waited for: enough for several elections. So none is made after its request has failed.
+/// How many seconds a proposed change stays valid, and the request waits for it: enough for several elections. The two are equal so that no
+/// change takes effect after its request has failed.
 const VALID_FOR: u32 = 12;
 
-/// Longest time for all steps. A dead node's boot ends after about ten seconds.
+/// The time limit for committing a change and having all nodes confirm it. It includes the ten seconds or so until a dead node is declared
+/// down.
 const LONGEST: Duration = Duration::from_secs(27);
 
-/// How long a change that withdraws nothing waits for another node.
+/// How long a change that revokes no access waits for other nodes to confirm it.
 const COURTESY: Duration = Duration::from_secs(1);
 
 const POLL: Duration = Duration::from_millis(10);
 
-/// How long a change waits for the other nodes.
+/// Whether a change grants or revokes access. This decides how long it waits for the other nodes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reach {
-    /// The change grants access. A node that lags refuses for a moment longer.
+    /// The change only grants access, so a short wait is enough. A lagging node merely refuses clients a moment longer.
     Grants,
-    /// The change may withdraw access, so each node must have applied it or be dead.
+    /// The change may revoke access, so each node must have applied it or be dead.
     Withdraws,
 }
 
@@ -47,15 +50,15 @@ impl Service {
         self.replica().read(Clock::of)
     }
 
-    /// What the audit trail gets for the present request.
+    /// Builds the audit record of the current request. `None` if it has no operator, as when another node forwarded it.
     pub(super) fn deed(&self, action: &str, subject: &str) -> Option<Box<AuditAction>> {
         Some(Actor::now()?.deed(&self.replica().status().name, action, subject))
     }
 
-    /// Makes a change for the present operator.
+    /// Commits a registry change on behalf of the current operator, and waits until the other nodes have applied it.
     ///
     /// # Errors
-    /// `explain` of its refusal, or why its result is unknown.
+    /// The status that `explain` returns if the state machine rejects the change, or an error if it could not be confirmed in time.
     pub(super) async fn change_registry(
         &self,
         action: &str,
@@ -73,10 +76,10 @@ impl Service {
         Ok(changed)
     }
 
-    /// Ends a cookie on all nodes.
+    /// Invalidates a sign-in cookie on all nodes.
     ///
     /// # Errors
-    /// Why it holds on this node alone.
+    /// Fails if the sign-out could not be replicated. It may then apply only on this node.
     pub(crate) async fn sign_out(&self, cookie: CookieId, lifetime: u32) -> Result<(), Status> {
         let until = self.replica().time().plus_seconds(lifetime);
         let Answer { index, outcome } = self.commit(None, RegistryChange::SignOut(cookie, until)).await?;
@@ -84,7 +87,7 @@ impl Service {
         self.confirm(index, Reach::Grants, false, Instant::now() + COURTESY).await
     }
 
-    /// Gives annotations this text, or deletes them.
+    /// Sets the registry annotations `keys` to `text`, or deletes them if `text` is `None`.
     pub(super) async fn annotate(&self, keys: Vec<AnnotationKey>, text: Option<&str>) -> Result<(), Status> {
         if keys.is_empty() {
             return Ok(());
@@ -93,7 +96,7 @@ impl Service {
         answer.outcome.map(drop).map_err(|_| refused("the cluster has no room to note who has made this change; use fewer owners in the files of quartet apply"))
     }
 
-    /// Proposes a change until it is applied here.
+    /// Proposes a registry change repeatedly, until this node has applied it or `VALID_FOR` seconds have passed.
     pub(super) async fn commit(
         &self,
         deed: Option<Box<AuditAction>>,
@@ -149,7 +152,7 @@ impl Service {
         let (own, status) = (self.address()?, replica.status());
         let deadline =
             if reach == Reach::Grants { deadline.min(Instant::now() + COURTESY) } else { deadline };
-        // A standby has no clients.
+        // Do not wait for standby nodes, because they have no clients.
         let others = status
             .members
             .iter()
@@ -169,7 +172,8 @@ impl Service {
         }
     }
 
-    /// A boot that begins later has the entry before it serves a client.
+    /// Waits until `node` confirms that it has applied the entry, or until it is down or has restarted. A restarted node applies the entry
+    /// before it serves any client.
     async fn confirm_at(&self, node: NodeId, address: Address, wait: &AwaitEntry, reach: Reach) {
         let boot =
             || self.replica().read(|broker| broker.highest_boot(node)).filter(|(_, is_alive)| *is_alive);

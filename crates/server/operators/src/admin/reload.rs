@@ -13,7 +13,7 @@ use quartet_configuration::reference::Applies;
 impl Perform<Reload> for Service {
     async fn perform(&self, _: Reload) -> Result<Reloaded, Status> {
         let reload = Arc::clone(&self.reload);
-        // It reads files.
+        // The reload reads files, so run it on a blocking thread.
         let read = tokio::task::spawn_blocking(move || reload.now()).await;
         let read = read.map_err(|error| Status::internal(error.to_string()))?.map_err(refused)?;
         Ok(Reloaded { changes: read.changes.into_iter().map(change).collect(), files_read: read.files_read })

@@ -1,4 +1,5 @@
-//! Lists, compares and makes the resources of `quartet apply`. Each kind has a file with its [`ResourceKind`].
+//! Lists, compares and changes the resources (users, links, settings and so on) that `quartet apply` declares in a file. Each kind has a
+//! module that implements [`ResourceKind`].
 //!
 //! ```text
 //!   the file's value ─► the handler's own checks ─► spelled as in an export ─► equal to the present one? ─► its operation
@@ -36,20 +37,21 @@ use super::scan::in_turn;
 use super::service::{Service, check_cluster_version, refused};
 use stakes::Stakes;
 
-/// A new cluster gets the newest cluster version within this time after it serves.
+/// How long `quartet apply` waits for a newly formed cluster to reach the newest cluster version, after it has begun to serve.
 const FIRST_UPGRADE: Duration = Duration::from_secs(10);
 
-/// Most owners of one resource. Every node keeps their names in memory.
+/// The maximum number of owners (`quartet apply` files) of one resource. Every node keeps their names in memory.
 const MOST_OWNERS: usize = 32;
 
-/// What `apply` knows of one kind of resource. Values are spelled as in an export, and null stands for none.
+/// How `quartet apply` reads, compares and changes one kind of resource. Values are JSON in the form of an export, and null means that the
+/// resource does not exist.
 trait ResourceKind: Send + Sync {
-    /// The names behind `from`.
+    /// Returns a page of the names of existing resources, starting after `from`.
     fn names(&self, broker: &Broker, from: &str) -> Page<String>;
 
     fn present(&self, broker: &Broker, name: &str) -> Value;
 
-    /// What the resource would become, and what that would delete.
+    /// Returns the value that the resource would have after the change, and a description of what the change would destroy, if anything.
     fn wanted(
         &self,
         outlook: &mut Outlook,
@@ -57,20 +59,20 @@ trait ResourceKind: Send + Sync {
         before: &Value,
     ) -> Result<(Value, Option<String>), Status>;
 
-    /// Mistakes, by name, that are cheaper to find for a whole request at once.
+    /// Runs the checks that are cheaper for all resources of a request together. Returns the error messages by resource name.
     fn obstacles(&self, _replica: &Replica, _resources: &[Resource]) -> BTreeMap<String, String> {
         BTreeMap::new()
     }
 
-    /// The annotation that says who has made the resource.
+    /// The key of the registry annotation that stores the resource's owners. `None` if no owners are recorded for it.
     fn origin(&self, name: &str, value: &Value) -> Option<AnnotationKey>;
 
-    /// How many more the cluster takes.
+    /// How many more resources of this kind the cluster accepts.
     fn room(&self, _broker: &Broker, _settings: &Settings) -> usize {
         usize::MAX
     }
 
-    /// Returns warnings.
+    /// Applies `changes` to the cluster, and returns warnings for the operator.
     fn make<'a>(
         &'a self,
         service: &'a Service,
@@ -79,7 +81,7 @@ trait ResourceKind: Send + Sync {
     ) -> BoxFuture<'a, Result<Vec<String>, Status>>;
 }
 
-/// The cluster as it is going to be when a resource has its turn.
+/// The cluster's expected state when a resource is applied, including the file's earlier changes to the settings and the ACL.
 struct Outlook {
     replica: Replica,
     settings: Settings,
@@ -156,7 +158,8 @@ impl Perform<ApplyResources> for Service {
         ApplyResources { kind, resources, owner, force }: ApplyResources,
     ) -> Result<Applied, Status> {
         self.check_appliable(&owner).await?;
-        // The request before may have gone to another node, or to the leader.
+        // Commit an empty change to bring this node up to date: the previous request may have been handled by another node, or by the
+        // leader.
         self.commit(None, RegistryChange::Annotate(Vec::new(), None)).await?;
         let compared = self
             .perform(CompareResources {
@@ -192,7 +195,7 @@ impl Perform<ApplyResources> for Service {
 }
 
 impl Service {
-    /// Makes changes, and notes the owner of what is new.
+    /// Applies `changes`, and records `owner` as the owner of newly created resources.
     async fn make(
         &self,
         rules: &dyn ResourceKind,
@@ -209,7 +212,7 @@ impl Service {
                 })
                 .filter(|(_, before, after)| before != after),
         );
-        // Noted first, so that an interruption leaves nothing that `--prune` does not know.
+        // Record the owner before creating anything, so that an interruption leaves no resource that `--prune` cannot find.
         self.annotate(origins.iter().filter_map(|(.., after)| after.clone()).collect(), Some(owner)).await?;
         let made = rules.make(self, changes, force).await;
         let outdated = origins.into_iter().filter_map(|(name, before, after)| match &made {
@@ -224,7 +227,7 @@ impl Service {
         made
     }
 
-    /// The command then tries another node.
+    /// Fails with `UNAVAILABLE` unless this node is serving. That code makes the CLI try another node.
     fn check_current(&self) -> Result<(), Status> {
         self.check_serving().map_err(|why| Status::unavailable(why.message()))
     }
@@ -241,7 +244,8 @@ impl Service {
     }
 }
 
-/// A file that names what another has made becomes its owner too. Only the last owner removes it.
+/// Compares a resource in the file of `owner` with the cluster. Returns `None` if nothing changes. A file that declares a resource created
+/// by another file becomes a co-owner, and only the last owner's removal deletes the resource.
 fn difference(
     rules: &dyn ResourceKind,
     outlook: &mut Outlook,
@@ -280,7 +284,7 @@ fn fields<T: DeserializeOwned>(value: &Value) -> Result<T, Status> {
     T::deserialize(value).map_err(|error| Status::invalid_argument(error.to_string()))
 }
 
-/// The fields that say something.
+/// Removes the fields of a JSON object that are null, false, an empty string or an empty array.
 fn without_empty(mut value: Value) -> Value {
     if let Value::Object(fields) = &mut value {
         fields.retain(|_, value| {
@@ -293,7 +297,7 @@ fn without_empty(mut value: Value) -> Value {
     value
 }
 
-/// Numbers and flags need no quotes in a file.
+/// Converts `text` to a JSON integer or boolean if it is one, so that it needs no quotes in an exported file.
 fn typed(text: &str) -> Value {
     text.parse()
         .ok()
@@ -301,7 +305,7 @@ fn typed(text: &str) -> Value {
         .unwrap_or_else(|| text.into())
 }
 
-/// For the kinds of which a cluster has few.
+/// Returns all names as a single page. Used for the kinds of resources of which a cluster has few.
 fn one_page(names: impl Iterator<Item = impl Into<String>>) -> Page<String> {
     Page { items: names.map(Into::into).collect(), next: None }
 }

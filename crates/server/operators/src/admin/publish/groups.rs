@@ -1,6 +1,8 @@
-//! Group commit for single messages: those of one user that come while its last command is in the log share the next one.
+//! Group commit for HTTP requests with one message. A user's messages that arrive while that user's previous command is being committed
+//! share the next command.
 //!
-//! Users are kept apart, since a limit that refuses one message of a command refuses the later ones to its topic too.
+//! Each user has separate groups: when a limit refuses one message of a command, the command's later messages to the same topic are refused
+//! too.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -12,20 +14,24 @@ use tokio::sync::oneshot;
 
 use crate::admin::Service;
 
-/// Larger messages go alone, so that a command stays below a megabyte.
+/// The maximum size in bytes of a message that joins a group commit. Larger ones are proposed alone, so that a command stays below a
+/// megabyte.
 const LARGEST: u32 = 1800;
 
-/// More messages than there can be open requests. The others are those of clients that have left.
+/// When this many messages of one user wait, those whose HTTP client has disconnected are removed. It exceeds the maximum number of open
+/// requests.
 const MOST_WAITING: usize = 4096;
 
 type Waiting = Vec<(PublishOnce, oneshot::Sender<PublishOutcome>)>;
 
-/// A user has an entry while its task runs. Operators have no name here.
+/// The messages that wait for the next group commit, by user. A user has an entry while its publishing task runs. All operators share the
+/// key `None`.
 #[derive(Default)]
 pub(in crate::admin) struct PublishGroups(Mutex<HashMap<Option<Utf8String>, Waiting>>);
 
 impl PublishGroups {
-    /// The next group of a user. `None` ends its task.
+    /// Takes the waiting messages of `user`. If there are none, removes the entry and returns `None`, which ends the user's publishing
+    /// task.
     fn take(&self, user: &Option<Utf8String>) -> Option<Waiting> {
         let mut all = self.0.lock();
         let group = all.remove(user).filter(|group| !group.is_empty())?;
@@ -39,7 +45,7 @@ impl Service {
         publish.scope != KeyScope::Earlier && publish.message.size() <= LARGEST && !self.is_wide(publish)
     }
 
-    /// The sender is dropped if the outcome is unknown.
+    /// Adds a message to its user's next group commit. The returned channel yields the outcome, or closes if the outcome is unknown.
     pub(super) fn publish_in_group(
         self: &Arc<Self>,
         publish: PublishOnce,

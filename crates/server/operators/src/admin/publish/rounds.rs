@@ -1,4 +1,4 @@
-//! Takes the messages of a request through the log, one command after the other.
+//! Commits the messages of an HTTP publish request in rounds, with one log command per round.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,25 +11,27 @@ use tokio::sync::{Mutex, MutexGuard, Semaphore};
 
 use crate::admin::Service;
 
-/// Most bytes of this node's commands on their way. The leader's queue has 8 MiB for all nodes, and drops what is beyond.
+/// The maximum bytes of this node's HTTP publish commands in flight. The leader's queue holds 8 MiB for all nodes, and drops the excess.
 const WINDOW: u32 = 2 << 20;
 
-/// A command counts as at least so many bytes, since that queue takes only 1,024 commands.
+/// Each command is charged at least this many bytes of `WINDOW`, because the leader's queue holds only 1,024 commands.
 const SMALLEST: u32 = WINDOW / 192;
 
-/// Most messages of one command: some milliseconds of `apply`.
+/// The maximum number of messages in one command. Applying that many takes a few milliseconds.
 const AT_ONCE: usize = 512;
 
-/// What a message takes in a command beside its own bytes.
+/// The bytes that a message adds to a command beyond its own size.
 const OVERHEAD: u32 = 100;
 
-/// Messages with so many receivers go one command at a time, so that all requests together hold up no client for long.
+/// A message with at least this many receivers is "wide". Only one command with wide messages is in flight at a time, so that HTTP requests
+/// do not delay other clients for long.
 const WIDE: u64 = 512;
 
-/// The longest time for a request's messages. With its login and its body it stays below the 60 s that proxies usually wait.
+/// The time limit for committing a request's messages. Together with authentication and reading the body, it stays below the usual proxy
+/// timeout of 60 s.
 const LONGEST: Duration = Duration::from_secs(25);
 
-/// Bounds what all requests together put into the log.
+/// Limits the log commands that all HTTP publish requests together have in flight.
 pub(in crate::admin) struct PublishWindow {
     bytes: Semaphore,
     wide_turn: Mutex<()>,
@@ -42,7 +44,8 @@ impl Default for PublishWindow {
 }
 
 impl Service {
-    /// Each message comes with its place in the request. `answer` is not called for those whose outcome is unknown.
+    /// Commits the `pending` messages, each paired with its index in the request, and calls `answer` with each index and outcome. It is not
+    /// called for messages whose outcome is unknown.
     pub(super) async fn publish_in_rounds(
         &self,
         mut pending: Vec<(usize, PublishOnce)>,
@@ -62,12 +65,14 @@ impl Service {
                 let _turn = self.turn_if_wide(&messages).await;
                 let bytes: u32 = messages.iter().map(|publish| publish.message.size() + OVERHEAD).sum();
                 let _room = self.publish_window.bytes.acquire_many(bytes.clamp(SMALLEST, WINDOW)).await;
-                // The answer to a single message has no round, so a late one must not find the next message's requester.
+                // Use a new requester id for each unbatched message. Its answer carries no round number, so a late answer could be mistaken
+                // for that of the next message.
                 if !is_batch && round > 0 {
                     connection = InternalConnection::new(&self.handle.context);
                 }
                 let outcomes = ask(&mut connection, PublishBatch { round, messages }, is_batch).await?;
-                // Broadcasts fill an entry early, and the rest of the command has crossed the log in vain.
+                // Limit the next batch to twice what this one got done. Messages with many receivers use up an entry's capacity early, and
+                // the rest of the command was then replicated in vain.
                 (round, most) = (round + 1, AT_ONCE.min(2 * outcomes.len()));
                 settle(&mut pending, outcomes, &mut answer);
             }
@@ -109,7 +114,8 @@ async fn ask(
     connection.ask_for(&command, pick).await
 }
 
-/// Answers the first messages, and all that would overtake a refused one on its topic.
+/// Answers the first messages of `pending` with `outcomes`, and removes them. If one was refused temporarily, later messages to its topic
+/// get the same refusal, so that they cannot overtake it.
 fn settle(
     pending: &mut Vec<(usize, PublishOnce)>,
     outcomes: Vec<PublishOutcome>,

@@ -1,4 +1,4 @@
-//! The ACL as a resource. It is never pruned, since a cluster without one is open.
+//! The ACL as a resource of `quartet apply`. `--prune` never removes it, because a cluster without an ACL allows everything.
 
 use futures::future::BoxFuture;
 use quartet_acl::AccessList;
@@ -72,7 +72,7 @@ pub(super) fn read(value: &Value) -> Result<AccessList, Status> {
     parse(&fields::<String>(value)?)
 }
 
-/// Editors add and remove white space around lines.
+/// The ACL's non-empty lines, trimmed, so that an editor's whitespace changes do not count as a difference.
 fn lines(list: &AccessList) -> impl Iterator<Item = &str> {
     list.text().lines().map(str::trim).filter(|line| !line.is_empty())
 }

@@ -1,4 +1,5 @@
-//! Remembers which file was applied last. Its digest covers passwords, so it is hashed like one.
+//! Remembers the digest of the file that `quartet apply` last applied. The file may contain passwords, so the digest is itself hashed like
+//! a password.
 
 use quartet_admin::Perform;
 use quartet_admin::resources::{FileState, IsFileApplied, NoteAppliedFile};
