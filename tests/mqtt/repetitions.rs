@@ -1,15 +1,15 @@
-//! Clients that publish a QoS 2 message again after its PUBREL, because their node was killed before they read the
-//! PUBCOMP. The standard asks for PUBREL; two widely used libraries do this.
+//! Tests clients that resend a QoS 2 PUBLISH after its PUBREL, because their node was killed before they read the PUBCOMP. The standard
+//! says to resend the PUBREL, but two widely used libraries resend the PUBLISH.
 
 use std::collections::BTreeMap;
 
 use anyhow::{Result, ensure};
 use quartet_tests::{AckKind, BOTH, Client, Cluster, Connect, LIMIT, Version, frame, story, unique};
 
-/// A publisher whose messages are all equal.
+/// A QoS 2 publisher that always sends the same payload to the same topic.
 struct Publisher {
     connection: Client,
-    /// Its client identifier too.
+    /// The topic to publish to, which is also the publisher's client id.
     topic: String,
 }
 
@@ -34,7 +34,7 @@ impl Publisher {
 
 /// A repeated message is delivered once; a new one is delivered even if identifier and content occurred before.
 #[test]
-fn a_message_published_again_after_its_node_was_killed_comes_once() -> Result<()> {
+fn qos_2_publish_resent_after_pubrel_and_a_failover_is_delivered_once() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let mut watcher =
@@ -75,7 +75,7 @@ fn a_message_published_again_after_its_node_was_killed_comes_once() -> Result<()
         ensure!(topics.iter().all(|topic| came.get(topic) == Some(&4)), "4 of each were published: {came:?}");
         cluster.metric_becomes(1, "quartet_publishes_repeated_total", 2).await?;
 
-        // With the setting off it is a new message.
+        // With `recognise_repetitions` off, the resent PUBLISH is delivered as a new message.
         cluster.run(1, &["settings", "set", "recognise_repetitions=false"]).await?.expect_code(0)?;
         let topic = unique("off");
         let mut publisher = Publisher::new(&cluster, 1, Version::V311, &topic).await?;
@@ -90,9 +90,9 @@ fn a_message_published_again_after_its_node_was_killed_comes_once() -> Result<()
     })
 }
 
-/// The program has lost its state: its new messages have identifiers that the cluster still holds.
+/// The client has crashed and lost its state, so its new message reuses the packet identifier of an unfinished QoS 2 handshake.
 #[test]
-fn a_held_identifier_with_another_payload_is_published_counted_and_logged() -> Result<()> {
+fn new_payload_under_an_unreleased_packet_id_is_published_counted_and_logged() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let mut watcher =

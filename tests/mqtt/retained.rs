@@ -1,5 +1,5 @@
-//! Retained messages on real nodes: the same through every node, after one died and after all were killed; deleted; and
-//! thousands of them under a small window and at QoS 0.
+//! Tests retained messages on a real cluster. All nodes return the same ones, also after deletions and after nodes are killed. A subscriber
+//! gets thousands of them with a small Receive Maximum and at QoS 0.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ async fn retain(client: &mut Client, topic: &str, payload: &str, qos: u8) -> Res
     let version = client.version();
     client.send(&frame::publish_with(version, topic, payload, qos, id, false, true, &[])).await?;
     match qos {
-        // It has no answer; a later QoS 1 message shows that it was applied.
+        // QoS 0 has no acknowledgement. The caller needs a later QoS 1 message to know that it was applied.
         0 => {}
         1 => {
             client.receive_ack(AckKind::PubAck, 7).await?;
@@ -28,8 +28,8 @@ async fn retain(client: &mut Client, topic: &str, payload: &str, qos: u8) -> Res
     Ok(())
 }
 
-/// What a new subscription gets at once: topic and payload, each with RETAIN. A marker follows, published at the same
-/// QoS after the SUBACK.
+/// Subscribes to `root/#` on `node`, and returns the retained messages that arrive, by topic. A marker published after the SUBACK shows
+/// when all have arrived.
 async fn given(cluster: &Cluster, node: usize, root: &str) -> Result<BTreeMap<String, Publish>> {
     let mut client =
         Client::connect(cluster.address(node), &Connect::clean(Version::V5, unique("reader"))).await?;
@@ -53,7 +53,7 @@ async fn given(cluster: &Cluster, node: usize, root: &str) -> Result<BTreeMap<St
     }
 }
 
-/// What every reader must find.
+/// Checks that `node` has exactly the `expected` retained messages, given as (topic below `root`, payload).
 async fn finds(cluster: &Cluster, node: usize, root: &str, expected: &[(&str, &str)]) -> Result<()> {
     let given = given(cluster, node, root).await?;
     let found: Vec<(String, String)> = given
@@ -67,7 +67,7 @@ async fn finds(cluster: &Cluster, node: usize, root: &str, expected: &[(&str, &s
 }
 
 #[test]
-fn the_same_from_every_node_whoever_dies() -> Result<()> {
+fn all_nodes_return_the_same_retained_messages_after_kills_and_restarts() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let root = unique("house");
@@ -109,7 +109,7 @@ fn the_same_from_every_node_whoever_dies() -> Result<()> {
 
 /// [MQTT-3.3.4-9]: many messages respect the client's own window, and at QoS 0 none is dropped.
 #[test]
-fn thousands_come_under_flow_control() -> Result<()> {
+fn thousands_of_retained_messages_all_arrive_once_at_qos_0_and_qos_1() -> Result<()> {
     story(LIMIT, async {
         const MANY: usize = 3000;
         let cluster = Cluster::shared().await?;
@@ -121,7 +121,7 @@ fn thousands_come_under_flow_control() -> Result<()> {
             let packet = frame::publish_with(Version::V5, &topic, "x", 0, None, false, true, &[]);
             publisher.send(&packet).await?;
         }
-        // At QoS 1 behind them on the same connection: its answer shows that they are set.
+        // The PUBACK of this last message shows that the QoS 0 messages before it have been retained too.
         retain(&mut publisher, &format!("{root}/last/value"), "x", 1).await?;
 
         for (node, qos, window) in [(1, 1_u8, Some(7)), (2, 0, None)] {

@@ -1,7 +1,7 @@
 //! Session expiry while all nodes are down, and while one is cut off from the others.
 //!
-//! A message to a topic with only this session's subscription shows whether the session exists, without using it:
-//! afterwards the answer is 0x10, No matching subscribers.
+//! To check whether a session exists without resuming it, the tests publish to a topic that only it subscribes to. Once the session has
+//! expired, the PUBACK has 0x10 (No matching subscribers).
 
 use std::time::Duration;
 
@@ -14,19 +14,19 @@ use tokio::time::{Instant, sleep};
 /// How long all nodes are down.
 const DOWN: Duration = Duration::from_secs(6);
 
-/// When any of these sessions has ended on a loaded machine.
+/// The test's timeout, by which the short sessions must have expired even on a loaded machine.
 const LATEST: Duration = Duration::from_secs(90);
 
-/// An absent session, and since when.
+/// A session whose client has disconnected, with the time of the disconnect.
 struct Left {
     connect: Connect,
-    /// Its connection closed not later than this.
+    /// The instant just before the client reset its connection.
     since: Instant,
 }
 
 impl Left {
-    /// Makes a session that subscribes to its own name, and leaves it. Its will at `watcher` shows that the cluster
-    /// knows.
+    /// Creates a session that subscribes to its own client id, and resets its connection. Waits until `watcher` gets its will, which shows
+    /// that the cluster has noticed.
     async fn leave(
         cluster: &Cluster,
         node: usize,
@@ -61,10 +61,10 @@ impl Left {
     }
 }
 
-/// Time counts while no node runs: a session whose expiry passed does not return `[MQTT-4.1.0-2]`. Another one is there
-/// `[MQTT-3.1.2-23]` with the rest of its time, not with a new interval.
+/// Downtime of the whole cluster counts towards session expiry. A session whose expiry has passed is gone `[MQTT-4.1.0-2]`. Any other
+/// survives `[MQTT-3.1.2-23]` with its remaining time, not with a fresh interval.
 #[test]
-fn expiry_goes_on_while_all_nodes_are_down() -> Result<()> {
+fn session_expiry_keeps_running_while_all_nodes_are_down() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let topic = unique("wills");
@@ -84,7 +84,7 @@ fn expiry_goes_on_while_all_nodes_are_down() -> Result<()> {
         ensure!(!short.is_present(&cluster, 2).await?, "a session that ended while all were down came back");
         ensure!(long.is_there(&mut asking).await?, "a session that had an hour left is gone");
         ensure!(long.is_present(&cluster, 0).await?, "a session that had an hour left is not found");
-        // Of 20 s at most 14 remain. A session that is left now with 16 must end later.
+        // The 20 s session has at most 14 s left, so it must expire before a session that disconnects now with 16 s.
         let fresh = Left::leave(&cluster, 2, 16, &mut watching, &topic).await?;
         let (fresh, middle) = (&fresh, &middle);
         let asking = &mut asking;
@@ -98,17 +98,17 @@ fn expiry_goes_on_while_all_nodes_are_down() -> Result<()> {
             ensure!(Instant::now() < until, "a session with 20 s is still there after {LATEST:?}");
             sleep(Duration::from_millis(100)).await;
         }
-        // Nodes take the time from the wall clock when they return: a second for its steps.
+        // Allow one second for clock steps, because restarted nodes take the downtime from the wall clock.
         let lived = middle.since.elapsed();
         ensure!(lived >= Duration::from_secs(19), "a session with 20 s ended after {lived:?}");
         Ok(())
     })
 }
 
-/// While a node is paused, the others end its session. When it continues, it closes the connection, and nothing of the
-/// session returns `[MQTT-4.1.0-2]`.
+/// While a client's node is paused, the other nodes expire its session. When the node resumes, it closes the connection and does not revive
+/// the session `[MQTT-4.1.0-2]`.
 #[test]
-fn a_session_that_ended_during_a_pause_stays_ended() -> Result<()> {
+fn session_that_expired_while_its_node_was_paused_stays_expired() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let owner = cluster.others(cluster.leader().await?)[0];

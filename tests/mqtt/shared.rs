@@ -1,6 +1,6 @@
-//! Shared subscriptions in a cluster (MQTT 5.0, 4.8.2): each message goes to one member, on whatever node. Messages
-//! that a leaving member had not begun, and at QoS 1 not acknowledged, go to the others; QoS 2 stays with its member. A
-//! slow member gets fewer messages. Nothing is lost or doubled while nodes die.
+//! Shared subscriptions in a cluster (MQTT 5.0, 4.8.2): each message goes to one member, on any node. When a member leaves, its unsent
+//! messages and its unacknowledged QoS 1 messages go to other members; QoS 2 messages in flight stay with it. A slow member gets fewer
+//! messages. Nothing is lost or duplicated while nodes die.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-/// A member that receives messages, and goes to the next node when its connection is lost.
+/// A shared-subscription member that receives in a background task, and reconnects to the next node when its connection is lost.
 struct Member {
     stop: watch::Sender<bool>,
     count: watch::Receiver<usize>,
@@ -33,7 +33,7 @@ impl Member {
         Ok(Self { stop, count, task: tokio::spawn(take(addresses, subscriber, stopped, counted)) })
     }
 
-    /// It ends when no handshake is open.
+    /// Stops the member once it has no open handshake, and returns its subscriber with the received messages.
     async fn end(self) -> Result<Subscriber> {
         self.stop.send_replace(true);
         tokio::time::timeout(SOON, self.task).await.context("a member has open handshakes")??
@@ -85,7 +85,7 @@ fn counted<'a>(members: impl IntoIterator<Item = &'a Subscriber>) -> BTreeMap<(S
     came
 }
 
-/// Each of these messages arrived, and none twice.
+/// Checks that each of the publisher's messages 1 to `sent` arrived exactly once.
 fn judge(came: &BTreeMap<(String, u64), usize>, publisher: &str, sent: u64) -> Result<()> {
     for number in 1..=sent {
         let times = came.get(&(publisher.to_owned(), number)).copied().unwrap_or(0);
@@ -95,7 +95,7 @@ fn judge(came: &BTreeMap<(String, u64), usize>, publisher: &str, sent: u64) -> R
 }
 
 #[test]
-fn each_message_to_one_member_while_nodes_die() -> Result<()> {
+fn each_shared_message_reaches_exactly_one_member_while_nodes_are_killed() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let topic = unique("shared");
@@ -145,7 +145,7 @@ fn each_message_to_one_member_while_nodes_die() -> Result<()> {
         }
         ensure!(came.len() as u64 == sent, "{} different messages came of {sent}", came.len());
         let parts: Vec<usize> = ended.iter().map(|member| member.delivered().len()).collect();
-        // A member is absent with its node, and every node was killed at least once.
+        // The bound on each member's share is loose, because members are offline for a while when their node is killed.
         for part in &parts {
             ensure!(*part as u64 > sent / 30, "a member of {} got {part} of {sent}: {parts:?}", parts.len());
         }
@@ -157,12 +157,12 @@ fn each_message_to_one_member_while_nodes_die() -> Result<()> {
 }
 
 #[test]
-fn what_a_member_that_leaves_has_not_acknowledged_goes_to_the_others() -> Result<()> {
+fn unacknowledged_qos_1_messages_of_a_leaving_member_go_to_other_members() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let topic = unique("left");
         let filter = format!("$share/g/{topic}");
-        // It ends with its connection, and answers nothing.
+        // This member acknowledges nothing, and its session ends with its connection.
         let leaving = Connect { receive_maximum: Some(5), ..Connect::clean(Version::V5, unique("leaves")) };
         let mut leaving = Subscriber::new(leaving);
         leaving.join(cluster.address(0)).await?;
@@ -188,7 +188,7 @@ fn what_a_member_that_leaves_has_not_acknowledged_goes_to_the_others() -> Result
         }
         stays.drain(40).await?;
         judge(&counted([&stays]), publisher.name(), 40)?;
-        // Later members get nothing more.
+        // Nothing is left over for a member that joins later.
         let mut later = Subscriber::new(Connect::clean(Version::V5, unique("later")));
         later.join(cluster.address(0)).await?;
         later.subscribe(&filter, 1).await?;
@@ -197,7 +197,7 @@ fn what_a_member_that_leaves_has_not_acknowledged_goes_to_the_others() -> Result
 }
 
 #[test]
-fn qos_2_stays_with_its_member_across_a_failover() -> Result<()> {
+fn shared_qos_2_message_in_flight_stays_with_its_member_across_a_failover() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let topic = unique("stays");
@@ -219,7 +219,7 @@ fn qos_2_stays_with_its_member_across_a_failover() -> Result<()> {
         other.subscribe(&filter, 2).await?;
         cluster.kill(0)?;
         other.client()?.silence().await?;
-        // Present members get new messages.
+        // New messages go to the member that is still connected.
         publisher.publish(&topic, "meanwhile", 2).await?;
         publisher.finish_down_to(0).await?;
         other.drain(1).await?;
@@ -235,7 +235,7 @@ fn qos_2_stays_with_its_member_across_a_failover() -> Result<()> {
 }
 
 #[test]
-fn a_slow_member_gets_less_and_equals_get_alike() -> Result<()> {
+fn slow_member_gets_only_its_window_and_fast_members_share_the_rest_evenly() -> Result<()> {
     story(LIMIT, async {
         const COUNT: u64 = 600;
         let cluster = Cluster::shared().await?;
@@ -283,7 +283,7 @@ fn a_slow_member_gets_less_and_equals_get_alike() -> Result<()> {
 }
 
 #[test]
-fn messages_wait_for_whichever_member_comes_first() -> Result<()> {
+fn messages_queued_for_an_offline_group_go_to_the_first_member_that_returns() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let topic = unique("away");
@@ -317,7 +317,7 @@ fn messages_wait_for_whichever_member_comes_first() -> Result<()> {
 }
 
 #[test]
-fn qos_0_goes_to_one_member_of_the_cluster() -> Result<()> {
+fn each_shared_qos_0_message_reaches_exactly_one_member_across_all_nodes() -> Result<()> {
     story(LIMIT, async {
         const COUNT: u64 = 300;
         let cluster = Cluster::shared().await?;
@@ -332,7 +332,7 @@ fn qos_0_goes_to_one_member_of_the_cluster() -> Result<()> {
                 members.push(client);
             }
         }
-        // A subscription of its own beside the group gets all messages.
+        // An ordinary subscriber to the same topic gets all messages.
         let mut own =
             Client::connect(cluster.address(1), &Connect::clean(Version::V5, unique("own"))).await?;
         own.subscribe(1, &[(&topic, 0)]).await?;
@@ -382,7 +382,7 @@ fn qos_0_goes_to_one_member_of_the_cluster() -> Result<()> {
 
 /// [MQTT-4.8.2-6]: a message that a member refuses goes to no other.
 #[test]
-fn what_a_member_refuses_is_discarded() -> Result<()> {
+fn message_rejected_by_a_member_is_not_given_to_another_member() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let topic = unique("refused");
@@ -401,11 +401,11 @@ fn what_a_member_refuses_is_discarded() -> Result<()> {
         let id = publish.id.context("no packet identifier")?;
         let [high, low] = id.to_be_bytes();
         refusing.send(&[0x50, 3, high, low, 0x83]).await?;
-        // Its handshake is over: nothing is left of it when its session ends.
+        // The rejection has ended the handshake, so nothing is left to hand to another member when the session ends.
         refusing.send(&frame::pubrel(id)).await?;
         ensure!(refusing.receive_ack(AckKind::PubComp, id).await? == 0x92, "an identifier is held");
         drop(refusing);
-        // A clean start shows that the session has ended.
+        // Reconnect with a clean start, to be sure that the rejecting member's session has ended.
         Client::connect(cluster.address(0), &connect).await?;
         other.silence().await
     })

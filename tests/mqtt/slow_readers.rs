@@ -1,6 +1,7 @@
-//! Slow is not dead: a subscriber whose output waits is still heard, and stays connected while it makes progress.
+//! Tests that a slow subscriber is not treated as dead. While its output is backed up, the node still reads its packets, and keeps it
+//! connected as long as it makes progress.
 //!
-//! The pauses here are the client's work. They are a fifth of `write_timeout`, and together last longer than it.
+//! The sleeps simulate the client's work. Each lasts a fifth of `write_timeout`, and together they exceed it.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,11 +14,12 @@ use tokio::time::sleep;
 
 const WORK: Duration = Duration::from_secs(2);
 const STEPS: u16 = 7;
-/// 19 MB: more than the sockets hold, also with a tunnel between them.
+/// The number of queued messages. They total 19 MB, more than the socket buffers hold, even with a TLS tunnel in between.
 const COUNT: u16 = 300;
 const SIZE: usize = 64 << 10;
 
-/// A node with a listener for TLS, and a backlog for each of these clients.
+/// Starts one node, and queues `COUNT` messages for an offline session of each client in `readers`. Also returns a tunnel to the node's TLS
+/// listener.
 async fn with_backlogs(readers: &[&str]) -> Result<(Cluster, Tunnel)> {
     let toml = format!("[limits]\nwrite_timeout = \"{}s\"\n", 5 * WORK.as_secs());
     let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() })?;
@@ -60,7 +62,7 @@ async fn read(
     Ok(messages)
 }
 
-/// Takes no bytes while it acknowledges what it has read ahead.
+/// A slow client that stops reading its socket, but keeps acknowledging messages that it read earlier. It must stay connected.
 async fn only_acknowledges(cluster: &Cluster, address: SocketAddr, name: &str) -> Result<()> {
     let mut watcher =
         Client::connect(cluster.address(0), &Connect::clean(Version::V5, format!("{name}-w"))).await?;
@@ -71,7 +73,8 @@ async fn only_acknowledges(cluster: &Cluster, address: SocketAddr, name: &str) -
         sleep(WORK).await;
         client.finish(message).await?;
         client.send(&frame::publish(Version::V5, name, "done", 1, Some(step), false)).await?;
-        // These follow the unanswered one through the log. Together they are more than a client may have there at once.
+        // These QoS 0 messages go through the log, because they follow an unacknowledged QoS 1 message. They exceed what one client may
+        // have pending in the log.
         client.send(&frame::publish(Version::V5, name, "note", 0, None, false).repeat(100)).await?;
         for _ in 0..=100 {
             watcher.take().await?;
@@ -80,7 +83,7 @@ async fn only_acknowledges(cluster: &Cluster, address: SocketAddr, name: &str) -
     read(&mut client, STEPS + 1..=COUNT).await.map(drop)
 }
 
-/// Sends nothing, and reads too little to make the node's socket writable.
+/// A slow client that sends nothing, and reads too little to make the node's socket writable. It must stay connected.
 async fn only_reads(address: SocketAddr, name: &str) -> Result<()> {
     let mut client = resume(address, name).await?;
     for step in 0..STEPS {
@@ -91,7 +94,7 @@ async fn only_reads(address: SocketAddr, name: &str) -> Result<()> {
 }
 
 #[test]
-fn acknowledgements_and_delivered_bytes_are_progress() -> Result<()> {
+fn slow_reader_that_acknowledges_or_reads_is_not_closed_by_the_write_timeout() -> Result<()> {
     story(LIMIT, async {
         let (cluster, tunnel) = with_backlogs(&["tcp", "tls", "ws", "tcp-reads", "ws-reads"]).await?;
         tokio::try_join!(
@@ -105,7 +108,8 @@ fn acknowledgements_and_delivered_bytes_are_progress() -> Result<()> {
     })
 }
 
-/// Its acknowledgements would otherwise keep the old connection open until it has read its whole window.
+/// A takeover must close a slow reader at once. Otherwise its acknowledgements would keep the old connection open until it had read all
+/// messages in flight.
 #[test]
 fn a_slow_reader_is_closed_when_its_session_is_taken_over() -> Result<()> {
     story(LIMIT, async {

@@ -1,5 +1,5 @@
-//! `$SYS` on real nodes: Mosquitto's topics and formats, with values of the whole cluster, the same through every node,
-//! after the leader was killed and after a node is gone; readable only where that is allowed.
+//! Tests the `$SYS` topics on a real cluster. They have Mosquitto's names and formats, report cluster-wide values through every node,
+//! survive the loss of the leader, and are readable only where that is allowed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ fn options() -> ClusterOptions {
     ClusterOptions { toml: "[sys]\ninterval = \"1s\"\n".to_owned(), ..ClusterOptions::default() }
 }
 
-/// The retained messages under a filter: what a new subscription gets before later messages.
+/// Subscribes to `filter`, and returns the current (retained) value of each matching topic.
 async fn tree(address: SocketAddr, version: Version, filter: &str, qos: u8) -> Result<Tree> {
     let mut client = Client::connect(address, &Connect::clean(version, unique("sys"))).await?;
     let marker = unique("marker");
@@ -38,7 +38,7 @@ async fn tree(address: SocketAddr, version: Version, filter: &str, qos: u8) -> R
             return Ok(tree);
         }
         let text = String::from_utf8(publish.payload).context("a value that is no text")?;
-        // New messages follow the retained ones, or have RETAIN 0.
+        // Live updates, which have RETAIN 0, may arrive too. Only a retained value must not be empty.
         if publish.retain {
             ensure!(!text.is_empty(), "{} is retained and empty", publish.topic);
         }
@@ -46,7 +46,7 @@ async fn tree(address: SocketAddr, version: Version, filter: &str, qos: u8) -> R
     }
 }
 
-/// One value, through one node.
+/// Reads the current value of one `$SYS` topic through `node`.
 async fn value(cluster: &Cluster, node: usize, topic: &str) -> Result<String> {
     let mut tree = tree(cluster.address(node), Version::V5, topic, 1).await?;
     tree.remove(topic).with_context(|| format!("node {node} has no {topic}"))
@@ -57,7 +57,7 @@ async fn number(cluster: &Cluster, node: usize, topic: &str) -> Result<u64> {
     value.parse().with_context(|| format!("{topic} is {value:?}"))
 }
 
-/// Waits until a number has the expected value.
+/// Waits until the numeric `$SYS` topic, read through `node`, has the value `wanted`.
 async fn becomes(cluster: &Cluster, node: usize, topic: &str, wanted: u64) -> Result<()> {
     eventually(topic, SOON, || async {
         let found = number(cluster, node, topic).await?;
@@ -66,7 +66,7 @@ async fn becomes(cluster: &Cluster, node: usize, topic: &str, wanted: u64) -> Re
     .await
 }
 
-/// The form of a value, to compare two brokers.
+/// Classifies the format of a `$SYS` value (whole number, seconds, version and so on), for comparison with Mosquitto's.
 fn form(value: &str) -> &'static str {
     let digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     match value.split_once('.') {
@@ -82,7 +82,7 @@ fn form(value: &str) -> &'static str {
     }
 }
 
-/// Mosquitto, ended when dropped.
+/// A running mosquitto process, which is killed on drop.
 struct Mosquitto {
     process: Child,
     address: SocketAddr,
@@ -91,7 +91,7 @@ struct Mosquitto {
 }
 
 impl Mosquitto {
-    /// Starts it, if it is installed.
+    /// Starts mosquitto. Returns `None` if it is not installed.
     fn start() -> Result<Option<Self>> {
         let Some(program) =
             ["/usr/sbin/mosquitto", "/usr/local/sbin/mosquitto"].iter().find(|p| Path::new(p).exists())
@@ -120,7 +120,7 @@ impl Drop for Mosquitto {
 }
 
 #[test]
-fn every_topic_of_mosquitto_is_there_in_its_form() -> Result<()> {
+fn every_sys_topic_of_mosquitto_exists_with_the_same_value_format() -> Result<()> {
     story(LIMIT, async {
         let Some(mosquitto) = Mosquitto::start()? else {
             bail!("this test needs mosquitto");
@@ -148,7 +148,7 @@ fn every_topic_of_mosquitto_is_there_in_its_form() -> Result<()> {
     })
 }
 
-/// An absent session with two subscriptions, one of them shared.
+/// Creates an offline session with two subscriptions, one of them shared.
 async fn leave_session(address: SocketAddr, client_id: &str) -> Result<()> {
     let mut client = Client::connect(address, &Connect::kept(Version::V311, client_id)).await?;
     client.subscribe(1, &[("away/+", 1), ("$share/g/away/#", 1)]).await?;
@@ -157,7 +157,7 @@ async fn leave_session(address: SocketAddr, client_id: &str) -> Result<()> {
     Ok(())
 }
 
-/// Messages at each QoS, one in four retained under its own topic: their number, and the bytes of their payloads.
+/// Publishes 20 messages at mixed QoS, and one retained message. Returns the number of messages and their total payload bytes.
 async fn load(address: SocketAddr, root: &str) -> Result<(u64, u64)> {
     let mut client = Client::connect(address, &Connect::clean(Version::V5, unique("p"))).await?;
     let (mut count, mut bytes) = (0, 0);
@@ -176,7 +176,7 @@ async fn load(address: SocketAddr, root: &str) -> Result<(u64, u64)> {
 }
 
 #[test]
-fn values_are_the_clusters_and_outlive_its_nodes() -> Result<()> {
+fn sys_values_are_cluster_wide_and_survive_the_death_of_the_leader() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start_with(options()).await?;
         let root = unique("load");
@@ -187,7 +187,7 @@ fn values_are_the_clusters_and_outlive_its_nodes() -> Result<()> {
             count += messages;
             bytes += payload;
         }
-        // Readers connect and publish markers, so this counts only what they do not change.
+        // Reading a value connects a client and publishes a marker, so first check only the values that this does not change.
         for node in 0..3 {
             becomes(&cluster, node, "$SYS/broker/retained messages/count", 3).await?;
             becomes(&cluster, node, "$SYS/broker/shared_subscriptions/count", 3).await?;
@@ -196,7 +196,7 @@ fn values_are_the_clusters_and_outlive_its_nodes() -> Result<()> {
         }
         let topics = ["publish/messages/received", "publish/bytes/received"];
         let [received, payload] = topics.map(|topic| format!("$SYS/broker/{topic}"));
-        // Each reader publishes one message of three bytes.
+        // Each read of `$SYS` publishes a marker of three bytes, which the expected totals must include.
         eventually("every message and byte is counted once", SOON, || async {
             let tree = tree(cluster.address(1), Version::V5, "$SYS/broker/publish/#", 2).await?;
             let number = |topic: &str| tree.get(topic).and_then(|value| value.parse::<u64>().ok());
@@ -263,10 +263,10 @@ fn seconds(uptime: &str) -> Result<u64> {
     Ok(number.parse()?)
 }
 
-/// Changed values are published at the QoS of the subscription, with RETAIN 0. Filters that begin with a wildcard do
-/// not match them, clients may not publish there, and a returning session gets the present values.
+/// Changed `$SYS` values are published at the subscription's QoS, with RETAIN 0. Filters that begin with a wildcard do not match them, and
+/// clients may not publish them. A resumed session gets only the current values.
 #[test]
-fn subscribers_get_what_changes() -> Result<()> {
+fn sys_subscribers_get_updates_and_a_resumed_session_only_the_current_value() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start_with(options()).await?;
         let mut blind =
@@ -318,7 +318,7 @@ fn subscribers_get_what_changes() -> Result<()> {
                 break;
             }
         }
-        // Messages in flight at its disconnect come again; of the others, only the present values.
+        // Messages that were in flight at the disconnect are resent with DUP. Of the updates missed since then, only the latest arrives.
         let missed = came.iter().filter(|(_, dup)| !dup).count();
         ensure!(missed == 1, "{came:?} came to a session that was away since {then}");
         tell("a session that was away is shown what holds now");
@@ -326,10 +326,10 @@ fn subscribers_get_what_changes() -> Result<()> {
     })
 }
 
-/// A node that listens beyond this machine shows none of it: neither to new subscriptions, nor to a session that
-/// subscribed elsewhere.
+/// A node that listens on a non-loopback address hides `$SYS`, both from new subscriptions and from a session that subscribed on another
+/// node.
 #[test]
-fn sys_is_hidden_beyond_loopback() -> Result<()> {
+fn sys_topics_are_hidden_on_a_non_loopback_listener() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start_with(options()).await?;
         let reader = Connect::kept(Version::V5, unique("reader"));
@@ -343,7 +343,7 @@ fn sys_is_hidden_beyond_loopback() -> Result<()> {
 
         cluster.kill(0)?;
         let ports = PortBlock::take()?;
-        // The first port of a block is reserved on another loopback address.
+        // Skip the block's first port, which is already bound on another loopback address to reserve the block.
         let port = ports.first() + 1;
         let outside = SocketAddr::from(([0, 0, 0, 0], port));
         let inside = SocketAddr::from(([127, 0, 0, 1], port));
@@ -368,7 +368,7 @@ fn sys_is_hidden_beyond_loopback() -> Result<()> {
 
         let mut client = Client::connect(inside, &reader).await?;
         ensure!(client.session_present(), "its session is gone");
-        // Values change meanwhile.
+        // Let the `$SYS` values change several times. The client must still receive only its ordinary topic.
         for turn in 1..=3_u16 {
             let before = cluster.status_number(1, "applied").await?;
             until("entries of several intervals are applied", || async {

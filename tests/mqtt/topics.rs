@@ -1,4 +1,4 @@
-//! Characters in topics, filters in a packet, and the size of packets, with common programs.
+//! Tests control characters in topics (also against `mosquitto_sub`), packets with very many filters, and large payloads.
 
 use std::process::Stdio;
 
@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::process::{Child, ChildStdout, Command};
 use tokio::time::timeout;
 
-/// A `mosquitto_sub` with a persistent session, and its output: messages, and with `-d` its protocol.
+/// A running `mosquitto_sub` and its output, which has the received messages and a trace of its packets (`-d`).
 struct Subscriber {
     _process: Child,
     lines: Lines<BufReader<ChildStdout>>,
@@ -22,7 +22,7 @@ impl Subscriber {
     fn start(cluster: &Cluster, node: usize, version: &str, filter: &str) -> Result<Self> {
         let port = cluster.address(node).port().to_string();
         let host = cluster.address(node).ip().to_string();
-        // Into a pipe it would write in large blocks.
+        // `stdbuf -oL` forces line buffering, because `mosquitto_sub` buffers its output in large blocks when writing to a pipe.
         let mut command = Command::new("stdbuf");
         command.args(["-oL", "mosquitto_sub"]);
         command.args(["-h", &host, "-p", &port, "-V", version, "-i", &unique("wall"), "-q", "1", "-v", "-d"]);
@@ -50,8 +50,8 @@ impl Subscriber {
     }
 }
 
-/// A settings file with Windows line ends makes a topic that ends in CR. Its publisher is refused, and subscribers that
-/// must not accept such a topic stay connected.
+/// A device's settings file with Windows line endings can yield a topic that ends in CR. The broker rejects the message, so that strict
+/// subscribers, which would disconnect on such a topic, stay connected.
 #[test]
 fn a_control_character_in_a_topic_disturbs_no_subscriber() -> Result<()> {
     story(LIMIT, async {
@@ -77,9 +77,9 @@ fn a_control_character_in_a_topic_disturbs_no_subscriber() -> Result<()> {
     })
 }
 
-/// `quartet pub` ends with the reason.
+/// `quartet pub` exits with an error if the topic has a control character.
 #[test]
-fn quartet_pub_reports_a_refused_topic() -> Result<()> {
+fn quartet_pub_fails_for_a_topic_with_a_control_character() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let (host, port) = (cluster.address(0).ip().to_string(), cluster.address(0).port().to_string());
@@ -103,7 +103,7 @@ fn every_filter_of_a_large_packet_is_answered() -> Result<()> {
             ensure!(client.subscribe(1, &filters).await? == [1; 4_097], "4,097 filters");
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
             client.unsubscribe(2, &names).await?;
-            // More filters than are processed.
+            // The broker processes at most 131,072 filters per packet, so the last three are rejected.
             let codes = client.subscribe(3, &vec![("f", 0); 131_075]).await?;
             let refused = if version == Version::V5 { 0x97 } else { 0x80 };
             ensure!(codes.len() == 131_075 && codes[131_072..] == [refused; 3], "{} codes", codes.len());
@@ -112,7 +112,7 @@ fn every_filter_of_a_large_packet_is_answered() -> Result<()> {
         }
         let metrics = http::get(cluster.http_address(0), "/metrics").await?.body;
         ensure!(metrics.contains("filters_in_a_packet"), "it is not counted");
-        // An invalid filter gets another code than an unknown one.
+        // UNSUBACK distinguishes an invalid filter (0x8F) from one that was not subscribed (0x11).
         let mut client =
             Client::connect(cluster.address(0), &Connect::clean(Version::V5, unique("none"))).await?;
         let codes = client.unsubscribe(1, &["a/#/b", "a\r", "a"]).await?;
@@ -123,7 +123,7 @@ fn every_filter_of_a_large_packet_is_answered() -> Result<()> {
 
 /// A picture of 10 MB reaches a subscriber on another node, at each QoS.
 #[test]
-fn a_picture_of_ten_megabytes_arrives() -> Result<()> {
+fn ten_megabyte_message_arrives_at_each_qos() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let picture = vec![b'p'; 10_000_000];
@@ -143,9 +143,9 @@ fn a_picture_of_ten_megabytes_arrives() -> Result<()> {
     })
 }
 
-/// Slow uploads are accepted as long as there is room; small messages continue meanwhile.
+/// A node reads large, incomplete packets only while they fit a shared memory budget. Small messages keep flowing meanwhile.
 #[test]
-fn slow_uploads_are_bounded_together() -> Result<()> {
+fn incomplete_large_packets_share_a_memory_limit_and_do_not_block_small_ones() -> Result<()> {
     story(LIMIT, async {
         let toml = "[limits]\nmemory_mark = \"512 MiB\"\n".to_owned();
         let cluster =
@@ -157,14 +157,14 @@ fn slow_uploads_are_bounded_together() -> Result<()> {
             let connect = Connect::clean(Version::V311, unique("upload"));
             let mut socket = TcpStream::connect(cluster.address(0)).await?;
             socket.write_all(&connect.bytes()).await?;
-            // All but the end; the socket holds what the node does not read.
+            // Send all but the end of the packet. The write blocks unless the node reads it.
             let part = whole[..9_900_000].to_vec();
             uploads.push(tokio::spawn(async move {
                 socket.write_all(&part).await.ok();
                 socket
             }));
         }
-        // 128 MiB have room for thirteen of them.
+        // The node's 128 MiB for incomplete packets fit thirteen of these 10 MB uploads.
         until("what has room is read", || async {
             Ok(uploads.iter().filter(|upload| upload.is_finished()).count() >= 12)
         })

@@ -1,4 +1,5 @@
-//! A message that a receiver will never get is counted for the cluster and for it, and has a line in the log. The counts outlast the nodes.
+//! A message that a subscriber will never get is logged, and counted both for the cluster and for that subscriber. The counts survive a
+//! restart of all nodes.
 
 use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
@@ -6,7 +7,7 @@ use quartet_tests::{Client, Cluster, Connect, LIMIT, SOON, Version, frame, story
 use serde_json::json;
 
 #[test]
-fn a_queue_that_overflows_and_is_wiped_is_accounted_for() -> Result<()> {
+fn messages_lost_to_a_full_queue_or_a_clean_start_are_logged_and_counted() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         cluster.run(0, &["settings", "set", "maximum_queued_messages=3"]).await?.expect_code(0)?;
@@ -23,7 +24,7 @@ fn a_queue_that_overflows_and_is_wiped_is_accounted_for() -> Result<()> {
         let _back = Client::connect(cluster.address(2), &wiping).await?;
         cluster.logs(0, &["WARN", "press-7", "queue_full"]).await?;
         cluster.logs(1, &["WARN", "press-7", "clean_start", "messages=3"]).await?;
-        // Stopping in order writes a checkpoint, so the counts come from their rows.
+        // A graceful stop writes a checkpoint, so the counts are then loaded from the stored state, not replayed from the log.
         for node in 0..cluster.size() {
             cluster.node(node).signal(Signal::SIGTERM)?;
             cluster.node(node).ended(SOON).await?;
@@ -37,7 +38,7 @@ fn a_queue_that_overflows_and_is_wiped_is_accounted_for() -> Result<()> {
 }
 
 #[test]
-fn other_members_get_what_one_cannot_take_or_stays_away_with() -> Result<()> {
+fn shared_message_goes_to_another_member_if_too_large_or_its_member_stays_offline() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         cluster.run(0, &["settings", "set", "return_shared_messages_after=1s"]).await?.expect_code(0)?;
@@ -60,7 +61,7 @@ fn other_members_get_what_one_cannot_take_or_stays_away_with() -> Result<()> {
         for _ in 1..=10 {
             ensure!(large.take().await?.payload.len() == 1000);
         }
-        // At QoS 0, beside the log and, since it is retained, through it.
+        // Large QoS 0 messages skip the small member too, whether they bypass the log or (with RETAIN) go through it.
         for retain in [false, false, true, true] {
             publisher
                 .send(&frame::publish_with(Version::V5, "jobs", [0; 999], 0, None, false, retain, &[]))

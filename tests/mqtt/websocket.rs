@@ -17,7 +17,7 @@ use quartet_tests::{
 
 const ALL: [Version; 3] = [Version::V31, Version::V311, Version::V5];
 
-/// A WebSocket with a connected MQTT client; its CONNACK is read.
+/// Opens a WebSocket, sends CONNECT and reads the CONNACK.
 async fn connected(address: SocketAddr, id: &str) -> Result<WebSocket> {
     let mut socket = WebSocket::open(address).await?;
     socket.send_raw(&client_frame(BINARY, true, &Connect::clean(Version::V5, id).bytes())).await?;
@@ -26,7 +26,7 @@ async fn connected(address: SocketAddr, id: &str) -> Result<WebSocket> {
     Ok(socket)
 }
 
-/// The close frame, after any MQTT packets before it; then the end.
+/// Skips frames until the close frame, waits for the socket to close, and returns that frame.
 async fn closed(socket: &mut WebSocket) -> Result<Frame> {
     loop {
         let frame = socket.frame(DEADLINE).await?;
@@ -38,7 +38,7 @@ async fn closed(socket: &mut WebSocket) -> Result<Frame> {
 }
 
 #[test]
-fn what_breaks_a_rule_is_closed_with_its_code() -> Result<()> {
+fn each_websocket_protocol_violation_gets_its_close_code() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let unmasked = vec![0x82, 2, 0xc0, 0];
@@ -47,7 +47,7 @@ fn what_breaks_a_rule_is_closed_with_its_code() -> Result<()> {
             frame[0] |= 0x40;
             frame
         };
-        // Larger than the largest packet and what may come with it; it is only announced.
+        // Only the header of a frame, which announces 256 MiB: more than the largest MQTT packet plus overhead.
         let huge = vec![0x82, 0xff, 0, 0, 0, 0, 0x10, 0, 0, 0, 1, 2, 3, 4];
         let large_packet = client_frame(BINARY, true, &[0x30, 0xff, 0xff, 0xff, 0x7f]);
         let malformed = client_frame(BINARY, true, &[0xc1, 0]);
@@ -78,7 +78,7 @@ fn what_breaks_a_rule_is_closed_with_its_code() -> Result<()> {
             ensure!(close.close_code() == Some(code), "{what}: {close:02x?}, not {code}");
             ensure!(code == 1000 || close.payload.len() > 10, "{what}: it does not say why");
         }
-        // The client closes, and gets its own code back.
+        // If the client sends a close frame, the broker echoes its close code.
         let mut socket = connected(cluster.websocket_address(1), &unique("rule")).await?;
         socket.send_raw(&client_frame(CLOSE, true, &[0x0f, 0xa1, b'b', b'y', b'e'])).await?;
         ensure!(closed(&mut socket).await?.close_code() == Some(4001), "not its own code");
@@ -87,7 +87,7 @@ fn what_breaks_a_rule_is_closed_with_its_code() -> Result<()> {
 }
 
 #[test]
-fn pings_are_answered_and_packets_lie_across_frames() -> Result<()> {
+fn websocket_pings_are_answered_and_mqtt_packets_may_span_frames() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let mut socket = WebSocket::open(cluster.websocket_address(0)).await?;
@@ -115,10 +115,10 @@ fn pings_are_answered_and_packets_lie_across_frames() -> Result<()> {
     })
 }
 
-/// The answer selects `mqtt` [MQTT-6.0.0-4] [MQTT3-6.0.0-4], which the client must have offered [MQTT3-6.0.0-3]; the
-/// harness checks every upgrade.
+/// The upgrade response selects the subprotocol `mqtt` [MQTT-6.0.0-4] [MQTT3-6.0.0-4], which the client must have offered [MQTT3-6.0.0-3].
+/// The harness checks this on every upgrade.
 #[test]
-fn requests_that_do_not_fit_are_told_why() -> Result<()> {
+fn invalid_upgrade_request_gets_an_http_error_with_an_explanation() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let address = cluster.websocket_address(0);
@@ -167,7 +167,7 @@ fn requests_that_do_not_fit_are_told_why() -> Result<()> {
 }
 
 #[test]
-fn a_silent_request_ends_in_time() -> Result<()> {
+fn stalled_websocket_handshake_is_closed_after_the_connect_timeout() -> Result<()> {
     story(LIMIT, async {
         let toml = "[limits]\nconnect_timeout = \"1s\"".to_owned();
         let cluster =
@@ -175,7 +175,7 @@ fn a_silent_request_ends_in_time() -> Result<()> {
         let address = cluster.websocket_address(0);
         let answer = WebSocket::refused(address, b"GET /mqtt HTTP/1.1\r\n", DEADLINE).await?;
         ensure!(answer.starts_with("HTTP/1.1 408 "), "{answer}");
-        // The upgrade counts towards the time for CONNECT.
+        // `connect_timeout` also closes a client that completes the upgrade but sends no CONNECT.
         let mut socket = WebSocket::open(address).await?;
         ensure!(closed(&mut socket).await?.close_code().is_some(), "it stays open without CONNECT");
         Ok(())
@@ -194,7 +194,7 @@ fn messages_pass_between_tcp_and_websocket() -> Result<()> {
                 Client::connect(cluster.address(1), &Connect::clean(version, unique("t"))).await?;
             framed.subscribe(1, &[(&topic, 2)]).await?;
             plain.subscribe(1, &[(&topic, 2)]).await?;
-            // Longer than one of our messages, one of their frames, and a read.
+            // This payload is longer than one WebSocket message of the broker, one frame of the client, and one socket read.
             let long = "x".repeat(200_000);
             for (id, payload) in [(1, "short"), (2, ""), (3, &long)] {
                 for qos in 1..=2 {
@@ -220,7 +220,7 @@ fn messages_pass_between_tcp_and_websocket() -> Result<()> {
 
 /// Both directions of QoS 2 begin over one transport and end over the other, while the node is killed.
 #[test]
-fn a_handshake_moves_between_websocket_and_tcp() -> Result<()> {
+fn qos_2_handshake_continues_when_the_client_switches_between_websocket_and_tcp() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         for (round, version) in [Version::V5, Version::V311].into_iter().enumerate() {
@@ -259,7 +259,7 @@ fn a_handshake_moves_between_websocket_and_tcp() -> Result<()> {
 }
 
 #[test]
-fn close_frames_give_the_reason() -> Result<()> {
+fn close_frames_give_the_reason_on_takeover_and_shutdown() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let connect = Connect::clean(Version::V311, unique("twice"));
@@ -296,7 +296,7 @@ fn free_port() -> Result<u16> {
     free.next().context("no free port in a hundred tries")
 }
 
-/// One port for IPv4 and IPv6, each with its own listener, for both protocols.
+/// An IPv4 and an IPv6 listener can share a port, and IPv6 works for both plain MQTT and WebSocket.
 #[test]
 fn ipv4_and_ipv6_side_by_side() -> Result<()> {
     story(LIMIT, async {
