@@ -13,7 +13,7 @@ use quartet_tests::{
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-/// How long a node may be silent before its connections end, as configured for these clusters: the minimum.
+/// How long a node may be silent before the cluster ends its clients' connections. The test clusters use the minimum.
 const SILENCE: Duration = Duration::from_secs(10);
 
 /// The additional time for an election, a slow machine, and the steps in which wills are published.
@@ -22,13 +22,13 @@ const SLACK: Duration = Duration::from_secs(30);
 /// DISCONNECT with 0x04: Disconnect with Will Message.
 const WITH_WILL: [u8; 3] = [0xe0, 1, 0x04];
 
-/// A client whose will contains its name, under `topic`.
+/// Returns a CONNECT for the client `name`, with a will that publishes that name to `topic/name`.
 fn with_will(version: Version, topic: &str, name: &str, qos: u8, delay: u32) -> Connect {
     let will = Will { delay, ..Will::new(format!("{topic}/{name}"), name, qos) };
     Connect { will: Some(will), ..Connect::kept(version, name) }
 }
 
-/// A subscriber that has received every will under a topic.
+/// A subscriber that collects all wills published below a topic.
 struct Watcher {
     subscriber: Subscriber,
     topic: String,
@@ -43,7 +43,8 @@ impl Watcher {
         Ok(Self { subscriber, topic: topic.to_owned(), markers: 0 })
     }
 
-    /// How often each will has arrived by now: the reader waits for a later message through `address`.
+    /// Returns how often each client's will has arrived. First publishes a marker through `address` and waits for it, so that no earlier
+    /// will is missed.
     async fn heard(&mut self, address: std::net::SocketAddr) -> Result<BTreeMap<String, usize>> {
         self.markers += 1;
         let marker = format!("marker {}", self.markers);
@@ -76,7 +77,8 @@ impl Watcher {
     }
 }
 
-/// Ends that publish the will `[MQTT-3.1.2-8]`, `[MQTT-3.14.4-3]`; it comes after the client's own messages.
+/// A reset, a takeover, a keep-alive timeout and a protocol error publish the will `[MQTT-3.1.2-8]`, but a normal DISCONNECT does not
+/// `[MQTT-3.14.4-3]`. The will arrives after the client's own messages.
 #[test]
 fn every_end_but_a_normal_disconnect_publishes_the_will() -> Result<()> {
     story(LIMIT, async {
@@ -109,7 +111,7 @@ fn every_end_but_a_normal_disconnect_publishes_the_will() -> Result<()> {
             let _silent = Client::connect(brokers.address(2), &silent).await?;
             let broken = connect("broken");
             let mut client = Client::connect(brokers.address(2), &broken).await?;
-            // A second CONNECT [MQTT-3.1.0-2].
+            // Provoke a protocol error with a second CONNECT [MQTT-3.1.0-2].
             client.send(&broken.bytes()).await?;
             watcher.waits_for(&broken.client_id, SLACK).await?;
             let asked = connect("asked");
@@ -139,7 +141,7 @@ fn every_end_but_a_normal_disconnect_publishes_the_will() -> Result<()> {
 /// then on. A client that returns in time on another node has none. A delay that began under the old leader ends under
 /// the new one. Each will comes once, also when the dead node returns.
 #[test]
-fn a_node_dies_with_its_clients() -> Result<()> {
+fn wills_of_a_killed_nodes_clients_are_published_once_after_their_delay() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let killed = cluster.leader().await?;
@@ -160,7 +162,8 @@ fn a_node_dies_with_its_clients() -> Result<()> {
         elsewhere.reset()?;
         cluster.kill(killed)?;
         let dead = Instant::now();
-        // It returns before the cluster has noticed: a takeover within the delay [MQTT-3.1.3-9].
+        // This client reconnects before the cluster has noticed the node's death. That is a takeover within the will delay, so no will is
+        // published [MQTT-3.1.3-9].
         let _soon_back = Client::connect(cluster.address(other), &soon_back).await?;
         watcher.waits_for(&before.client_id, Duration::from_secs(6) + SLACK).await?;
         ensure!(lost.elapsed() >= Duration::from_secs(5), "the delay of 6 s was {:?}", lost.elapsed());
@@ -185,10 +188,10 @@ fn a_node_dies_with_its_clients() -> Result<()> {
     })
 }
 
-/// Many wills are due at once: each is published once, and a QoS 2 pair on the other nodes continues.
+/// When a node dies with a thousand clients, each will is published once, and QoS 2 traffic on the other nodes continues.
 #[test]
 fn a_thousand_at_once_hold_up_nobody() -> Result<()> {
-    /// Connections opened at the same time.
+    /// The number of connections that are being opened concurrently.
     const AT_ONCE: usize = 32;
     story(LIMIT, async {
         let wills = usize::try_from(size(1_000, 10_000))?;

@@ -1,4 +1,4 @@
-//! The date follows a majority of the clocks, and elapsed time counts only real downtime.
+//! Tests wrong wall clocks. The cluster's date follows a majority of the nodes' clocks, and only real downtime counts towards expiry.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, Connect, LIMIT, Version, frame, story, until};
@@ -13,7 +13,7 @@ async fn is_banned(cluster: &Cluster) -> Result<bool> {
     Ok(cluster.run(1, &["ban", "list"]).await?.stdout.contains("stranger"))
 }
 
-/// Whether a session of twelve hours is there after all nodes were killed.
+/// Leaves a session with a 12-hour expiry, kills and restarts all nodes, and returns whether the session still exists.
 async fn session_outlives_a_restart(cluster: &mut Cluster) -> Result<bool> {
     let connect = Connect::kept(Version::V5, "device");
     Client::connect(cluster.address(1), &connect)
@@ -27,7 +27,7 @@ async fn session_outlives_a_restart(cluster: &mut Cluster) -> Result<bool> {
 }
 
 #[test]
-fn one_clock_changes_nothing_and_a_long_weekend_counts_once() -> Result<()> {
+fn one_wrong_clock_expires_nothing_and_days_of_downtime_count_only_once() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         cluster.run(1, &["ban", "add", "--client-id", "stranger", "--until", "2d"]).await?.expect_code(0)?;

@@ -1,5 +1,5 @@
-//! A node whose state differs is found by the votes on digests, stops with one line, and is rebuilt from its peers at
-//! its next start. The healthy nodes continue.
+//! Tests the detection of diverged state. The nodes vote on digests (hashes) of their state. A node in the minority exits with a one-line
+//! error, and is rebuilt from its peers at its next start. The healthy nodes continue.
 //!
 //! `QUARTET_TEST_DIVERGE_ON_TOPIC` plants the fault in one node: it does not apply a PUBLISH to that topic.
 
@@ -12,7 +12,8 @@ use tokio::time::Instant;
 
 const TOPIC: &str = "wrong";
 
-/// The digests in `quartet cluster status`, from one node.
+/// Returns the latest vote on state digests, from `quartet cluster status` on `node`: the verdict, the ids of the differing nodes, and the
+/// log index.
 async fn verdict(cluster: &Cluster, node: usize) -> Result<(String, Vec<u64>, u64)> {
     let whole = cluster.run(node, &["cluster", "status", "--json"]).await?.json()?;
     let digests = whole.get("digests").context("no digests")?;
@@ -24,7 +25,7 @@ async fn verdict(cluster: &Cluster, node: usize) -> Result<(String, Vec<u64>, u6
     ))
 }
 
-/// An absent session with a subscription.
+/// Creates an offline session that subscribes to `TOPIC`, so that a message to it changes the replicated state.
 async fn away(cluster: &Cluster, node: usize) -> Result<()> {
     let mut away = Subscriber::new(Connect::kept(Version::V5, unique("away")));
     away.join(cluster.address(node)).await?;
@@ -34,12 +35,12 @@ async fn away(cluster: &Cluster, node: usize) -> Result<()> {
 }
 
 #[test]
-fn a_node_that_differs_is_found_stopped_and_rebuilt() -> Result<()> {
+fn follower_with_diverged_state_is_detected_stopped_and_rebuilt() -> Result<()> {
     differs(false)
 }
 
 #[test]
-fn a_leader_that_differs_is_found_stopped_and_rebuilt() -> Result<()> {
+fn leader_with_diverged_state_is_detected_stopped_and_rebuilt() -> Result<()> {
     differs(true)
 }
 
@@ -66,7 +67,7 @@ fn differs(leads: bool) -> Result<()> {
         let publisher = Publisher::new(Connect::kept(Version::V311, unique("load")));
         let mut load = Load::start(addresses.clone(), publisher, &format!("{topic}/load"), 2, 10);
         load.acknowledged(50).await?;
-        // This session keeps the message that one node does not apply.
+        // An offline session queues the message that the faulty node skips, so the states stay different.
         away(&cluster, healthy[0]).await?;
         let mut poison = Publisher::new(Connect::kept(Version::V5, unique("poison")));
         poison.join(addresses[0]).await?;
@@ -78,13 +79,13 @@ fn differs(leads: bool) -> Result<()> {
         tell(format!("    found after {:.1?}: {line}", began.elapsed()));
         let entry = line.split("after entry ").nth(1).and_then(|rest| rest.split(' ').next());
         let entry: u64 = entry.context("it names no entry")?.parse()?;
-        // The others may apply the last vote later than the node that it stops.
+        // Wait for the log line, because the healthy nodes may apply the deciding vote later than the diverged node did.
         let logged =
             format!("the state of {} differs from the majority's after entry {entry}", Cluster::name(wrong));
         for node in &healthy {
             cluster.logs(*node, &[&logged]).await?;
         }
-        // The status has the newest verdict only, and the next vote may come at any moment.
+        // The status shows only the newest vote on the state digests, so a vote at a later index is accepted too.
         let (said, differing, index) = verdict(&cluster, healthy[0]).await?;
         ensure!(
             index > entry || (said == "minority" && differing == [id]),
@@ -92,7 +93,7 @@ fn differs(leads: bool) -> Result<()> {
         );
         let count = load.count() + 50;
         load.acknowledged(count).await?;
-        // It is started without the fault, and rebuilt under its own id.
+        // Restart the diverged node without the injected fault. It is rebuilt and keeps its node id.
         cluster.node(wrong).set_environment(Vec::new());
         cluster.restart(wrong)?;
         cluster.node_serves(wrong).await?;
@@ -110,7 +111,7 @@ fn differs(leads: bool) -> Result<()> {
         let report = load.stop().await?;
         ensure!(report.reconnects == 0, "a healthy node let go of its client");
         let mut last = Publisher::new(Connect::kept(Version::V5, unique("last")));
-        // This answer comes from the state of the rebuilt node.
+        // Publish through the rebuilt node, so that the acknowledgement comes from its state.
         last.join(cluster.address(wrong)).await?;
         last.publish(&format!("{topic}/last"), "last", 2).await?;
         last.finish_down_to(0).await?;
@@ -120,9 +121,9 @@ fn differs(leads: bool) -> Result<()> {
     })
 }
 
-/// If two states differ there is no majority: the nodes raise an alarm, and none stops.
+/// If the states in a two-node cluster differ, neither has a majority. The nodes raise an alarm, and neither stops.
 #[test]
-fn without_a_majority_nobody_stops() -> Result<()> {
+fn diverged_states_without_a_majority_raise_an_alarm_and_stop_no_node() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 2, ..ClusterOptions::default() })?;
         let planted = vec![("QUARTET_TEST_DIVERGE_ON_TOPIC".to_owned(), TOPIC.to_owned())];

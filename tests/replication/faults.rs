@@ -1,4 +1,5 @@
-//! A node that finds one of its own counts wrong reports it and continues; every other test fails on such a report.
+//! A node that finds an inconsistency in its internal bookkeeping (a fault) reports it and keeps running. The harness fails any test in
+//! which a node reports one.
 //!
 //! `QUARTET_TEST_FAULT_ON_TOPIC` makes the core count a fault for each PUBLISH to that topic.
 
@@ -18,20 +19,20 @@ async fn publish_twice() -> Result<Cluster> {
 }
 
 #[test]
-fn a_fault_is_counted_and_reported_once() -> Result<()> {
+fn repeated_internal_fault_is_counted_each_time_but_logged_once() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = publish_twice().await?;
         cluster.metric_becomes(0, "quartet_faults_total{kind=\"message\"}", 2).await?;
         cluster.metric_becomes(0, "quartet_faults_total{kind=\"session\"}", 0).await?;
         let lines = cluster.node(0).faults();
         ensure!(lines.len() == 1 && lines[0].contains("message at "), "{lines:?}");
-        // This fault was planted.
+        // Clear the log, or the harness would fail this test for the fault that it injected on purpose.
         cluster.node(0).clear_log()
     })
 }
 
 #[test]
-fn a_test_whose_node_found_a_fault_fails() -> Result<()> {
+fn harness_fails_a_test_whose_node_logged_an_internal_fault() -> Result<()> {
     let failed = story(LIMIT, async { publish_twice().await.map(drop) });
     let why = failed.err().map(|error| error.to_string()).unwrap_or_default();
     ensure!(why.contains("node-1") && why.contains("message at "), "the test passed over it: {why:?}");

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 #[test]
 fn a_message_right_after_suback_is_never_missed() -> Result<()> {
-    // The long run makes ten times as many tries.
+    // The time limit is tripled, because a run with `QUARTET_LONG` makes ten times as many tries.
     story(3 * LIMIT, async {
         let tries = size(1_000, 10_000);
         let cluster = Cluster::start().await?;

@@ -12,7 +12,7 @@ use quartet_tests::{
 };
 use serde_json::Value;
 
-/// Messages in flight of the publisher.
+/// The number of messages that the background publisher keeps in flight.
 const WINDOW: usize = 20;
 
 /// A publisher and a reader at QoS 2 that connect to any available node.
@@ -24,13 +24,14 @@ async fn traffic(addresses: &[SocketAddr]) -> Result<Traffic> {
     Ok(traffic)
 }
 
-/// One more message each way, through any node that serves.
+/// Checks that QoS 2 messages can be published and received through `node`.
 async fn works(cluster: &Cluster, node: usize) -> Result<()> {
     let traffic = traffic(&[cluster.address(node)]).await?;
     traffic.end(cluster.address(node)).await.map(drop)
 }
 
-/// Waits until the status has this many voters, and returns their names and ids. It asks all nodes, and some may be behind.
+/// Waits until the cluster status lists `count` voters, and returns their names and ids. It must poll, because the status asks all nodes
+/// and some may lag.
 async fn voters(cluster: &Cluster, asked: usize, count: usize) -> Result<Vec<(String, u64)>> {
     eventually(&format!("{count} nodes vote"), SOON, || async {
         let status = cluster.status_from(asked).await?;
@@ -57,9 +58,9 @@ fn one_node_grows_to_three_under_load() -> Result<()> {
         ensure!(!three.stderr.contains("warning"), "three voters are warned of: {three:?}");
         traffic.goes_on(100).await?;
         voters(&cluster, 0, 3).await?;
-        // Asked again, the command finds everything done.
+        // Repeating `cluster add` for an existing member succeeds.
         cluster.add(2).await?;
-        // The first node can be removed now.
+        // With three voters, the cluster now survives the loss of its original node.
         cluster.kill(0)?;
         traffic.goes_on(100).await?;
         cluster.restart(0)?;
@@ -71,7 +72,7 @@ fn one_node_grows_to_three_under_load() -> Result<()> {
 }
 
 #[test]
-fn nodes_are_removed_the_leader_too_and_never_below_quorum() -> Result<()> {
+fn any_node_can_be_removed_unless_that_would_lose_the_quorum() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let leader = cluster.leader().await?;
@@ -85,7 +86,7 @@ fn nodes_are_removed_the_leader_too_and_never_below_quorum() -> Result<()> {
         let removed = cluster.command(&["remove", &Cluster::name(dead)]).await?.expect_code(0)?;
         removed.says(&["is removed", "2 voters tolerate the loss of none"])?;
         voters(&cluster, leader, 2).await?;
-        // The cluster refuses its disk from then on.
+        // The removed node can no longer start from its old data directory.
         for _ in 0..2 {
             cluster.restart(dead)?;
             let line = cluster.fails(dead).await?;
@@ -95,7 +96,7 @@ fn nodes_are_removed_the_leader_too_and_never_below_quorum() -> Result<()> {
         let at = cluster.peer_address(dead).to_string();
         let again = cluster.command(&["add", &Cluster::name(dead), &at, "--timeout", "1s"]).await?;
         again.expect_code(1)?.says(&["no node answers"])?;
-        // With an empty disk it is a new node with a new id.
+        // With an empty data directory, the removed node can join again under a new node id.
         fs::remove_dir_all(cluster.data_directory(dead))?;
         cluster.add(dead).await?.says(&["(node id 4)"])?;
         traffic.goes_on(50).await?;
@@ -131,10 +132,10 @@ fn a_forced_removal_waits_for_a_quorum() -> Result<()> {
     })
 }
 
-/// First a follower's disk, then the first seed's: each node returns under its name with a new id, and counts for the
-/// quorum.
+/// Two nodes lose their disks in turn, the second being the first seed. Each returns under its old name with a new id, and counts towards
+/// the quorum.
 #[test]
-fn a_lost_disk_is_replaced() -> Result<()> {
+fn node_with_a_lost_disk_rejoins_under_a_new_id_after_cluster_replace() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let mut traffic = traffic(&cluster.addresses_from(0)).await?;
@@ -158,7 +159,7 @@ fn a_lost_disk_is_replaced() -> Result<()> {
         let expected = [("node-1", 5), ("node-2", 4), ("node-3", 3)].map(|(name, id)| (name.to_owned(), id));
         let have = voters(&cluster, 2, 3).await?;
         ensure!(have == expected, "{have:?}");
-        // The only node that still has its first disk is removed.
+        // Kill the only node that still has its original disk, so that the two replaced nodes must form the quorum.
         cluster.kill(2)?;
         traffic.goes_on(50).await?;
         cluster.restart(2)?;
@@ -169,7 +170,7 @@ fn a_lost_disk_is_replaced() -> Result<()> {
 }
 
 #[test]
-fn the_leadership_is_handed_on_and_connections_stay() -> Result<()> {
+fn leadership_transfer_keeps_client_connections() -> Result<()> {
     story(LIMIT, async {
         let options = ClusterOptions { joining: 1, ..ClusterOptions::default() };
         let mut cluster = Cluster::start_with(options).await?;
@@ -186,7 +187,7 @@ fn the_leadership_is_handed_on_and_connections_stay() -> Result<()> {
         ensure!(leader != 1, "it still leads");
         let nobody = cluster.command(&["transfer-leader", "node-9"]).await?.expect_code(1)?;
         nobody.says(&["node-9", "node-1, node-2, node-3"])?;
-        // A learner serves and never leads.
+        // A learner serves clients, but cannot be made leader.
         cluster.restart(3)?;
         let at = cluster.peer_address(3).to_string();
         let learner = eventually("the learner is added", SOON, || async {
@@ -204,9 +205,9 @@ fn the_leadership_is_handed_on_and_connections_stay() -> Result<()> {
     })
 }
 
-/// An address is no identity: a node that starts elsewhere is found there, also when all nodes move at once.
+/// A node's identity does not depend on its address. Its peers find it at a new address, even when all nodes move at once.
 #[test]
-fn nodes_move_to_other_addresses() -> Result<()> {
+fn cluster_keeps_working_when_nodes_change_their_peer_addresses() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let mut traffic = traffic(&cluster.addresses_from(0)[..1]).await?;
@@ -235,7 +236,7 @@ fn nodes_move_to_other_addresses() -> Result<()> {
             Ok(status.iter().any(|node| there(node) && node.role != "down"))
         })
         .await?;
-        // It moves and returns under the same leader, whose streams began at the first address.
+        // The node moves to a third address and back under the same leader, whose replication streams were opened to its earlier address.
         let config = cluster.node_directory(2).join("quartet.toml");
         let (here, away) = (moved(old[2].clone()), old[2].replace(":288", ":278"));
         for (from, to) in [(&here, &away), (&away, &here)] {
@@ -260,7 +261,7 @@ fn nodes_move_to_other_addresses() -> Result<()> {
 /// Two of three disks are lost for good: the third node continues with everything that it has, as a new cluster that no
 /// old disk can join.
 #[test]
-fn one_disk_goes_on_after_the_others_are_lost() -> Result<()> {
+fn cluster_can_be_recovered_from_one_disk_after_the_others_are_lost() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let leader = cluster.leader().await?;
@@ -292,7 +293,7 @@ fn one_disk_goes_on_after_the_others_are_lost() -> Result<()> {
         quartet_tests::quartet(recover).await?.expect_code(0)?.says(&["this is node 4", "alone"])?;
         cluster.restart(leader)?;
         cluster.node_serves(leader).await?;
-        // The handshake that was open then is finished now.
+        // The QoS 2 handshake that was open when the nodes were killed completes on the recovered node.
         publisher.join(cluster.address(leader)).await?;
         publisher.finish_down_to(0).await?;
         cluster.restart(old)?;

@@ -1,11 +1,12 @@
-//! The harness's proof that nothing more comes, on which the other tests rely: it finds a duplicate that comes late.
+//! Tests the harness's `Client::silence`, which other tests use to assert that no further message arrives. It must detect a late duplicate.
 
 use anyhow::{Context as _, Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, story};
 
-/// The log takes 400 ms for each entry, while PINGREQ is answered at once. So a short wait and a ping would find nothing.
+/// Each log entry takes 400 ms to sync, while PINGREQ is answered at once. A check that only waited briefly and pinged would miss the
+/// duplicate.
 #[test]
-fn silence_finds_a_duplicate_behind_a_slow_log() -> Result<()> {
+fn silence_check_detects_a_duplicate_that_is_delayed_by_a_slow_log() -> Result<()> {
     story(LIMIT, async {
         let delay = tempfile::NamedTempFile::new()?;
         let environment = vec![("QUARTET_TEST_SYNC_DELAY".to_owned(), delay.path().display().to_string())];
@@ -13,7 +14,7 @@ fn silence_finds_a_duplicate_behind_a_slow_log() -> Result<()> {
         let cluster = Cluster::start_with(options).await?;
         let mut client = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "twice")).await?;
         client.subscribe(1, &[("t", 0)]).await?;
-        // With RETAIN, a QoS 0 message takes the log, and its publisher gets no answer.
+        // With RETAIN, a QoS 0 message goes through the log, although its publisher gets no acknowledgement.
         let message = frame::publish_with(Version::V5, "t", "only once", 0, None, false, true, &[]);
         client.send(&message).await?;
         client.take().await?;

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 /// A longer gap in acknowledgements means that a failover is broken, not slow. The measured gap is printed.
 const NO_GAP_IS_LONGER: Duration = Duration::from_secs(10);
 
-/// Messages in flight of each publisher.
+/// The number of messages that each publisher keeps in flight.
 const WINDOW: usize = 20;
 
 /// Publishers at QoS 1 and 2 and readers at QoS 2 on every node.
@@ -52,8 +52,8 @@ impl Traffic {
         Ok(Self { topic, loads, readers, away })
     }
 
-    /// A cluster whose queues hold everything that a fast machine publishes while `away` is absent: the limit has tests
-    /// of its own.
+    /// Starts a cluster with queue limits so high that the offline subscriber misses nothing, even on a fast machine. The limits have their
+    /// own tests.
     async fn cluster() -> Result<Cluster> {
         let toml = "[settings]\nmaximum_queued_messages = 10000000\nmaximum_queued_bytes = \"4 GiB\"\n";
         Cluster::start_with(ClusterOptions { toml: toml.to_owned(), ..ClusterOptions::default() }).await
@@ -61,7 +61,7 @@ impl Traffic {
 
     /// Waits until every publisher has this many more acknowledgements.
     async fn goes_on(&mut self, more: u64) -> Result<()> {
-        // All counts are taken first: each publisher goes on while the test waits for another.
+        // Compute all target counts first, because each publisher continues while the test waits for another.
         let counts: Vec<u64> = self.loads.iter().map(|(_, _, load)| load.count() + more).collect();
         for ((_, _, load), count) in self.loads.iter_mut().zip(counts) {
             load.acknowledged(count).await?;
@@ -103,7 +103,7 @@ impl Traffic {
 }
 
 #[test]
-fn a_leader_dies_under_load_and_connections_elsewhere_stay() -> Result<()> {
+fn killing_the_leader_under_load_loses_no_message_and_no_connection_to_other_nodes() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Traffic::cluster().await?;
         let mut traffic = Traffic::start(&cluster).await?;
@@ -135,7 +135,7 @@ fn a_leader_dies_under_load_and_connections_elsewhere_stay() -> Result<()> {
 }
 
 #[test]
-fn a_follower_dies_under_load_and_nobody_elsewhere_waits() -> Result<()> {
+fn killing_a_follower_under_load_does_not_stall_clients_of_other_nodes() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Traffic::cluster().await?;
         let mut traffic = Traffic::start(&cluster).await?;
@@ -158,7 +158,7 @@ fn a_follower_dies_under_load_and_nobody_elsewhere_waits() -> Result<()> {
 
 /// Each node in turn is killed and started again under load. It catches up and serves.
 #[test]
-fn each_node_in_turn_dies_comes_back_and_serves() -> Result<()> {
+fn killing_and_restarting_each_node_in_turn_under_load_loses_no_message() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Traffic::cluster().await?;
         let mut traffic = Traffic::start(&cluster).await?;
@@ -168,7 +168,7 @@ fn each_node_in_turn_dies_comes_back_and_serves() -> Result<()> {
             traffic.goes_on(50).await?;
             cluster.restart(node)?;
             cluster.node_serves(node).await?;
-            // It knows a session that was made while it was down.
+            // The restarted node must still know the offline subscriber's session.
             cluster.run(node, &["session", "show", traffic.away.name()]).await?.expect_code(0)?;
         }
         traffic.end(&cluster).await?;
@@ -176,9 +176,9 @@ fn each_node_in_turn_dies_comes_back_and_serves() -> Result<()> {
     })
 }
 
-/// A cluster of one node is its own quorum and serves.
+/// A single-node cluster is its own quorum, so it keeps its clients for longer than `no_leader_after`.
 #[test]
-fn one_node_alone_serves_on() -> Result<()> {
+fn single_node_cluster_keeps_serving_without_peers() -> Result<()> {
     story(LIMIT, async {
         const NO_LEADER_AFTER: Duration = Duration::from_secs(1);
         let toml = "no_leader_after = \"1s\"".to_owned();
@@ -215,7 +215,7 @@ fn without_a_majority_nothing_is_acknowledged() -> Result<()> {
 
         cluster.kill(0)?;
         cluster.kill(1)?;
-        // A handshake in the middle, a new message, and a QoS 1 message of another client.
+        // Send the PUBREL of an open handshake, and a new PUBLISH. Neither may be acknowledged.
         publisher.answer(second).await?;
         publisher.publish(&topic, numbered("p", 3, 0), 2).await?;
         let began = Instant::now();
@@ -230,7 +230,7 @@ fn without_a_majority_nothing_is_acknowledged() -> Result<()> {
         }
         tell(format!("    without a majority the node left closed its client after {:.1?}", began.elapsed()));
         for _ in 0..4 {
-            // The node accepts no client, no subscription and no message.
+            // Without a majority, the remaining node must not accept a new client either.
             let connect = Connect::clean(Version::V5, unique("late"));
             let mut late = Client::open(cluster.address(2), Version::V5, "late").await?;
             late.send_regardless(&connect.bytes()).await;
@@ -271,7 +271,7 @@ fn all_nodes_die_at_once_and_nothing_is_missing() -> Result<()> {
         for _ in 0..2 {
             traffic.goes_on(300).await?;
             cluster.kill_all()?;
-            // Clients try to connect meanwhile.
+            // Stay down briefly, so that the clients' first attempts to reconnect fail.
             sleep(Duration::from_millis(200)).await;
             cluster.restart_all().await?;
         }
@@ -280,10 +280,10 @@ fn all_nodes_die_at_once_and_nothing_is_missing() -> Result<()> {
     })
 }
 
-/// A message whose client got its acknowledgement and left is there after the death of all nodes, in a session that
-/// nobody has used since.
+/// An acknowledged message that is queued for an offline session survives the death of all nodes, even though its publisher never resends
+/// it.
 #[test]
-fn an_acknowledgement_outlives_the_cluster() -> Result<()> {
+fn acknowledged_message_survives_killing_all_nodes_right_afterwards() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let topic = unique("durable");
@@ -298,7 +298,7 @@ fn an_acknowledgement_outlives_the_cluster() -> Result<()> {
                 Client::connect_within(cluster.address(0), &Connect::clean(Version::V5, unique("p")), SOON)
                     .await?;
             publisher.publish(&topic, numbered("p", round as u64, 0), 2, 1).await?;
-            // At the moment of the acknowledgement.
+            // Kill all nodes immediately after the acknowledgement.
             cluster.kill_all()?;
             cluster.restart_all().await?;
             subscriber.join(cluster.address((round + 1) % 3)).await?;

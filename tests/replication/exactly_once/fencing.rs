@@ -1,5 +1,5 @@
-//! A session has one owner at a time. What an old connection sends does not count, however late its node reads it;
-//! clients that compete for a session lose and repeat nothing.
+//! Tests fencing: a session belongs to one connection at a time. Packets from a replaced connection are ignored, however late its node
+//! reads them. Clients that compete for a session cause no loss or duplication.
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use quartet_tests::{
 };
 use tokio::time::sleep;
 
-/// The owner's node is paused (SIGSTOP) with bytes of its client in its socket. On another node the client finishes its
-/// handshake and begins a new one with the same identifier. Then the node continues (SIGCONT). Neither the late PUBREL,
-/// which would end the new handshake, nor the late PUBLISH may count.
+/// A node is paused (SIGSTOP) with unread packets of a client in its socket. The client reconnects to another node, finishes its handshake
+/// and starts a new one with the same identifier. When the first node resumes, it must apply neither the stale PUBREL, which would end the
+/// new handshake, nor the stale PUBLISH.
 #[test]
-fn late_packets_of_an_old_owner_do_not_count() -> Result<()> {
+fn late_packets_from_a_taken_over_connection_are_ignored() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let leader = cluster.leader().await?;
-        // Once the paused node is the leader, once another one.
+        // Run once with a follower paused, and once with the leader paused.
         for stopped in [cluster.others(leader)[0], leader] {
             for version in BOTH {
                 let other = cluster.others(stopped)[0];
@@ -44,7 +44,7 @@ async fn stop_take_over_go_on(
     watcher.join(cluster.address(watcher_node)).await?;
     watcher.subscribe(&topic, 2).await?;
 
-    // As publisher, message 1 is at PUBREC. As subscriber, message `in` is at PUBLISH received.
+    // Open a QoS 2 handshake in each direction: the client reads the PUBREC for its message 1, and the PUBLISH of the message `in`.
     let name = unique("owner");
     let own_topic = unique("own");
     let connect = Connect::kept(version, &name);
@@ -76,12 +76,12 @@ async fn stop_take_over_go_on(
     new.receive_ack(AckKind::PubRec, 1).await?;
 
     cluster.go_on(stopped)?;
-    // The old connection gets only a goodbye, or what was written before the pause.
+    // The old connection may get a DISCONNECT, or packets written before the pause, but no acknowledgement.
     let (_, packets) = closed_with_packets(&mut old).await?;
     let acknowledged = packets.iter().any(|packet| matches!(packet, quartet_tests::Packet::Ack { .. }));
     ensure!(!acknowledged, "the old connection was acknowledged: {packets:?}");
 
-    // If its PUBREL or PUBREC had counted, these answers would be different.
+    // If the old connection's late PUBREL or PUBREC had been applied, these responses would be different.
     new.send(&frame::publish(version, &topic, numbered("p", 2, 0), 2, Some(1), true)).await?;
     new.receive_ack(AckKind::PubRec, 1).await?;
     new.send(&frame::pubrel(1)).await?;
@@ -101,7 +101,7 @@ async fn stop_take_over_go_on(
     cluster.healthy().await
 }
 
-/// Reads until the broker closes; returns the packets and the last code.
+/// Reads until the broker closes the connection. Returns the DISCONNECT's reason code, if any, and all other packets.
 async fn closed_with_packets(client: &mut Client) -> Result<(Option<u8>, Vec<quartet_tests::Packet>)> {
     let (mut code, mut packets) = (None, Vec::new());
     loop {
@@ -118,13 +118,13 @@ async fn closed_with_packets(client: &mut Client) -> Result<(Option<u8>, Vec<qua
     }
 }
 
-/// A publisher and a subscriber change their nodes in the middle of everything, again and again, and leave half-open
-/// sockets behind. Each message arrives exactly once and in order.
+/// A publisher and a subscriber repeatedly switch nodes in mid-handshake, and leave half-open sockets behind. Each message arrives exactly
+/// once and in order.
 #[test]
 fn takeover_races_lose_and_repeat_nothing() -> Result<()> {
     story(LIMIT, async {
         let rounds = size(150, 2_000);
-        // The limits of one client identifier are lifted; they have tests of their own.
+        // Turn off the rate limits on connects and takeovers per client id. They have their own tests.
         let toml = "[limits]\nconnects_per_second = 0\ntakeovers_per_second = 0".to_owned();
         let cluster = Cluster::start_with(ClusterOptions { toml, ..ClusterOptions::default() }).await?;
         let topic = unique("race");
@@ -152,7 +152,7 @@ fn takeover_races_lose_and_repeat_nothing() -> Result<()> {
                     }
                 }
                 hops += 1;
-                // The old socket is closed when the next one replaces it.
+                // Keep the old socket open during the takeover, and close it only at the next switch of nodes.
                 drop(half_open.take());
                 half_open = subscriber.detach();
                 subscriber.join(nodes[hops % 3]).await?;
@@ -166,7 +166,7 @@ fn takeover_races_lose_and_repeat_nothing() -> Result<()> {
             for number in 1..=5 {
                 publisher.publish(&topic, numbered("p", 5 * round + number, 0), 2).await?;
             }
-            // It stops in the middle: some PUBRECs are read and answered, some are not.
+            // Answer only some of the PUBRECs, so that the reconnect finds handshakes at different steps.
             for _ in 0..round % 5 {
                 publisher.turn().await?;
             }
@@ -191,7 +191,7 @@ fn takeover_races_lose_and_repeat_nothing() -> Result<()> {
 /// Two devices use one client identifier for a while: the session has one owner at a time, a watcher gets each
 /// acknowledged message, and another client's traffic continues.
 #[test]
-fn two_devices_with_one_name_share_no_message() -> Result<()> {
+fn two_devices_with_one_client_id_lose_no_acknowledged_message() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let topic = unique("twins");
@@ -206,7 +206,7 @@ fn two_devices_with_one_name_share_no_message() -> Result<()> {
                 let connect = Connect::kept(version, &name);
                 let mut acknowledged = Vec::new();
                 for number in 0..40_u32 {
-                    // Both must expect to be disconnected, also before CONNACK.
+                    // The other device may take the session over at any time, even before CONNACK.
                     let Ok(mut client) = Client::connect_once(address, &connect).await else {
                         sleep(Duration::from_millis(20)).await;
                         continue;

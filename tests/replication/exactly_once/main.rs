@@ -1,6 +1,7 @@
-//! The claim itself, with real processes: nodes are killed at each step of both handshakes and under load, and every message comes once.
+//! Tests Quartet's exactly-once guarantee with real processes. Nodes are killed under load, and at each step of the publisher's and the
+//! subscriber's QoS 2 handshake.
 //!
-//! `cargo test` runs these, so they need no root and no program but ours.
+//! A plain `cargo test` runs these tests, so they must not need root or any program other than `quartet`.
 
 mod absence;
 mod failover;

@@ -1,37 +1,38 @@
-//! What dies, and where the cells of that death stand.
+//! The failures that the QoS 2 test matrix injects, and for each failure the nodes that clients use before and after it.
 
 use anyhow::Result;
 use quartet_tests::{BOTH, Cluster, Version};
 
 use crate::matrix::CUTS;
 
-/// What is killed, with `kill -9`.
+/// The failure to inject: which nodes are killed with `kill -9`, and whether they restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Death {
-    /// One node, which stays dead.
+    /// The node with this index is killed and stays down.
     One(usize),
-    /// One node, which is started again before anyone reconnects.
+    /// The node with this index is killed, and restarted before any client reconnects.
     OneAndBack(usize),
-    /// All nodes at once, started again.
+    /// All nodes are killed at once and then restarted.
     AllAndBack,
-    /// Nothing but the connections.
+    /// No node is killed. Only the clients' connections are cut.
     None,
 }
 
-/// How a client leaves a connection whose node lives.
+/// How a client ends its old connection if its node is still running.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cut {
-    /// It does not: it stays and goes on.
+    /// The client keeps its connection and continues on it.
     Stays,
-    /// The socket is closed in order.
+    /// The client closes the socket normally (TCP FIN).
     Fin,
-    /// The socket is reset.
+    /// The client resets the socket (TCP RST).
     Reset,
-    /// Not at all: the old socket stays open while the new connection takes over.
+    /// The old socket stays open while the new connection takes over.
     HalfOpen,
 }
 
-/// Where a cell's client is, how it leaves, and where it goes.
+/// One test client's route through a failure: its first node (`home`), how it ends that connection, and the node that it reconnects to
+/// (`target`).
 #[derive(Clone, Debug)]
 pub(crate) struct Place {
     pub(crate) home: usize,
@@ -41,7 +42,7 @@ pub(crate) struct Place {
 }
 
 impl Place {
-    /// A name for the cell's client and topic.
+    /// Formats this combination as a label for use in a client id and a topic.
     pub(crate) fn word(&self) -> String {
         let Self { home, cut, target, version } = self;
         format!("{}-{home}-{cut:?}-{target}", version.word()).to_lowercase()
@@ -49,7 +50,7 @@ impl Place {
 }
 
 impl Death {
-    /// All places of the cells of this death.
+    /// Returns every combination of MQTT version, first node, way of disconnecting and target node to test with this failure.
     pub(crate) fn places(&self, cluster: &Cluster) -> Vec<Place> {
         let mut places = Vec::new();
         for version in BOTH {
@@ -72,13 +73,13 @@ impl Death {
             }
             Self::OneAndBack(dead) if target != dead => Vec::new(),
             Self::One(_) | Self::OneAndBack(_) | Self::AllAndBack => vec![Cut::Fin],
-            // The nodes are alike here; two homes are enough.
+            // When no node is killed, the nodes are interchangeable, so starting clients on two of them is enough.
             Self::None if home == 2 => Vec::new(),
             Self::None => CUTS.to_vec(),
         }
     }
 
-    /// Lets it happen and waits until the targets serve.
+    /// Kills the nodes. If this failure includes a restart, also restarts them and waits until they accept clients.
     pub(crate) async fn happens(&self, cluster: &mut Cluster) -> Result<()> {
         match *self {
             Self::One(dead) => cluster.kill(dead),
@@ -95,7 +96,7 @@ impl Death {
         }
     }
 
-    /// Whether the connections of a node end with this death.
+    /// Whether this failure kills `node`, and so ends its connections.
     pub(crate) fn takes(&self, node: usize) -> bool {
         match *self {
             Self::One(dead) | Self::OneAndBack(dead) => node == dead,
@@ -104,14 +105,14 @@ impl Death {
         }
     }
 
-    /// A node that lives afterwards and is not this one.
+    /// Returns a node other than `node` that is running after this failure.
     pub(crate) fn another_survivor(&self, cluster: &Cluster, node: usize) -> usize {
         let lives = |other: &usize| *other != node && !matches!(*self, Self::One(dead) if *other == dead);
         (0..cluster.size()).rev().find(lives).unwrap_or(node)
     }
 }
 
-/// The first node that runs.
+/// Returns the index of the first running node.
 pub(crate) fn living(cluster: &Cluster) -> usize {
     (0..cluster.size()).find(|node| cluster.pid(*node).is_ok()).unwrap_or_default()
 }

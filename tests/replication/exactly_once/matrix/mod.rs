@@ -9,11 +9,10 @@
 //!   × version     3.1.1 and 5.0
 //! ```
 //!
-//! One such combination is a *cell*: a client of its own, brought to its step. All cells of one death are
-//! prepared first; then the node is killed once, with `kill -9`, in the middle of all of them; then each client
-//! goes to its target and finishes. What is asked of each: Session Present is 1, packet identifier, DUP and
-//! order are right, owed PUBRELs come, and its messages arrive exactly once and in order, at four watchers:
-//! a subscriber on each node and one that was away.
+//! Each combination is a *cell*, with its own client. All cells for one failure first advance to their handshake step. Then the node is
+//! killed once, with `kill -9`, and each client reconnects to its target node and finishes. Each cell checks Session Present, packet
+//! identifiers, DUP, order and resent PUBRELs. Published messages must arrive exactly once and in order at four watchers: a subscriber on
+//! each node, and one that was offline.
 
 mod death;
 mod publisher_cell;
@@ -31,7 +30,7 @@ use subscriber_cell::{SubscriberCell, SubscriberStep};
 use watchers::Watchers;
 
 #[test]
-fn each_step_survives_the_leader() -> Result<()> {
+fn each_qos_2_handshake_step_survives_the_death_of_the_leader() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let leader = cluster.leader().await?;
@@ -40,7 +39,7 @@ fn each_step_survives_the_leader() -> Result<()> {
 }
 
 #[test]
-fn each_step_survives_a_follower() -> Result<()> {
+fn each_qos_2_handshake_step_survives_the_death_of_a_follower() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let leader = cluster.leader().await?;
@@ -50,7 +49,7 @@ fn each_step_survives_a_follower() -> Result<()> {
 }
 
 #[test]
-fn each_step_goes_on_at_a_leader_that_came_back() -> Result<()> {
+fn each_qos_2_handshake_step_can_be_resumed_on_a_killed_and_restarted_leader() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let leader = cluster.leader().await?;
@@ -59,7 +58,7 @@ fn each_step_goes_on_at_a_leader_that_came_back() -> Result<()> {
 }
 
 #[test]
-fn each_step_survives_the_death_of_all_nodes_at_once() -> Result<()> {
+fn each_qos_2_handshake_step_survives_the_death_of_all_nodes_at_once() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         play(cluster, Death::AllAndBack).await
@@ -67,14 +66,15 @@ fn each_step_survives_the_death_of_all_nodes_at_once() -> Result<()> {
 }
 
 #[test]
-fn each_step_survives_its_connection() -> Result<()> {
+fn each_qos_2_handshake_step_survives_the_loss_of_its_connection() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         play(cluster, Death::None).await
     })
 }
 
-/// Prepares all cells of a death, lets it happen, finishes and judges them.
+/// Advances every test client to its handshake step, injects the failure `death`, then finishes the handshakes and checks what was
+/// delivered.
 async fn play(mut cluster: Cluster, death: Death) -> Result<()> {
     let began = Instant::now();
     let places = death.places(&cluster);
@@ -95,7 +95,7 @@ async fn play(mut cluster: Cluster, death: Death) -> Result<()> {
     subscribers = all(subscribers.into_iter().map(SubscriberCell::bring_to_step)).await?;
     let prepared = began.elapsed();
 
-    // The last bytes of the racing steps leave right before the death: some arrive, some do not.
+    // Some clients write their last packet right before the kill, so that it may or may not be processed.
     for cell in &mut publishers {
         cell.last_bytes().await?;
     }
@@ -132,7 +132,7 @@ async fn play(mut cluster: Cluster, death: Death) -> Result<()> {
     Ok(())
 }
 
-/// Runs all to their end at once and tells every failure, not only the first.
+/// Runs all futures concurrently to completion. If any fail, the error counts them and shows the first five.
 async fn all<T: Send + 'static>(
     steps: impl IntoIterator<Item = impl Future<Output = Result<T>> + Send + 'static>,
 ) -> Result<Vec<T>> {
@@ -158,9 +158,9 @@ async fn all<T: Send + 'static>(
     Ok(done)
 }
 
-/// Publishes these numbers to every subscriber cell, at QoS 2, through the first node that lives.
+/// Publishes the messages with these numbers to each named subscriber, at QoS 2, through the first running node.
 async fn feed(cluster: &Cluster, names: &[String], numbers: std::ops::RangeInclusive<u64>) -> Result<()> {
-    /// Messages in flight at once.
+    /// The number of messages that the feeding publisher keeps in flight.
     const WINDOW: usize = 50;
     let connect = quartet_tests::Connect::kept(quartet_tests::Version::V5, quartet_tests::unique("feeder"));
     let mut feeder = Publisher::new(connect);
@@ -174,5 +174,5 @@ async fn feed(cluster: &Cluster, names: &[String], numbers: std::ops::RangeInclu
     feeder.finish_down_to(0).await
 }
 
-/// How a client's connection ends when its node does not.
+/// The ways in which a client's connection is cut when no node is killed.
 const CUTS: [Cut; 3] = [Cut::Fin, Cut::Reset, Cut::HalfOpen];

@@ -1,7 +1,7 @@
-//! A cell of the matrix on the publisher's side.
+//! One case of the failure matrix: a publisher whose QoS 2 handshake is interrupted at a given step.
 //!
-//! Its client has one packet identifier only, so that the message after the interrupted one uses it again at
-//! once: whoever holds an identifier too long takes that message for a duplicate and loses it.
+//! The publisher has only one packet identifier, so its next message reuses the identifier of the interrupted one. A broker that held the
+//! identifier too long would drop that message as a duplicate.
 
 use std::net::SocketAddr;
 
@@ -13,17 +13,17 @@ use crate::matrix::death::{Cut, Place};
 /// Where the handshake is interrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PublisherStep {
-    /// PUBLISH is written right before the death; whether it arrived is open.
+    /// The client writes PUBLISH right before the failure, so it may or may not arrive.
     PublishSent,
-    /// The broker has sent PUBREC, the client does not know it.
+    /// The broker has sent PUBREC, but the client never sees it.
     PubrecLost,
-    /// PUBREC is read; PUBREL is not written.
+    /// The client has read PUBREC, but has not sent PUBREL.
     PubrecReceived,
-    /// PUBREL is written right before the death.
+    /// The client writes PUBREL right before the failure, so it may or may not arrive.
     PubrelSent,
-    /// The broker has sent PUBCOMP, the client does not know it.
+    /// The broker has sent PUBCOMP, but the client never sees it.
     PubcompLost,
-    /// PUBCOMP is read: the handshake is over, and must stay so.
+    /// The client has read PUBCOMP. The handshake is complete, and the failure must not reopen it.
     PubcompReceived,
 }
 
@@ -38,7 +38,7 @@ impl PublisherStep {
     ];
 }
 
-/// A publisher at its step.
+/// A test publisher, with the handshake step at which it is interrupted and the nodes that it uses.
 pub(crate) struct PublisherCell {
     name: String,
     place: Place,
@@ -46,16 +46,16 @@ pub(crate) struct PublisherCell {
     publisher: Publisher,
 }
 
-/// The topic of a cell.
+/// Returns the topic to which the publisher with this client id publishes.
 fn topic(name: &str) -> String {
     format!("matrix/publisher/{name}")
 }
 
-/// The only packet identifier.
+/// The packet identifier that the publisher reuses for all its messages.
 const ID: u16 = 1;
 
 impl PublisherCell {
-    /// Connects, publishes one message to its end and the second up to its step.
+    /// Connects to `home`, publishes one message completely, and advances the handshake of a second one up to `step`.
     pub(crate) async fn prepare(place: Place, step: PublisherStep, home: SocketAddr) -> Result<Self> {
         let name = unique(&format!("p-{step:?}-{}", place.word()).to_lowercase());
         let connect = Connect::kept(place.version, &name);
@@ -94,7 +94,7 @@ impl PublisherCell {
         Ok(())
     }
 
-    /// Takes an acknowledgement off the socket behind the publisher's back.
+    /// Simulates a lost acknowledgement: reads it from the socket without updating the publisher's handshake state.
     async fn lose(&mut self, kind: AckKind) -> Result<()> {
         let packet = self.publisher.client()?.receive().await?;
         ensure!(
@@ -104,7 +104,7 @@ impl PublisherCell {
         Ok(())
     }
 
-    /// What leaves in the last moment before the death.
+    /// Sends the PUBLISH or PUBREL that races with the failure, if this client's step has one.
     pub(crate) async fn last_bytes(&mut self) -> Result<()> {
         match self.step {
             PublisherStep::PublishSent => self.publish(2).await,
@@ -116,14 +116,15 @@ impl PublisherCell {
         }
     }
 
-    /// Goes to the target, finishes the second message and publishes a third.
+    /// After the failure, continues on the node `target`: finishes the interrupted second message and publishes a third.
     pub(crate) async fn finish(mut self, target: SocketAddr) -> Result<Self> {
         let mut half_open: Option<Client> = None;
         let outcome = async {
             match self.place.cut {
                 Cut::Stays => {
                     if matches!(self.step, PublisherStep::PubrecLost | PublisherStep::PubcompLost) {
-                        // What was lost with a connection is never lost on a living one: send again by reconnect.
+                        // The broker never repeats an acknowledgement on a live connection, so after losing one the client must reconnect
+                        // and resend.
                         self.publisher.join(target).await?;
                     }
                 }

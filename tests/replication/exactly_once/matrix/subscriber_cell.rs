@@ -1,8 +1,8 @@
-//! A cell of the matrix on the subscriber's side.
+//! One case of the failure matrix: a subscriber whose QoS 2 handshake is interrupted at a given step.
 //!
-//! Three messages are on their way to its client: the first is done with, the second is interrupted at its
-//! step, the third is read and unanswered. After the death a fourth comes. So order, DUP, packet identifiers
-//! and owed PUBRELs can all be told.
+//! The subscriber gets three messages before the failure: the first is completed, the second is interrupted at the chosen step, and the
+//! third is read but not acknowledged. A fourth follows the failure. This lets the test check order, DUP, packet identifiers and resent
+//! PUBRELs.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -15,13 +15,13 @@ use crate::matrix::death::{Cut, Place};
 /// Where the handshake is interrupted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SubscriberStep {
-    /// PUBLISH is read; PUBREC is not written.
+    /// The client has read PUBLISH, but has not sent PUBREC.
     PublishReceived,
-    /// PUBREC is written right before the death; whether it arrived is open.
+    /// The client writes PUBREC right before the failure, so it may or may not arrive.
     PubrecSent,
-    /// PUBREL is read; PUBCOMP is not written.
+    /// The client has read PUBREL, but has not sent PUBCOMP.
     PubrelReceived,
-    /// PUBCOMP is written right before the death.
+    /// The client writes PUBCOMP right before the failure, so it may or may not arrive.
     PubcompSent,
 }
 
@@ -30,19 +30,19 @@ impl SubscriberStep {
         [Self::PublishReceived, Self::PubrecSent, Self::PubrelReceived, Self::PubcompSent];
 }
 
-/// A subscriber at its step.
+/// A test subscriber, with the handshake step at which it is interrupted and the nodes that it uses.
 pub(crate) struct SubscriberCell {
     name: String,
     place: Place,
     step: SubscriberStep,
     subscriber: Subscriber,
-    /// Packet identifiers of the three messages.
+    /// The packet identifiers of the three messages received before the failure.
     first: u16,
     second: u16,
     third: u16,
 }
 
-/// The topic of a cell.
+/// Returns the topic to which the subscriber with this client id subscribes.
 pub(crate) fn topic(name: &str) -> String {
     format!("matrix/subscriber/{name}")
 }
@@ -57,7 +57,7 @@ impl SubscriberCell {
         Ok(Self { name, place, step, subscriber, first: 0, second: 0, third: 0 })
     }
 
-    /// Reads three messages, finishes the first, and brings the second up to its step.
+    /// Reads three messages, completes the first, and advances the handshake of the second to the step at which it will be interrupted.
     pub(crate) async fn bring_to_step(mut self) -> Result<Self> {
         self.go_to_step().await.with_context(|| format!("preparing {}", self.name))?;
         Ok(self)
@@ -81,7 +81,7 @@ impl SubscriberCell {
         Ok(())
     }
 
-    /// What leaves in the last moment before the death.
+    /// Sends the PUBREC or PUBCOMP that races with the failure, if this client's step has one.
     pub(crate) async fn last_bytes(&mut self) -> Result<()> {
         match self.step {
             SubscriberStep::PubrecSent | SubscriberStep::PubcompSent => {
@@ -91,7 +91,7 @@ impl SubscriberCell {
         }
     }
 
-    /// Goes to the target and finishes all that is open.
+    /// After the failure, continues on the node `target`: completes all open handshakes and checks what the broker resent.
     pub(crate) async fn resume(mut self, target: SocketAddr) -> Result<Self> {
         let mut half_open: Option<Client> = None;
         let outcome = async {
@@ -117,7 +117,7 @@ impl SubscriberCell {
         Ok(self)
     }
 
-    /// The client's node lives and nothing was cut: nothing comes again, what was open goes on.
+    /// Completes the open handshakes on a connection that survived the failure, and checks that nothing is resent.
     async fn go_on(&mut self) -> Result<()> {
         match self.step {
             SubscriberStep::PublishReceived | SubscriberStep::PubrelReceived => {
@@ -136,7 +136,7 @@ impl SubscriberCell {
         let (second, third) = ((self.second, true), (self.third, true));
         let expected: &[&[(u16, bool)]] = match self.step {
             SubscriberStep::PublishReceived => &[&[second, third]],
-            // The PUBREC arrived, or not.
+            // The second message is resent only if its PUBREC was lost in the failure.
             SubscriberStep::PubrecSent => &[&[second, third], &[third]],
             SubscriberStep::PubrelReceived | SubscriberStep::PubcompSent => &[&[third]],
         };
@@ -144,7 +144,7 @@ impl SubscriberCell {
             expected.contains(&again),
             "(identifier, DUP) of what came again: {again:?}, not one of {expected:?}"
         );
-        // Nobody waits for a PUBCOMP, so the last one may be lost; then its PUBREL comes again, and does no harm.
+        // PUBCOMP is not acknowledged, so a recent one may be lost in the failure. Its PUBREL is then resent, which is harmless.
         let done: &[u16] = match self.step {
             SubscriberStep::PubcompSent => &[self.first, self.second],
             SubscriberStep::PublishReceived | SubscriberStep::PubrecSent | SubscriberStep::PubrelReceived => {
@@ -157,14 +157,14 @@ impl SubscriberCell {
         Ok(())
     }
 
-    /// Takes the fourth message, reconnects once more and finds nothing left over.
+    /// Receives the message published after the failure, then reconnects to the node `other` and checks that no message is resent.
     pub(crate) async fn finish(mut self, other: SocketAddr) -> Result<()> {
         let outcome = async {
             self.subscriber.drain(4).await?;
             let fourth = self.subscriber.publishes().last().copied();
             ensure!(fourth.is_some_and(|(_, dup)| !dup), "the first sending of a message says DUP");
             History::of(self.subscriber.delivered()).judge(&self.name, Expected::ExactlyOnce(4))?;
-            // A PUBCOMP that dies with its connection only repeats a PUBREL: let this one be worked off first.
+            // Let the broker read the last PUBCOMP before reconnecting. Losing it would only cause a repeated PUBREL.
             self.subscriber.client()?.ping().await?;
             self.subscriber.join(other).await?;
             self.subscriber.client()?.catch_up().await?;

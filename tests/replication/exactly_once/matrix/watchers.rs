@@ -1,22 +1,22 @@
-//! Who sees what the publisher cells send: a subscriber on each node, and one that is away all the time.
+//! The subscribers that verify the messages of the interrupted publishers: one on each node, and one that is offline until the end.
 
 use anyhow::{Context, Result};
 use quartet_tests::{Cluster, Connect, Expected, History, Publisher, Subscriber, Version, unique};
 
 use crate::matrix::death::{Death, living};
 
-/// Four subscribers with kept sessions.
+/// Four subscribers with persistent sessions: one connected to each node, and one offline.
 pub(crate) struct Watchers {
     present: Vec<Subscriber>,
     away: Subscriber,
 }
 
-/// Sees all publisher cells, and the last message.
+/// Matches the topics of all test publishers, and that of the end marker.
 const FILTER: &str = "matrix/publisher/#";
 const LAST: &[u8] = b"the last message";
 
 impl Watchers {
-    /// Connects and subscribes them all.
+    /// Connects and subscribes the four watchers, then disconnects one of them.
     pub(crate) async fn join(cluster: &Cluster) -> Result<Self> {
         let mut watchers = Vec::new();
         for node in 0..=cluster.size() {
@@ -31,7 +31,7 @@ impl Watchers {
         Ok(Self { present: watchers, away })
     }
 
-    /// Waits for the last message and judges what came from each cell: three messages, once, in order.
+    /// Publishes an end marker, and checks that every watcher got the three messages of each named publisher exactly once and in order.
     pub(crate) async fn judge(&mut self, cluster: &Cluster, death: &Death, names: &[String]) -> Result<()> {
         let survivor = cluster.address(living(cluster));
         let mut publisher = Publisher::new(Connect::kept(Version::V5, unique("last")));
