@@ -1,7 +1,8 @@
-//! A link to a simulated database. Its runners use the product's commands and [`Batches`], and suffer all faults of their nodes.
+//! Simulates a link (a bridge) to a database. A *runner* is the task on one node that writes the link's messages. Simulated runners use the
+//! real commands and [`Batches`], and are hit by all faults of their nodes.
 //!
-//! Any node takes the link at any time, and a runner may notice late that it has lost it. So several runners often write at once.
-//! The database rejects some messages always, and all of them during an outage.
+//! Any node may take over the link at any time, and the old runner may notice that late, so several runners often write at once. The
+//! database always rejects certain messages, and rejects all messages during an outage.
 
 use std::time::Duration;
 
@@ -20,47 +21,47 @@ use crate::socket::MessageId;
 use crate::wire::from_payload;
 
 const NAME: &str = "rows";
-/// Runners have serials from here on.
+/// The lowest connection serial number of a link runner. Clients have lower numbers.
 const FIRST_SERIAL: u64 = 1 << 32;
-/// Small, so that the stream is cut at every place.
+/// The maximum number of records in a batch. It is small, so that batch boundaries fall at every position.
 const BATCH: usize = 3;
 const WINDOW: u16 = 6;
 
-/// The link's target.
+/// The simulated database that the link writes to.
 #[derive(Debug, Default)]
 pub(crate) struct Database {
     position: u64,
-    /// The runner that has locked the position last.
+    /// The fencing token of the runner that last locked the database: the log index at which it took the link.
     runner: LogIndex,
-    /// Each position that the database has passed, with its message and whether that was refused.
+    /// The committed rows: each link position with its message, and whether the database refused that message.
     pub(crate) rows: Vec<(u64, MessageId, bool)>,
-    /// The database rejects everything.
+    /// Whether the database has an outage, in which it rejects every record.
     is_broken: bool,
-    /// The database rejects everything from the next runner on.
+    /// Whether an outage begins when the next runner opens the database.
     breaks_next: bool,
-    /// What an operator is about to do.
+    /// The change that the simulated operator will make next to unblock the link, with the name of the link or queue to change.
     operator: Option<(String, LinkChange)>,
     /// Whether an operator has dropped dead letters.
     was_cleared: bool,
-    /// The number of attempts to take the link.
+    /// How often nodes have tried to take over the link. It gives each runner a unique serial number.
     takes: u64,
 }
 
-/// A node's runner.
+/// The task on one node that writes the link's messages to the database.
 #[derive(Debug)]
 pub(crate) struct SimulatedRunner {
     take: TakeLink,
     link: LinkView,
     phase: RunnerPhase,
-    /// Present once the runner has read the position.
+    /// The batching state. `None` until the runner has read the database's position.
     batches: Option<Batches>,
-    /// Records that the runner has not looked at yet.
+    /// Records delivered by the broker that are not yet added to `batches`.
     inbox: Vec<Record>,
-    /// The cluster had no room for the runner's dead letters.
+    /// Whether the cluster lacked the space to store the runner's last dead letters.
     has_no_room: bool,
-    /// The records of its open transaction.
+    /// The records in the runner's open database transaction.
     staged: Vec<Record>,
-    /// Whether the runner has met an outage.
+    /// Whether the runner has tried to write during a database outage.
     saw_outage: bool,
 }
 
@@ -68,7 +69,7 @@ pub(crate) struct SimulatedRunner {
 enum RunnerPhase {
     Taking,
     Ready,
-    /// The runner waits until the log has this many dead letters.
+    /// The runner has proposed this many dead letters, and waits for the log to commit them.
     DeadLettering(usize),
     /// The database has committed a batch. Its answer is on the way.
     Written,
@@ -92,13 +93,14 @@ pub(crate) fn add(broker: &Broker) -> ClusterCommand {
     )
 }
 
-/// Whether the database never takes this message.
+/// Whether the database always rejects this message, as it does with one in eleven.
 pub(crate) fn is_bad(id: MessageId) -> bool {
     (u64::from(id.publisher) + u64::from(id.sequence)) % 11 == 10
 }
 
 impl Database {
-    /// Some runners hear which record has failed, and others only that one has.
+    /// Returns the database's answer to a batch. With `tells_each` it says which records were rejected, and otherwise only that the batch
+    /// failed.
     fn stage(&self, records: &[Record], tells_each: bool) -> Answer {
         let rejection = Rejection::new(Hint::Open, "no");
         let disposition =
@@ -128,7 +130,7 @@ fn change_of(broker: &Broker, name: &str, change: LinkChange) -> ClusterCommand 
 }
 
 impl NodeProcess {
-    /// Gives an effect to the runner.
+    /// Passes an input from the broker to this node's link runner, if that runner has the serial number `to`.
     pub(crate) fn runner_input(&mut self, to: u64, input: Input<'_>) {
         let Some(runner) = self.runner.as_mut().filter(|runner| runner.take.runner.serial == to) else {
             return;
@@ -143,7 +145,8 @@ impl NodeProcess {
                     tenant_since: None,
                 });
             }
-            // It dies between the log's commit and the database's, which chance would seldom hit.
+            // Kill every third runner after its dead letters are in the log and before the database commits. Random faults would seldom hit
+            // that moment.
             Input::Delivered { packet: ServerPacket::Relayed(_), .. } if to.is_multiple_of(3) => {
                 self.runner = None
             }
@@ -153,7 +156,7 @@ impl NodeProcess {
                 runner.batches.iter_mut().filter(|_| !runner.has_no_room).for_each(Batches::dead_letter);
             }
             Input::Delivered { .. } => runner.phase = RunnerPhase::Ready,
-            // One that has records is busy with them, and does not read its mailbox.
+            // A runner that is busy writing records does not read its mailbox, so it misses that it has lost the link.
             _ if runner.phase != RunnerPhase::Taking
                 && !matches!(runner.phase, RunnerPhase::DeadLettering(_))
                 && runner.batches.as_ref().is_some_and(|batches| !batches.is_empty()) => {}
@@ -195,7 +198,8 @@ impl NodeProcess {
         Some(take)
     }
 
-    /// Locks and reads the position, then takes the link with a window.
+    /// Locks the database for this runner and reads its position. Returns the command that takes the link again with a non-zero window,
+    /// which starts deliveries.
     fn open_target(&mut self, database: &mut Database) -> Option<TakeLink> {
         let link = self.broker.inspect().link(NAME).filter(|_| self.owns_link(&self.broker));
         self.runner = None;
@@ -245,11 +249,12 @@ impl NodeProcess {
     }
 }
 
-/// The attempt of a runner has failed.
+/// The error that ends a runner: another runner has locked the database, or a batch has failed.
 struct AttemptOver;
 
 impl SimulatedRunner {
-    /// Takes steps until one has to wait for the log or for the answer of a commit. Returns the command for the log.
+    /// Writes batches until the runner has to wait for the log or the database. Returns the command that stores dead letters, if there are
+    /// any.
     fn write(&mut self, database: &mut Database) -> Result<Option<ConnectionCommand>, AttemptOver> {
         let batches =
             self.batches.as_mut().filter(|_| database.runner == self.link.taken_at).ok_or(AttemptOver)?;
@@ -298,7 +303,8 @@ impl SimulatedRunner {
                     return Ok(None);
                 }
                 BatchStep::Fail(_) | BatchStep::Postpone(..) => {
-                    // The database works, so the link stands at a bad message.
+                    // Without an outage, the link must be stuck at a message that is always rejected, so the operator will skip that
+                    // message.
                     database.operator = (!self.saw_outage)
                         .then(|| (NAME.to_owned(), LinkChange::Skip(database.position + 1)));
                     return Err(AttemptOver);
@@ -309,14 +315,15 @@ impl SimulatedRunner {
 }
 
 impl Database {
-    /// What an operator does for a link that stands still.
+    /// Returns the pending operator command that unblocks a stuck link, if there is one.
     fn help(&mut self, broker: &Broker) -> Option<ClusterCommand> {
         let (name, change) = self.operator.take()?;
         self.was_cleared |= change == LinkChange::Remove;
         Some(change_of(broker, &name, change))
     }
 
-    /// Once the link has carried everything, it keeps each dead letter once, unless a limit or an operator has dropped some.
+    /// Checks that the drained link has one dead letter for each refused message, except for those that a limit or the operator has
+    /// dropped.
     fn check_kept(&self, broker: &Broker, link: &LinkView) -> Result<(), Finding> {
         let dropped = broker
             .inspect()
@@ -337,7 +344,7 @@ impl Database {
 }
 
 impl Cluster {
-    /// In the first phase: a runner may begin or make a step, and an operator may pause or resume the link.
+    /// Takes one random link action in the fault phase: starts or advances a runner, ends an outage, or pauses or resumes the link.
     pub(crate) fn link_moves(&mut self) -> Result<(), Finding> {
         let Some(database) = &mut self.database else { return Ok(()) };
         let (node, choice) = (self.random.below(self.nodes.len()), self.random.below(2000));
@@ -346,7 +353,8 @@ impl Cluster {
             0 => Some(change(&process.broker, LinkChange::Pause)),
             1..4 => Some(change(&process.broker, LinkChange::Resume)),
             4..12 => {
-                // An outage never begins between a later success and the last try: no rule could tell that from a bad message.
+                // Outages begin only with a new runner. One that began between the success of a later message and the last retry of a
+                // rejected message would be indistinguishable from a bad message.
                 database.breaks_next |= choice == 4;
                 process.take_link(database, None).map(ClusterCommand::TakeLink)
             }
@@ -361,8 +369,8 @@ impl Cluster {
         command.map_or(Ok(()), |command| self.tell(node, quartet_replica_core::Input::Cluster(&command)))
     }
 
-    /// In the second phase: one runner continues. The link is removed once it has carried everything and the cluster `is_at_rest`. If
-    /// publishers wait for it, it is brought back to work before that.
+    /// Advances the link by one round after faults have stopped. The link is removed once it has delivered everything and the cluster
+    /// `is_at_rest`. If publishers may be blocked by its queue, it is resumed and given a runner earlier.
     pub(crate) fn link_round(&mut self, is_at_rest: bool, round: u64) -> Result<(), Finding> {
         let tip = self.log.tip();
         let is_needed =
@@ -380,7 +388,7 @@ impl Cluster {
                 Some(change(tip, LinkChange::Remove))
             }
             true if link.link.paused => Some(change(tip, LinkChange::Resume)),
-            // They may hold the room that publishers wait for.
+            // Drop the dead letters, because they may occupy the space that blocked publishers wait for.
             true if !is_at_rest
                 && link.dead_letters > 0
                 && link.queued + link.inflight == 0

@@ -1,7 +1,7 @@
 //! The committed log, which every node reads at its own pace.
 //!
-//! In some runs it is ideal: an appended entry is committed. In the others the servers of [Raft](crate::raft) commit it. In
-//! both, a leader's batches may be lost, late, repeated and reordered.
+//! Some runs use an *ideal log*, in which an appended entry is committed at once. In the others, the servers of [Raft](crate::raft) commit
+//! the entries. In both, a leader's batches may be lost, late, repeated and reordered.
 //!
 //! The tip is a broker that applies each entry when it is committed. Every node must have the tip's digest and effects at the same index,
 //! and the core's invariants are checked on the tip after each entry.
@@ -31,14 +31,14 @@ pub(crate) struct Committed<'a> {
     pub(crate) applied: &'a Applied,
 }
 
-/// The digest of the tip after an entry, and the hash of the entry's effects.
+/// What every node must reproduce for an entry: the state's digest after it, and the hash of its effects.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Applied {
     pub(crate) digest: u64,
     pub(crate) effects_hash: u64,
 }
 
-/// The log and its tip.
+/// The committed log, and the *tip*: a reference broker that has applied every entry.
 #[derive(Debug)]
 pub(crate) struct Log {
     entries: Vec<(SimulatedEntry, Applied)>,
@@ -49,7 +49,7 @@ pub(crate) struct Log {
     strict: bool,
 }
 
-/// The broker of a formatted cluster whose members all run this release.
+/// Creates the initial broker state of a new cluster, at the newest cluster version.
 pub(crate) fn fresh_broker(settings: &Settings) -> Broker {
     let mut broker = Broker::new(BROKER_SEED, settings.clone());
     broker.apply(
@@ -60,8 +60,8 @@ pub(crate) fn fresh_broker(settings: &Settings) -> Broker {
 }
 
 impl Log {
-    /// An empty log over a formatted state. It is not `strict` if a guard of `apply` is taken away: then the harm to clients is to be
-    /// found, and not the missing guard.
+    /// Creates an empty log with the initial state `tip`. `strict` turns on the invariant checks. It is false when a bug is planted in
+    /// `apply`, so that the run has to find the harm to clients instead.
     pub(crate) fn new(tip: Broker, strict: bool) -> Self {
         Self {
             entries: Vec::new(),
@@ -77,7 +77,7 @@ impl Log {
         LogIndex(self.entries.len() as u64)
     }
 
-    /// The entry at this index, with the tip's digest after it.
+    /// Returns the entry at this index, with the digest and effects hash that applying it must produce.
     pub(crate) fn get(&self, index: LogIndex) -> Option<Committed<'_>> {
         let at = usize::try_from(index.0).ok()?.checked_sub(1)?;
         self.entries.get(at).map(|(entry, applied)| Committed { entry, applied })
@@ -88,7 +88,7 @@ impl Log {
         &self.tip
     }
 
-    /// A message of that state.
+    /// Looks up a stored message in the state after the last entry.
     pub(crate) fn message(&self, handle: MessageHandle) -> Option<Arc<Message>> {
         if let MessageLocation::Memory(message) = self.messages.get(handle) { Some(message) } else { None }
     }
@@ -114,7 +114,7 @@ impl Log {
         Ok(effects)
     }
 
-    /// Loads a checkpoint, and compares it with the tip's state at its index.
+    /// Loads a checkpoint, and checks that its digest equals the one recorded for its log index.
     pub(crate) fn compare(&self, snapshot: &Snapshot) -> Result<(), Finding> {
         let (broker, _) = snapshot.thaw(Mutants::default())?;
         snapshot.measure()?;

@@ -6,7 +6,8 @@
 //!   a machine that lost its disk is removed under its old id; its replacement has a new id
 //! ```
 //!
-//! No change and no lost disk may leave fewer voters with a disk than a majority. Beyond that data is lost with any protocol.
+//! A membership change or a disk loss is injected only if a majority of the voters still have their disks afterwards. Otherwise any
+//! protocol would lose data.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -21,7 +22,7 @@ use crate::node::SimulatedNode;
 use crate::planted_bug::{PlantedBug, StandInBug};
 use crate::raft::{Position, RaftServer, SimulatedRaft, StateImage};
 
-/// Most servers of a run.
+/// The maximum number of Raft servers that a run creates.
 const SERVERS: usize = 8;
 
 type Change = ChangeMembers<u64, EmptyNode>;
@@ -31,7 +32,7 @@ impl SimulatedRaft {
         self.servers[index_of(NodeId(node))].is_lost
     }
 
-    /// Whether those of these voters that have a disk are a majority.
+    /// Whether a majority of `voters` still have their disks.
     fn can_decide(&self, voters: &BTreeSet<u64>) -> bool {
         voters.iter().filter(|node| !self.is_lost(**node)).count() > voters.len() / 2
     }
@@ -49,7 +50,7 @@ impl SimulatedRaft {
             .any(|(_, entry)| matches!(entry.payload, EntryPayload::Membership(_)))
     }
 
-    /// The change that removes a member, if enough are left.
+    /// Returns the change that removes `node`. `None` if a majority of the remaining voters would not have their disks.
     fn removal(&self, node: u64) -> Option<Change> {
         let (mut voters, one) = (BTreeSet::from_iter(self.membership().voter_ids()), BTreeSet::from([node]));
         if voters.remove(&node) {
@@ -61,7 +62,7 @@ impl SimulatedRaft {
 }
 
 impl Cluster {
-    /// A leader begins a random change.
+    /// Lets a leader begin a random membership change: add a learner, promote one, or remove a member.
     pub(crate) fn change_membership(&mut self) -> Result<(), Finding> {
         let Some(raft) = &self.raft else { return Ok(()) };
         let all = Vec::from_iter(raft.membership().nodes().map(|(node, _)| *node));
@@ -72,7 +73,7 @@ impl Cluster {
         let change = match self.random.below(10) {
             0..3 => self.outsider().map(|node| Change::AddNodes(BTreeMap::from([(node.0, EmptyNode {})]))),
             3..7 => {
-                // An operator promotes a learner that is close behind, and sometimes one that is not.
+                // Usually promote only a learner that lags by at most 8 entries, and in 10 percent of the cases any learner.
                 let lag = if self.random.chance(10) { u64::MAX } else { 8 };
                 let is_ready = |node: &&u64| {
                     !raft.is_lost(**node)
@@ -90,7 +91,8 @@ impl Cluster {
         self.change(change)
     }
 
-    /// Asks a leader for a change. As in the product, it first completes one that an earlier leader has left half done.
+    /// Asks a leader to change the membership. Like a real node, the leader first completes a joint configuration that an earlier leader
+    /// has left.
     fn change(&mut self, change: Option<Change>) -> Result<(), Finding> {
         let (Some(leader), Some(raft)) = (self.pick_leader(), &mut self.raft) else { return Ok(()) };
         let is_joint = raft.membership().get_joint_config().len() > 1;
@@ -105,7 +107,7 @@ impl Cluster {
         self.run_server(leader, Duration::ZERO)
     }
 
-    /// A server that is not part of the cluster, or a new one.
+    /// Returns a server that can be added to the cluster, and creates one if necessary. `None` if the limit `SERVERS` prevents that.
     fn outsider(&mut self) -> Option<NodeId> {
         let raft = self.raft.as_mut()?;
         let outside = |server: &&RaftServer| {
@@ -131,18 +133,18 @@ impl Cluster {
         }
     }
 
-    /// A machine loses its disk, if enough others are left.
+    /// Destroys the disk of a random member, if a majority of the voters still have theirs afterwards.
     pub(crate) fn lose_disk(&mut self) {
         let at = self.random.below(self.nodes.len());
         let Some(raft) = &mut self.raft else { return };
-        // A leader that has just been removed may still have begun a change.
+        // Look for uncommitted membership changes on all servers, because even a leader that was just removed may have begun one.
         let is_changing = |server: &RaftServer| raft.is_changing(server);
         let [voters] = &raft.membership().get_joint_config().clone()[..] else { return };
         if raft.servers[at].is_lost || !raft.is_member(node_id(at)) || raft.servers.iter().any(is_changing) {
             return;
         }
         raft.servers[at].is_lost = true;
-        // What was committed while another voter had lost its disk may be on only one of the others.
+        // At most one voter may be without its disk: an entry committed while a disk was missing may exist on only one of the other voters.
         if voters.iter().filter(|node| raft.is_lost(**node)).count() > 1 || !raft.can_decide(voters) {
             raft.servers[at].is_lost = false;
             return;
@@ -160,14 +162,15 @@ impl Cluster {
         }
     }
 
-    /// Whether all members run, and no others.
+    /// Whether the running nodes are exactly the members of the cluster.
     pub(crate) fn members_run(&self) -> bool {
         self.nodes.iter().all(|node| {
             self.raft.as_ref().is_none_or(|raft| raft.is_member(node.id)) == node.process.is_some()
         })
     }
 
-    /// In the second phase members are started, other servers are stopped, and members without a disk are removed.
+    /// Repairs the membership after faults have stopped: starts all members, stops the other servers, and removes members that have lost
+    /// their disks.
     pub(crate) fn maintain_members(&mut self) -> Result<(), Finding> {
         let mut removal = None;
         for at in 0..self.nodes.len() {

@@ -13,7 +13,7 @@
 //!   Cut, Restart, Down, Snapshot   within bounds
 //! ```
 //!
-//! These reductions keep it small, and miss nothing:
+//! These reductions keep the state space small, without hiding violations:
 //!
 //! - A proposal is dropped if the cursor says that it is repeated, or if its boot is over. It can never change anything, since cursors and
 //!   boots never go back (an invariant of the core). With some planted bugs nothing is dropped.
@@ -47,13 +47,13 @@ use stateright::{Model, Property};
 use crate::model::applied::Applier;
 use crate::planted_bug::PlantedBug;
 
-/// The model: its bounds, and perhaps a planted bug.
+/// The model of MQTT handshakes that the model checker explores, with its bounds and an optional planted bug.
 #[derive(Debug)]
 pub struct HandshakeModel {
     pub(crate) bounds: Bounds,
     pub(crate) planted: Option<Mutant>,
     pub(crate) applier: Applier,
-    /// Only violations that an application notices count.
+    /// Whether to report only violations that an application would notice, such as a lost or duplicated message.
     harms_only: bool,
     /// A violation was found. Later ones are ignored, so that the first and shortest is kept.
     found: AtomicBool,
@@ -68,13 +68,13 @@ impl HandshakeModel {
         Self { bounds, planted, applier, harms_only: false, found: AtomicBool::new(false) }
     }
 
-    /// Returns the model, with only the violations that an application notices.
+    /// Restricts the model to reporting violations that an application would notice.
     #[must_use]
     pub fn harms_only(self) -> Self {
         Self { harms_only: true, ..self }
     }
 
-    /// Returns false the first time that a property does not hold.
+    /// Filters the result of a property, so that only the first violation of the search returns false.
     fn holds(&self, holds: bool) -> bool {
         holds || self.found.swap(true, Ordering::Relaxed)
     }

@@ -1,4 +1,4 @@
-//! The steps of the model, and the states after them.
+//! The actions of the model check, and the state transition of each.
 
 use std::sync::Arc;
 
@@ -14,37 +14,37 @@ use crate::model::applied::AppliedCommand;
 use crate::model::node::{ClientEnd, ConnectionStage, ModelConnection, ModelPacket, client};
 use crate::model::state::{EntryCommand, ModelEntry, ModelState, PUBLISHER, text};
 
-/// One step. Nodes are named by index, connections by serial.
+/// One transition of the model. Nodes are identified by index, and connections by serial number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ModelAction {
-    /// The publisher connects, with packets behind CONNECT or without.
+    /// The publisher connects to this node. If the flag is set, it sends further packets without waiting for CONNACK.
     PublisherConnects(usize, bool),
-    /// The subscriber connects.
+    /// The subscriber connects to the node with this index.
     SubscriberConnects(usize),
     /// A node reads a packet or notices a close.
     Read(usize, u64),
-    /// The log takes the proposal of this index.
+    /// The proposal at this index of `ModelState::proposed` is appended to the log.
     Append(usize),
-    /// The log takes the NodeUp of a node's boot.
+    /// A `NodeUp` command for this node and boot number is appended to the log.
     AppendUp(usize, u64),
     /// A node applies its next entry.
     Apply(usize),
     /// The publisher ends its connection. The close never arrives if the flag is set.
     PublisherCuts(bool),
-    /// The subscriber ends its connection.
+    /// The subscriber ends its connection. If the flag is set, the node never sees the close.
     SubscriberCuts(bool),
     /// The publisher disconnects and connects to this node at once.
     PublisherReturns(usize),
     /// A node restarts.
     Restart(usize),
-    /// A node's boot is declared down, whether the node lives or not.
+    /// This boot (process run) of this node is declared down, even if the node is still running.
     Down(usize, u64),
-    /// A node installs the state at the log's end.
+    /// A node installs a snapshot of the state after the last log entry.
     Snapshot(usize),
 }
 
 impl ModelState {
-    /// Steps that happen sooner or later.
+    /// Adds the enabled actions that are not faults to `actions`. Each of them is bound to happen eventually.
     pub(crate) fn steps(&self, model: &HandshakeModel, actions: &mut Vec<ModelAction>) {
         for node in 0..self.nodes.len() {
             if self.publisher.socket.is_none() {
@@ -77,14 +77,14 @@ impl ModelState {
         );
     }
 
-    /// Whether a proposal is the next of its stream.
+    /// Whether the proposal at index `at` has the sequence number that the broker expects next from its node.
     fn is_due(&self, at: usize) -> bool {
         let next = |cursor: CommandNumber, number: u64| cursor.0 + 1 == number;
         let proposed = self.proposed.get(at);
         proposed.is_some_and(|it| self.tip().cursor(it.origin).is_some_and(|cursor| next(cursor, it.number)))
     }
 
-    /// Whether a node has the proposal in its window, and so sends it until it is applied.
+    /// Whether the proposing node still holds the proposal at index `at`, and so resends it until it is applied.
     fn is_held(&self, at: usize) -> bool {
         let Some(proposed) = self.proposed.get(at) else { return false };
         (0..self.nodes.len()).any(|node| {
@@ -96,7 +96,7 @@ impl ModelState {
         })
     }
 
-    /// Steps that happen only within bounds.
+    /// Adds the faults that the bounds still allow to `actions`.
     pub(crate) fn faults(&self, model: &HandshakeModel, actions: &mut Vec<ModelAction>) {
         for silent in [false, true] {
             if let Some((node, serial)) = self.publisher.socket
@@ -129,13 +129,13 @@ impl ModelState {
                 actions.push(ModelAction::Down(node, boot.0));
             }
         }
-        // Proposals of an ended boot may still arrive.
+        // A proposal that its node no longer resends, for example after a restart, may still reach the log.
         actions.extend(
             (0..self.proposed.len())
                 .filter(|at| self.is_due(*at) && !self.is_held(*at))
                 .map(ModelAction::Append),
         );
-        // The guards make these steps harmless, so they are tried only with a planted bug.
+        // A correct broker ignores repeated and out-of-order proposals, so they are tried only with a planted bug.
         if self.left.repeats == 0 {
             return;
         }
@@ -164,7 +164,8 @@ impl ModelState {
         connections.any(|other| other.serial == serial && matches!(other.stage, ConnectionStage::Open(_)))
     }
 
-    /// The packets of an eager client that the node has not begun to read must be followed by its close.
+    /// Whether the publisher may vanish without the node seeing a close. It may not if it has pipelined packets after a CONNECT that is
+    /// still unread.
     fn may_be_silent(&self, node: usize, serial: u64) -> bool {
         let found = self.nodes[node].connections.iter().find(|connection| connection.serial == serial);
         !(self.publisher.eager && found.is_some_and(|connection| connection.stage == ConnectionStage::Unread))
@@ -244,7 +245,7 @@ impl ModelState {
         let Some(connection) = self.nodes[node].connection(serial) else { return };
         connection.end = if silent { ClientEnd::Silent } else { ClientEnd::Arrived };
         match connection.stage {
-            // The client sent nothing else, and its CONNACK will find no connection.
+            // The client sent nothing but CONNECT, so the node drops the connection. A later CONNACK will find it gone.
             ConnectionStage::Unread | ConnectionStage::Opening if !silent && connection.up.is_empty() => {
                 self.forget(node, serial);
             }
@@ -318,11 +319,11 @@ impl ModelState {
         self.sound &= is_sound;
         self.entries.push(ModelEntry { item, after, effects });
         if model.planted.is_none() {
-            // Cursor and boots say that these can never change anything.
+            // Drop the proposals that can never take effect: those that are already applied, or come from an ended run of their node.
             let tip = Arc::clone(self.tip());
             self.proposed.retain(|proposed| {
                 match tip.cursor(proposed.origin) {
-                    // The NodeUp of its boot is still to come.
+                    // Without a cursor, keep the proposal only if the `NodeUp` for its node's run is not in the log yet.
                     None => tip
                         .highest_boot(proposed.origin.node)
                         .is_none_or(|(boot, _)| boot < proposed.origin.boot),
@@ -365,7 +366,7 @@ impl ModelState {
         Some(())
     }
 
-    /// Reads a CONNECT again that another one of the client overtook, if nothing was sent behind it and no close has arrived.
+    /// Arranges for a superseded CONNECT to be read again, if no packet and no close has followed it. Returns whether it will be retried.
     fn tries_connect_again(&mut self, node: usize, serial: u64, reason: CloseReason) -> bool {
         let Some(connection) = self.nodes[node].connection(serial) else { return false };
         let tries = reason == CloseReason::Superseded
@@ -378,7 +379,7 @@ impl ModelState {
         tries
     }
 
-    /// When its boot has ended, a node closes all connections and continues under the next boot.
+    /// If the log has declared the node's current boot (process run) over, closes all its connections and starts its next boot.
     fn follow_own_boot(&mut self, node: usize) {
         let origin = self.nodes[node].origin;
         let over = |(boot, alive): (Boot, bool)| boot > origin.boot || (boot == origin.boot && !alive);
@@ -450,7 +451,7 @@ impl ModelState {
                     self.write_up(node, serial, [answer], model);
                 }
             }
-            // Nothing is retained in the model.
+            // The model's clients need not react to these packets. For example, the model has no retained messages to replay.
             ServerPacket::PubComp(..)
             | ServerPacket::SubAck(..)
             | ServerPacket::UnsubAck(..)
@@ -467,7 +468,8 @@ impl ModelState {
         }
     }
 
-    /// Applies entries at once that show nothing to a node's clients, and removes entries that all nodes have applied.
+    /// Normalises the state: each node applies the next entries whose timing does not matter to it, and entries that all nodes have applied
+    /// are removed.
     fn settle(&mut self) {
         for node in 0..self.nodes.len() {
             while self.entries.get(self.nodes[node].applied).is_some_and(|entry| !self.shows(node, entry)) {

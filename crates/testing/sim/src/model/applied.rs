@@ -1,7 +1,8 @@
-//! Applies the model's entries to the broker, and remembers the results.
+//! Applies the model's log entries to the broker, and caches the results.
 //!
-//! Most states differ only in their nodes and clients, and have the same log. Without this memory the search would spend most of its time
-//! on applying the same entries again. A state of the broker is known by its address, so a result is used only behind the very same log.
+//! Most model states share their log, and differ only in nodes and clients. Without the cache, the search would spend most of its time
+//! applying the same entries again. A broker state is identified by its memory address, so a result is reused only after exactly the same
+//! log.
 
 use core::hash::{Hash, Hasher};
 use core::ops::Deref;
@@ -13,7 +14,8 @@ use quartet_broker::{Admission, Broker, CommandNumber, Effect, Effects, LogIndex
 
 use crate::model::state::EntryCommand;
 
-/// Most remembered results, each with a broker. Then all are forgotten: the search goes in depth, and seldom returns to old logs.
+/// The maximum number of cached results, each of which holds a broker. A full cache is cleared, because the depth-first search seldom
+/// returns to old logs.
 const REMEMBERED: usize = 4096;
 
 /// A broker that no longer changes, with its digest.
@@ -43,7 +45,7 @@ impl Hash for FixedBroker {
     }
 }
 
-/// The result of an entry.
+/// The result of applying one log entry: the new broker state and the effects.
 #[derive(Clone, Debug)]
 pub(crate) struct AppliedCommand {
     pub(crate) after: Arc<FixedBroker>,
@@ -52,10 +54,11 @@ pub(crate) struct AppliedCommand {
     pub(crate) is_sound: bool,
 }
 
-/// By the address of the state before the entry. The value keeps that state, so that no other gets its address.
+/// Cached results, keyed by the address of the previous broker state and the command. Each value keeps that state alive, so that its
+/// address is not reused.
 type Results = HashMap<(usize, EntryCommand), (Arc<FixedBroker>, Option<AppliedCommand>)>;
 
-/// The applier of one search.
+/// Applies log entries for one search, with a cache of the results.
 #[derive(Debug)]
 pub(crate) struct Applier {
     checks_invariants: bool,
@@ -67,7 +70,7 @@ impl Applier {
         Self { checks_invariants, results: Mutex::default() }
     }
 
-    /// The result of the next entry; `None` if the broker does not admit the command's number.
+    /// Applies `item` to the state `before`, or returns the cached result. `None` if the broker rejects the command's sequence number.
     pub(crate) fn apply(&self, before: &Arc<FixedBroker>, item: &EntryCommand) -> Option<AppliedCommand> {
         let key = (Arc::as_ptr(before).addr(), item.clone());
         if let Some((_, known)) = self.results().get(&key) {

@@ -7,14 +7,14 @@ use stateright::{Checker, CheckerBuilder, HasDiscoveries, Model};
 
 use crate::model::{Bounds, HandshakeModel};
 
-/// The size of a search.
+/// Statistics about a search of the model checker.
 #[derive(Clone, Copy, Debug)]
 pub struct SearchCounts {
-    /// Different states.
+    /// The number of distinct states visited.
     pub states: usize,
-    /// Steps, with those to known states.
+    /// The number of transitions taken, including those to states that were already visited.
     pub generated: usize,
-    /// The longest walk, in states.
+    /// The length of the longest explored path, in states.
     pub depth: usize,
     /// The time that the search took.
     pub elapsed: Duration,
@@ -22,28 +22,29 @@ pub struct SearchCounts {
     pub complete: bool,
 }
 
-/// A broken property.
+/// A violated property, with a sequence of actions that violates it.
 #[derive(Clone, Debug)]
 pub struct Counterexample {
-    /// The property.
+    /// The name of the violated property.
     pub property: &'static str,
-    /// The steps that lead to it.
+    /// The actions that lead from the initial state to the violation.
     pub steps: Vec<String>,
 }
 
 /// Visits every state within the bounds, until a property is broken or after `most` steps (0: no limit).
 ///
-/// The search goes in depth, so that the states to visit fit into memory.
+/// The search is depth-first, so that the pending states fit into memory.
 ///
 /// # Errors
-/// A property is broken. The way to it is not the shortest; [`counterexample`] finds that.
+/// A property is violated. The reported path need not be the shortest; [`counterexample`] finds that one.
 pub fn check(bounds: Bounds, threads: usize, most: usize) -> Result<SearchCounts, Counterexample> {
     let started = Instant::now();
     let checker = builder(HandshakeModel::new(bounds, None), threads, most).spawn_dfs().join();
     verdict(&checker, started, most)
 }
 
-/// The shortest way to a violation within the model's bounds and `most` steps (0: no limit). The search goes in breadth, on one thread.
+/// Finds the shortest path to a violation, within the model's bounds and `most` steps (0: no limit). The search is breadth-first, on one
+/// thread.
 #[must_use]
 pub fn counterexample(model: HandshakeModel, most: usize) -> (Option<Counterexample>, Option<SearchCounts>) {
     let started = Instant::now();

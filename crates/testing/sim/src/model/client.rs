@@ -3,34 +3,34 @@
 use crate::model::Bounds;
 use crate::model::node::ModelPacket;
 
-/// The node and serial of a client's connection.
+/// The node index and serial number of a client's connection. `None` while the client is disconnected.
 pub(crate) type ClientLink = Option<(usize, u64)>;
 
-/// An open handshake.
+/// A published message whose QoS 1 or QoS 2 handshake is not complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct OpenHandshake {
     id: u16,
     message: u8,
-    /// PUBREC was read.
+    /// Whether the publisher has received PUBREC.
     received: bool,
 }
 
-/// The publisher.
+/// The state of the model's publishing client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct ModelPublisher {
-    /// Messages made so far.
+    /// The number of messages published so far.
     made: u8,
     /// Open handshakes, in order.
     open: Vec<OpenHandshake>,
-    /// Acknowledged messages, one bit each.
+    /// A bit set of the acknowledged messages: bit n stands for message n.
     acknowledged: u16,
     pub(crate) socket: ClientLink,
-    /// The publisher sent packets behind CONNECT.
+    /// Whether the publisher has sent packets on this connection without waiting for CONNACK.
     pub(crate) eager: bool,
 }
 
 impl ModelPublisher {
-    /// The packets at the beginning of a connection: open handshakes in order, then new messages.
+    /// Returns the packets to send on a new connection: the retransmissions for open handshakes in order, then new messages.
     pub(crate) fn begin(&mut self, bounds: &Bounds) -> Vec<ModelPacket> {
         let again = |open: &OpenHandshake| match open.received {
             true => ModelPacket::PubRel(open.id),
@@ -41,7 +41,7 @@ impl ModelPublisher {
         packets
     }
 
-    /// New messages, as far as the window and the bounds allow. Each uses the lowest free identifier.
+    /// Returns PUBLISH packets for as many new messages as the window and the bounds allow. Each uses the lowest free packet identifier.
     fn publish(&mut self, bounds: &Bounds) -> Vec<ModelPacket> {
         let mut packets = Vec::new();
         while self.made < bounds.messages && self.open.len() < usize::from(bounds.window) {
@@ -65,7 +65,7 @@ impl ModelPublisher {
         self.made == bounds.messages && self.open.is_empty()
     }
 
-    /// PUBACK: the identifier is free, and used again at once.
+    /// Handles PUBACK: frees the packet identifier, and returns the next PUBLISH that reuses it, if messages are left.
     pub(crate) fn pub_ack(&mut self, id: u16, bounds: &Bounds) -> Vec<ModelPacket> {
         self.finish(id, false, bounds)
     }
@@ -77,7 +77,7 @@ impl ModelPublisher {
         vec![ModelPacket::PubRel(id)]
     }
 
-    /// PUBCOMP: the identifier is free, and used again at once.
+    /// Handles PUBCOMP: frees the packet identifier, and returns the next PUBLISH that reuses it, if messages are left.
     pub(crate) fn pub_comp(&mut self, id: u16, bounds: &Bounds) -> Vec<ModelPacket> {
         self.finish(id, true, bounds)
     }
@@ -92,7 +92,7 @@ impl ModelPublisher {
     }
 }
 
-/// The subscriber.
+/// The state of the model's subscribing client.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ModelSubscriber {
     /// Identifiers held until PUBREL, with their messages.
@@ -108,7 +108,7 @@ impl ModelSubscriber {
         Self { held: Vec::new(), delivered: Vec::new(), socket: Some((node, serial)) }
     }
 
-    /// PUBLISH at QoS 2. It is dropped while its identifier is held.
+    /// Handles a QoS 2 PUBLISH, and returns PUBREC. If the packet identifier still awaits PUBREL, the message is dropped as a duplicate.
     pub(crate) fn publish(&mut self, id: u16, message: u8) -> ModelPacket {
         if self.held.iter().all(|(held, _)| *held != id) {
             self.held.push((id, message));
@@ -118,7 +118,7 @@ impl ModelSubscriber {
         ModelPacket::PubRec(id)
     }
 
-    /// PUBLISH at QoS 1.
+    /// Handles a QoS 1 PUBLISH, and returns PUBACK.
     pub(crate) fn publish_at_least_once(&mut self, id: u16, message: u8) -> ModelPacket {
         // Only the first delivery is kept: repeats are allowed, and would let the state grow without end.
         if !self.delivered.contains(&message) {

@@ -1,4 +1,4 @@
-//! The nodes of the model: connections that turn packets into commands, with all guards or without one.
+//! The nodes of the model check, whose connections turn client packets into proposed commands.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ use crate::model::{Bounds, HandshakeModel};
 /// A packet from a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum ModelPacket {
-    /// The identifier and the message.
+    /// A PUBLISH, with its packet identifier and the number of its message.
     Publish(u16, u8),
     PubRel(u16),
     PubAck(u16),
@@ -29,9 +29,9 @@ pub(crate) enum ModelPacket {
 /// The state of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum ConnectionStage {
-    /// CONNECT is not read.
+    /// The node has not read the CONNECT yet.
     Unread,
-    /// CONNECT is proposed.
+    /// The node has proposed the CONNECT, and waits for it to be applied.
     Opening,
     /// The connection owns this session.
     Open(SessionSlot),
@@ -56,12 +56,12 @@ pub(crate) struct ModelConnection {
     pub(crate) stage: ConnectionStage,
     pub(crate) up: Vec<ModelPacket>,
     pub(crate) end: ClientEnd,
-    /// The client's last CONNECT that the node had applied when this connection came.
+    /// The log index of the client's last CONNECT that the node had applied when it accepted this connection.
     pub(crate) arrived: LogIndex,
 }
 
 impl ModelConnection {
-    /// A connection whose CONNECT is not read.
+    /// Creates a newly accepted connection, whose CONNECT the node has not read yet.
     pub(crate) fn new(serial: u64, publisher: bool, arrived: LogIndex) -> Self {
         Self {
             serial,
@@ -74,26 +74,26 @@ impl ModelConnection {
     }
 }
 
-/// A node.
+/// One of the model's two broker nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ModelNode {
     pub(crate) origin: Origin,
-    /// How many of the state's entries it has applied.
+    /// How many of `ModelState::entries` this node has applied.
     pub(crate) applied: usize,
-    /// The last number of the node's stream.
+    /// The sequence number of the last command that this node has proposed.
     pub(crate) numbers: u64,
     pub(crate) serials: u64,
     pub(crate) connections: Vec<ModelConnection>,
 }
 
 impl ModelNode {
-    /// A node in its first boot, with the last number of its stream.
+    /// Creates a node in its first run. `numbers` is the number of commands that it has already proposed.
     pub(crate) fn new(node: u64, numbers: u64) -> Self {
         let origin = Origin { node: NodeId(node), boot: Boot(1) };
         Self { origin, applied: 0, numbers, serials: 0, connections: Vec::new() }
     }
 
-    /// Begins the next boot. Everything else is forgotten.
+    /// Restarts the node: increments its boot number, resets its counters, and drops its connections.
     pub(crate) fn next_boot(&mut self) {
         self.origin.boot = Boot(self.origin.boot.0 + 1);
         self.numbers = 0;
@@ -101,25 +101,25 @@ impl ModelNode {
         self.connections.clear();
     }
 
-    /// The name of a connection.
+    /// The cluster-wide id of this node's connection with the given serial number.
     pub(crate) fn connection_id(&self, serial: u64) -> ConnectionId {
         ConnectionId { node: self.origin.node, boot: self.origin.boot, serial }
     }
 
-    /// The connection of this serial.
+    /// Looks up a connection of this node by its serial number.
     pub(crate) fn connection(&mut self, serial: u64) -> Option<&mut ModelConnection> {
         self.connections.iter_mut().find(|connection| connection.serial == serial)
     }
 }
 
 impl ModelState {
-    /// Gives a command its number and proposes it.
+    /// Gives a command the node's next sequence number, and adds it to the pending proposals.
     pub(crate) fn propose(&mut self, node: usize, command: ConnectionCommand) {
         let node = &mut self.nodes[node];
         node.numbers += 1;
         let proposed =
             ProposedCommand { origin: node.origin, number: node.numbers, command: Arc::new(command) };
-        // In a fixed order, since the proposals on their way are a set.
+        // Keep the proposals sorted, so that states with the same set of proposals compare equal.
         let name = |proposed: &ProposedCommand| (proposed.origin, proposed.number);
         let at = self.proposed.partition_point(|other| name(other) <= name(&proposed));
         self.proposed.insert(at, proposed);
@@ -131,7 +131,8 @@ impl ModelState {
         match connection.stage {
             ConnectionStage::Unread => {
                 let serves = self.broker_of(node).cursor(self.nodes[node].origin).is_some();
-                // The node waits only for a limited time. So without returning clients everything must hold without this wait.
+                // A real node waits only briefly for the last commands of the session's old connection. So the wait is modelled only if
+                // clients disconnect and reconnect at once; all other cases must be correct without it.
                 let waits = model.bounds.returns > 0;
                 serves && (!waits || self.has_heard_out(node, connection))
             }
@@ -140,7 +141,8 @@ impl ModelState {
         }
     }
 
-    /// Whether the owner of the client's session, as far as this node knows, is read to its end and all its commands are applied here.
+    /// Whether the connection that owns the client's session, as far as `node` knows, has no unread packets and no commands that `node` has
+    /// yet to apply.
     fn has_heard_out(&self, node: usize, connection: &ModelConnection) -> bool {
         let broker = self.broker_of(node);
         let Some(owner) = broker.inspect().owner_of(&text(client(connection.publisher))) else { return true };
@@ -160,7 +162,8 @@ impl ModelState {
         match connection.stage {
             ConnectionStage::Unread => {
                 let client = client(connection.publisher);
-                // A client that has closed was there when it came, and may have connected elsewhere since.
+                // If the client has already closed, date its CONNECT from when the connection was accepted, because it may have connected
+                // elsewhere since.
                 let read_at = if connection.end == ClientEnd::Arrived {
                     connection.arrived
                 } else {
@@ -180,8 +183,8 @@ impl ModelState {
         Some(())
     }
 
-    /// The index that CONNECT carries. The core cannot tell later indexes apart if no CONNECT of the client lies between them, so the
-    /// lowest stands for all.
+    /// Returns the log index of the client's last CONNECT that `node` has applied, as the `read_at` of a new CONNECT. The core treats all
+    /// indexes up to the client's next CONNECT alike, so the lowest stands for all of them.
     pub(crate) fn last_connect(&self, node: usize, client: &str) -> LogIndex {
         let frozen = self.broker_of(node).freeze();
         let session = frozen.sessions().find(|session| session.client_id == client);
@@ -261,7 +264,7 @@ impl ModelState {
         Some(())
     }
 
-    /// PUBACK or PUBREC reaches the publisher.
+    /// Delivers PUBACK or PUBREC to the publisher, if it still uses this connection, and sends its reply.
     pub(crate) fn acknowledge_publish(&mut self, node: usize, serial: u64, id: u16, model: &HandshakeModel) {
         let bounds = &model.bounds;
         if self.publisher.socket != Some((node, serial)) {
@@ -274,7 +277,8 @@ impl ModelState {
         self.write_up(node, serial, next, model);
     }
 
-    /// A client writes. The node reads at once on an open connection, since a late read has the same effect as a late append.
+    /// Sends packets from a client to its node. On an open connection the node reads them at once, because a late read has the same effect
+    /// as a late append.
     pub(crate) fn write_up(
         &mut self,
         node: usize,
@@ -288,7 +292,7 @@ impl ModelState {
         }
     }
 
-    /// A node forgets a connection, and its client notices.
+    /// Removes a connection from its node, and marks its client as disconnected.
     pub(crate) fn forget(&mut self, node: usize, serial: u64) {
         self.nodes[node].connections.retain(|connection| connection.serial != serial);
         let socket = Some((node, serial));

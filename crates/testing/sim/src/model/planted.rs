@@ -1,4 +1,5 @@
-//! The bounds within which the model finds each planted bug. They are small, so that the search in breadth finds the shortest way.
+//! The bounds within which the model check finds each planted bug. They are small, so that a breadth-first search can find the shortest
+//! counterexample.
 
 use quartet_broker::Mutant;
 use quartet_packet::QoS;
@@ -6,7 +7,7 @@ use quartet_packet::QoS;
 use crate::model::Bounds;
 use crate::planted_bug::PlantedBug;
 
-/// The bounds for a planted bug; `None` if the model has nothing that it could break.
+/// Returns the bounds within which the model check finds this planted bug. `None` if the model does not cover the bug.
 #[must_use]
 pub fn bounds_for(planted: PlantedBug) -> Option<Bounds> {
     let none = Bounds {
@@ -31,7 +32,7 @@ pub fn bounds_for(planted: PlantedBug) -> Option<Bounds> {
         Mutant::BootsIgnored => Some(Bounds { downs: 1, repeats: 2, ..none }),
         Mutant::BootsForgotten | Mutant::BootsReopened => Some(Bounds { downs: 1, repeats: 1, ..none }),
         Mutant::NoReadAt => Some(Bounds { publisher_cuts: 1, eager: true, ..none }),
-        // The model runs only the product's broker. The simulation covers the others.
+        // The model runs only the broker core. The remaining planted bugs are covered by the simulation.
         _ => None,
     }
 }

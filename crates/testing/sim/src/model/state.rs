@@ -1,4 +1,4 @@
-//! The state of the model: the log that some node has not applied, the nodes, the clients, and the faults that are left.
+//! The state of the model check: the log entries that not all nodes have applied, the nodes, the clients, and the remaining fault budget.
 
 use std::sync::Arc;
 
@@ -16,34 +16,34 @@ use crate::model::applied::FixedBroker;
 use crate::model::client::{ModelPublisher, ModelSubscriber};
 use crate::model::node::{ConnectionStage, ModelConnection, ModelNode};
 
-/// How much may happen in one walk.
+/// Limits on the messages and faults along any one path of the model check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Bounds {
-    /// Messages, at most 15.
+    /// The number of messages that the publisher sends, at most 15.
     pub messages: u8,
-    /// Most messages that the publisher has open. It uses the identifiers 1 to this.
+    /// The maximum number of messages that the publisher has in flight. It uses the packet identifiers `1..=window`.
     pub window: u8,
     /// The QoS of the messages. The subscriber is granted QoS 2.
     pub qos: QoS,
-    /// Connections that the publisher ends.
+    /// How often the publisher may drop its connection.
     pub publisher_cuts: u8,
-    /// Connections that the subscriber ends.
+    /// How often the subscriber may drop its connection.
     pub subscriber_cuts: u8,
-    /// Restarts of nodes.
+    /// The maximum number of node restarts.
     pub restarts: u8,
-    /// Declarations that a living node is down.
+    /// How often a running node may be declared down.
     pub downs: u8,
-    /// Snapshots that nodes install.
+    /// The maximum number of snapshots that nodes install.
     pub snapshots: u8,
-    /// Whether the publisher may send packets behind CONNECT.
+    /// Whether the publisher may send packets after CONNECT without waiting for CONNACK.
     pub eager: bool,
     /// How often the publisher disconnects and reconnects at once.
     pub returns: u8,
-    /// How often a planted bug may act that could act without end.
+    /// How often a planted bug may let a repeated or out-of-order command into the log. Without this bound, the search would not end.
     pub repeats: u8,
 }
 
-/// The faults that may still happen.
+/// How many faults of each kind may still happen on this path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct FaultsLeft {
     pub(crate) publisher_cuts: u8,
@@ -55,7 +55,7 @@ pub(crate) struct FaultsLeft {
     pub(crate) returns: u8,
 }
 
-/// The command of an entry.
+/// The single command in a log entry of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[expect(clippy::large_enum_variant, reason = "a state has few entries")]
 pub(crate) enum EntryCommand {
@@ -96,39 +96,41 @@ pub(crate) struct ProposedCommand {
 /// A state of the model.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ModelState {
-    /// The state that every node has applied.
+    /// The broker state after the last log entry that all nodes have applied.
     pub(crate) base: Arc<FixedBroker>,
-    /// The entries after that.
+    /// The log entries after `base`, which at least one node has yet to apply.
     pub(crate) entries: Vec<ModelEntry>,
     pub(crate) nodes: [ModelNode; 2],
     /// All proposals that may still change something.
     pub(crate) proposed: Vec<ProposedCommand>,
-    /// The message of each handle, in the order of the handles.
+    /// The number of the message stored under each message handle: handle n is at index n - 1.
     pub(crate) stored: Vec<u8>,
     pub(crate) publisher: ModelPublisher,
     pub(crate) subscriber: ModelSubscriber,
     pub(crate) left: FaultsLeft,
     /// The core's invariants held after every entry.
     pub(crate) sound: bool,
-    /// A DISCONNECT was appended after the CONNECT that followed it.
+    /// Whether the publisher's DISCONNECT reached the log only after its next CONNECT, which is a violation.
     pub(crate) overtaken: bool,
-    /// The publisher was once gone without a close. The CONNECT of that time may take over the session at any moment, also from a
-    /// connection that has sent DISCONNECT.
+    /// Whether the publisher has ever vanished without the node seeing a close. The CONNECT of that connection may take over the session at
+    /// any later time, even from a connection that has sent DISCONNECT.
     pub(crate) lost_without_close: bool,
 }
 
 pub(crate) const PUBLISHER: &str = "publisher";
 pub(crate) const SUBSCRIBER: &str = "subscriber";
 
-/// The subscriber's session is the first one.
+/// The slot of the subscriber's session. It is 0, because that session is created first.
 const SUBSCRIBERS_SLOT: SessionSlot = SessionSlot(0);
 
 impl ModelState {
-    /// Both nodes are up, the subscriber is subscribed and connected to the second node, and the publisher has never connected.
+    /// The initial state: both nodes are up, the subscriber is subscribed and connected to the second node, and the publisher has never
+    /// connected.
     pub(crate) fn first(bounds: Bounds, planted: Option<Mutant>) -> Self {
         let settings = Settings { maximum_inflight: 2, ..Settings::default() };
         let mut base = fresh_broker(&settings);
-        // Other content would show that a message is new, and hide what a bug does to equal messages.
+        // With a planted bug, make the broker treat all payloads as equal. Otherwise it would recognise a new message by its content, which
+        // would mask the bug.
         if let Some(planted) = planted {
             base.set_mutants(base.mutants().with(planted).with(Mutant::AlikeContents));
         }
@@ -264,7 +266,7 @@ impl ModelState {
             && (1..=all).all(|message| self.subscriber.delivered.contains(&message))
     }
 
-    /// Whether only faults can still happen, although something is not finished.
+    /// Whether the model is deadlocked: messages are outstanding, but no action other than a fault can make progress.
     pub(crate) fn is_stuck(&self, model: &HandshakeModel) -> bool {
         if self.is_finished(model) {
             return false;
@@ -274,14 +276,14 @@ impl ModelState {
         steps.into_iter().all(|step| self.after(model, step).is_none())
     }
 
-    /// The message of a handle.
+    /// Returns the number of the message that is stored under `handle`.
     pub(crate) fn message(&self, handle: quartet_broker::MessageHandle) -> Option<u8> {
         let at = usize::try_from(handle.0).ok()?.checked_sub(1)?;
         self.stored.get(at).copied()
     }
 }
 
-/// A CONNECT for a lasting session.
+/// Builds the CONNECT command for a persistent session that never expires.
 pub(crate) fn connect(connection: ConnectionId, read_at: LogIndex, client: &str) -> Connect {
     Connect {
         connection,
@@ -300,7 +302,7 @@ pub(crate) fn connect(connection: ConnectionId, read_at: LogIndex, client: &str)
     }
 }
 
-/// The end of a lost connection.
+/// Builds the Disconnect command for a connection that was lost without a DISCONNECT packet.
 pub(crate) fn disconnect(connection: ConnectionId, session: SessionSlot) -> ConnectionCommand {
     ConnectionCommand::Disconnect(Disconnect {
         connection,
@@ -312,7 +314,8 @@ pub(crate) fn disconnect(connection: ConnectionId, session: SessionSlot) -> Conn
     })
 }
 
-/// A DISCONNECT of the client. Its session expiry tells it from the end of a lost connection.
+/// Builds the command for a client's DISCONNECT packet. It sets `session_expiry`, by which the model distinguishes it from a lost
+/// connection.
 pub(crate) fn normal_disconnect(connection: ConnectionId, session: SessionSlot) -> ConnectionCommand {
     ConnectionCommand::Disconnect(Disconnect {
         connection,
@@ -324,7 +327,7 @@ pub(crate) fn normal_disconnect(connection: ConnectionId, session: SessionSlot) 
     })
 }
 
-/// A command with acknowledgements.
+/// Builds the command that carries a connection's acknowledgements.
 pub(crate) fn acknowledge(
     connection: ConnectionId,
     session: SessionSlot,
