@@ -28,56 +28,59 @@ use crate::snapshot::Snapshot;
 use crate::socket::Sockets;
 use crate::trace::hash_of;
 
-/// Most commands in a window, besides the ends of connections, which always have room. Small, so that windows are often full.
+/// The number of unapplied commands at which a node stops reading its sockets. Disconnects are still proposed beyond it. It is small, so
+/// that the limit is often reached.
 const WINDOW: u64 = 24;
 
-/// A node.
+/// A simulated node: its process, and the data that survives a crash.
 pub(crate) struct SimulatedNode {
     pub(crate) id: NodeId,
-    /// The last one that is on disk.
+    /// The node's last boot number that is stored on disk. A boot is one run of the node's process.
     pub(crate) boot: Boot,
-    /// The last one that the process has written or loaded.
+    /// The last checkpoint that the process has written or loaded.
     pub(crate) checkpoint: Snapshot,
-    /// `None` after a crash.
+    /// The node's process. `None` before the first start and after a crash.
     pub(crate) process: Option<NodeProcess>,
     pub(crate) paused: bool,
 }
 
-/// Everything that is lost with the process. The first six are the product's values.
+/// The in-memory state of a node, which is lost in a crash. The first six fields have the types that a real node uses.
 pub(crate) struct NodeProcess {
     pub(crate) member: Member,
     pub(crate) outbox: Outbox,
     pub(crate) broker: Broker,
     pub(crate) messages: MessageStore,
-    /// The published copy of the subscriptions. Only effects keep it up to date.
+    /// The copy of the subscriptions that a node uses to route QoS 0 messages. It is updated only by route effects.
     pub(crate) routes: Routes,
     pub(crate) connection_config: Arc<quartet_connection::Config>,
     started: u64,
     has_broadcasts: bool,
-    /// Inputs of the member that wait for the node's next turn.
+    /// Inputs for `member` that wait for the next round of the node's loop.
     pub(crate) inbox: Vec<Input<'static>>,
-    /// What the member has said.
+    /// Whether the node serves clients, as `member` last reported with `Output::Serving`.
     pub(crate) is_serving: bool,
-    /// The term and the leader that the member was told.
+    /// The Raft term and leader that were last passed to `member`.
     pub(crate) led_by: (u64, Option<NodeId>),
-    /// When each peer was last heard.
+    /// The virtual time of the last message from each peer, in milliseconds.
     pub(crate) heard: BTreeMap<NodeId, u64>,
     pub(crate) stream: Option<ProposalStream>,
-    /// Entries of this leader that are in a log.
+    /// The entries that this node has appended as leader and has not applied yet.
     pub(crate) appended: VecDeque<AwaitedEntry>,
-    /// The boot that is being stored.
+    /// The node's next boot number, while it is being written to disk.
     pub(crate) next_boot: Option<Boot>,
     /// The checkpoint that is being taken.
     pub(crate) taking: Option<CheckpointInProgress>,
-    /// The serial of the last connection.
+    /// The serial number of the most recently accepted connection.
     pub(crate) serials: u64,
-    /// By serial.
+    /// The node's client connections, by serial number.
     pub(crate) connections: BTreeMap<u64, NodeConnection>,
-    /// Connections that are read to their end for a peer.
+    /// The connections whose remaining packets must be read before their session is taken over: the ticket of each request, and the
+    /// connection's serial number.
     pub(crate) finishing: Vec<(Ticket, u64)>,
-    /// The peer and its ticket, for each wait of a peer here.
+    /// The takeover requests of other nodes, by local ticket: the index of the asking node, and its own ticket.
     pub(crate) callers: BTreeMap<Ticket, (usize, Ticket)>,
-    /// The node's rules refuse every PUBLISH of a 5.0 client now. Earlier versions have no answer that says so.
+    /// Whether the node currently refuses every PUBLISH from MQTT 5.0 clients. Older clients are exempt, because their acknowledgements
+    /// cannot carry a refusal.
     pub(crate) is_refusing: bool,
     pub(crate) runner: Option<SimulatedRunner>,
 }
@@ -88,7 +91,7 @@ impl SimulatedNode {
         Self { id, boot: Boot(0), checkpoint, process: None, paused: false }
     }
 
-    /// Starts the process from the checkpoint. The end of the log follows entry by entry.
+    /// Starts the node's process from its checkpoint. The later log entries are applied in later steps.
     pub(crate) fn start(&mut self, config: Config, now: u64, has_broadcasts: bool) -> Result<(), Finding> {
         let (broker, messages) = self.checkpoint.thaw(config.mutants)?;
         self.process = Some(NodeProcess {
@@ -120,7 +123,7 @@ impl SimulatedNode {
         Ok(())
     }
 
-    /// Ends the process, and with it the node's ends of all sockets.
+    /// Kills the node's process, which closes the node's end of all its sockets.
     pub(crate) fn crash(&mut self, sockets: &mut Sockets) {
         self.process = None;
         self.paused = false;
@@ -135,7 +138,7 @@ impl SimulatedNode {
         self.process.as_mut().filter(|_| !self.paused)
     }
 
-    /// Applies the next entry, performs its effects, and tells the member. Returns its outputs.
+    /// Applies the next log entry, performs its effects, and reports it to the node's `Member`. Returns the outputs of the `Member`.
     pub(crate) fn apply(
         &mut self,
         now: u64,
@@ -145,7 +148,7 @@ impl SimulatedNode {
     ) -> Result<Vec<Output>, Finding> {
         let Some(process) = &mut self.process else { return Ok(Vec::new()) };
         let (origin, Committed { entry, applied }) = (process.origin(), next);
-        // A node of the product sees all effects only while an operator traces.
+        // Only node 2 collects the effects for all nodes, because a real node does so only while an operator is tracing.
         let (outcome, effects) =
             entry.apply(&mut process.broker, &mut process.messages, Some(origin), self.id.0 == 2)?;
         if process.broker.digest() != applied.digest
@@ -192,17 +195,17 @@ impl SimulatedNode {
 }
 
 impl NodeProcess {
-    /// The node and its boot.
+    /// The node's id and its current boot number.
     pub(crate) fn origin(&self) -> Origin {
         self.member.origin()
     }
 
-    /// The last applied entry.
+    /// The log index of the last applied entry.
     pub(crate) fn applied(&self) -> LogIndex {
         self.broker.index()
     }
 
-    /// The process's own time at the virtual time `now`.
+    /// Converts the virtual time `now`, in milliseconds, to the time since this process started.
     pub(crate) fn moment(&self, now: u64) -> Moment {
         Moment(Duration::from_millis(now - self.started))
     }
@@ -212,12 +215,12 @@ impl NodeProcess {
         self.is_serving && self.member.last_number(self.origin()).is_some()
     }
 
-    /// The commands that are proposed and not applied here.
+    /// The number of commands that this node has proposed and not yet applied.
     pub(crate) fn unapplied(&self) -> u64 {
         self.outbox.held().0 + self.member.window_size().0
     }
 
-    /// Whether a socket may be read: its commands will find room in the window.
+    /// Whether the node may read from its sockets, because it has fewer than `WINDOW` unapplied commands.
     pub(crate) fn has_room(&self) -> bool {
         self.unapplied() < WINDOW
     }

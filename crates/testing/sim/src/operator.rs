@@ -1,5 +1,5 @@
-//! An operator who ends sessions, removes retained messages and failed jobs, loads ACLs and limits queues. The commands name
-//! what the operator saw. Like every proposal they may come late and twice, and must then change nothing.
+//! A simulated operator who ends sessions, removes retained messages and failed jobs, loads ACLs and limits queues. Each command names the
+//! version of the state that the operator saw. Like any proposal it may arrive late or twice, and must then change nothing.
 
 use quartet_broker::{
     ChangeLink, ClusterCommand, CollectorKind, EndSession, JobAction, JobChange, LinkChange, LoadAccess,
@@ -25,7 +25,8 @@ impl Cluster {
         command.map_or(Ok(()), |command| self.propose_anywhere(&command))
     }
 
-    /// The operator limits the queue of a session, or a node reports what its last checkpoint needs of the budget.
+    /// Proposes either a random limit for a session's queue, or a node's report of the disk space that the queues in its last checkpoint
+    /// use.
     pub(crate) fn operator_limits(&mut self) -> Result<(), Finding> {
         let node = &self.nodes[self.random.below(self.nodes.len())];
         let command = match &node.process {
@@ -56,7 +57,7 @@ impl Cluster {
         self.propose_anywhere(&ClusterCommand::LoadAccess(load))
     }
 
-    /// The operator repeats or deletes the first failed jobs that one node has.
+    /// Lets the operator retry or purge up to three failed jobs of the work queue, as listed by a random node.
     pub(crate) fn operator_takes_jobs(&mut self, action: JobAction) -> Result<(), Finding> {
         let node = &self.nodes[self.random.below(self.nodes.len())];
         let Some(process) = &node.process else { return Ok(()) };
@@ -94,7 +95,7 @@ impl Cluster {
 
     fn ends_session(&mut self) -> Option<ClusterCommand> {
         let client = self.random.below(self.clients.len());
-        // Checks of clients with endless sessions rely on those sessions.
+        // Never end a session that has no expiry, because the checks for its client assume that it survives.
         if self.clients[client].plan.session_expiry == u32::MAX {
             return None;
         }

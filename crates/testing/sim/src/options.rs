@@ -14,7 +14,7 @@ use crate::raft::RaftOptions;
 use crate::seed::Random;
 use crate::socket::{FIRST_RETAINED, Filter, MessageId};
 
-/// Percent of runs over Raft.
+/// The percentage of runs that use openraft rather than the ideal log, which commits at once.
 const OVER_RAFT: usize = 40;
 
 /// Percent of runs with a shared subscription.
@@ -29,23 +29,23 @@ const WITH_OPERATOR: u8 = 60;
 const COPIES: u8 = 50;
 /// Percent of runs whose queues keep only a few messages in memory. In the others they keep none.
 const BACKLOGS: u8 = 60;
-/// Percent of runs in which some publishers publish released messages again. With the feature `mutants`, all messages count as equal there
-/// when repetitions are looked for.
+/// The percentage of runs in which some publishers wrongly resend PUBLISH after PUBREL. With the feature `mutants`, the broker's duplicate
+/// detection also treats all payloads as equal in these runs.
 const ALIKE: u8 = 25;
 /// Percent of runs in which clients disconnect and reconnect at once, or send everything in one write and close.
 const WITH_RETURNS: u8 = 50;
 /// Percent of runs in which messages at QoS 0 are queued for absent clients.
 const QUEUES_QOS0: u8 = 30;
 
-/// The plan of one client.
+/// How one simulated client behaves during a run.
 #[derive(Clone, Debug)]
 pub(crate) struct ClientPlan {
     /// The QoS of the client's messages; empty if it does not publish.
     pub(crate) publishes: Vec<QoS>,
-    /// The client uses the packet identifiers 1 to this. Few, so that they are soon used again.
+    /// The client uses the packet identifiers `1..=packet_ids`. The range is small, so that identifiers are soon reused.
     pub(crate) packet_ids: u16,
     pub(crate) picks: Picks,
-    /// After a reconnect the client publishes released messages again, against the standard.
+    /// Whether the client violates MQTT after a reconnect, by resending PUBLISH instead of PUBREL for messages that already got PUBREC.
     pub(crate) publishes_again: bool,
     /// The client's subscriptions from the first connection on.
     pub(crate) filters: Vec<(Filter, QoS)>,
@@ -57,21 +57,22 @@ pub(crate) struct ClientPlan {
     pub(crate) takes_large: bool,
     /// Percent of the client's connections with Clean Start.
     pub(crate) clean_start: usize,
-    /// Session Expiry Interval in seconds. If it is finite, a client that missed a CONNACK cannot know that it got a new session, and may
-    /// send again what the old one had taken. No broker can prevent that, so its messages may come twice.
+    /// The Session Expiry Interval in seconds. If it is finite, a client that missed a CONNACK cannot know that its session is new, and may
+    /// resend messages that the old session had accepted. No broker can prevent that, so this client's messages may be duplicated.
     pub(crate) session_expiry: u32,
     /// Will Delay Intervals in seconds, one of which is drawn for each connection; empty if it has no wills.
     pub(crate) will_delays: &'static [u32],
-    /// The client has a user and an address, which an operator withdraws at times.
+    /// Whether the client logs in with a user name and an address, whose access the operator revokes from time to time.
     pub(crate) has_user: bool,
-    /// The client forgets its handshakes with each connection. Its messages have keys, and it asks for ids.
+    /// Whether the client models a program that restarts at each connection and forgets its handshakes. It publishes with idempotency keys,
+    /// and asks for message ids.
     pub(crate) is_program: bool,
     /// The step before which the client does not connect.
     pub(crate) begins: u64,
 }
 
 impl ClientPlan {
-    /// Versions before 5.0 have none of these properties.
+    /// Switches the client to MQTT 3.1.1, which has no Receive Maximum, Maximum Packet Size or Will Delay Interval.
     fn speak_3_1_1(&mut self) {
         (self.version, self.receive_maximum, self.takes_large) = (Version::V3_1_1, u16::MAX, true);
         self.will_delays = self.will_delays.first().map_or(&[], |_| &[0]);
@@ -87,7 +88,7 @@ impl ClientPlan {
         self.clean_start == 0 && self.session_expiry == u32::MAX
     }
 
-    /// The client's subscription, if it is a reader or a worker. It then has no other.
+    /// The client's subscription to a stream or work queue, if it has one. Such a client has no other subscriptions.
     pub(crate) fn role(&self) -> Option<(Role, QoS)> {
         self.filters.first().and_then(|(filter, qos)| {
             if let Filter::Collector(role) = filter { Some((*role, *qos)) } else { None }
@@ -103,17 +104,17 @@ impl ClientPlan {
 /// How a publisher chooses a packet identifier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Picks {
-    /// Any free one of the client's few identifiers.
+    /// A random free identifier from the client's small range.
     ByChance,
-    /// The lowest free one.
+    /// The lowest free identifier.
     Lowest,
-    /// The next free one of the client's few identifiers, in a circle.
+    /// The next free identifier, wrapping around within the client's small range.
     GoesRound,
-    /// The next free one, counting up.
+    /// The next free identifier, counting up to 99 before it wraps around.
     CountsUp,
 }
 
-/// The weight of each kind of step.
+/// The relative probability of each kind of simulation step. 0 disables a kind.
 #[derive(Clone, Debug)]
 pub(crate) struct Weights {
     pub(crate) client_acts: usize,
@@ -178,7 +179,7 @@ impl Weights {
     }
 }
 
-/// A kind of step.
+/// The kinds of action and fault that a simulation step can perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum StepKind {
     ClientActs,
@@ -216,37 +217,38 @@ pub(crate) struct RunOptions {
     pub(crate) topics: u8,
     pub(crate) clients: Vec<ClientPlan>,
     pub(crate) settings: Settings,
-    /// The configuration of every member, except for its id and its log.
+    /// The replication settings shared by all nodes. The node id and the initial log index are filled in for each node.
     pub(crate) member: quartet_replica_core::Config,
-    /// Percent of a node's turns in which its disk takes the next boot.
+    /// The probability, in percent, that the disk write of a node's next boot number completes in one round of its loop.
     pub(crate) stores_boot: usize,
     pub(crate) weights: Weights,
-    /// Sessions end in this run, by Clean Start or expiry. What a client is owed then depends on the moment. So the checks are only that no
-    /// message comes twice or out of order, and that Session Present is true.
+    /// Whether sessions end in this run, by Clean Start or expiry. Which messages a client must get then depends on timing. So the run
+    /// checks only for duplicates, order, and a correct Session Present flag.
     pub(crate) sessions_end: bool,
-    /// Queues overflow in this run. As many messages may be missing as the broker counted.
+    /// Whether queues overflow in this run. Messages may then be missing, up to the broker's count of overflowed messages.
     pub(crate) overflows: bool,
     /// Percent of messages with an expiry.
     pub(crate) expiring: usize,
     /// Percent of messages that are too large for some clients.
     pub(crate) large: usize,
-    /// Percent of appended batches that stay on their way and are appended again.
+    /// The percentage of appended batches of which a copy stays in flight, to be appended again.
     pub(crate) repeated: usize,
     /// Percent of entries with a command that makes `apply` panic on every node.
     pub(crate) poisoned: usize,
-    /// Percent of closes that never arrive.
+    /// The percentage of dropped client connections whose close never reaches the node.
     pub(crate) silent: usize,
-    /// A node that reads its sockets and rarely proposes. So old packets of a client meet what it does elsewhere later.
+    /// The index of a node that reads its sockets but rarely proposes, if the run has one. A client's old packets then race with its later
+    /// actions on other nodes.
     pub(crate) slow: Option<usize>,
-    /// Most milliseconds of one step of time.
+    /// The maximum time, in milliseconds, by which one `TimePasses` step advances the clock.
     pub(crate) time_step: usize,
-    /// All messages count as equal when repetitions are looked for, if the build has the feature `mutants`.
+    /// Whether the broker's duplicate detection treats all payloads as equal. It takes effect only with the feature `mutants`.
     pub(crate) alike: bool,
-    /// Some messages are retained.
+    /// Whether some messages of this run are published with RETAIN.
     pub(crate) keeps: bool,
     /// The run has streams, a work queue and delayed messages.
     pub(crate) has_collectors: bool,
-    /// The options of Raft; `None` with an ideal log.
+    /// The options of the simulated Raft. `None` if the run uses the ideal log, which commits each entry at once.
     pub(crate) raft: Option<RaftOptions>,
 }
 
@@ -256,19 +258,19 @@ impl RunOptions {
         plan.version.is_v5() && self.settings.copy_for_each_identifier
     }
 
-    /// Whether a message that was acknowledged may be dropped for a full queue. Wills cannot be refused, and a client before 5.0 does not
-    /// wait for its own queue.
+    /// Whether the broker may drop this acknowledged message because a queue is full. Even with `WhenQueueFull::Keep`, it may drop a will,
+    /// which cannot be refused, and a message that a client before MQTT 5.0 sends to its own queue.
     pub(crate) fn may_drop(&self, id: MessageId, receiver: Option<usize>) -> bool {
         let is_own = receiver == Some(usize::from(id.publisher))
             && !self.clients[usize::from(id.publisher)].version.is_v5();
         self.overflows && (self.settings.when_queue_full != WhenQueueFull::Keep || is_will(id) || is_own)
     }
 
-    /// Gives the clients users, and the run an operator who withdraws them.
+    /// Gives every client a user, and lets the operator revoke their access during the run.
     pub(crate) fn add_withdrawals(&mut self, random: &mut Random) {
         self.weights.operator_withdraws = random.between(2, 20);
         for plan in &mut self.clients {
-            // The model of wills does not know that those of withdrawn users are dropped.
+            // Disable wills, because the will checker does not know that the wills of revoked users are dropped.
             (plan.has_user, plan.will_delays) = (true, &[]);
         }
     }
@@ -295,7 +297,8 @@ impl RunOptions {
         let nodes = random.between(3, 5);
         let raft = random.chance(OVER_RAFT).then(|| RaftOptions::draw(random, nodes));
         let mut weights = draw_weights(random);
-        // Each group has its own random numbers, so that a change of one group leaves the others as they are.
+        // Each group of options below has its own random generator, so that editing one group does not change what a seed draws for the
+        // others.
         let mut own = Random::new(random.clone().next());
         if own.chance(WITH_CONSUMERS) {
             let consumers = own.between(2, 3);
@@ -331,7 +334,8 @@ impl RunOptions {
             }
         }
         let mut own = Random::new(random.clone().next() ^ u64::from(WITH_RIGHTS));
-        // Consumers need all rights: the workload does not look at reason codes, and a refused consumer would go unnoticed.
+        // Change the ACL only in runs without a shared subscription: clients ignore SUBACK reason codes, so a refused member would go
+        // unnoticed.
         if own.chance(usize::from(WITH_RIGHTS)) && !clients.iter().any(ClientPlan::is_consumer) {
             weights.access_changes = own.between(2, 10);
         }
@@ -353,7 +357,7 @@ impl RunOptions {
             weights.client_returns = own.between(1, 12);
         }
         if raft.is_some() {
-            // Checkpoints allow purges, and purges cause snapshots.
+            // Take more checkpoints with Raft: they let the log be purged, which forces snapshot transfers.
             weights.checkpoint *= 4;
         }
         let has_budget = settings.backlog_budget < u64::MAX;
@@ -368,7 +372,7 @@ impl RunOptions {
             sessions_end,
             overflows,
             expiring: if random.chance(15) { 20 } else { 0 },
-            // A message above the whole budget would wait for ever.
+            // No large messages if the backlog has a byte budget, because a message larger than the whole budget would wait for ever.
             large: if random.chance(15) && !has_budget { 20 } else { 0 },
             repeated: *random.pick(&[0, 20, 50]).unwrap_or(&20),
             poisoned: if random.chance(15) { 2 } else { 0 },
@@ -383,7 +387,7 @@ impl RunOptions {
     }
 }
 
-/// Heads are tiny, so that every run has backlogs.
+/// Draws the queue settings. The in-memory part of each queue is tiny, so that every run spills messages to disk.
 fn draw_backlogs(random: &mut Random, settings: &mut Settings, (overflows, sessions_end): (bool, bool)) {
     settings.queued_in_memory =
         if random.chance(usize::from(BACKLOGS)) { random.between(8, 40) as u32 } else { 0 };
@@ -401,7 +405,8 @@ fn draw_backlogs(random: &mut Random, settings: &mut Settings, (overflows, sessi
     }
 }
 
-/// Entries are small, so that a stream is cut at every place. Checkpoints are frequent.
+/// Draws the replication settings. Log entries are small, so that their boundaries fall between any two commands, and checkpoints are
+/// frequent.
 fn draw_member(random: &mut Random) -> quartet_replica_core::Config {
     quartet_replica_core::Config {
         node: NodeId(0),

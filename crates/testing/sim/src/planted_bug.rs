@@ -1,21 +1,21 @@
-//! Bugs planted on purpose: each takes one guard away, and a checker must find it.
+//! Bugs that are planted on purpose. Each disables one safeguard, and a checker must detect the result.
 //!
-//! That the simulation finds nothing proves something only because it finds these.
+//! A simulation that reports no violation is meaningful only because it does find these planted bugs.
 
 use core::fmt::{self, Display};
 
 use quartet_broker::{HAS_MUTANTS, Mutant};
 
-/// One guard taken away.
+/// A deliberate bug that disables one safeguard, to test that the checkers notice.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PlantedBug {
-    /// From the product's code. It needs the feature `mutants`.
+    /// A bug in the production code. It needs the feature `mutants`.
     Shipped(Mutant),
-    /// From the stand-in for a disk. It shows that the checkers would notice such a disk, and says nothing of the product's code.
+    /// A bug in the simulated disk. It shows that the checkers would notice such a disk, and says nothing about the production code.
     StandIn(StandInBug),
 }
 
-/// A bug of the stand-in for a disk.
+/// A deliberate bug in the simulated disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StandInBug {
     /// The log reports an entry as synced before it is.
@@ -26,17 +26,19 @@ pub enum StandInBug {
     EmptyUnderOldId,
 }
 
-/// With the invariants that they break.
+/// The bugs of the simulated disk, each with the number of the invariant in docs/invariants.md that it breaks.
 const STAND_IN: [(StandInBug, u8); 3] = [
     (StandInBug::AckBeforeFsync, 1),
     (StandInBug::CheckpointNotAtomic, 17),
     (StandInBug::EmptyUnderOldId, 17),
 ];
 
-/// [`repetitions`](crate::repetitions) has the clients that find the first two. The last is no bug.
+/// The mutants that the cluster simulation does not plant. The first two need the special clients of [`repetitions`](crate::repetitions),
+/// and `AlikeContents` is a test aid rather than a bug.
 const NOT_PLANTED: [Mutant; 3] = [Mutant::RepeatsByDoubt, Mutant::FreeWithoutOrder, Mutant::AlikeContents];
 
-/// The invariants of sites and forks, which have simulations of their own.
+/// The numbers of the invariants about standby sites and falling back to an older state. The modules `sites` and `fork` simulate those
+/// separately.
 const OF_SITES: [u8; 2] = [34, 35];
 
 impl PlantedBug {
@@ -64,7 +66,7 @@ impl PlantedBug {
             .map_or(("", 0), |(_, home, invariant)| (home, invariant))
     }
 
-    /// Whether the bug needs a run over Raft.
+    /// Whether the bug can only show in a run with openraft and simulated disks.
     #[must_use]
     pub fn under_the_log(self) -> bool {
         matches!(self, Self::StandIn(_) | Self::Shipped(Mutant::PurgeBeforeCheckpoint))

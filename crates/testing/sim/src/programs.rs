@@ -1,6 +1,7 @@
-//! Programs that restart at each connection, and keep only what they have stored: an outbox, or the ids of messages.
+//! Simulates client programs that restart at each connection. They keep only what they have stored: an outbox of messages, or the ids of
+//! received messages.
 //!
-//! Invariant 36: a message with an idempotency key is published once, and a message has one id that names no other.
+//! Checks invariant 36: a message with an idempotency key is published once, and each message has exactly one id, which is unique.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,8 @@ use crate::seed::Random;
 use crate::socket::Filter;
 
 impl RunOptions {
-    /// Adds publishers with keys and a consumer of ids, and turns on what new clusters have.
+    /// Adds two publishers that use idempotency keys and a subscriber that asks for message ids. Also enables the settings that new
+    /// clusters have by default.
     pub(crate) fn add_programs(&mut self, random: &mut Random) {
         (self.settings.idempotency_keys, self.settings.confirm_repeated_pubrel) = (true, true);
         (self.settings.window_follows_reader, self.settings.maximum_inflight) =
@@ -44,7 +46,8 @@ impl RunOptions {
     }
 }
 
-/// Checks what a consumer has stored that drops each id which it knows. `checkers::delivery` checks that nothing is missing.
+/// Checks that a subscriber which deduplicates by message id would store each keyed message once, and never confuse two messages.
+/// `checkers::delivery` checks that no message is missing.
 pub(crate) fn check(cluster: &Cluster) -> Result<(), Finding> {
     let (mut named, mut stored) = (BTreeMap::new(), BTreeMap::new());
     for client in cluster.clients.iter().filter(|client| client.plan.is_program) {

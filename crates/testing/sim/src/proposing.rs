@@ -1,4 +1,4 @@
-//! The way from a member to the log.
+//! Simulates how commands travel from a node to the leader, and from the leader into the log.
 //!
 //! ```text
 //!   member ── stream ──► the leader's member ── batch ──► log
@@ -18,17 +18,17 @@ use crate::entry::{Proposal, SimulatedEntry, commands_of};
 use crate::finding::Finding;
 use crate::log::node_id;
 
-/// Most batches on their way; beyond it the oldest is lost. Enough that some are very late.
+/// The maximum number of batches in flight to the log; beyond it, the oldest is lost. It is high enough that some batches arrive very late.
 const FLIGHTS: usize = 48;
 
-/// Most messages on their way in a stream. Few, so that a stream is often full.
+/// The maximum number of messages in flight on a node's stream to its leader. It is low, so that streams are often full.
 const STREAM_MESSAGES: usize = 4;
 
-/// A node's stream to its leader.
+/// The ordered stream on which a node sends its commands to the leader.
 pub(crate) struct ProposalStream {
     id: StreamId,
     leader: NodeId,
-    /// Whether the leader knows of it.
+    /// Whether the leader has accepted this stream.
     is_accepted: bool,
     messages: VecDeque<Proposals>,
 }
@@ -36,7 +36,7 @@ pub(crate) struct ProposalStream {
 /// A batch on its way to the log.
 #[derive(Clone)]
 pub(crate) struct Flight {
-    /// The node that waits for the batch, and its term; `None` for a repetition.
+    /// The index and term of the leader that awaits the batch's outcome. `None` for an injected duplicate.
     proposer: Option<(usize, u64)>,
     batch: Bytes,
 }
@@ -62,7 +62,7 @@ impl ProposalStream {
 }
 
 impl Cluster {
-    /// An operator's command reaches any node that runs.
+    /// Submits a cluster command at a random running node. Does nothing if no node runs.
     pub(crate) fn propose_anywhere(&mut self, command: &ClusterCommand) -> Result<(), Finding> {
         let running: Vec<usize> =
             (0..self.nodes.len()).filter(|at| self.nodes[*at].running().is_some()).collect();
@@ -86,7 +86,8 @@ impl Cluster {
         }
     }
 
-    /// A node's stream loses its first message, or breaks.
+    /// Drops the oldest message on the stream from node `at` to its leader. With `is_noticed`, the stream also breaks and the node is
+    /// notified.
     pub(crate) fn stream_fails(&mut self, at: usize, is_noticed: bool) {
         let Some(process) = &mut self.nodes[at].process else { return };
         self.trace.note(self.step, &("stream fails", at, is_noticed));
@@ -94,7 +95,7 @@ impl Cluster {
         process.inbox.extend(process.stream.take_if(|_| is_noticed).map(|_| Input::StreamBroke));
     }
 
-    /// Up to `most` messages of a node's stream reach its leader, who then has a turn.
+    /// Delivers up to `most` messages from the stream of node `at` to its leader, then runs one round of the leader's loop.
     pub(crate) fn stream_delivers(&mut self, at: usize, most: usize) -> Result<(), Finding> {
         let Some(stream) = self.nodes[at].process.as_ref().and_then(|process| process.stream.as_ref()) else {
             return Ok(());
@@ -130,7 +131,7 @@ impl Cluster {
         self.flights.push(Flight { proposer: Some((leader, term)), batch });
     }
 
-    /// A batch never reaches the log, and its leader learns that.
+    /// Drops the in-flight batch at index `at`, and reports the failure to the leader that proposed it.
     pub(crate) fn lose_flight(&mut self, at: usize) {
         let Flight { proposer, batch } = self.flights.remove(at);
         self.trace.note(self.step, &("lost", batch));
@@ -141,7 +142,7 @@ impl Cluster {
         }
     }
 
-    /// A batch reaches a log. A copy may stay on its way.
+    /// Appends the in-flight batch at index `at` to the log. A duplicate may stay in flight.
     pub(crate) fn land_flight(&mut self, at: usize) -> Result<(), Finding> {
         let Flight { proposer, batch } = self.flights[at].clone();
         let leader = match proposer.filter(|_| self.raft.is_some()) {
@@ -176,7 +177,7 @@ impl Cluster {
         self.commit(SimulatedEntry { index: LogIndex(index), proposal: Some(proposal), removed: Vec::new() })
     }
 
-    /// The position of one of the commands of connections.
+    /// Picks a random connection command of the batch, to be skipped as if it had made `apply` panic. Returns its index in the batch.
     fn poison(&mut self, batch: &Bytes) -> Option<u32> {
         self.history.discarded_wills.clear();
         let commands = (0..).zip(commands_of(batch));
@@ -187,7 +188,7 @@ impl Cluster {
         self.random.pick(&positions).copied()
     }
 
-    /// Tells a leader of its entries that it has applied.
+    /// Queues `Input::EntryDone` for each entry that node `at` appended as leader and has now applied.
     pub(crate) fn end_entries(&mut self, at: usize) {
         let Some(process) = &mut self.nodes[at].process else { return };
         while let Some(entry) = process.appended.pop_front_if(|entry| entry.index <= process.broker.index().0)

@@ -1,4 +1,4 @@
-//! The sender's half of a client: what it keeps of each message until the handshake ends.
+//! The publishing side of a simulated client: the state that it keeps for each message until the handshake ends.
 //!
 //! ```text
 //!             PUBLISH ──► AwaitingPubAck ── PUBACK ──► free          (QoS 1)
@@ -14,19 +14,19 @@ use crate::options::{ClientPlan, Picks};
 use crate::seed::Random;
 use crate::socket::{ClientPacket, IsRefused, MessageId, WorkloadMessage};
 
-/// The highest identifier of a publisher that counts up, below those of SUBSCRIBE.
+/// The highest packet identifier of a publisher with `Picks::CountsUp`. Higher identifiers are reserved for SUBSCRIBE and UNSUBSCRIBE.
 const HIGHEST: u16 = 99;
 
-/// An open handshake.
+/// A published message whose QoS 1 or QoS 2 handshake is not complete.
 #[derive(Clone, Debug)]
 struct OpenHandshake {
     packet_id: u16,
     message: WorkloadMessage,
-    /// PUBREC was read.
+    /// Whether the publisher has received PUBREC, and so has moved on to PUBREL.
     released: bool,
 }
 
-/// The sender's half of a client.
+/// The publishing side of a simulated client, with its open handshakes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SenderState {
     made: u32,
@@ -41,7 +41,7 @@ impl SenderState {
         self.open.is_empty()
     }
 
-    /// Makes the next message, if an identifier is free.
+    /// Creates the next message and its PUBLISH. `None` if no packet identifier is free.
     pub(crate) fn publish(
         &mut self,
         random: &mut Random,
@@ -69,7 +69,7 @@ impl SenderState {
         }
     }
 
-    /// Resumes all open handshakes in order. With `wrongly`, released messages are published again.
+    /// Returns the packets that resume all open handshakes, in order. With `wrongly`, it resends PUBLISH even where MQTT requires PUBREL.
     pub(crate) fn again(&mut self, wrongly: bool) -> Vec<ClientPacket> {
         self.open.iter_mut().for_each(|open| open.released &= !wrongly);
         let packet = |open: &OpenHandshake| match open.released {
@@ -79,7 +79,7 @@ impl SenderState {
         self.open.iter().map(packet).collect()
     }
 
-    /// The program has restarted. It sends its outbox as new packets, with identifiers from 1.
+    /// Simulates a restart of the client program. Returns its unfinished messages as new PUBLISH packets, with identifiers from 1.
     pub(crate) fn restart(&mut self) -> Vec<ClientPacket> {
         let packet = |(packet_id, open): (u16, &mut OpenHandshake)| {
             (open.packet_id, open.released) = (packet_id, false);
@@ -88,17 +88,17 @@ impl SenderState {
         (1..).zip(&mut self.open).map(packet).collect()
     }
 
-    /// The session is gone, and its handshakes with it.
+    /// Discards all open handshakes, because the session has ended.
     pub(crate) fn forget(&mut self) {
         self.open.clear();
     }
 
-    /// PUBACK: returns the message whose handshake it ends.
+    /// Handles PUBACK, and returns the message whose handshake it completes.
     pub(crate) fn pub_ack(&mut self, packet_id: u16) -> Option<MessageId> {
         self.end(packet_id, |open| open.message.qos == QoS::AtLeastOnce)
     }
 
-    /// PUBREC: returns its message and the PUBREL to send. A refusal ends the handshake.
+    /// Handles PUBREC, and returns its message and the PUBREL to send. A refusal ends the handshake without PUBREL.
     pub(crate) fn pub_rec(
         &mut self,
         packet_id: u16,
@@ -116,7 +116,7 @@ impl SenderState {
         Some((open.message.id, Some(ClientPacket::PubRel(packet_id))))
     }
 
-    /// PUBCOMP: returns the message whose handshake it ends.
+    /// Handles PUBCOMP, and returns the message whose handshake it completes.
     pub(crate) fn pub_comp(&mut self, packet_id: u16) -> Option<MessageId> {
         self.end(packet_id, |open| open.released)
     }

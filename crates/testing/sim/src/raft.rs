@@ -7,7 +7,8 @@
 //!        committed, as the first server sees it ──► the run's log and its tip, with which all others are compared
 //! ```
 //!
-//! Checked of it: it never fails, a term has one leader, and a committed entry stays at its index on every server.
+//! The simulation checks that openraft never fails, that each term has at most one leader, and that a committed entry stays at its index on
+//! every server.
 
 mod calls;
 mod disk;
@@ -15,7 +16,7 @@ mod follower;
 mod journal;
 mod network;
 mod options;
-// A dependency on `replica` would link RocksDB and gRPC into the simulation.
+// This file of the crate `replica` is included by path, because a dependency on that crate would link RocksDB and gRPC into the simulation.
 #[path = "../../../server/replica/src/raft_rules.rs"]
 mod rules;
 mod runtime;
@@ -56,8 +57,9 @@ openraft::declare_raft_types!(
         AsyncRuntime = runtime::VirtualRuntime,
 );
 
-/// A wrong debug assertion of openraft 0.10.2. It takes a snapshot that reaches beyond the log to end in no earlier term than the log.
-/// But a leader may commit entries of an earlier term than a follower's uncommitted ones. openraft then does the right thing.
+/// The panic message of a mistaken debug assertion in openraft 0.10.2. The assertion assumes that a snapshot which reaches beyond the log
+/// never ends in an earlier term than the log. But a leader may commit entries of an earlier term than a follower's uncommitted ones. Apart
+/// from the assertion, openraft handles that case correctly.
 pub const LATER_TERM_ASSERTION: &str = "assertion failed: Some(upto) > self.last()";
 
 type Raft = openraft::Raft<SimulatedTypes, Storage>;
@@ -65,12 +67,12 @@ type Raft = openraft::Raft<SimulatedTypes, Storage>;
 /// The voters (two sets during a change) and all members.
 pub(crate) type Membership = openraft::Membership<u64, EmptyNode>;
 
-/// All servers and their network.
+/// All simulated Raft servers, and the network between them.
 pub(crate) struct SimulatedRaft {
     pub(crate) options: RaftOptions,
     pub(crate) servers: Vec<RaftServer>,
     pub(crate) network: RaftNetwork,
-    /// The position of each committed entry, from the formatted state on.
+    /// The log id and membership at each committed entry, by log index. Index 0 is the initial state.
     pub(crate) positions: Vec<Position>,
     /// Removed servers. They never come back.
     pub(crate) removed: BTreeSet<NodeId>,
@@ -80,7 +82,7 @@ pub(crate) struct SimulatedRaft {
 }
 
 impl SimulatedRaft {
-    /// A formatted cluster. The first servers are voters, the others learners.
+    /// Creates the servers of a new cluster. The first `options.voters` of them are voters, and the others are learners.
     pub(crate) fn new(
         options: RaftOptions,
         nodes: usize,
@@ -110,7 +112,7 @@ impl SimulatedRaft {
         }
     }
 
-    /// The position of the last committed entry.
+    /// The log id and membership at the last committed entry.
     pub(crate) fn position(&self) -> &Position {
         &self.positions[self.positions.len() - 1]
     }
@@ -124,12 +126,12 @@ impl SimulatedRaft {
         self.membership().get_node(&node.0).is_some()
     }
 
-    /// The last entry of a server's newest checkpoint that is synced.
+    /// The log index of the newest checkpoint that server `at` has synced to disk.
     pub(crate) fn checkpoint_of(&self, at: usize) -> u64 {
         self.servers[at].machine().disk.state.synced().position.last_log_id.index().unwrap_or(0)
     }
 
-    /// A server's process dies. With `power`, its disk loses what was not synced.
+    /// Kills the process of server `at`. With `power`, this is a power failure, in which unsynced writes may be lost.
     pub(crate) fn crash(&mut self, at: usize, power: bool, random: &mut Random) {
         let server = &mut self.servers[at];
         self.tally.installs_torn += u64::from(server.machine().is_installing);
@@ -137,7 +139,7 @@ impl SimulatedRaft {
         self.tally.unsynced_gone += server.crash(power, random) as u64;
     }
 
-    /// Lets time pass at a server, runs it, and sends its messages. Returns its other news.
+    /// Advances the clock of server `at`, runs its tasks, and puts its messages on the network. Returns the other events that it produced.
     pub(crate) fn run(&mut self, at: usize, passed: Duration) -> Result<ServerNews, Finding> {
         let server = &mut self.servers[at];
         server.run(passed)?;

@@ -20,12 +20,12 @@ use crate::raft::storage::{RaftSnapshot, Storage};
 use crate::raft::{Envelope, Raft, SimulatedTypes};
 use crate::snapshot::Snapshot;
 
-/// A call without an answer fails after this time: a few ticks.
+/// The timeout of an RPC between servers, which is a few clock ticks of the simulation.
 const PATIENCE: Duration = Duration::from_millis(100);
 
 type Answer<T> = Result<T, RPCError<SimulatedTypes>>;
 
-/// One server's calls to another.
+/// The RPC client with which one Raft server calls another.
 pub(super) struct Caller {
     pub(super) from: NodeId,
     pub(super) to: NodeId,
@@ -33,7 +33,7 @@ pub(super) struct Caller {
 }
 
 impl Caller {
-    /// Has the other server `serve` the request, each time that it arrives. The first answer that comes back counts.
+    /// Sends a request, and returns the first response. The other server runs `serve` for every copy that the network delivers.
     async fn call<Q, A, E, F>(&self, request: Q, serve: fn(Raft, Q) -> F) -> Answer<A>
     where
         Q: Clone + Debug + Send + Sync + 'static,
@@ -41,7 +41,7 @@ impl Caller {
         F: Future<Output = Result<A, E>> + Send + 'static,
     {
         let (from, to, (back, mut answers)) = (self.from, self.to, mpsc::unbounded());
-        // The clone keeps the channel open: the caller does not notice that a message is lost.
+        // Pass on only a clone of the sender, so that the channel stays open and a lost message shows only as a timeout.
         let (request, caller) = (Arc::new(request), back.clone());
         self.own.lock().news.sent.push(Envelope {
             from,

@@ -1,6 +1,6 @@
-//! A server's disk: one file with vote, boot and log, and one with the state.
+//! A simulated server's disk: one file with the Raft vote, the boot counter and the log, and one file with the broker state.
 //!
-//! The files are synced apart, like the product's two databases. So a power failure can leave one older than the other.
+//! The two files are synced independently, like the two databases of a real node. So a power failure can leave one older than the other.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use crate::raft::SimulatedTypes;
 use crate::raft::journal::{Image, Journal};
 use crate::snapshot::Snapshot;
 
-/// The last entry of a checkpoint, and the membership there.
+/// The log id of the last entry in a checkpoint, and the membership at that entry.
 pub(crate) type Position = SnapshotMetaOf<SimulatedTypes>;
 
-/// Vote, boot and log.
+/// The contents of the log file: the Raft vote, the boot counter and the log entries.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LogImage {
     pub(super) vote: Option<VoteOf<SimulatedTypes>>,
@@ -30,7 +30,7 @@ pub(crate) enum LogRow {
     Vote(VoteOf<SimulatedTypes>),
     Boot(Boot),
     Append(EntryOf<SimulatedTypes>),
-    /// Removes this entry and all behind it.
+    /// Removes the entry at this index and all later entries.
     Truncate(u64),
     /// Removes all entries up to this one.
     Purge(LogIdOf<SimulatedTypes>),
@@ -70,7 +70,7 @@ pub(crate) struct StateImage {
 pub(crate) enum StateRow {
     /// A checkpoint: the changes since the last one.
     Change(Position, CheckpointChange),
-    /// The state of another server.
+    /// A snapshot from another server, which replaces the whole state.
     Install(StateImage),
 }
 
@@ -95,13 +95,13 @@ pub(crate) struct ServerDisk {
 }
 
 impl ServerDisk {
-    /// The disk of a formatted server.
+    /// Creates a disk with the initial state `state` and an empty log.
     pub(super) fn new(state: StateImage) -> Self {
         let log = LogImage { purged: state.position.last_log_id, ..LogImage::default() };
         Self { log: Journal::new(log), state: Journal::new(state) }
     }
 
-    /// The rows that wait for a sync.
+    /// The number of writes to both files that are not synced yet.
     pub(super) fn pending(&self) -> usize {
         self.log.pending() + self.state.pending()
     }

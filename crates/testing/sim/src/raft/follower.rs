@@ -1,4 +1,5 @@
-//! One server whose messages, syncs and power failures a test chooses one by one. Few seeds meet the moments around a snapshot.
+//! A single Raft follower whose messages, disk syncs and power failures are scripted by a test. It covers the moments around a snapshot
+//! install, which random seeds rarely hit.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,13 +21,13 @@ use crate::snapshot::Snapshot;
 /// The term and the index of an entry.
 pub type EntryId = (u64, u64);
 
-/// The longest election time-out, in milliseconds. A follower grants no vote for so long after it has heard a leader.
+/// The maximum election timeout, in milliseconds. After hearing from a leader, a follower grants no vote for this long.
 const ELECTION: u64 = 300;
 
-/// More than any call needs: a vote, a truncation and an append are three.
+/// How often the log is synced while an RPC runs. It is more than any RPC needs: storing a vote, truncating and appending take three syncs.
 const SYNCS: usize = 8;
 
-/// openraft notices a sync only after some time.
+/// The time by which the clock advances after a sync, because openraft notices a sync only once time has passed.
 const MOMENT: Duration = Duration::from_millis(1);
 
 /// Server 2 of a cluster that was formatted with the voters 1, 2 and 3. Server 1 leads in every term.
@@ -47,7 +48,7 @@ impl ScriptedFollower {
         follower
     }
 
-    /// The power fails, all that was not synced is lost, and the server starts again.
+    /// Simulates a power failure that loses all unsynced writes, and restarts the server.
     pub fn lose_power(&mut self) {
         self.server.machine().disk.log.lose_unsynced();
         self.server.machine().disk.state.lose_unsynced();
@@ -55,7 +56,8 @@ impl ScriptedFollower {
         self.server.start(&self.config, 0).expect("the server starts");
     }
 
-    /// The leader of `term` sends entries of that term. One with voters changes the membership. Returns whether they were accepted.
+    /// Sends AppendEntries from the leader of `term`. Each item of `entries` lists the voters of a membership entry, or is empty for a
+    /// blank entry. Returns whether the follower accepted them.
     pub fn append(&mut self, term: u64, after: EntryId, entries: &[&[u64]]) -> bool {
         let entries = entries.iter().zip(after.1 + 1..).map(|(voters, index)| Entry {
             log_id: log_id((term, index)),
@@ -74,9 +76,10 @@ impl ScriptedFollower {
             == Some(true)
     }
 
-    /// The leader of `term` sends a snapshot up to `last`. It is written and not synced. `membership` is its last change of the voters.
+    /// Sends a snapshot up to `last` from the leader of `term`. The follower writes it, but does not sync it yet. `membership` is the
+    /// snapshot's last membership entry, with its voters.
     ///
-    /// Without `is_guarded`, openraft gets the snapshot directly, and not as in the product.
+    /// With `is_guarded`, the snapshot goes through `install_snapshot`, as in a real node. Otherwise it is passed directly to openraft.
     pub fn receive_snapshot(
         &mut self,
         term: u64,

@@ -1,4 +1,4 @@
-//! A file that is written row by row and synced sometimes.
+//! A simulated file. It is changed by atomic writes, called rows, which become durable only when they are synced.
 //!
 //! ```text
 //!   rows   1 … synced | synced+1 … written
@@ -23,7 +23,7 @@ pub(crate) trait Image: Clone {
 
 type AfterSync = Box<dyn FnOnce() + Send>;
 
-/// A file.
+/// A simulated file that tracks its written and its synced contents separately.
 pub(crate) struct Journal<I: Image> {
     written: I,
     synced: I,
@@ -31,22 +31,22 @@ pub(crate) struct Journal<I: Image> {
 }
 
 impl<I: Image> Journal<I> {
-    /// A file with these contents, synced.
+    /// Creates a file whose initial contents are already synced.
     pub(crate) fn new(image: I) -> Self {
         Self { written: image.clone(), synced: image, pending: VecDeque::new() }
     }
 
-    /// What the process sees.
+    /// The file's contents as the process sees them, including unsynced writes.
     pub(crate) fn written(&self) -> &I {
         &self.written
     }
 
-    /// What a power failure leaves at least.
+    /// The file's synced contents, which survive any power failure.
     pub(crate) fn synced(&self) -> &I {
         &self.synced
     }
 
-    /// Writes a row.
+    /// Performs one atomic write, without syncing it.
     pub(crate) fn write(&mut self, row: I::Row) -> &mut Self {
         self.written.apply(row.clone());
         self.pending.push_back((row, Vec::new()));
@@ -61,7 +61,7 @@ impl<I: Image> Journal<I> {
         }
     }
 
-    /// An fsync of the first `most` waiting rows.
+    /// Makes the oldest `most` unsynced writes durable, and runs their callbacks.
     pub(crate) fn sync(&mut self, most: usize) {
         for (row, waiting) in self.pending.drain(..most.min(self.pending.len())) {
             self.synced.apply(row);
@@ -74,7 +74,8 @@ impl<I: Image> Journal<I> {
         self.pending.len()
     }
 
-    /// The process dies. With `power`, most of what was not synced is lost. Returns the number of lost rows.
+    /// Simulates a crash of the process. With `power` (a power failure), only a random prefix of the unsynced writes survives, usually
+    /// none. Returns the number of lost writes.
     pub(crate) fn crash(&mut self, power: bool, random: &mut Random) -> usize {
         let kept = match power {
             false => self.pending.len(),
@@ -108,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn a_power_loss_leaves_a_first_part_and_never_less_than_was_synced() {
+    fn power_loss_keeps_a_prefix_of_the_writes_that_includes_all_synced_ones() {
         let mut lengths = [0_usize; 5];
         for seed in 0..200 {
             let mut file = Journal::new(Rows::default());
@@ -124,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn a_killed_process_loses_nothing_that_it_wrote() {
+    fn process_crash_without_power_loss_keeps_unsynced_writes() {
         let mut file = Journal::new(Rows::default());
         file.write(1);
         file.crash(false, &mut Random::new(1));

@@ -1,4 +1,5 @@
-//! The network between servers: messages are lost, late, repeated and reordered, and directions are cut.
+//! The simulated network between Raft servers. It loses, delays, duplicates and reorders messages, and can be partitioned in one or both
+//! directions.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
@@ -11,17 +12,17 @@ use crate::raft::Raft;
 use crate::raft::storage::Storage;
 use crate::seed::Random;
 
-/// Most messages on their way; beyond it the oldest is lost. Enough that some are terms late.
+/// The maximum number of messages in flight; beyond it, the oldest is lost. It is high enough that some messages arrive several terms late.
 const ON_THE_WAY: usize = 96;
 
-/// A message on its way.
+/// A Raft message in flight between two servers.
 #[derive(Clone)]
 pub(crate) struct Envelope {
     pub(crate) from: NodeId,
     pub(crate) to: NodeId,
-    /// For the trace.
+    /// The request or response, kept only to print it in the run's trace.
     pub(crate) content: Arc<dyn Debug + Send + Sync>,
-    /// Makes the task that handles it at its server.
+    /// Creates the task that handles the message at the receiving server.
     pub(super) arrive: Arc<dyn Fn(Raft, Storage) -> BoxFuture<'static, ()> + Send + Sync>,
 }
 
@@ -33,7 +34,7 @@ pub(crate) struct Weather {
     pub(crate) reordered: usize,
 }
 
-/// The network.
+/// The simulated network: the messages in flight, the fault rates and the partitions.
 pub(crate) struct RaftNetwork {
     weather: Weather,
     messages: Vec<Envelope>,
@@ -54,7 +55,7 @@ impl RaftNetwork {
         self.messages.push(envelope);
     }
 
-    /// The next message, if one arrives.
+    /// Picks the next message to deliver. `None` if none is in flight, or if the chosen one is lost or blocked by a partition.
     pub(crate) fn next(&mut self, random: &mut Random) -> Option<Envelope> {
         if self.messages.is_empty() {
             return None;
@@ -76,12 +77,12 @@ impl RaftNetwork {
         self.messages.is_empty()
     }
 
-    /// Whether no message arrives in this direction.
+    /// Whether a partition blocks the messages from `from` to `to`.
     pub(crate) fn is_cut(&self, from: NodeId, to: NodeId) -> bool {
         self.cut.contains(&(from, to))
     }
 
-    /// Cuts directions around the leader, around another server, or between two parts of the cluster.
+    /// Adds a partition that isolates the leader, one random server or a random group, in one or both directions.
     pub(crate) fn partition(&mut self, servers: &[NodeId], leader: Option<NodeId>, random: &mut Random) {
         let one_way = random.chance(40);
         let inside: BTreeSet<NodeId> = match (random.below(4), leader) {
@@ -102,7 +103,7 @@ impl RaftNetwork {
         }
     }
 
-    /// Ends all cuts.
+    /// Heals all partitions.
     pub(crate) fn repair(&mut self) {
         self.cut.clear();
     }
@@ -112,7 +113,7 @@ impl RaftNetwork {
         self.is_calm
     }
 
-    /// From now on every message arrives, once and in order.
+    /// Stops all network faults: from now on, every message arrives once and in order.
     pub(crate) fn calm(&mut self) {
         self.is_calm = true;
         self.repair();

@@ -8,7 +8,7 @@ use crate::raft::network::Weather;
 use crate::raft::rules::raft_rules;
 use crate::seed::Random;
 
-/// A kind of move.
+/// The kinds of random event in the simulated Raft layer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum RaftMove {
     /// A message arrives, or is lost.
@@ -21,9 +21,9 @@ pub(crate) enum RaftMove {
     PowerLoss,
     /// A stopped machine starts again.
     Start,
-    /// Directions are cut.
+    /// The network is partitioned, in one or both directions.
     Partition,
-    /// All cuts end.
+    /// All network partitions heal.
     Mend,
     /// A leader begins a change of membership.
     MembershipChange,
@@ -33,20 +33,20 @@ pub(crate) enum RaftMove {
     LoseDisk,
 }
 
-/// The options of one run.
+/// The Raft options of one simulation run.
 #[derive(Clone, Debug)]
 pub(crate) struct RaftOptions {
     /// How many servers are voters at the beginning.
     pub(crate) voters: usize,
     pub(crate) config: Arc<Config>,
     pub(crate) network: Weather,
-    /// Most moves between two steps of the layers above.
+    /// The maximum number of Raft events (`RaftMove`) for each step of the cluster simulation.
     pub(crate) pace: usize,
     pub(crate) weights: [(RaftMove, usize); 10],
 }
 
 impl RaftOptions {
-    /// Draws the options of a run with so many nodes.
+    /// Draws random Raft options for a cluster of `nodes` nodes.
     pub(crate) fn draw(random: &mut Random, nodes: usize) -> Self {
         let fault = |random: &mut Random, percent: usize, most: usize| match random.chance(percent) {
             true => random.between(1, most),
@@ -68,7 +68,8 @@ impl RaftOptions {
                 (RaftMove::Sync, random.between(50, 400)),
                 (RaftMove::Tick, random.between(30, 90)),
                 (RaftMove::PowerLoss, fault(random, 70, 6)),
-                // A machine that is down for long has nothing to lose.
+                // Stopped machines are always restarted soon, because a machine that stays down has no unsynced writes for a fault to
+                // destroy.
                 (RaftMove::Start, random.between(1, 20)),
                 (RaftMove::Partition, partition),
                 (RaftMove::Mend, random.between(1, 4)),
@@ -79,7 +80,7 @@ impl RaftOptions {
         }
     }
 
-    /// Draws a move by the weights.
+    /// Draws the next Raft event at random, according to `weights`.
     pub(crate) fn draw_move(&self, random: &mut Random) -> RaftMove {
         let total = self.weights.iter().map(|(_, weight)| weight).sum();
         let mut at = random.below(total);
@@ -92,7 +93,7 @@ impl RaftOptions {
     }
 }
 
-/// The product's rules, with short times and small messages.
+/// Draws an openraft configuration: the production settings, but with short timeouts and few entries per message.
 fn draw_config(random: &mut Random) -> Config {
     let election = *random.pick(&[60, 80, 120, 200]).unwrap_or(&120);
     let config = Config {

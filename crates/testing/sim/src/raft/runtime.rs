@@ -1,6 +1,7 @@
 //! A runtime for openraft in virtual time. Each server has an [`Executor`], which runs only when the simulation says so.
 //!
-//! Tasks are polled in the order of their birth, and not of their waking: tokio's `watch` wakes its receivers in a random order.
+//! Tasks are polled in the order in which they were spawned, not woken. That keeps runs deterministic, because tokio's `watch` wakes its
+//! receivers in a random order.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -20,7 +21,7 @@ use rand::rngs::SmallRng;
 
 use openraft_rt_tokio::{TokioMpsc, TokioMutex, TokioOneshot, TokioWatch};
 
-/// Most rounds over all tasks at one moment. More is a violation: a task spins.
+/// The maximum number of passes over all tasks while the clock stands still. Exceeding it means that a task spins, and fails the run.
 const ROUNDS: usize = 10_000;
 
 thread_local! {
@@ -28,7 +29,7 @@ thread_local! {
     static SURROUNDINGS: RefCell<Surroundings> = RefCell::default();
 }
 
-/// What a task can reach.
+/// The executor state that running tasks reach through a thread-local: the clock, the random seed, timers and newly spawned tasks.
 #[derive(Default)]
 struct Surroundings {
     now: VirtualInstant,
@@ -53,7 +54,7 @@ impl Wake for Woken {
 
 impl Executor {
     pub(super) fn new(seed: u64) -> Self {
-        // Late enough that openraft can subtract its time-outs.
+        // Start the clock at one hour, so that openraft can subtract its timeouts from it without underflow.
         let now = VirtualInstant(Duration::from_secs(3600));
         Self { surroundings: Surroundings { now, seed, ..Surroundings::default() }, tasks: Vec::new() }
     }
@@ -62,7 +63,7 @@ impl Executor {
         self.surroundings.spawned.push(task.boxed());
     }
 
-    /// Lets time pass, and runs all tasks until each waits.
+    /// Advances the clock by `passed`, and polls the tasks until none is ready.
     pub(super) fn run(&mut self, passed: Duration) {
         let Surroundings { now, timers, .. } = &mut self.surroundings;
         *now += passed;
@@ -74,7 +75,7 @@ impl Executor {
         self.surroundings = SURROUNDINGS.take();
     }
 
-    /// Returns whether a task was polled.
+    /// Polls each woken task once. Returns whether any task was polled.
     fn round(&mut self) -> bool {
         for task in SURROUNDINGS.with_borrow_mut(|around| std::mem::take(&mut around.spawned)) {
             let woken = Arc::new(Woken(AtomicBool::new(true)));
@@ -93,7 +94,7 @@ impl Executor {
     }
 }
 
-/// What openraft calls.
+/// The implementation of openraft's `AsyncRuntime` in virtual time.
 #[derive(Debug)]
 pub(crate) struct VirtualRuntime;
 
@@ -148,7 +149,7 @@ impl AsyncRuntime for VirtualRuntime {
         })
     }
 
-    /// A panic ends the whole run.
+    /// Always false, because a task's panic is not caught: it ends the whole run.
     fn is_panic(_: &oneshot::Canceled) -> bool {
         false
     }
@@ -169,7 +170,7 @@ impl AsyncRuntime for VirtualRuntime {
     }
 }
 
-/// A timer.
+/// A future that completes at the given virtual time.
 pub(crate) struct VirtualSleep(VirtualInstant);
 
 impl Future for VirtualSleep {
@@ -186,7 +187,7 @@ impl Future for VirtualSleep {
     }
 }
 
-/// A moment of one process. Clocks of different servers run at different speeds.
+/// An instant on the virtual clock of one process. The clocks of different servers run at different speeds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct VirtualInstant(Duration);
 
