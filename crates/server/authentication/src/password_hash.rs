@@ -27,26 +27,26 @@ use base64::{Engine as _, alphabet};
 use super::scram_keys::{self, ScramKeys};
 pub use emqx::EmqxHash;
 
-/// The most memory for one Argon2 hash, in KiB. Half of the cores compute hashes at once.
+/// Maximum memory cost of an Argon2 hash, in KiB. Up to half of the cores compute a hash at the same time, each with this much memory.
 const MOST_MEMORY: u32 = 256 << 10;
 
-/// The most passes over that memory, and the most iterations of PBKDF2. Both take seconds of a core, longer than clients wait.
+/// Maximum passes of Argon2, and maximum iterations of PBKDF2. At either limit a hash takes seconds of CPU time, longer than clients wait.
 const MOST_PASSES: u32 = 64;
 const MOST_ITERATIONS: u32 = 10_000_000;
 
-/// The costs of bcrypt. The highest takes seconds too.
+/// The accepted bcrypt cost factors. At the highest, a hash takes seconds.
 const BCRYPT_COSTS: RangeInclusive<u32> = 4..=15;
 
-/// The shortest Argon2 hash in bytes: shorter ones are easier to guess.
+/// Minimum length of an Argon2 hash in bytes. With a shorter hash, a matching password is easier to guess.
 const SHORTEST_ARGON2: usize = 10;
 
-/// The format has no padding, but some tools write it.
+/// A Base64 decoder for Argon2 hashes. The PHC format has no padding, but some tools write it, so padding is optional.
 const UNPADDED: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// The salt of a new hash, in bytes.
+/// Length of the salt for a new hash, in bytes.
 const SALT: usize = 16;
 
 /// A parsed hash.
@@ -58,30 +58,30 @@ pub enum PasswordHash {
         hasher: Box<Argon2<'static>>,
         /// The salt.
         salt: Box<[u8]>,
-        /// The expected result.
+        /// The hash that the correct password produces.
         hash: Box<[u8]>,
     },
     /// The keys of SCRAM-SHA-256.
     Scram(ScramKeys),
     /// PBKDF2 with SHA-512: Mosquitto 2.0 and later.
     Pbkdf2 {
-        /// The iterations.
+        /// The PBKDF2 iteration count.
         iterations: NonZeroU32,
         /// The salt.
         salt: Box<[u8]>,
-        /// The expected result.
+        /// The hash that the correct password produces.
         hash: Box<[u8]>,
     },
     /// One round of SHA-512: Mosquitto before 2.0.
     Sha512 {
         /// The salt.
         salt: Box<[u8]>,
-        /// The expected result.
+        /// The hash that the correct password produces.
         hash: Box<[u8]>,
     },
-    /// bcrypt, as text.
+    /// A bcrypt hash, kept in its text form.
     Bcrypt(Box<str>),
-    /// A digest or PBKDF2, as EMQX makes them.
+    /// A salted digest or a PBKDF2 hash imported from the EMQX broker.
     Emqx(EmqxHash),
 }
 
@@ -89,7 +89,7 @@ impl PasswordHash {
     /// Hashes a new password: Argon2id with the first parameters that OWASP recommends.
     ///
     /// # Errors
-    /// The error of the library.
+    /// Fails if the Argon2 library reports an error.
     pub fn make(password: &[u8]) -> Result<String, argon2::password_hash::Error> {
         let salt = rand::random::<[u8; SALT]>();
         Ok(Argon2::default().hash_password_with_salt(password, &salt)?.to_string())
@@ -98,7 +98,7 @@ impl PasswordHash {
     /// Parses a hash.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Returns a message if the hash is malformed, of an unsupported kind, or too expensive to check.
     pub fn read(text: &str) -> Result<Self, String> {
         let parts: Vec<&str> = text.split('$').collect();
         match parts.as_slice() {
@@ -198,7 +198,7 @@ fn argon2(parts: &[&str]) -> Result<PasswordHash, String> {
     Ok(PasswordHash::Argon2 { hasher, salt: salt.into(), hash: hash.into() })
 }
 
-/// The beginnings of common hashes, to name the kind in errors.
+/// Prefixes of common hash formats, each with the name that error messages use for it.
 const KINDS: [(&str, &str); 19] = [
     ("$argon2", "Argon2"),
     ("$7$", "Mosquitto's PBKDF2"),
@@ -221,14 +221,15 @@ const KINDS: [(&str, &str); 19] = [
     ("{SSHA", "salted SHA of LDAP"),
 ];
 
-/// The kind of a hash, whether it is supported or not.
+/// Returns the name of a hash's format, even of an unsupported one. `None` if the text has no known hash prefix.
 pub fn kind(text: &str) -> Option<&'static str> {
     KINDS.into_iter().find(|(begin, _)| text.starts_with(begin)).map(|(_, kind)| kind)
 }
 
 type Bytes = Box<[u8]>;
 
-/// Hashes of Mosquitto always have 64 bytes. Shorter ones are easier to guess.
+/// Decodes the Base64 salt and hash of a Mosquitto entry. The hash must have all 64 bytes, because a shorter one is easier to match by
+/// guessing.
 fn salt_and_hash(salt: &str, hash: &str) -> Result<(Bytes, Bytes), String> {
     let bytes = |text: &str| STANDARD.decode(text).ok().filter(|bytes| !bytes.is_empty());
     match (bytes(salt), bytes(hash)) {
@@ -238,7 +239,7 @@ fn salt_and_hash(salt: &str, hash: &str) -> Result<(Bytes, Bytes), String> {
 }
 
 impl fmt::Debug for PasswordHash {
-    /// Hides the hash.
+    /// Prints only the algorithm, to keep the hash out of logs.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Argon2 { .. } => "Argon2(…)",
@@ -255,14 +256,14 @@ impl fmt::Debug for PasswordHash {
 mod tests {
     use super::*;
 
-    /// Written by `mosquitto_passwd` 2.0, with `-H sha512` and without.
+    /// Hashes of "pass word" written by `mosquitto_passwd` 2.0, with and without `-H sha512`.
     const MOSQUITTO: [&str; 2] = [
         "$6$ELGr+fLCdHrRVvmH$pF6AUgPKuh1Oo6C0CzqQw8B4TO43Juq0HK++39ngwKMyRx1sX4J8bl6j5EJ9MFZ2mgt9UKhjh4CnszANbZKtUA==",
         "$7$101$0x7v+8PEVnWd9F6D$mEvydCOxlJbYmhUhjnO5bAtZo68IkEJNLJVm5sb0Jke+NQ+37M61RWmv4so5ub5W4fMolEPRU4dgX6L7WxT4Rw==",
     ];
 
     #[test]
-    fn mosquittos_and_ours() {
+    fn mosquitto_and_new_argon2_hashes_match_only_their_password() {
         let ours = PasswordHash::make(b"pass word").expect("made");
         assert!(ours.starts_with("$argon2id$v=19$m=19456,t=2,p=1$"), "{ours}");
         for text in MOSQUITTO.into_iter().chain([ours.as_str()]) {
@@ -273,17 +274,17 @@ mod tests {
         assert_ne!(ours, PasswordHash::make(b"pass word").expect("made"), "salted");
     }
 
-    /// Made with the command line of the reference implementation: `echo -n password | argon2 somesalt -id -t 2 -m 16 -p 1`.
+    /// The hash comes from the Argon2 reference implementation: `echo -n password | argon2 somesalt -id -t 2 -m 16 -p 1`.
     #[test]
-    fn the_reference_implementations() {
+    fn hash_from_the_argon2_reference_implementation_is_verified() {
         let text = "$argon2id$v=19$m=65536,t=2,p=1$c29tZXNhbHQ$CTFhFdXPJO1aFaMaO6Mm5c8y7cJHAph8ArZWb2GRPPc";
         assert!(PasswordHash::read(text).expect("read").is_of(b"password"));
     }
 
-    /// Made with Python's argon2-cffi 25.1: a salt of 64 bytes and a hash of 80, beyond the PHC string format; and one of the older
-    /// version.
+    /// The hashes come from Python's argon2-cffi 25.1. The first has a 64-byte salt and an 80-byte output, more than the PHC string format
+    /// allows. The second uses the older version 16.
     #[test]
-    fn argon2_by_others() {
+    fn argon2_hashes_with_a_long_salt_or_the_old_version_are_verified() {
         for text in [
             "$argon2id$v=19$m=1024,t=2,p=1$AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8gISIjJCUmJygpKissLS4vMDEyMzQ1Njc4OTo7PD0+Pw$\
              CnIYhmbjOScUh4rx67yHnc9g1gfFJbP1PBrv6RUfuXIRnUZXnXts533DA581tkJwSJzEueoP2+DKhdGKQl8NCDe+CRCxrhR1z/CqPMJmInE",
@@ -295,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn unsupported_hashes_are_named() {
+    fn error_for_an_unsupported_hash_names_its_format() {
         for (text, said) in [
             ("$2y$10$abcdefghijklmnopqrstuu5Lo0g67CiD3M4RpN1BmBb4Crp5w7dbK", "(bcrypt)"),
             ("{SSHA}MTIzNDU2Nzg5MDEyMzQ1Njc4OTBhYmNk", "(salted SHA of LDAP)"),

@@ -1,4 +1,4 @@
-//! Everything read for `[authentication]`, as one value that is replaced as a whole.
+//! The loaded `[authentication]` configuration with the contents of its files, as one value that a reload replaces atomically.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -23,9 +23,9 @@ use quartet_units::words;
 /// The checks and mechanisms in force.
 pub struct AuthenticationRules {
     pub(super) config: Config,
-    /// The state of the files when they were read.
+    /// The files' metadata at the time they were read, used to detect changes.
     pub(super) stamps: FileStamps,
-    /// The versions of the files' contents, by which nodes are compared.
+    /// Digests of the files' contents, used to detect nodes whose files differ.
     pub(super) versions: Vec<LoginFile>,
     checks: Vec<Check>,
     pub(super) scram: Option<Arc<ScramFile>>,
@@ -38,7 +38,7 @@ enum Check {
 }
 
 impl Config {
-    /// The current state of all configured files.
+    /// Returns the current metadata of all configured files, for change detection.
     pub(super) fn stamps(&self) -> FileStamps {
         FileStamps::of(self.files())
     }
@@ -53,10 +53,10 @@ impl Config {
 }
 
 impl AuthenticationRules {
-    /// Reads all files.
+    /// Builds the rules, reading all files that `config` names.
     ///
     /// # Errors
-    /// All their errors.
+    /// Returns all errors found in the authentication files.
     pub(super) fn load(config: &Config) -> Result<Self, Vec<AuthFileError>> {
         let stamps = config.stamps();
         let (mut checks, mut faults) = (Vec::new(), Vec::new());
@@ -78,7 +78,7 @@ impl AuthenticationRules {
         }
     }
 
-    /// The files that were read, in words for operators.
+    /// Describes each file that was read, for display to operators.
     pub fn files_read(&self) -> Vec<String> {
         let of_checks = self.checks.iter().filter_map(|check| match check {
             Check::PasswordFile(file) => {
@@ -101,7 +101,7 @@ impl AuthenticationRules {
         self.checks.is_empty()
     }
 
-    /// The server of the keys for tokens.
+    /// The server from which JWT keys are fetched, if one is configured.
     pub(super) fn key_server(&self) -> Option<&Arc<KeyServer>> {
         self.checks
             .iter()
@@ -114,7 +114,7 @@ impl AuthenticationRules {
             .find_map(|check| if let Check::PasswordFile(file) = check { Some(file) } else { None })
     }
 
-    /// The users of its files. One may come twice.
+    /// Returns the user names in the password file and the SCRAM file. A user in both appears twice.
     pub(super) fn file_users(&self) -> impl Iterator<Item = &str> {
         let of_scram = self.scram.iter().flat_map(|file| file.names());
         self.password_file().into_iter().flat_map(|file| file.users().map(|(name, ..)| name)).chain(of_scram)
@@ -125,7 +125,7 @@ impl AuthenticationRules {
             || self.scram.as_ref().is_some_and(|file| file.has(name))
     }
 
-    /// Asks the users of the cluster, and then the checks in order. The first that knows the client decides.
+    /// Checks a login against the cluster's users, then against each configured source in order. The first that knows the client decides.
     pub(super) async fn ask(
         &self,
         login: &LoginRequest,
@@ -133,7 +133,7 @@ impl AuthenticationRules {
         replica: Option<&Replica>,
         attempt: &mut LoginAttempt<'_>,
     ) -> Result<(DecidedBy, ClientIdentity), (DecidedBy, ReasonCode)> {
-        // The user name beside a token means nothing.
+        // If the password is a JWT, the user name is meaningless, so skip the cluster's users.
         let is_token =
             self.config.jwt.is_some() && login.credentials.password.as_deref().is_some_and(jwt::is_token);
         match if is_token { CheckResult::Unknown } else { users.ask(login, attempt).await } {
@@ -150,7 +150,8 @@ impl AuthenticationRules {
                 CheckResult::Down => down = Some(check.by()),
             }
         }
-        // Its password may be right, and many clients give up for good if they are told otherwise.
+        // A source is down, so the password may be correct. Report "Server unavailable", because many clients stop retrying after "Bad User
+        // Name or Password".
         if let Some(by) = down {
             return Err((by, ReasonCode::ServerUnavailable));
         }
@@ -164,7 +165,7 @@ impl AuthenticationRules {
 }
 
 impl Check {
-    /// Returns `None` without a configuration for the check, which the configuration refuses.
+    /// Loads the source `asked`. Returns `None` if that source is not configured, which validation of the configuration already rules out.
     fn load(asked: IdentitySource, config: &Config) -> Result<Option<Self>, Vec<AuthFileError>> {
         Ok(match asked {
             IdentitySource::Jwt => match &config.jwt {

@@ -6,7 +6,7 @@
 //!   AUTH 0x18 c=biws,r=<both nonces>,p=<proof>          ──► checked with the stored keys
 //!   CONNACK   v=<signature>                             ◄── proves that the node has the keys
 //! ```
-//! The stored [`ScramKeys`] do not allow a login. Names and passwords are compared byte for byte (no SASLprep), and there is no channel
+//! Stolen [`ScramKeys`] are not enough to log in. Names and passwords are compared byte for byte (no SASLprep), and there is no channel
 //! binding.
 
 mod message;
@@ -37,7 +37,7 @@ use message::{ClientFinal, ClientFirst};
 use quartet_edge::listener::ClientPeer;
 use quartet_metrics::authentication::{DecidedBy, Outcome};
 
-/// The method name as packets carry it.
+/// Returns `SCRAM-SHA-256` as the value of MQTT's Authentication Method property.
 pub(super) fn method() -> Option<Utf8String> {
     Utf8String::try_from(METHOD).ok()
 }
@@ -49,15 +49,16 @@ const NONCE: usize = 18;
 pub(super) struct ScramFile {
     pub(super) version: LoginFile,
     by_name: HashMap<Box<str>, ScramKeys>,
-    /// Derives the salts for unknown users. It comes from the file, so all nodes with the same file show the same salts.
+    /// The HMAC key that derives fake salts for unknown users. It is computed from the file, so all nodes with the same file send the same
+    /// salts.
     unknown: Key,
 }
 
 impl ScramFile {
-    /// Reads a password file. Users with other hashes cannot use SCRAM.
+    /// Reads the SCRAM keys from a password file. Users that have another kind of hash cannot use SCRAM.
     ///
     /// # Errors
-    /// Its errors.
+    /// Fails if the file is invalid, or if it has users but none with SCRAM keys.
     pub(super) fn load(path: &Path) -> Result<Self, Vec<AuthFileError>> {
         let file = PasswordFile::load(password_file::SCRAM_SETTING, path)?;
         let mut first: &str = "";
@@ -86,10 +87,10 @@ impl ScramFile {
     }
 }
 
-/// The exchange with one client.
+/// The server side of one client's SCRAM exchange.
 pub(super) struct ScramExchange {
     file: Option<Arc<ScramFile>>,
-    /// Has the users of the cluster.
+    /// The replica in which the cluster's users are looked up.
     replica: Option<Replica>,
     guard: Arc<Guard>,
     peer: ClientPeer,
@@ -97,15 +98,15 @@ pub(super) struct ScramExchange {
     begun: Option<ScramChallenge>,
 }
 
-/// The state after the challenge.
+/// The state kept between sending the challenge and receiving the client's proof.
 struct ScramChallenge {
     user: Utf8String,
-    /// The keys with the salt of the challenge, each with the identity that it proves. None for an unknown user.
+    /// The user's keys that the proof may match, each with the identity that it establishes. Empty for an unknown user.
     keys: Vec<(ScramKeys, ClientIdentity)>,
     /// The header of the client's first message, which it must repeat.
     header: String,
     nonce: String,
-    /// The text that both sides sign, without the client's final message.
+    /// The start of SCRAM's `AuthMessage`, which both sides sign. The client's final message is appended later.
     said: String,
 }
 
@@ -126,7 +127,8 @@ impl ScramExchange {
         }
     }
 
-    /// The keys of a user: those of the cluster if it has a secret there, else those of the file. Also false keys, for an unknown user.
+    /// Returns the user's SCRAM keys: from the cluster if the user has a secret there, otherwise from the file. Also returns decoy keys,
+    /// for the challenge to an unknown user.
     fn keys(&self, user: &Utf8String) -> (Vec<(ScramKeys, ClientIdentity)>, ScramKeys) {
         let look = |replica: &Replica| replica.read(|broker| Lookup::of(broker, user.as_str()));
         let Lookup { secrets, seed, .. } = self.replica.as_ref().map(look).unwrap_or_default();

@@ -3,7 +3,8 @@
 //! ```text
 //!   SCRAM-SHA-256$iterations:salt$stored key:server key
 //! ```
-//! The format is PostgreSQL's. The stored key checks the client's proof, and the server key makes the node's; neither allows a login.
+//! The format is PostgreSQL's. The stored key verifies the client's proof, and the server key signs the node's reply. Neither is enough to
+//! log in.
 
 use std::fmt;
 use std::num::NonZeroU32;
@@ -18,13 +19,13 @@ use base64::engine::general_purpose::STANDARD;
 /// The name of the method, in packets and in password files.
 pub(super) const METHOD: &str = "SCRAM-SHA-256";
 
-/// The iterations of new keys. Each client has to compute them at every connect. 4096 is the minimum of RFC 7677.
+/// The PBKDF2 iteration count for new keys. It is RFC 7677's minimum, because clients repeat this work at every connect.
 const ITERATIONS: NonZeroU32 = match NonZeroU32::new(4096) {
     Some(iterations) => iterations,
     None => NonZeroU32::MIN,
 };
 
-/// The most iterations: clients would need seconds.
+/// Maximum PBKDF2 iteration count. At this limit, a client already needs seconds to log in.
 const MOST_ITERATIONS: u32 = 10_000_000;
 
 const HASH: usize = 32;
@@ -45,7 +46,8 @@ impl ScramKeys {
         Self::derive(password, &rand::random::<[u8; SALT]>(), ITERATIONS)
     }
 
-    /// Derives keys with the salt of `other`. The node sends the salt before it knows which of two passwords the client has.
+    /// Derives keys with the salt of `other`, if given. A user's old and new password must share a salt, because the node sends it before
+    /// it knows which password the client has.
     pub fn beside(other: Option<&Self>, password: &[u8]) -> Self {
         other.map_or_else(
             || Self::make(password),
@@ -66,16 +68,16 @@ impl ScramKeys {
         Self::derive(password.as_bytes(), salt, ITERATIONS)
     }
 
-    /// False keys for an unknown user: the salt comes from `seed`, and no password matches.
+    /// Creates decoy keys for an unknown user: the salt comes from `seed`, and no password matches.
     pub(super) fn of_nobody(seed: &[u8]) -> Self {
         let salt = seed.get(..SALT).unwrap_or(seed).into();
         Self { iterations: ITERATIONS, salt, stored: rand::random(), server: rand::random() }
     }
 
-    /// Parses the text after the name of the method.
+    /// Parses the part of a password file entry that follows `SCRAM-SHA-256$`.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Fails if a part is missing or malformed, or if the iteration count is too high.
     pub(crate) fn read(text: &str) -> Result<Self, String> {
         let parts = || {
             let (head, keys) = text.split_once('$')?;
@@ -113,7 +115,7 @@ impl ScramKeys {
 }
 
 impl fmt::Display for ScramKeys {
-    /// The line in a password file.
+    /// Formats the keys as they are stored in a password file.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let base64 = |bytes: &[u8]| STANDARD.encode(bytes);
         let Self { iterations, salt, stored, server } = self;
@@ -123,7 +125,7 @@ impl fmt::Display for ScramKeys {
 }
 
 impl fmt::Debug for ScramKeys {
-    /// Hides the keys: their owner could impersonate the server.
+    /// Hides the keys, because anyone who knows them could impersonate the server.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("ScramKeys(…)")
     }

@@ -17,16 +17,17 @@ use rand::distr::Alphanumeric;
 use super::password_hash::PasswordHash;
 use super::scram_keys::ScramKeys;
 
-/// Letters and digits of a generated secret: 190 bits. Shells, URLs and spreadsheets leave them alone.
+/// Length of a generated secret, which gives 190 bits of entropy. It has only letters and digits, which are safe in shells, URLs and
+/// spreadsheets.
 const LENGTH: usize = 32;
 
-/// A new secret.
+/// Generates a random alphanumeric secret.
 #[must_use]
 pub fn generate() -> String {
     rand::rng().sample_iter(Alphanumeric).take(LENGTH).map(char::from).collect()
 }
 
-/// Whether a secret from elsewhere is long enough to have 128 bits. Nobody can tell whether it is random.
+/// Whether an externally generated secret is long enough to hold 128 bits, given its alphabet. Its randomness cannot be checked.
 #[must_use]
 pub fn is_long_enough(secret: &str) -> bool {
     let least = match secret {
@@ -51,7 +52,7 @@ pub fn of_generated(secret: &str, scram: Option<&ScramKeys>) -> SecretHash {
     }
 }
 
-/// Whether the password is this generated secret; `None` if the hash is that of a password.
+/// Checks `password` against the hash of a generated secret. Returns `None` if `hash` is a slow password hash instead.
 pub fn is_generated(hash: &SecretHash, password: &[u8]) -> Option<bool> {
     let is = |digest: &[u8]| verify_slices_are_equal(digest, &sha256(password)).is_ok();
     match hash {
@@ -62,7 +63,7 @@ pub fn is_generated(hash: &SecretHash, password: &[u8]) -> Option<bool> {
     }
 }
 
-/// The hash of a password, as in a password file.
+/// Returns the text of a password hash, in password file format. `None` if `hash` belongs to a generated secret.
 pub(super) fn of_password(hash: &SecretHash) -> Option<&str> {
     match hash {
         SecretHash::Text(text) if !text.contains(' ') => Some(text),
@@ -79,7 +80,7 @@ pub fn scram_keys(hash: &SecretHash) -> Option<ScramKeys> {
     }
 }
 
-/// Whether this is the hash of a secret or password. For a password that takes as long as hashing it.
+/// Whether `given` matches `hash`. This is fast for a generated secret, but costs a slow hash for a password.
 pub fn is_hash_of(hash: &SecretHash, given: &[u8]) -> bool {
     is_generated(hash, given).or_else(|| Some(PasswordHash::read(of_password(hash)?).ok()?.is_of(given)))
         == Some(true)
@@ -104,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_alphabet_needs_a_longer_secret() {
+    fn secret_with_a_smaller_alphabet_must_be_longer() {
         for (letter, least) in [("7", 39), ("a", 32), ("z", 22)] {
             assert!(is_long_enough(&letter.repeat(least)) && !is_long_enough(&letter.repeat(least - 1)));
         }

@@ -1,4 +1,4 @@
-//! Which clients are accepted, and what happens when a file changes.
+//! Tests of authentication: which clients are accepted, and what happens when a password file changes.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -13,7 +13,7 @@ fn text(text: &str) -> Utf8String {
     Utf8String::try_from(text).expect("the test's string is one")
 }
 
-/// A client on a listener without anonymous clients.
+/// Builds a login request on a listener that rejects anonymous clients.
 fn login(user: Option<&str>, password: Option<&str>) -> LoginRequest {
     let credentials = ClientCredentials {
         client_id: text("c"),
@@ -24,7 +24,7 @@ fn login(user: Option<&str>, password: Option<&str>) -> LoginRequest {
     LoginRequest { peer, credentials, anonymous: false }
 }
 
-/// A line with a cheap hash.
+/// Builds a password file line with a fast SHA-512 hash.
 fn line(user: &str, password: &str) -> String {
     use base64::Engine as _;
     let base64 = |bytes: &[u8]| base64::engine::general_purpose::STANDARD.encode(bytes);
@@ -45,7 +45,7 @@ fn load(config: &Config) -> Authentication {
     Authentication::load(config, AuthenticationMetrics::default()).expect("good files")
 }
 
-/// The name of the client, or the reason code.
+/// Authenticates `login`, and returns the user name or the rejection's reason code.
 async fn answer(authentication: &Authentication, login: LoginRequest) -> Result<String, u8> {
     match authentication.identify(login).await {
         AuthenticationResult::Success { identity, .. } => Ok(identity.principal.0.as_str().to_owned()),
@@ -55,7 +55,7 @@ async fn answer(authentication: &Authentication, login: LoginRequest) -> Result<
 }
 
 #[tokio::test]
-async fn a_password_file() {
+async fn password_file_accepts_only_the_exact_user_name_and_password() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("passwords");
     fs::write(&path, format!("# users\n\n{}{}", line("ann", "secret"), line("bob", ""))).expect("written");
@@ -73,7 +73,7 @@ async fn a_password_file() {
     ] {
         assert_eq!(answer(&known, login(user, password)).await, expected, "{user:?} {password:?}");
     }
-    // A password that was checked before needs no hash, right or wrong. An unknown user does.
+    // A repeated password, right or wrong, is not hashed again. An unknown user still costs a hash.
     assert_eq!(known.counters.hashes.get(), 5);
 
     let anonymous = |user, password| LoginRequest { anonymous: true, ..login(user, password) };
@@ -82,7 +82,7 @@ async fn a_password_file() {
 }
 
 #[tokio::test]
-async fn a_certificate_is_its_name() {
+async fn certificate_name_becomes_the_user_and_a_different_user_name_is_rejected() {
     let nobody_asked = load(&Config::default());
     let shown = |user, password| {
         let mut login = login(user, password);
@@ -97,7 +97,7 @@ async fn a_certificate_is_its_name() {
 
 /// A changed file is read again, a faulty one is refused and logged once, and a new password works at once.
 #[tokio::test]
-async fn changed_files_are_read_again() {
+async fn changed_password_file_is_reloaded_unless_it_is_invalid() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("passwords");
     fs::write(&path, line("ann", "old")).expect("written");
@@ -137,7 +137,7 @@ async fn changed_files_are_read_again() {
 
 /// After many wrong passwords all clients of an address have to wait, except for those that were accepted before.
 #[tokio::test]
-async fn guessing_is_slow() {
+async fn address_is_throttled_after_many_wrong_passwords_except_for_verified_logins() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("passwords");
     fs::write(&path, [line("ann", "secret"), line("bob", "secret")].concat()).expect("written");
@@ -157,11 +157,11 @@ async fn guessing_is_slow() {
 }
 
 #[tokio::test]
-async fn while_the_login_server_is_down_its_users_are_not_called_wrong() {
+async fn unknown_user_gets_server_unavailable_while_the_login_service_is_down() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("passwords");
     fs::write(&path, line("ann", "secret")).expect("written");
-    // It takes connections and never answers.
+    // A login service that accepts connections but never answers.
     let server = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = Url::read(&format!("http://{}", server.local_addr().expect("an address"))).expect("a url");
     let (timeout, cache) = (Duration::from_millis(10), Duration::ZERO);
@@ -183,7 +183,7 @@ async fn while_the_login_server_is_down_its_users_are_not_called_wrong() {
 }
 
 #[test]
-fn the_version_of_a_file_is_its_users_and_hashes() {
+fn password_file_digest_depends_on_users_and_hashes_not_order_or_comments() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("passwords");
     let version = |lines: &[&str]| {

@@ -1,4 +1,4 @@
-//! The address of a server that authentication asks.
+//! The URL of a server used for authentication: a login service, a key server or an OpenID provider.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -10,20 +10,20 @@ use quartet_egress::web_client::WebClient;
 
 use super::file_error::{self, AuthFileError};
 
-/// The largest file of CAs, in bytes: all that a system trusts take a quarter of it.
+/// Maximum size of a CA file, in bytes. A system's complete CA bundle is about a quarter of this.
 const LARGEST: u64 = 1 << 20;
 
-/// `http://host:port/path`, or the same with `https`.
+/// A validated `http` or `https` URL, with a host and without credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Url(pub(super) Uri);
 
 /// Why a text is not a [`Url`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UrlError {
-    /// The parser refuses it, in these words.
+    /// The URL cannot be parsed. The string is the parser's error message.
     #[error("{0}")]
     Malformed(String),
-    /// It has another scheme, no host, or a user.
+    /// The URL has an unsupported scheme, has no host, or contains credentials.
     #[error("the URL must have http:// or https://, a host, and no user")]
     Unsupported,
 }
@@ -32,7 +32,7 @@ impl Url {
     /// Parses a URL.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// Fails unless `text` is an `http` or `https` URL with a host and without credentials.
     pub fn read(text: &str) -> Result<Self, UrlError> {
         let uri: Uri = text.parse().map_err(|error| UrlError::Malformed(format!("{error}")))?;
         let has_user = uri.authority().is_some_and(|authority| authority.as_str().contains('@'));
@@ -42,7 +42,7 @@ impl Url {
         }
     }
 
-    /// The URL as text.
+    /// Returns the full URL, including the path and query that `Display` hides.
     pub fn whole(&self) -> String {
         self.0.to_string()
     }
@@ -52,7 +52,7 @@ impl Url {
         self.0.scheme_str() == Some("https")
     }
 
-    /// Whether others on the network could change its answers.
+    /// Whether others on the network could tamper with responses: the URL uses neither TLS nor a loopback host.
     pub fn is_exposed(&self) -> bool {
         let host = self.0.host().unwrap_or_default().trim_matches(['[', ']']);
         !self.is_https()
@@ -60,7 +60,8 @@ impl Url {
             && !host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
     }
 
-    /// A client for it, which trusts the CAs in the file that `setting` names, or else those of the machine.
+    /// Creates an HTTP client for this URL that trusts the CAs in the file `authority`, or else the system's. `setting` is the
+    /// configuration key cited in errors.
     pub(super) fn client(
         &self,
         setting: &'static str,

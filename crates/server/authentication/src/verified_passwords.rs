@@ -1,7 +1,8 @@
 //! Remembers verified passwords, so that a client that reconnects does not cost another expensive hash.
 //!
-//! It keeps a salted digest of the password and of the stored hash, so a changed hash makes it useless. Such a digest is quick to guess
-//! from, so it stays in memory. Nodes tell each other theirs (`operators/admin/verified.rs`): a client that fails over is accepted at once.
+//! The cache holds a salted digest of the password together with the stored hash, so changing the hash invalidates the entry. Such digests
+//! are fast to brute-force, so they are kept only in memory. Nodes share their entries (`operators/admin/verified.rs`), so that a client
+//! that fails over is accepted immediately.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -13,24 +14,25 @@ use tokio::sync::Notify;
 use super::keyed_digest::{Digest, KeyedDigest};
 use quartet_metrics::CountGauge;
 
-/// The most passwords, of about 100 bytes each. Beyond it any other one is removed.
+/// Maximum number of cached passwords, at about 100 bytes each. A full cache evicts an arbitrary entry.
 const MOST: usize = 500_000;
 
-/// The most passwords that wait to be told. They come no faster than cores hash them, and are taken several times a second.
+/// Maximum number of entries waiting to be sent to the other nodes. Entries arise no faster than passwords are hashed, and are sent several
+/// times a second.
 const MOST_UNTOLD: usize = 65_536;
 
-/// Names a user with one of its hashes.
+/// The cache key: a digest of a user name and one of that user's password hashes.
 type Key = [u8; 16];
 type Salt = [u8; 16];
 
-/// One verified password: key, salt and digest.
+/// A cache entry as sent between nodes: 16 bytes of key, 16 of salt and 32 of digest.
 pub type Verified = [u8; 64];
 
 /// A cache of right passwords, which saves hashing them again.
 #[derive(Default)]
 pub struct VerifiedPasswords {
     digests: Mutex<BTreeMap<Key, (Salt, Digest)>>,
-    /// Verified here, and not told yet.
+    /// Entries verified on this node that have not been sent to the other nodes yet.
     untold: Mutex<Vec<Verified>>,
     /// Signals that there are entries which the other nodes do not have yet.
     pub has_untold: Notify,
@@ -61,14 +63,14 @@ impl VerifiedPasswords {
         self.has_untold.notify_one();
     }
 
-    /// Adds what another node has verified.
+    /// Adds entries to the cache, such as those received from another node.
     pub fn learn(&self, all: &[Verified]) {
         let mut digests = self.digests.lock();
         for verified in all {
             let key = part(verified, 0);
             if digests.insert(key, (part(verified, 16), part(verified, 32))).is_none() && digests.len() > MOST
             {
-                // Keys are hashes, so the neighbour is any one.
+                // Evict the next key in order. Keys are hashes, so this is effectively a random choice.
                 let next = digests.range((Bound::Excluded(key), Bound::Unbounded)).chain(&*digests).next();
                 if let Some(next) = next.map(|(key, _)| *key) {
                     digests.remove(&next);
@@ -83,7 +85,7 @@ impl VerifiedPasswords {
         std::mem::take(&mut self.untold.lock())
     }
 
-    /// Up to `most` of all that it knows: the first, or those after `last`.
+    /// Returns up to `most` cache entries, starting after `last`, or at the beginning if that is `None`.
     pub fn page(&self, last: Option<&Verified>, most: usize) -> Vec<Verified> {
         let from = last.map_or(Bound::Unbounded, |last| Bound::Excluded(part::<16>(last, 0)));
         self.digests
@@ -116,7 +118,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_node_learns_a_password_for_its_user_and_hash_alone() {
+    fn password_shared_between_nodes_is_valid_only_for_its_user_and_hash() {
         let (here, there, later) =
             (VerifiedPasswords::default(), VerifiedPasswords::default(), VerifiedPasswords::default());
         here.keep("ann", "hash", b"secret");

@@ -1,7 +1,8 @@
-//! Remembers recent wrong passwords. A device with an old password repeats it for ever. That is no new guess, costs no hash, and lets no
-//! other client wait.
+//! Remembers recent wrong passwords, because a device with an outdated password retries it forever. Such a repeat does not count as a new
+//! guess, costs no hash, and throttles no other client.
 //!
-//! It stores a keyed digest of user name, password and the hash that the password did not match. For another hash it may be right.
+//! Each entry is a keyed digest of the user name, the password, and the hash that it failed to match. The hash is included because the same
+//! password may match another hash.
 
 use std::collections::HashSet;
 
@@ -9,7 +10,7 @@ use parking_lot::Mutex;
 
 use super::keyed_digest::{Digest, KeyedDigest};
 
-/// The most passwords, of 32 bytes each. Beyond it any other one is removed.
+/// Maximum number of remembered passwords, at 32 bytes each. A full set evicts an arbitrary entry.
 const MOST: usize = 65_536;
 
 #[derive(Default)]

@@ -1,7 +1,7 @@
 //! Accepts client sockets and starts a task for each.
 //!
-//! At the maximum number of connections it stops accepting until one ends; clients then wait in the system's backlog. When descriptors or
-//! memory run out, it pauses.
+//! At the connection limit, the listener stops accepting until a connection ends, and new clients wait in the kernel's listen backlog. It
+//! also pauses when file descriptors or memory run out.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use quartet_metrics::ProxyRefused;
 /// Pause after a failed accept: long enough for resources to be freed, short enough for waiting clients.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Accepts until the future is dropped.
+/// Accepts client connections on one listener until the future is dropped.
 pub async fn accept(mut acceptor: TcpAcceptor, entrance: Arc<OpenListener>, context: Arc<ClientContext>) {
     let connections = &context.places.free;
     acceptor.set_keepalive(context.limits.tcp_keepalive);
@@ -36,7 +36,7 @@ pub async fn accept(mut acceptor: TcpAcceptor, entrance: Arc<OpenListener>, cont
                 tracing::debug!(%peer, "closed: the peer is not in the trusted_proxies of this listener");
             }
             Ok((socket, peer)) => {
-                // Small packets are sent at once.
+                // Disable Nagle's algorithm, so that small packets are sent immediately.
                 if let Err(error) = socket.set_nodelay(true) {
                     tracing::debug!("tcp_nodelay: {error}");
                 }

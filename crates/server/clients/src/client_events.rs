@@ -1,7 +1,7 @@
-//! Remembers how the last connections of clients ended, and what they were refused, for `quartet why`.
+//! Remembers each client's recent disconnects and rejected requests, for `quartet why`.
 //!
-//! The clients are in two generations. When the newer one is full, the older one is forgotten. A client has a few events at most, and
-//! repeated ones are counted, so one client cannot push out the others.
+//! Clients are stored in two generations; when the newer one is full, the older one is discarded. Each client keeps only a few events, and
+//! repeats just increment a counter, so one client cannot evict the others.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -13,16 +13,16 @@ use quartet_connection::DisconnectReason;
 use crate::disconnects::RefusedRequest;
 use quartet_units::words::shortened;
 
-/// Bytes of one generation: some 15,000 clients.
+/// Maximum bytes in each of the two generations of remembered events, enough for about 15,000 clients.
 const GENERATION: usize = 4 << 20;
 
-/// Most events of one client. More would not be read.
+/// Maximum number of events remembered per client. An operator would not read more.
 const EACH: usize = 8;
 
-/// Characters of an id, a name or a topic that are kept.
+/// Maximum characters stored of a client id, user name or topic.
 const LONGEST: usize = 200;
 
-/// What the allocator and the table add for one client, in bytes.
+/// Estimated allocator and hash table overhead per client, in bytes.
 const OVERHEAD: usize = 96;
 
 /// What has happened to a client.
@@ -34,9 +34,9 @@ pub enum Happened {
     NotAccepted(DisconnectReason),
     /// A request was refused.
     Refused(RefusedRequest),
-    /// QoS 0 messages were dropped, since it read too slowly. Each counts as one time.
+    /// QoS 0 messages were dropped because the client read too slowly. `RememberedEvent::times` counts the messages.
     FellBehind,
-    /// Messages were published over HTTP. Each counts as one time.
+    /// The client published messages over HTTP. `RememberedEvent::times` counts the messages.
     PublishedOverHttp,
 }
 
@@ -45,7 +45,7 @@ pub enum Happened {
 pub struct RememberedEvent {
     /// The event.
     pub happened: Happened,
-    /// The topic or filter that it concerns.
+    /// The topic or topic filter that the event concerns, if any.
     pub topic: Option<Box<str>>,
     /// The exact cause of a refusal whose reason code has several.
     pub cause: Option<&'static str>,
@@ -53,11 +53,11 @@ pub struct RememberedEvent {
     pub user: Box<str>,
     /// The client's network address.
     pub address: SocketAddr,
-    /// When it last happened.
+    /// When the event last occurred.
     pub at: Instant,
-    /// How often it has happened.
+    /// How many times the event has occurred.
     pub times: u64,
-    /// Whether the client had a token that lists topics.
+    /// Whether the client's credentials, such as a JWT, restricted it to listed topics.
     pub had_grants: bool,
 }
 
@@ -90,7 +90,7 @@ impl RememberedEvent {
 #[derive(Debug)]
 struct EventsOfClient {
     client_id: Box<str>,
-    /// The oldest first.
+    /// The client's events, oldest first.
     client_events: Vec<RememberedEvent>,
 }
 
@@ -100,7 +100,8 @@ impl EventsOfClient {
     }
 
     fn add(&mut self, mut new: RememberedEvent) {
-        // An answer has no topic. Its request may have been noted with one.
+        // A rejection seen in an acknowledgement has no topic. Skip it if the same rejection was already recorded with a topic, from the
+        // request.
         if new.topic.is_none()
             && self.client_events.iter().any(|old| old.happened == new.happened && old.topic.is_some())
         {
@@ -112,7 +113,7 @@ impl EventsOfClient {
         if let Some(same) = self.client_events.iter().position(is_same) {
             new.times += self.client_events.remove(same).times;
         } else if self.client_events.len() >= EACH {
-            // Many refused topics must not push out how a connection ended.
+            // A new rejection evicts the oldest rejection, so that many rejected topics cannot evict the record of a disconnect.
             let refusal =
                 self.client_events.iter().position(|old| matches!(old.happened, Happened::Refused(_)));
             self.client_events
@@ -130,7 +131,7 @@ struct Generation {
     began: Instant,
 }
 
-/// The memory of one node.
+/// The recent client events that this node remembers, bounded in size.
 #[derive(Debug)]
 pub struct ClientEventMemory {
     hasher: RandomState,
@@ -163,7 +164,7 @@ impl ClientEventMemory {
         self.newer.clients.insert(key, client);
     }
 
-    /// No client is forgotten that had an event after this time.
+    /// Returns how far back the memory reaches: every client with an event after this time is still remembered.
     pub fn since(&self) -> Instant {
         self.older.began
     }
@@ -185,7 +186,7 @@ impl ClientEventMemory {
         found.into_iter().rev().map(|(_, client_id)| client_id)
     }
 
-    /// The refused messages of all other clients, each with its client id.
+    /// Returns the rejected publishes of all clients other than `except`, each with its client id.
     pub fn refused_messages(&self, except: &str) -> impl Iterator<Item = (&str, &RememberedEvent)> {
         let except = self.hasher.hash_one(except);
         let others =
@@ -217,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_client_pushes_out_neither_others_nor_its_own_ending() {
+    fn many_rejections_evict_neither_other_clients_nor_the_clients_own_disconnect() {
         let now = Instant::now();
         let mut memory = ClientEventMemory::new(now);
         memory.add("quiet", event(LOST, None, now));
@@ -237,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_bounded_and_says_how_far_it_reaches() {
+    fn event_memory_is_bounded_and_reports_how_far_back_it_is_complete() {
         let (began, long) = (Instant::now(), "é".repeat(1000));
         let mut memory = ClientEventMemory::new(began);
         let at = |number| began + Duration::from_secs(number);

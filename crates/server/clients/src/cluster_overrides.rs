@@ -1,23 +1,25 @@
-//! Limits of a connection that the cluster decides, and not the configuration of this node. A connection keeps those it started with.
+//! Connection settings in which the cluster overrides this node's configuration. A connection keeps the values that applied when it was
+//! accepted.
 //!
 //! **Maximum packet size during an upgrade.** Each packet becomes a part of one log entry, and a 0.2.0 node accepts no entry larger than
 //! its own configuration allows: a larger one would stop its log. Until all nodes are upgraded, clients may send only what 0.2.0 accepts
 //! with this configuration. CONNACK announces that limit.
 //!
-//! **Control characters in properties**, **events** and **denied wills**: replicated settings.
+//! **Control characters in properties**, **events** and **denied wills** are handled as the cluster's replicated settings specify.
 
 use std::sync::Arc;
 
 use quartet_connection::Config;
 use quartet_replica::{ANY_ENTRY_SIZE, Limits, Replica};
 
-/// The largest overhead of a command over its packet in 0.2.0: its own fields, and the topic behind an alias.
+/// Maximum bytes by which a log command exceeds its packet in 0.2.0: the command's own fields, and the full topic that replaces a topic
+/// alias.
 const MARGIN: usize = 128 << 10;
 
-/// The last known decisions of the cluster.
+/// Adjusts the configuration of new connections to the cluster's version and replicated settings.
 #[derive(Debug)]
 pub(crate) struct ClusterOverrides {
-    /// The largest packet in bytes until all nodes are upgraded.
+    /// Maximum packet size in bytes while the cluster may still have 0.2.0 nodes.
     until_then: u32,
 }
 
@@ -59,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn large_packets_wait_for_the_last_old_node() {
+    fn packet_size_is_capped_until_the_cluster_version_allows_large_entries() {
         let limits = Limits { batch_bytes: 2 << 20, ..Limits::default() };
         let reloadable = ClusterOverrides::new(&limits);
         assert_eq!(reloadable.packet_size(10 << 20, 2), (2 << 20) - (128 << 10));

@@ -1,4 +1,5 @@
-//! The hashes of EMQX's built-in database. EMQX has the algorithm in its configuration; here each line names it.
+//! Password hashes imported from EMQX's built-in database. EMQX sets the algorithm in its configuration; in Quartet's format, each hash
+//! names its own.
 //!
 //! ```text
 //!   $emqx$sha256$suffix$salt$hash         one round; the salt is the `prefix`, the `suffix`, or `either`
@@ -17,7 +18,7 @@ use pbkdf2::pbkdf2_hmac;
 
 use super::MOST_ITERATIONS;
 
-/// The shortest key of PBKDF2 in bytes: shorter ones are easier to guess.
+/// Minimum length of a PBKDF2 output in bytes. With a shorter one, a matching password is easier to guess.
 const SHORTEST_KEY: usize = 10;
 
 /// A parsed hash of EMQX.
@@ -110,7 +111,7 @@ impl Method {
         if length < SHORTEST_KEY {
             return Err(format!("its hash has less than {SHORTEST_KEY} bytes; write it anew"));
         }
-        // Each block of the key takes all iterations.
+        // PBKDF2 runs all iterations for each block of output, so divide the limit by the number of blocks.
         let most = MOST_ITERATIONS / u32::try_from(length.div_ceil(block)).unwrap_or(u32::MAX);
         match iterations.parse::<NonZeroU32>() {
             Ok(iterations) if iterations.get() <= most => Ok(Self::Pbkdf2(derivation, iterations)),
@@ -123,7 +124,7 @@ impl Method {
 mod tests {
     use super::super::PasswordHash;
 
-    /// Made with `openssl dgst`, `openssl kdf` and libxcrypt.
+    /// Hashes of "pass word", generated with `openssl dgst`, `openssl kdf` and libxcrypt.
     const HASHES: &[&str] = &[
         "$emqx$md5$prefix$c2FsdA==$SqWFX41Bz58xQRB5f4mwFA==",
         "$emqx$sha$suffix$c2FsdA==$UFAL1Y6rU6p3E9OM0Q51KWVEkV0=",
@@ -142,7 +143,7 @@ mod tests {
     ];
 
     #[test]
-    fn only_the_password_matches() {
+    fn each_emqx_hash_format_matches_only_its_password() {
         for text in HASHES {
             let hash = PasswordHash::read(text).expect(text);
             assert!(hash.is_of(b"pass word"), "{text}");
@@ -151,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn the_position_of_the_salt_counts() {
+    fn hash_matches_only_with_the_right_salt_position_or_either() {
         for (text, right, wrong) in [(HASHES[0], "prefix", "suffix"), (HASHES[1], "suffix", "prefix")] {
             let matches = |position| {
                 PasswordHash::read(&text.replace(right, position)).expect(text).is_of(b"pass word")
@@ -161,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn short_and_costly_hashes_are_refused() {
+    fn truncated_malformed_or_too_expensive_hashes_are_rejected() {
         for (text, said) in [
             ("$emqx$sha256$prefix$$", "no whole hash"),
             ("$emqx$md5$middle$$AAAAAAAAAAAAAAAAAAAAAA==", "position"),

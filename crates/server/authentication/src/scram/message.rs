@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 /// The first message: `n,,n=user,r=nonce`.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ClientFirst<'a> {
-    /// `n,,` or `y,,`: without channel binding.
+    /// The GS2 header, `n,,` or `y,,`. Both mean that no channel binding is used.
     pub(super) header: &'a str,
     /// The message after the header.
     pub(super) bare: &'a str,
@@ -29,7 +29,7 @@ impl<'a> ClientFirst<'a> {
 /// The final message: `c=biws,r=nonce,p=proof`.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ClientFinal<'a> {
-    /// The header of the first message.
+    /// The GS2 header of the client's first message, repeated in `c=` and decoded from Base64.
     pub(super) header: Vec<u8>,
     pub(super) nonce: &'a str,
     pub(super) proof: Vec<u8>,
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn first_messages() {
+    fn client_first_message_is_parsed_unless_malformed_or_unsupported() {
         let read = |text| ClientFirst::read(text).map(|first| (first.header, first.user, first.nonce));
         assert_eq!(read("n,,n=ann,r=x"), Some(("n,,", "ann".to_owned(), "x")));
         assert_eq!(read("y,,n=a=2Cb=3Dc,r=x,e=1"), Some(("y,,", "a,b=c".to_owned(), "x")));
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn final_messages() {
+    fn client_final_message_requires_a_valid_header_nonce_and_proof() {
         let last = ClientFinal::read("c=biws,r=x,p=AAA=").expect("whole");
         assert_eq!(
             (last.header.as_slice(), last.nonce, last.proof.as_slice()),

@@ -1,4 +1,4 @@
-//! The example of RFC 7677, and variations of it.
+//! Tests of SCRAM, based on the example exchange in RFC 7677.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -14,7 +14,7 @@ const LAST: &str = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,
                     p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
 const SIGNATURE: &str = "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=";
 
-/// The user of the example, with the keys of its password and the example's salt.
+/// Loads a password file with the user, password and salt of the RFC 7677 example.
 fn scram() -> (Arc<ScramFile>, Arc<Guard>) {
     let salt = STANDARD.decode("W22ZaJ0SNY7soEsUEjb6gQ==").expect("base64");
     let keys = ScramKeys::of_password("pencil", &salt);
@@ -31,7 +31,7 @@ fn peer() -> ClientPeer {
     ClientPeer { address: (Ipv4Addr::LOCALHOST, 1).into(), certificate: None }
 }
 
-/// A client that receives the nonce of the example.
+/// Starts an exchange that uses the server nonce of the RFC 7677 example.
 fn begin((file, guard): &(Arc<ScramFile>, Arc<Guard>), peer: ClientPeer) -> ScramExchange {
     ScramExchange {
         nonce: NONCE.to_owned(),
@@ -52,7 +52,7 @@ async fn say(proving: &mut ScramExchange, text: &str) -> Result<(bool, String), 
 }
 
 #[tokio::test]
-async fn the_example_of_the_standard() {
+async fn rfc_7677_example_succeeds_and_cannot_be_replayed() {
     let scram = scram();
     let mut proving = begin(&scram, peer());
     assert_eq!(say(&mut proving, FIRST).await, Ok((false, CHALLENGE.to_owned())));
@@ -64,7 +64,7 @@ async fn the_example_of_the_standard() {
 }
 
 #[tokio::test]
-async fn variations_of_the_example_are_refused() {
+async fn wrong_proof_nonce_header_or_certificate_name_is_rejected() {
     let scram = scram();
     for (last, code) in [
         (LAST.replace("p=dH", "p=dI"), 0x86),
@@ -88,7 +88,7 @@ async fn variations_of_the_example_are_refused() {
 
 /// Unknown users receive a challenge like all others, always with the same salt.
 #[tokio::test]
-async fn unknown_users_look_like_known_ones() {
+async fn unknown_user_gets_a_stable_plausible_challenge_and_is_then_rejected() {
     let scram = scram();
     let first = FIRST.replace("n=user", "n=nobody");
     let (_, challenge) = say(&mut begin(&scram, peer()), &first).await.expect("a challenge");
@@ -98,9 +98,9 @@ async fn unknown_users_look_like_known_ones() {
     assert_eq!(say(&mut proving, LAST).await, Err(0x86));
 }
 
-/// Wrong proofs count like wrong passwords.
+/// Wrong SCRAM proofs are throttled like wrong passwords.
 #[tokio::test]
-async fn guesses_are_held_off() {
+async fn scram_login_is_throttled_after_repeated_failures() {
     let scram = scram();
     for _ in 0..10 {
         scram.1.was_wrong(peer().address.ip(), "user");
@@ -109,7 +109,7 @@ async fn guesses_are_held_off() {
 }
 
 #[test]
-fn keys_are_written_and_read() {
+fn scram_keys_round_trip_through_text_and_malformed_keys_are_rejected() {
     let keys = ScramKeys::make(b"pencil");
     let text = keys.to_string();
     let read = PasswordHash::read(&text).expect("keys");
