@@ -7,9 +7,9 @@
 //! ```
 //! The transport is plain TCP, or what the listener adds: PROXY header, TLS, WebSocket (`transport_setup.rs`).
 //!
-//! The order of waiting bounds memory. The socket is read only with a permit of the proposal window. No packet is taken from the
-//! mailbox while much output waits for the client, but the socket is still read. So a slow leader slows publishers down, and a slow
-//! subscriber affects only itself.
+//! Backpressure bounds the memory. The socket is read only with a permit, which reserves space among this node's uncommitted proposals.
+//! While much output waits for the client, no packet is taken from the mailbox (the connection's queue of outgoing packets), but the socket
+//! is still read. So a slow leader slows publishers down, and a slow subscriber affects only itself.
 
 mod admitting;
 mod authenticating;
@@ -78,15 +78,15 @@ use unanswered_connect::UnansweredConnect;
 pub use unanswered_connect::disconnect;
 use uploading::Uploading;
 
-/// How long a closed socket is still read, and the data discarded. Unread data at the close makes the system reset the connection, and the
-/// client would lose the last packet, which holds the reason.
+/// How long a closing socket's input is still read and discarded. Closing with unread data sends a TCP reset, and the client would lose the
+/// last packet, which holds the disconnect reason.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// How long sending the last bytes may take. A client that has stopped reading does not receive the reason.
+/// Timeout for sending the last bytes before a close. A client that has stopped reading does not receive the disconnect reason.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Serves an accepted socket until it ends. `permit` counts it among the connections of the node. The client connected after the entry
-/// `arrived_after` was applied here.
+/// Spawns the task that serves an accepted socket. `permit` is its slot under the node's connection limit. `arrived_after` is a log index
+/// that this node had applied before the client connected.
 pub(crate) fn spawn(
     context: &Arc<ClientContext>,
     entrance: &Arc<OpenListener>,
@@ -103,7 +103,8 @@ pub(crate) fn spawn(
     let over = move |orphan: Option<UnansweredConnect>| {
         drop(permit);
         if let Some(orphan) = orphan {
-            // A stop of the node does not wait for this: the end of its boot ends the session too.
+            // Spawned outside the task tracker, so shutdown does not wait for it: the cluster detaches the session anyway when this process
+            // ends.
             tokio::spawn(orphan.wait());
         }
     };
@@ -118,22 +119,22 @@ pub(crate) fn spawn(
     }
 }
 
-/// Where a connection comes in.
+/// How a connection reached the node: through an MQTT listener, or as an operator through the HTTP API.
 enum Entrance<'a> {
     Listener(&'a Listener),
     Api(OperatorLogin),
 }
 
-/// The gauges that a connection is in.
+/// Which metrics gauges currently count a connection.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum CountedAs {
     Socket,
-    /// A socket, and a client that has its CONNACK.
+    /// Counted both as an open socket and as a connected client, because it has received its CONNACK.
     Client,
     Closed,
 }
 
-/// Everything of one connection except its socket.
+/// All state of one client connection except its socket.
 struct Task {
     context: Arc<ClientContext>,
     /// The configuration in force when the connection was accepted.
@@ -142,30 +143,30 @@ struct Task {
     /// Address and certificate name of the client.
     peer: ClientPeer,
     anonymous: bool,
-    /// The tenant that the listener names.
+    /// The tenant that the listener assigns to its clients, if any.
     listener_tenant: Option<Arc<str>>,
-    /// Present if the connection comes through the HTTP API.
+    /// The operator's identity, if the connection comes through the HTTP API.
     operator: Option<Box<OperatorLogin>>,
     connection: Connection,
     mailbox: Arc<Mailbox>,
-    /// Taken from the mailbox and not processed yet.
+    /// Outgoing packets and close requests that were taken from the mailbox, but not processed yet.
     items: VecDeque<MailboxItem>,
-    /// Whether the connection's end is among `items`; `None` until they are searched for what is urgent.
+    /// Caches whether `items` contains a request to end the connection. `None` until `handle_urgent_items` has scanned them.
     items_have_end: Option<bool>,
-    /// Messages of the first items that are being read from disk. The items wait for them.
+    /// The running disk read of the messages for the first `items`. No item is processed until it finishes.
     fetching: Option<Fetching>,
-    /// The bytes of the small messages that were fetched for `items`.
+    /// The memory reservation for the small messages that were read from disk for `items`.
     read_ahead: Option<Charge>,
     download: Option<Box<Download>>,
-    /// The end of the connection waits behind other packets, and overtakes them at this time.
+    /// If a close request is queued behind unsent packets: the deadline at which those packets are skipped and the connection ends.
     ends_at: Option<Instant>,
     /// The state of the client's authentication.
     authenticating: Authenticating,
-    /// When the first check of its credentials began.
+    /// When the first check of the client's credentials began.
     checked_since: std::time::Instant,
     /// Bytes that were read and not processed yet.
     buffer: BytesMut,
-    /// The place of the large packet that is being read, if any.
+    /// The memory reservation for a large incoming packet, if one is being read.
     uploading: Uploading,
     /// The largest packet that the client may send, in bytes.
     largest_packet: u32,
@@ -174,15 +175,15 @@ struct Task {
     outputs: Vec<Output>,
     outgoing: WriteBuffer,
     alarm: Option<Instant>,
-    /// Present while the socket takes less than is due.
+    /// Tracks the client's progress while its socket cannot accept all pending output; otherwise `None`.
     stall: Option<Box<Stall>>,
-    /// The permit for proposals without a read: the end of the connection, and discarded messages.
+    /// The permit for Raft proposals that no socket read causes: the disconnect, and reports of discarded messages.
     end_permit: ProposalPermit,
     /// The client's CONNECT, until CONNACK.
     connecting: Option<Box<PendingConnect>>,
-    /// Present until CONNECT is read.
+    /// The socket's slot among those that have not sent CONNECT yet. `None` once CONNECT is read.
     half_open: Option<HalfOpenSocket>,
-    /// The slot among the connections of this address, where these are limited.
+    /// The connection's slot under the limit of connections per IP address, if there is such a limit.
     place: Option<AddressSlot>,
     counted: CountedAs,
     /// The client's permissions by the ACL.
@@ -191,7 +192,7 @@ struct Task {
     protocol: ProtocolLabel,
     /// The session given by CONNACK, until it is released or taken over.
     session: Option<SessionSlot>,
-    /// The topic of its will.
+    /// The topic of the client's will message, if it has one.
     will_topic: Option<Topic>,
     handshake_clock: HandshakeClock,
     open_handshakes: OpenHandshakes,
@@ -200,7 +201,7 @@ struct Task {
     open_subscribes: OpenSubscribes,
 }
 
-/// A task that ends in any way, by a panic too, leaves nothing behind on this node and detaches its session.
+/// Removes the connection's mailbox and detaches its session, however the task ends, even by a panic.
 impl Drop for Task {
     fn drop(&mut self) {
         self.context.mailboxes.remove(self.id.serial);
@@ -213,7 +214,8 @@ impl Drop for Task {
 }
 
 impl Task {
-    /// In a box: each `async fn` that takes the task by value would keep room for a copy of it.
+    /// Creates the task's state. It is boxed, because each `async fn` that takes it by value would otherwise reserve space for its own
+    /// copy.
     fn new(context: Arc<ClientContext>, entrance: Entrance<'_>, address: SocketAddr) -> Box<Self> {
         let id = context.next_id();
         let reloadable = context.reloadable();
@@ -282,7 +284,8 @@ impl Task {
         Box::new(task)
     }
 
-    /// Runs until the socket is closed. Returns the connection if the answer to its CONNECT is still to come.
+    /// Drives the connection until its socket is closed. Returns `Some` if the proposed CONNECT is still unanswered, so that the caller can
+    /// release its session later.
     async fn run(mut self: Box<Self>, mut transport: impl Transport) -> Option<UnansweredConnect> {
         let mut permit: Option<BoxFuture<'static, ProposalPermit>> = None;
         let sleep = tokio::time::sleep_until(Instant::now());
@@ -345,7 +348,8 @@ impl Task {
                 answer = authenticating::wait(&mut self.authenticating) => self.authenticated(answer),
                 way = connecting::wait(&mut self.connecting) => self.admitted(&mut transport, way),
                 () = self.mailbox.finish.requested(), if !self.connection.is_awaited() => self.connection.set_awaited(true),
-                // Always polled: a permit that is granted and not taken would be missing for all others.
+                // Always poll a requested permit: if it were granted but never taken, its capacity would be unavailable to other
+                // connections.
                 taken = wait(&mut permit), if permit.is_some() => {
                     permit = None;
                     match reading {
@@ -372,7 +376,8 @@ impl Task {
                     Reading::Buffered | Reading::Paused | Reading::Closed => {}
                 },
                 () = evicted(&self.half_open), if self.half_open.is_some() => {
-                    // The CONNECT may lie in the socket or wait for a permit. Such a socket is not closed.
+                    // Too many sockets have not sent CONNECT. Close this one, unless its CONNECT is already in the socket or waits for a
+                    // permit.
                     if permit.is_none() && self.drain(&mut transport) && self.half_open.is_some() {
                         self.input(Input::Stop(StopReason::HalfOpen));
                     }
@@ -405,7 +410,7 @@ impl Task {
         }
     }
 
-    /// Counts and logs the end of the socket, once.
+    /// Updates the metrics and the log for the closed socket. Later calls do nothing.
     fn closed(&mut self) {
         match std::mem::replace(&mut self.counted, CountedAs::Closed) {
             CountedAs::Socket => {}
@@ -426,7 +431,8 @@ impl Task {
         self.remember_end();
     }
 
-    /// Handles an input that can only propose the end of the connection and discarded messages.
+    /// Passes an input to the connection without taking a proposal permit. The input may only cause proposals of the disconnect, or of
+    /// discarded messages.
     fn input(&mut self, input: Input<'_>) {
         let now = self.context.instant(Instant::now());
         self.connection.handle(now, input, &mut self.outputs);
@@ -463,7 +469,7 @@ impl Task {
                     self.report_refused(RefusedRequest::Filters(ReasonCode::QuotaExceeded), None);
                 }
                 Output::Slowed => self.context.metrics.limit_reached("publishes_per_second"),
-                // The loop asks the connection.
+                // Nothing to do here: the loop in `run` checks `disconnect_reason()` itself.
                 Output::Close(_) => {}
             }
         }
@@ -479,7 +485,7 @@ impl Task {
         }
     }
 
-    /// Adds to CONNECT and DISCONNECT what only their events need.
+    /// Adds the client's address to Connect commands and the reason to Disconnect commands. Only `$events` messages need these fields.
     fn add_event_fields(&self, outputs: &mut [Output]) {
         for output in outputs {
             if let Output::Propose(ConnectionCommand::Connect(connect)) = output {
@@ -493,19 +499,20 @@ impl Task {
         }
     }
 
-    /// Routes a QoS 0 message beside the log, or through the log where it has to follow another message that is there.
+    /// Sends a QoS 0 message directly to its subscribers' nodes, or through the Raft log if it must not overtake an earlier message there.
     fn route(&mut self, session: SessionSlot, mut message: Message, permit: Option<&mut ProposalPermit>) {
         self.trace(|| packet_text::of_qos0(&message));
         if !self.may_publish(&message) {
             return self.context.metrics.dropped(MessageDropped::NotAuthorized);
         }
-        // A retained message comes here only while disk is short. It must not leave an older value standing.
+        // A message with RETAIN gets here only while disk space is low. Keep the flag only if the topic has a retained value, which would
+        // otherwise become stale.
         message.retain =
             message.retain && self.context.replica.read(|broker| broker.retained(&message.topic).is_some());
         if !message.retain {
             self.count_topic(&message);
         }
-        // For a client that has closed, perhaps long ago, the log decides whether the message still counts.
+        // If the client has closed its socket, perhaps long ago, use the Raft log, which decides whether the connection may still publish.
         let behind = self.connection.has_left() || self.connection.has_qos0_in_log();
         let logged = match behind || message.retain {
             true => Some(message),
@@ -528,7 +535,7 @@ impl Task {
         self.context.traces.tell(self.connection.client_id(), text);
     }
 
-    /// Counts a client that has received its CONNACK, or has gone.
+    /// Updates the gauge of connected clients after this client has received its CONNACK or has disconnected.
     fn count_client(&mut self) {
         match (self.counted, self.connection.client_id().filter(|_| self.connection.is_connected())) {
             (CountedAs::Socket, Some(client_id)) => {
@@ -546,7 +553,8 @@ impl Task {
         }
     }
 
-    /// Explains to the operator why a dashboard stays empty. It is a warning, so that the log's limit for repeated lines applies.
+    /// Logs a denied `$SYS` subscription, so that the operator learns why a dashboard stays empty. It is a warning, so that the rate limit
+    /// for repeated log lines applies.
     fn log_system_denied(&self) {
         self.context.metrics.system_denied.inc();
         tracing::warn!(
@@ -555,7 +563,8 @@ impl Task {
         );
     }
 
-    /// For a CONNECT that is not proposed now, returns the input that says why.
+    /// Proposes a command to the Raft log. For a CONNECT that is deferred or rejected instead, returns the input that tells the connection
+    /// why.
     fn propose(
         &mut self,
         mut command: ConnectionCommand,
@@ -567,7 +576,7 @@ impl Task {
         if let ConnectionCommand::Connect(connect) = command {
             return self.connect(connect, permit);
         }
-        // Before the verdict, which removes the payload.
+        // Trace the command before the ACL check, which strips the payload from a denied PUBLISH.
         self.trace(|| packet_text::of_command(&command));
         if let ConnectionCommand::Publish(publish) = &mut command {
             self.judge(publish);

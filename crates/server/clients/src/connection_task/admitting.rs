@@ -1,4 +1,5 @@
-//! Asks this node's registry about a CONNECT: which tenant the client has, and whether it is refused. The log judges it again.
+//! Checks a CONNECT against this node's copy of the users, tenants and bans, to find the client's tenant and to reject it early. The state
+//! machine checks again when the CONNECT is applied.
 
 use quartet_broker::{CloseReason, Connect};
 use quartet_connection::{ConnectRefusal, Input};
@@ -6,10 +7,10 @@ use quartet_connection::{ConnectRefusal, Input};
 use super::Task;
 
 impl Task {
-    /// Puts the client into its tenant, or returns the input that refuses it.
+    /// Assigns the client to its tenant, and checks that it may connect. The error is the connection input that rejects the client.
     pub(super) fn ask_registry(&mut self, connect: &mut Connect) -> Result<(), Input<'static>> {
         let Self { context, connection, listener_tenant, .. } = self;
-        // A node that does not serve may have an old registry, so its client is only told to try again.
+        // A node that is not serving may have outdated users and bans, so it makes the client retry instead of rejecting it for good.
         let is_current = context.serves();
         let refuse = |why| match is_current {
             true => Input::Closed(CloseReason::Revoked(why)),

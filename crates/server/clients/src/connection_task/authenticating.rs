@@ -1,4 +1,4 @@
-//! Authenticates the client of a connection: one step at a time, while the task goes on with everything else.
+//! Runs a connection's authentication one step at a time, without blocking the rest of the connection task.
 
 use std::sync::Arc;
 
@@ -16,25 +16,25 @@ use quartet_authentication::{Exchange, LoginRequest};
 
 #[derive(Default)]
 pub(super) enum Authenticating {
-    /// None is in progress.
+    /// No authentication is in progress.
     #[default]
     No,
     /// The client has to answer a challenge.
     AtClient(Box<dyn Exchange>),
-    /// The mechanism or a check is at work.
+    /// The node is checking the credentials, or computing the next step of an AUTH exchange.
     AtMechanism(BoxFuture<'static, (Option<Box<dyn Exchange>>, AuthAnswer)>),
 }
 
 pub(super) enum AuthAnswer {
-    /// The answer of the mechanism or check.
+    /// The result of the credential check, or of a step of the AUTH exchange.
     Of(AuthenticationResult),
-    /// The check was not called: the node could not accept clients for too long.
+    /// The credentials were not checked, because the node stayed unable to accept clients for too long.
     Refused(ConnectRefusal),
-    /// The check was not called: the client is banned.
+    /// The credentials were not checked, because the client is banned.
     Banned,
 }
 
-/// Waits for the answer; for ever if none is expected.
+/// Waits for the result of the running authentication step. Never returns if none is running.
 pub(super) async fn wait(authenticating: &mut Authenticating) -> AuthAnswer {
     let Authenticating::AtMechanism(thinking) = authenticating else { return std::future::pending().await };
     let (exchange, answer) = thinking.await;
@@ -50,7 +50,7 @@ pub(super) async fn wait(authenticating: &mut Authenticating) -> AuthAnswer {
 }
 
 impl Task {
-    /// Finds out who the client is.
+    /// Starts checking the credentials of a CONNECT. Returns an input for the connection if the check is deferred or refused.
     pub(super) fn identify(&mut self, credentials: ClientCredentials) -> Option<Input<'static>> {
         if let Some(login) = &self.operator {
             let answer = AuthAnswer::Of(login.identify(&credentials));
@@ -65,7 +65,7 @@ impl Task {
         })
     }
 
-    /// Passes one step of the client to its mechanism.
+    /// Passes the client's next message of an enhanced authentication exchange to the mechanism, such as SCRAM.
     pub(super) fn authenticate(&mut self, step: AuthenticationStep) -> Option<Input<'static>> {
         let begun = match std::mem::take(&mut self.authenticating) {
             Authenticating::AtClient(exchange) if !step.begins => Some(exchange),
@@ -90,8 +90,9 @@ impl Task {
         None
     }
 
-    /// Runs the first check of a client once this node could accept it: hashes are expensive, and the users that a node knows before then
-    /// may be out of date. A banned client cannot try passwords. Returns the input that says that it waits.
+    /// Starts a client's first credential check, but only once this node can accept the client: hashing is expensive, and until then the
+    /// node's users may be outdated. A banned client is rejected without a check. Returns an input for the connection if the CONNECT is
+    /// deferred or refused.
     fn check<F>(
         &mut self,
         client_id: Utf8String,
@@ -119,7 +120,7 @@ impl Task {
             }
             let user = user.as_ref().map_or("", Utf8String::as_str);
             let is_banned = |broker: &Broker| {
-                // Whose client id this is shows only after the check.
+                // With tenants, ignore client id bans here: the tenant that the id belongs to is known only after authentication.
                 let client_id = if broker.registry().tenants().is_empty() { client_id.as_str() } else { "" };
                 broker.registry().bans().of(client_id, user, Some(address), broker.date()).is_some()
             };
@@ -132,7 +133,7 @@ impl Task {
         verdict
     }
 
-    /// Gives the answer to the connection.
+    /// Passes the result of an authentication step to the connection's state machine.
     pub(super) fn authenticated(&mut self, answer: AuthAnswer) {
         if let AuthAnswer::Of(AuthenticationResult::Success { identity, .. }) = &answer
             && identity.secret.is_none()

@@ -1,4 +1,4 @@
-//! Takes a CONNECT from the read to its proposal, with everything that it may have to wait for.
+//! Handles a CONNECT between reading it and proposing it to the Raft log, including any waits in between.
 //!
 //! ```text
 //!   read ─► admitted now? ─► session owned? ─────────────────► proposed ─► CONNACK
@@ -6,8 +6,8 @@
 //!            ▼                ▼ until all its input is proposed    ▼ proposed again
 //!          held for a while, then closed without an answer (`connection/disconnect_reason.rs`)
 //! ```
-//! Nearly every CONNECT passes at once. Data that the client sends in the meantime is read ahead, and a close is noticed.
-//! `connection/presence.rs` says when it may still take over a session.
+//! Nearly every CONNECT is proposed immediately. While one waits, the socket is still read, to buffer further data and to notice a close.
+//! `connection/presence.rs` defines when a delayed CONNECT may still take over a session.
 
 use std::net::IpAddr;
 use std::ops::ControlFlow;
@@ -32,14 +32,14 @@ use quartet_edge::limits::connects::AddressSlot;
 use quartet_edge::transport::Transport;
 use quartet_metrics::limits_reached;
 
-/// Pause between two checks whether a held CONNECT may pass.
+/// Interval between attempts to admit a CONNECT that the node cannot accept yet.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// How long a CONNECT waits for the input of an earlier connection: far longer than a healthy node takes, and shorter than the time-outs of
-/// clients.
+/// How long a CONNECT waits until the remaining packets of the client's previous connection are proposed. This is far longer than a healthy
+/// node needs, and shorter than clients' timeouts.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A CONNECT until its CONNACK.
+/// A CONNECT that has been read, but not yet answered with CONNACK.
 pub(super) struct PendingConnect {
     connect: Connect,
     /// The previous connection of the client on this node.
@@ -48,11 +48,11 @@ pub(super) struct PendingConnect {
     waiting: Option<BoxFuture<'static, Result<ConnectPermit, ConnectRefusal>>>,
 }
 
-/// Everything that a proposal of the CONNECT needs.
+/// The resources that a waiting CONNECT has acquired, and with which it can now be proposed.
 pub(super) struct ConnectPermit {
     permit: ProposalPermit,
     place: Option<AddressSlot>,
-    /// The owner of the session that the CONNECT has waited for.
+    /// The connection that owned the session, and whose remaining packets this CONNECT has waited for.
     finished: Option<ConnectionId>,
 }
 
@@ -73,7 +73,8 @@ pub(super) async fn wait(
 }
 
 impl ClientContext {
-    /// Why a CONNECT cannot be accepted now, if so. A client that resumes its session is let in above the memory mark: it empties a queue.
+    /// Returns why this node cannot accept a CONNECT now, if so. A client that resumes a session is admitted even when memory is short,
+    /// because it will drain its queue.
     fn refusal(&self, client_id: &Utf8String, clean_start: bool) -> Option<ConnectRefusal> {
         let resumes = || !clean_start && self.replica.has_lasting_session(client_id);
         match (self.serves(), self.memory.refuses_connects()) {
@@ -83,7 +84,8 @@ impl ClientContext {
         }
     }
 
-    /// The same before the client is identified. Clean Start is judged later, and so is the session if the client may have a tenant.
+    /// Like `refusal`, but before authentication. Clean Start is checked later. So is a memory shortage if the cluster has tenants, because
+    /// the client's session is not known yet.
     pub(super) fn early_refusal(&self, client_id: &Utf8String) -> Option<ConnectRefusal> {
         let is_certain = |refusal: &ConnectRefusal| {
             *refusal != ConnectRefusal::Memory
@@ -104,7 +106,8 @@ impl ClientContext {
         Ok(())
     }
 
-    /// Reserves a place among the held CONNECTs; `None` if there are too many, or if other nodes can serve at once.
+    /// Reserves a slot for a CONNECT to wait until this node can accept it. `None` if too many are waiting, or if the client should try
+    /// another node because this one is unhealthy or a standby.
     pub(super) fn hold(&self) -> Option<OwnedSemaphorePermit> {
         if matches!(*self.replica.serving().borrow(), Serving::Sick(_))
             || self.replica.stands_by() && !self.serves()
@@ -130,8 +133,8 @@ impl ClientContext {
         }
     }
 
-    /// Waits until the input of other connections with this client id is proposed. Commands that wait for their turn may take any time.
-    /// Returns the last owner of the session that it has waited for.
+    /// Waits until other connections with this client id have proposed all their input. The timeout is extended while their commands are
+    /// still queued for proposal. Returns the last session owner that was waited for.
     async fn finish_others(
         &self,
         client_id: &Utf8String,
@@ -151,7 +154,8 @@ impl ClientContext {
         }
     }
 
-    /// One round of that wait. The wait continues if another node has to be asked again.
+    /// Asks the client's other connections to propose their remaining input, as one round of `finish_others`. Returns `Continue` if another
+    /// node must be asked again.
     async fn ask_others(
         &self,
         client_id: &Utf8String,
@@ -162,7 +166,7 @@ impl ClientContext {
             seen.finish.request().await;
             self.replica.wait_for_turns(seen.serial, 0).await;
         }
-        // A later CONNECT of the client may be applied during the wait.
+        // Loop, because another CONNECT with this client id may be applied during the wait and change the session's owner.
         let mut finished = None;
         while let Some(owner) = self.replica.owner_of(client_id).filter(|owner| finished != Some(*owner)) {
             if Some(owner.origin()) == self.origin() {
@@ -182,13 +186,13 @@ impl ClientContext {
 }
 
 impl Task {
-    /// Proposes a CONNECT, or returns the input that says why not.
+    /// Proposes a CONNECT. If it is deferred or rejected instead, returns the input that tells the connection so.
     pub(super) fn connect(
         &mut self,
         mut connect: Connect,
         permit: Option<&mut ProposalPermit>,
     ) -> Option<Input<'static>> {
-        // A ban of addresses must not lock operators out of the console.
+        // Omit the address for operators, so that an address ban cannot lock them out of the console.
         connect.login.address = self.operator.is_none().then(|| self.peer.address.ip().to_canonical());
         self.mailbox
             .lacks_login
@@ -244,7 +248,8 @@ impl Task {
         verdict
     }
 
-    /// Waits for admission (if the CONNECT is held), for the input of other connections, and for a permit.
+    /// Returns the future that a deferred CONNECT waits on: for admission if not yet granted, then for the client's other connections to
+    /// propose their input, then for a proposal permit.
     fn way(
         &self,
         connect: &Connect,
@@ -309,7 +314,8 @@ impl Task {
         self.propose_connect(&mut permit);
     }
 
-    /// The log refuses a CONNECT for an owner that it cannot have known. One that was applied just after the wait needs another wait.
+    /// If another connection took the session just after the wait, waits again and returns `true`. The state machine would reject a CONNECT
+    /// that predates the session's current owner.
     fn waits_for_later_owner(&mut self, finished: Option<ConnectionId>) -> bool {
         let has_later_owner = |pending: &mut Box<PendingConnect>| {
             self.context
@@ -334,7 +340,7 @@ impl Task {
             connect.read_at = connect.read_at.max(seen.finish.connected_at());
         }
         let command = ConnectionCommand::Connect(connect.clone());
-        // A takeover publishes the will of the old connection, which is most likely the same.
+        // A takeover publishes the old connection's will. Estimate that cost from this CONNECT's will topic, which is most likely the same.
         let will =
             self.will_topic.as_ref().filter(|_| self.context.replica.owner_of(&connect.client_id).is_some());
         self.handshake_clock.sent(&command, &self.context.metrics.handshakes);
@@ -342,7 +348,7 @@ impl Task {
         self.context.replica.propose_with_will(permit, &command, will);
     }
 
-    /// Returns whether a CONNECT that was superseded waits for another try.
+    /// Schedules a retry of a CONNECT that another CONNECT superseded, if a retry is allowed. Returns whether it did.
     pub(super) fn tries_again(&mut self) -> bool {
         let Some(connecting) = self.connecting.take() else { return false };
         if !self.connection.tries_connect_again(!self.buffer.is_empty()) {

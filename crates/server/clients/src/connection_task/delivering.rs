@@ -12,7 +12,7 @@ use quartet_edge::transport::Transport;
 impl Task {
     pub(super) fn handle_items(&mut self, transport: &mut impl Transport) {
         if self.items.is_empty() {
-            // As in the mailbox, the ring begins at its first place again.
+            // `clear` resets the empty ring buffer to its first slot, which is probably still in the CPU cache.
             self.items.clear();
             self.mailbox.take(&mut self.items);
             self.charge_taken();
@@ -40,7 +40,8 @@ impl Task {
         self.carry_out(None);
     }
 
-    /// Handles what must not wait behind the packets of a slow client, or behind one that waits for memory.
+    /// Handles the mailbox items that must not wait behind blocked packets: confirmations of routed QoS 0 messages, and requests to end the
+    /// connection.
     pub(super) fn handle_urgent_items(&mut self) {
         let (mut routed, mut is_ending) = self.mailbox.take_urgent();
         is_ending |= *self.items_have_end.get_or_insert_with(|| {
@@ -57,7 +58,7 @@ impl Task {
         }
     }
 
-    /// Ends the connection without the packets that wait before its end. Its session keeps those at QoS 1 and 2.
+    /// Handles a queued close request now, skipping the packets ahead of it. The session keeps the skipped QoS 1 and 2 messages.
     pub(super) fn skip_to_end(&mut self) {
         let taken =
             self.items.iter().position(MailboxItem::is_end).and_then(|index| self.items.remove(index));
@@ -71,7 +72,7 @@ impl Task {
             MailboxItem::Packet { packet, message } => {
                 if let ServerPacket::ConnAck { session, .. } = &packet {
                     self.session = Some(*session);
-                    // The node may have read CONNECT before it had replayed its log.
+                    // Refresh the cluster version: the node may have read the CONNECT before it had replayed its log.
                     self.follow_cluster_version();
                 }
                 self.send_window.sent(&packet);
@@ -92,7 +93,7 @@ impl Task {
                     self.carry_out(None);
                 }
             }
-            // `next_item` adds the message before this item is processed.
+            // On an open socket, `next_item` has already turned a `Stored` item into a `Packet` with its message.
             MailboxItem::Stored { packet, .. } => self.input(Input::Delivered { packet, message: None }),
             MailboxItem::Close(CloseReason::Superseded) if self.tries_again() => {}
             MailboxItem::Close(reason) => {

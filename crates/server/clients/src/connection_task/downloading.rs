@@ -1,7 +1,8 @@
-//! A slow client gives its large payload back while others wait for memory. It keeps the next part, and fetches the message again for each
-//! further one. So those that hold most wait, and a few dozen slow downloads keep no quick client waiting.
+//! Frees the memory of a large message that a slow client is receiving, if other connections wait for memory. The connection keeps only the
+//! next part of the payload, and fetches the message again for each further part. So a few dozen slow downloads cannot keep fast clients
+//! waiting.
 //!
-//! That needs QoS 1 or 2, where the store has the message until the client has acknowledged it.
+//! This works only at QoS 1 and 2, where the message stays stored until the client has acknowledged it.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -14,22 +15,22 @@ use tokio::time::Instant;
 use super::{Task, fetching};
 use crate::loans::{Loan, LoanKey};
 
-/// A client is slow if it needs longer for one message.
+/// A client counts as slow if receiving one large message takes it at least this long.
 const SLOW: Duration = Duration::from_secs(1);
 
-/// A payload is sent in so many parts at most, since each costs a read of all of it.
+/// Maximum number of parts that a payload is split into, because each part costs a read of the whole message.
 const PARTS: usize = 32;
 
-/// The smallest part: far more than TLS has taken ahead.
+/// Minimum size of a payload part, in bytes. It is far more than the TLS layer may already have buffered.
 const SMALLEST_PART: usize = 64 << 10;
 
-/// The last large message that was given to the socket.
+/// Tracks the latest large message queued for the socket, so that its memory can be released if the client is slow.
 pub(super) struct Download {
     handle: MessageHandle,
     size: usize,
     since: Instant,
     loan: Weak<Loan>,
-    /// The address at which its payload ends.
+    /// The memory address of the payload's end, which identifies the payload in the write buffer.
     end: usize,
     state: State,
 }
@@ -41,7 +42,8 @@ enum State {
 }
 
 impl Task {
-    /// Notes a message that was lent under the key of `stored_as`.
+    /// Starts tracking a large outgoing message at QoS 1 or 2. `stored_as` is the key of its loan (the copy in memory that all receivers
+    /// share).
     pub(super) fn begin_download(
         &mut self,
         packet: &ServerPacket,
@@ -74,14 +76,15 @@ impl Task {
         }));
     }
 
-    /// After a write: gives the payload back, or fetches its rest.
+    /// Called after each socket write. Releases the large payload of a slow client, or fetches it again once the kept part has been sent.
     pub(super) fn follow_download(&mut self) {
         let Some(download) = self.download.as_mut().filter(|_| self.fetching.is_none()) else { return };
         let (account, part) = (&self.context.memory.payloads, (download.size / PARTS).max(SMALLEST_PART));
         match download.state {
             State::Lent if self.stall.is_none() => self.download = None,
             State::Lent => {
-                // While the loan lives, no other payload has its address. The parts of many readers would take more than it does.
+                // While the shared copy (the loan) is alive, no other payload can have its address. Release it only if one part for each of
+                // its readers takes no more memory than the copy itself.
                 let Some(loan) = download.loan.upgrade() else { return };
                 let pays = Arc::strong_count(&loan) * part <= download.size;
                 if pays
@@ -100,7 +103,7 @@ impl Task {
         }
     }
 
-    /// Takes a fetched message, if it was fetched for its rest.
+    /// Continues a partly sent payload with the message that was fetched again. Returns `false` if the fetch was not for such a payload.
     pub(super) fn resume_download(&mut self, message: Option<&Message>) -> bool {
         let Some(download) = self.download.take_if(|download| matches!(download.state, State::Fetching))
         else {
@@ -111,7 +114,8 @@ impl Task {
                 self.outgoing.resume(&message.payload);
                 self.note_download(download.handle, download.handle, message, download.since);
             }
-            // The session has gone on without this connection, or the message is damaged. Half a packet cannot be taken back.
+            // The message is gone because the session has moved on, or it is damaged. Part of the packet is already sent, so the connection
+            // must close.
             None => {
                 self.outgoing.close();
                 self.skip_to_end();

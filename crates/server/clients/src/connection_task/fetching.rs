@@ -1,8 +1,8 @@
-//! Fetches stored messages when their packets are next: from memory, or from disk on threads that may block.
+//! Loads stored messages just before their packets are sent: from memory, or from disk on blocking threads.
 //!
-//! A queue of a million messages does not stay in memory, and neither `apply` nor the runtime of the connections waits for the disk. Later
-//! packets wait too, so that the order stays. Bytes are reserved before they are read (`edge/limits/payloads.rs`). Small messages are read
-//! in batches, and a large one alone, as a loan (`loans.rs`).
+//! This keeps a queue of a million messages out of memory, and neither `apply` nor the async runtime waits for the disk. Later packets wait
+//! for a fetch, to preserve the order. Memory is reserved before reading (`edge/limits/payloads.rs`). Small messages are read in batches. A
+//! large one is read alone, into a copy that all its receivers share (`loans.rs`).
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -17,17 +17,17 @@ use crate::context::ClientContext;
 use crate::loans::LoanKey;
 use crate::mailbox::MailboxItem;
 
-/// The memory of a message beside its bytes.
+/// Estimated memory overhead per message in bytes, on top of its own size.
 const MESSAGE_COST: usize = 256;
 
-/// The fetch for the first stored items. It is a task of its own, since other connections may wait for it.
+/// A running read of stored messages. It is a separate task, because other connections may wait for the same message.
 pub(super) type Fetching = AbortOnDropHandle<Fetched>;
 
-/// The messages of the first stored items, in order.
+/// The result of a fetch: the messages for the first `MailboxItem::Stored` items, in order.
 #[derive(Default)]
 pub(super) struct Fetched {
     messages: Vec<Option<Arc<Message>>>,
-    /// For a batch. A loan has its own.
+    /// The memory reservation for a batch of small messages. `None` for a large message, whose shared copy has its own.
     charge: Option<Charge>,
 }
 
@@ -39,7 +39,7 @@ struct Batch {
     may_be_in_memory: bool,
 }
 
-/// Waits for the messages. There are none if the reader failed.
+/// Waits for the running fetch, or forever if there is none. The result has no messages if the fetch task failed.
 pub(super) async fn wait(fetching: &mut Option<Fetching>) -> Fetched {
     match fetching {
         Some(fetching) => fetching.await.unwrap_or_default(),
@@ -48,7 +48,7 @@ pub(super) async fn wait(fetching: &mut Option<Fetching>) -> Fetched {
 }
 
 impl Batch {
-    /// The first stored item, and the small ones behind it that fit into `most` bytes.
+    /// Collects the first stored item, and the small ones after it as long as the total stays within `most` bytes.
     fn of(items: &VecDeque<MailboxItem>, most: usize) -> Self {
         let mut batch = Self::default();
         for item in items {
@@ -77,7 +77,7 @@ impl Batch {
     }
 }
 
-/// Starts to borrow one large message.
+/// Starts fetching one large message, sharing the read and the memory with other connections that send it.
 pub(super) fn large(context: &Arc<ClientContext>, handle: MessageHandle, size: usize) -> Fetching {
     let (context, batch) = (
         Arc::clone(context),
@@ -99,7 +99,7 @@ fn size(packet: &ServerPacket) -> usize {
 }
 
 impl Task {
-    /// The next item with its message; `None` if there is none, or if that is being fetched.
+    /// Takes the next mailbox item, with its message loaded. Returns `None` if there is no item, or while its message is being fetched.
     pub(super) fn next_item(&mut self) -> Option<MailboxItem> {
         let (packet, handle, in_memory) = match self.items.pop_front_if(|_| self.fetching.is_none())? {
             MailboxItem::Stored { packet, handle, in_memory } => (packet, handle, in_memory),
@@ -135,7 +135,7 @@ impl Task {
         None
     }
 
-    /// Large QoS 0 messages that were just taken from the mailbox go on to count, until they are written.
+    /// Keeps the large QoS 0 messages just taken from the mailbox counted against the node's memory budget until they are written.
     pub(super) fn charge_taken(&mut self) {
         for item in &mut self.items {
             if let MailboxItem::Packet { packet, message: Some(message) } = item
@@ -148,7 +148,7 @@ impl Task {
                     ))
                 };
                 let key = LoanKey::InMemory(message.payload.as_ptr().addr());
-                // Only the payload is taken from the loan: another message may share it.
+                // Take only the payload from the shared copy, which may belong to a different message with the same payload.
                 if let Some(lent) = self
                     .context
                     .loans
@@ -162,7 +162,7 @@ impl Task {
         }
     }
 
-    /// Adds the messages that were read to the first items.
+    /// Handles a finished fetch: attaches the messages to the items that wait for them.
     pub(super) fn found(&mut self, Fetched { messages, charge }: Fetched) {
         (self.fetching, self.read_ahead) = (None, charge);
         let first = messages.first().and_then(Option::as_deref);
@@ -176,14 +176,16 @@ impl Task {
         }
         let is_owed = |handle| self.context.replica.read(|broker| broker.refers_to(handle));
         if fill(&mut self.items, messages, is_owed) {
-            // If the session has gone with the message, the client must not get the later ones.
+            // A QoS 1 or 2 message is gone. If the reason is that the session has ended, close now, so that the client does not get later
+            // messages.
             self.skip_to_end();
         }
     }
 }
 
-/// A message that is missing was released by a later entry: its client has acknowledged it early, or has lost its session. It is left
-/// out. One that is still owed cannot be read here, which ends the connection. Returns whether one at QoS 1 or 2 was left out.
+/// Attaches the fetched messages to the first stored items. A missing message is skipped if a later log entry released it (an early
+/// acknowledgement, or the end of the session). A missing QoS 1 or 2 message that `is_owed` is unreadable on this node, which ends the
+/// connection. Returns whether a QoS 1 or 2 message was skipped.
 fn fill(
     items: &mut VecDeque<MailboxItem>,
     found: Vec<Option<Arc<Message>>>,
@@ -259,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_are_added_in_order() {
+    fn fetched_messages_keep_their_order_and_a_missing_qos1_message_ends_the_connection() {
         let answer = ServerPacket::PubAck(PacketId::MIN, ReasonCode::Success);
         let mut items = VecDeque::from([
             publish(Some(1), 5),
@@ -276,14 +278,14 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_was_acknowledged_meanwhile_is_left_out() {
+    fn message_acknowledged_during_the_fetch_is_skipped() {
         let mut items = VecDeque::from([publish(Some(1), 5), publish(Some(2), 6)]);
         assert!(fill(&mut items, vec![None, message("six")], |_| false));
         assert_eq!(told(&items), ["six"]);
     }
 
     #[test]
-    fn without_a_reader_the_connection_ends() {
+    fn failed_fetch_ends_the_connection() {
         let mut items = VecDeque::from([publish(Some(1), 5), publish(Some(2), 6)]);
         fill(&mut items, Vec::new(), |_| true);
         assert_eq!(told(&items), ["NotServing", "NotServing"]);

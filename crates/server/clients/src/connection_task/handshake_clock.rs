@@ -1,5 +1,5 @@
-//! Measures how long the steps of handshakes take, on a sample: at most one step of a connection is timed at once, and then some steps are
-//! skipped.
+//! Samples the latency of QoS handshake steps for the metrics. Each connection times at most one step at once, and skips several steps
+//! between samples.
 //!
 //! ```text
 //!   from the client   PUBLISH ─► PUBACK, PUBREC     PUBREL ─► PUBCOMP      time to commit and apply here
@@ -13,21 +13,21 @@ use quartet_packet::{PacketId, QoS};
 
 use quartet_metrics::handshakes::{HandshakeStep, HandshakeTimes};
 
-/// One step in seven is timed. An odd number, so that both halves of a handshake are measured.
+/// One handshake step in seven is timed. The number is odd, so that both halves of a QoS 2 handshake get sampled.
 const EVERY: u8 = 7;
 
-/// A step that takes longer (the client is gone, or never answers) is given up for the next one.
+/// After this time, an unfinished measurement (the client is gone, or never answers) may be replaced by a new one.
 const LONGEST: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(super) struct HandshakeClock {
-    /// Steps since the last one that was timed.
+    /// Number of handshake steps still to skip before the next sample.
     passed_over: u8,
     timed: Option<(HandshakeStep, PacketId, Instant)>,
 }
 
 impl HandshakeClock {
-    /// The client has sent a command.
+    /// Starts or stops a measurement for a PUBLISH or acknowledgement received from the client.
     pub(super) fn sent(&mut self, command: &ConnectionCommand, times: &HandshakeTimes) {
         match command {
             ConnectionCommand::Publish(publish) => {
@@ -57,7 +57,7 @@ impl HandshakeClock {
         }
     }
 
-    /// A packet is about to be sent to the client.
+    /// Starts or stops a measurement for a packet that is about to be sent to the client.
     pub(super) fn answered(&mut self, packet: &ServerPacket, times: &HandshakeTimes) {
         match packet {
             ServerPacket::PubAck(id, _) => self.end(HandshakeStep::PublishPuback, *id, times),
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_step_is_timed_and_then_one_in_seven() {
+    fn first_handshake_step_is_timed_and_then_every_seventh() {
         let times = HandshakeTimes::default();
         let mut clock = HandshakeClock::default();
         for id in 1..=14 {

@@ -38,9 +38,9 @@ impl Task {
         let (action, code) = match refused {
             RefusedRequest::Filters(code) => ("subscribe", code),
             RefusedRequest::Message(code) | RefusedRequest::Key(code, _) => ("publish", code),
-            // Nothing is refused yet.
+            // Publish no `$events/refused` event for a will, which is not rejected until it is due.
             RefusedRequest::Will => return,
-            // Its event could be too large as well, and cause the next one.
+            // Publish no event: an event about an oversized message could itself be too large for the client, and trigger another.
             RefusedRequest::TooLarge | RefusedRequest::Http(_) => return,
         };
         self.context.report_refusal(&self.client(), action, reason_name(code));

@@ -1,17 +1,18 @@
 //! The topic and start time of each open handshake of one connection, for operators.
 //!
-//! The replicated state has no times of handshakes, and no topic after PUBREC. Keeping them there would cost every node memory and disk
-//! writes. Here they take no lock and no reading of the clock, and a connection without open handshakes holds one empty pointer.
+//! The replicated state stores no start times, and no topic after PUBREC, because that would cost every node memory and disk writes.
+//! Recording them per connection needs no lock and no extra clock read, and a connection without open handshakes holds only a null pointer.
 
 use quartet_admin::session_messages::{Direction, ReportedHandshake};
 use quartet_broker::{AckKind, ConnectionCommand, Message, PagedMap, ServerPacket};
 use quartet_connection::MonotonicTime;
 use quartet_packet::{PacketId, QoS, Topic};
 
-/// The most handshakes that are recorded in each direction: the default window.
+/// Maximum number of handshakes recorded per direction. It equals the default in-flight window.
 const MAX_HANDSHAKES: usize = 1024;
 
-/// A longer topic is not recorded, which bounds each direction to about 300 KiB. The ACL could not judge a part of a topic.
+/// Longer topics are not recorded, which limits each direction to about 300 KiB. They are not truncated, because the ACL cannot check a
+/// partial topic.
 const MAX_TOPIC_BYTES: usize = 256;
 
 #[derive(Debug, Default)]
@@ -20,14 +21,14 @@ pub(super) struct OpenHandshakes(Option<Box<[PagedMap<PacketId, Started>; 2]>>);
 #[derive(Debug)]
 struct Started {
     at: MonotonicTime,
-    /// A copy, since a slice would keep the whole packet in memory.
+    /// The message's topic. It is copied, because a slice would keep the whole packet in memory.
     topic: Option<Box<[u8]>>,
     /// Whether the handshake may have started before `at`.
     is_repeated: bool,
 }
 
 impl OpenHandshakes {
-    /// Follows a command that was read from the client at `now`.
+    /// Records the start or end of handshakes for a command received from the client at `now`.
     pub(super) fn received(&mut self, command: &ConnectionCommand, now: MonotonicTime) {
         if let ConnectionCommand::Publish(publish) = command
             && let Some(id) = publish.packet_id.filter(|_| publish.message.qos == QoS::ExactlyOnce)
@@ -51,10 +52,10 @@ impl OpenHandshakes {
         }
     }
 
-    /// Follows a packet that is sent to the client at `now`.
+    /// Records the start or end of handshakes for a packet sent to the client at `now`.
     pub(super) fn sent(&mut self, packet: &ServerPacket, message: Option<&Message>, now: MonotonicTime) {
         if let ServerPacket::Publish { packet_id: Some(id), qos, dup, .. } = packet {
-            // The state keeps a QoS 1 message until its handshake ends.
+            // Record the topic only for QoS 2. The replicated state keeps a QoS 1 message, with its topic, until the handshake ends.
             let topic = message.filter(|_| *qos == QoS::ExactlyOnce).map(|message| &message.topic);
             self.start(Direction::ToClient, *id, topic, *dup, now);
         } else if let ServerPacket::PubRec(id, reason) = packet
@@ -110,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn records_are_bounded_and_freed_with_the_last_handshake() {
+    fn handshake_records_are_bounded_and_freed_when_the_last_handshake_ends() {
         let mut open = OpenHandshakes::default();
         let long = Topic::try_from("x".repeat(MAX_TOPIC_BYTES + 1).as_str()).expect("a topic");
         let ids = || (1..2000).filter_map(PacketId::new);

@@ -1,7 +1,8 @@
 //! The MQTT connection of an operator whom the HTTP API has authenticated.
 //!
-//! It is a client like any other, under the ACL as the user `console:NAME`. But it takes nothing from other clients, and leaves
-//! nothing behind: it has an assigned client id, no shared subscription, no will, and a session that ends with it.
+//! The operator is an ordinary client, subject to the ACL as the user `console:NAME`. But it must not take messages or sessions from other
+//! clients, or leave state behind: it gets an assigned client id, no shared subscriptions, no will, and a session that ends with the
+//! connection.
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,7 +21,7 @@ use quartet_authentication::OPERATOR_PREFIX;
 use quartet_configuration::tokens::Operator;
 use quartet_edge::transport::WebSocket;
 
-/// What an operator is as a client.
+/// The MQTT identity of an operator who connects through the HTTP API.
 pub(super) struct OperatorLogin {
     principal: Principal,
     pub(super) client_id: Utf8String,
@@ -36,10 +37,11 @@ impl OperatorLogin {
     }
 }
 
-/// Starts the connection's task on the current runtime. Returns the socket for the frames of the operator's WebSocket.
+/// Starts an operator's connection task on the current runtime. Returns one end of a socket pair, through which the caller relays the
+/// operator's WebSocket frames.
 ///
 /// # Errors
-/// The system gives no socket, or the name is no MQTT string.
+/// Fails if the socket pair cannot be created, or if the operator's name is not a valid MQTT string.
 pub fn spawn(
     context: &Arc<ClientContext>,
     operator: &Operator,
@@ -59,7 +61,7 @@ pub fn spawn(
     let (inner, outer) = UnixStream::pair()?;
     inner.set_nonblocking(true)?;
     outer.set_nonblocking(true)?;
-    // The task only reads, writes and closes, which is the same for all stream sockets.
+    // Wrapping a Unix socket as a `TcpStream` works, because the task only reads, writes and closes it.
     let socket = TcpStream::from_std(OwnedFd::from(inner).into())?;
     let task = Task::new(Arc::clone(context), Entrance::Api(login), address);
     let transport = WebSocket::new(socket, task.largest_packet);
@@ -71,7 +73,8 @@ pub fn spawn(
     tokio::net::UnixStream::from_std(outer)
 }
 
-/// Removes from a command what an operator's connection must not do.
+/// Restricts a command from an operator's connection: no will, no persistent session, no shared subscription or work queue, and only QoS 0
+/// subscriptions if `reads_only`.
 pub(super) fn restrict(command: &mut ConnectionCommand, reads_only: bool) {
     match command {
         ConnectionCommand::Connect(connect) => (connect.session_expiry, connect.will) = (0, None),
@@ -83,7 +86,7 @@ pub(super) fn restrict(command: &mut ConnectionCommand, reads_only: bool) {
                 if matches!(request, FilterRequest::Admit(filter, _) if takes_from_others(filter)) {
                     *request = FilterRequest::Refuse(ReasonCode::SharedSubscriptionsNotSupported);
                 } else if reads_only && let FilterRequest::Admit(_, options) = request {
-                    // Its full queue could refuse publishers.
+                    // Limit a read-only operator to QoS 0. Otherwise its full queue could cause other clients' publishes to be rejected.
                     options.qos = QoS::AtMostOnce;
                 }
             }

@@ -1,5 +1,5 @@
-//! Reads the socket, always with a permit for what the bytes may propose. Before CONNACK it only reads ahead, to notice that the client has
-//! closed and to keep what it sent before.
+//! Reads a client's socket, with a permit that reserves space for the resulting Raft proposals. Between CONNECT and CONNACK, data is only
+//! buffered, to notice a close and to keep what the client sent before it.
 
 use bytes::BytesMut;
 use futures::FutureExt;
@@ -13,39 +13,42 @@ use super::Task;
 use crate::mailbox::FIRST_CAPACITY;
 use quartet_edge::transport::{ReadOutcome, Transport};
 
-/// Bytes of the first read, and of the reads of quiet clients. An idle connection keeps no buffer.
+/// Size in bytes of the first socket read, and of reads from clients that send little. An idle connection keeps no buffer.
 pub(super) const SMALLEST_READ: usize = 4 << 10;
 
-/// Bytes of a read after full ones: what a busy client gets in one turn.
+/// Maximum size in bytes of one socket read. The read size doubles up to this limit while a busy client fills each read.
 pub(super) const LARGEST_READ: usize = 32 << 10;
 
-/// The size of a WebSocket ping with its header (RFC 6455 section 5.5). Anything larger is a part of a message.
+/// Maximum size in bytes of a WebSocket control frame, such as a ping, with its header (RFC 6455 section 5.5). A larger read is taken as
+/// part of a message.
 const LARGEST_CONTROL_FRAME: usize = 131;
 
-/// The most reads in one call. They fill the buffer, unless the frames carry no MQTT.
+/// Maximum socket reads in one loop. That many fill the read-ahead buffer, unless the WebSocket frames carry no MQTT data.
 const LOOKS: usize = 64;
 
-/// A client is not read while so many bytes of its commands wait for their turn. It would fill the window of all clients.
+/// A client's socket is not read while more than this many bytes of its commands are queued for proposal. Otherwise it could fill the
+/// proposal window that all clients share.
 const AWAITING_TURN: usize = 256 << 10;
 
-/// The same while a new connection of the client waits. That wait goes on only while commands await their turn, so one turn must not take
-/// all of them.
+/// The higher limit that replaces `AWAITING_TURN` while a new connection of the client waits for this one to drain. That wait lasts only
+/// while commands are queued for proposal, so one round of proposals must not empty the queue.
 const LAST_AWAITING_TURN: usize = 4 << 20;
 
-/// The time in which bytes arrive that TCP has held back: a round trip to a distant client.
+/// How long to wait for data that TCP flow control has held back: one round trip to a distant client.
 const REFILL: std::time::Duration = std::time::Duration::from_millis(200);
 
-/// Which state of the socket a read sees.
+/// Whether a read relies on the async runtime's cached readiness, or asks the operating system directly.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ReadSource {
-    /// The state that the async runtime knows, which may be slightly out of date.
+    /// Use the runtime's cached socket readiness, which may be slightly out of date.
     Runtime,
-    /// The current state in the operating system.
+    /// Ask the operating system, regardless of the runtime's cached readiness.
     System,
 }
 
 impl Task {
-    /// A permit for what the next bytes may propose: at once, or the wait for it.
+    /// Takes a permit for the Raft proposals that the next input bytes may cause. If none is available now, `Err` holds a future that waits
+    /// for it.
     pub(super) fn permit(&self) -> Result<ProposalPermit, BoxFuture<'static, ProposalPermit>> {
         let bytes = match self.connection.reading() {
             Reading::Buffered => Connection::permit_size(self.buffer.len()),
@@ -59,7 +62,7 @@ impl Task {
         let take = async move |replica: &Replica| {
             match is_connected {
                 true => replica.wait_for_turns(serial, most).await,
-                // A CONNECT reads the state.
+                // Handling a CONNECT reads the replicated state, so wait while its lock is heavily contended.
                 false => replica.wait_while_crowded().await,
             }
             replica.permit(bytes).await
@@ -78,7 +81,8 @@ impl Task {
         mut permit: ProposalPermit,
         when: ReadSource,
     ) -> bool {
-        // Taken before the read: a CONNECT that was superseded while it lay in the socket must carry an old index (invariant 8).
+        // Get the applied index before reading: a CONNECT that a newer one superseded while it sat unread in the socket must carry an old
+        // index (invariant 8).
         let applied = self.context.replica.applied();
         let had = self.buffer.len();
         match self.read_once(transport, self.read, when) {
@@ -90,7 +94,7 @@ impl Task {
                     self.input(Input::Arriving { bytes: count });
                 }
             }
-            // The client has closed after its CONNECT. It was connected when it arrived, and may be connected elsewhere by now.
+            // The client closed the socket right after sending CONNECT, and may be connected to another node by now.
             ReadOutcome::Bytes(_) if !self.connection.is_connected() && self.peer_has_closed(transport) => {
                 self.connection.set_left();
                 self.give_bytes(applied, &mut permit);
@@ -103,8 +107,8 @@ impl Task {
         true
     }
 
-    /// Another connection waits for this client's input: reads and proposes all that is in the socket, then answers. Returns the wait for a
-    /// permit if none is free.
+    /// Reads and proposes everything in the socket, then notifies the client's new connection, which waits to take over. Returns a future
+    /// to wait on if the next read must wait for a permit.
     pub(super) fn finish_input(
         &mut self,
         transport: &mut impl Transport,
@@ -139,9 +143,9 @@ impl Task {
         self.connection.reading() == Reading::Open && !self.uploading.waits()
     }
 
-    /// Handles bytes that were read earlier.
+    /// Passes already buffered bytes to the connection, with a permit for the resulting proposals.
     pub(super) fn give(&mut self, transport: &mut impl Transport, mut permit: ProposalPermit) {
-        // The CONNECT of a client that has just authenticated may be proposed here.
+        // This call may propose the CONNECT of a client that has just authenticated, so first check that the client is still there.
         if !self.connection.is_connected() && self.has_left(transport) {
             return self.input(Input::PeerClosed);
         }
@@ -168,7 +172,7 @@ impl Task {
         self.carry_out(Some(permit));
     }
 
-    /// Tells the connection what the cluster can do. An upgrade changes that while clients are connected.
+    /// Tells the connection which features the current cluster version supports. An upgrade changes them while clients stay connected.
     pub(super) fn follow_cluster_version(&mut self) {
         let cluster_version = self.context.replica.cluster_version();
         self.connection.set_collects(Capability::Collectors.is_in(cluster_version));
@@ -176,7 +180,7 @@ impl Task {
         self.connection.set_uses_keys(self.context.replica.uses_keys());
     }
 
-    /// Reads at most `most` bytes.
+    /// Reads at most `most` bytes into the buffer, and adapts the size of the next read.
     fn read_once(&mut self, transport: &mut impl Transport, most: usize, when: ReadSource) -> ReadOutcome {
         let arrived = match when {
             ReadSource::Runtime => transport.read(&mut self.buffer, most),
@@ -197,7 +201,8 @@ impl Task {
         self.context.metrics.bytes_read.inc_by(u64::try_from(count).unwrap_or(u64::MAX));
     }
 
-    /// Frees the buffers of a quiet connection. A busy one has grown its lists, and would have to do so again and again.
+    /// Frees the buffers of a quiet connection. Lists that have grown are kept, because a busy connection would only have to grow them
+    /// again.
     pub(super) fn spare_memory(&mut self) {
         if self.buffer.is_empty() {
             self.buffer = BytesMut::new();
@@ -210,7 +215,7 @@ impl Task {
         }
     }
 
-    /// Reads ahead of CONNACK, to notice a close. The data does not count yet (invariant 8).
+    /// Buffers input that arrives before CONNACK, to notice if the client closes. The data is not processed yet (invariant 8).
     pub(super) fn look_ahead(&mut self, transport: &mut impl Transport) {
         for _ in 0..LOOKS {
             let left = MAX_PIPELINED.saturating_sub(self.buffer.len());
@@ -220,7 +225,7 @@ impl Task {
             match self.read_once(transport, self.read.min(left), ReadSource::Runtime) {
                 ReadOutcome::Nothing => return,
                 ReadOutcome::Closed if self.buffer.is_empty() => return self.input(Input::PeerClosed),
-                // What the client sent before it closed counts after CONNACK.
+                // Keep the data that the client sent before closing: it is processed after CONNACK.
                 ReadOutcome::Closed => return self.connection.set_left(),
                 ReadOutcome::Bytes(_) => {}
             }
@@ -235,10 +240,10 @@ impl Task {
         self.connection.has_left() && self.buffer.is_empty()
     }
 
-    /// Whether the client has closed, as the system knows it now. Reads ahead like [`look_ahead`](Self::look_ahead), since the close
-    /// follows the data.
+    /// Asks the operating system whether the client has closed the socket. Buffers pending data like [`look_ahead`](Self::look_ahead),
+    /// because the close shows only after that data.
     pub(super) fn peer_has_closed(&mut self, transport: &mut impl Transport) -> bool {
-        // With more data than may be read ahead, only the runtime can tell.
+        // If more data is pending than may be buffered, only the runtime's readiness flag can reveal the close.
         let heard = transport.has_heard_close();
         for _ in 0..LOOKS {
             let left = MAX_PIPELINED.saturating_sub(self.buffer.len());
@@ -254,7 +259,7 @@ impl Task {
         heard
     }
 
-    /// Whether the socket has no unread data. Reads what is there, if that is allowed now.
+    /// Reads the socket's pending data once. Returns `false` if reading is not allowed now, so that unread data may remain.
     pub(super) fn drain(&mut self, transport: &mut impl Transport) -> bool {
         if !self.may_read() {
             return false;

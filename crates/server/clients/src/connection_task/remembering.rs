@@ -1,4 +1,4 @@
-//! Tells the node's memory of events what happens to this client.
+//! Records this client's disconnects and rejected requests in the node's `ClientEventMemory`, for `quartet why`.
 
 use quartet_broker::{ConnectionCommand, FilterRequest, PublishVerdict, ServerPacket};
 use quartet_connection::{DisconnectReason, RefusalOf};
@@ -8,10 +8,12 @@ use super::Task;
 use crate::client_events::{Happened, RememberedEvent};
 use crate::disconnects::{RefusalDetail, RefusedRequest, collector_filters};
 
-/// Most filters that wait for their SUBACK. Further ones are remembered without their text if they are refused.
+/// Maximum number of topic filters tracked until their SUBACK. If a further filter is rejected, the event is recorded without the filter's
+/// text.
 const OPEN_FILTERS: usize = 64;
 
-/// The filters that wait for their SUBACK, each with its packet and its place there. A SUBACK has only reason codes.
+/// The topic filters that await a SUBACK, each with its packet id, its index in the SUBSCRIBE and its QoS. They are needed to report
+/// rejections, because a SUBACK has only reason codes.
 #[derive(Debug, Default)]
 pub(super) struct OpenSubscribes(Vec<(PacketId, usize, TopicFilter, QoS)>);
 
@@ -29,7 +31,8 @@ impl Task {
         }
     }
 
-    /// Logs and remembers a refusal that has no answer. Without `topic`, the connection may know it.
+    /// Logs and records a rejection for which the client gets no response. If `topic` is `None`, uses the topic of the message that the
+    /// connection dropped, if any.
     pub(super) fn report_refused(&mut self, refused: RefusedRequest, topic: Option<&str>) {
         let dropped = if let (RefusedRequest::Message(code), None) = (refused, topic) {
             self.connection.take_dropped(code)
@@ -62,7 +65,7 @@ impl Task {
         }
     }
 
-    /// Reports what an answer refuses.
+    /// Logs and records the rejections in an outgoing SUBACK, PUBACK or PUBREC.
     pub(super) fn report_answer(&mut self, packet: &ServerPacket) {
         if let ServerPacket::SubAck(packet_id, codes) = packet {
             self.report_filters(*packet_id, codes);
@@ -73,12 +76,12 @@ impl Task {
                 self.connection.key_note().map_or(refused, |refusal| RefusedRequest::Key(*code, refusal));
             let own = self.connection.refusal(RefusalOf::Message(Some(*packet_id)), *code);
             self.log_refused(refused, RefusalDetail::of(own));
-            // A refusal by this node was remembered with its command, and must not count twice.
+            // Omit the topic, so that a rejection that `remember_command` already recorded is not counted twice.
             self.remember(Happened::Refused(refused), RefusalDetail::default());
         }
     }
 
-    /// Logs the first refused filter of a SUBACK, and remembers each.
+    /// Logs the first rejected filter of a SUBACK, and records each rejected filter for `quartet why`.
     fn report_filters(&mut self, packet_id: PacketId, codes: &[ReasonCode]) {
         let open = std::mem::take(&mut self.open_subscribes.0);
         let (answered, open): (Vec<_>, _) = open.into_iter().partition(|(id, ..)| *id == packet_id);
@@ -99,7 +102,7 @@ impl Task {
             if number == 0 {
                 self.log_refused(RefusedRequest::Filters(code), detail);
             }
-            // With the filter, `quartet why` would ask the ACL about what the listener or a token has denied.
+            // Omit the filter if the listener or a token denied it. Otherwise `quartet why` would look for the cause in the ACL.
             detail.topic = detail.topic.filter(|_| own.is_none() || code != ReasonCode::NotAuthorized);
             self.remember(Happened::Refused(RefusedRequest::Filters(code)), detail);
         }
