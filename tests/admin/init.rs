@@ -1,4 +1,5 @@
-//! `quartet init` refuses what cannot work, and keeps keys to their owner. `docs/production.md` runs what it writes.
+//! Tests that `quartet init` rejects unworkable arguments, and makes private keys readable only by their owner. The commands in
+//! `docs/production.md` run the generated files.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -9,7 +10,7 @@ use quartet_tests::{LIMIT, quartet, story};
 const NODES: &str = "--node a=10.0.0.1 --node b=[fd00::2] --node c=c.example";
 
 #[test]
-fn wrong_requests_write_nothing_and_nothing_is_written_over() -> Result<()> {
+fn init_writes_nothing_for_invalid_arguments_and_never_overwrites_files() -> Result<()> {
     story(LIMIT, async {
         let home = tempfile::tempdir()?;
         let into = home.path().join("my cluster");
@@ -45,7 +46,7 @@ fn wrong_requests_write_nothing_and_nothing_is_written_over() -> Result<()> {
 }
 
 #[test]
-fn listeners_get_the_public_certificate_and_renewal_leaves_it() -> Result<()> {
+fn init_gives_listeners_the_supplied_certificate_and_renewal_does_not_replace_it() -> Result<()> {
     story(LIMIT, async {
         let home = tempfile::tempdir()?;
         let public = quartet_tests::Authority::new(home.path().join("ca"))

@@ -1,4 +1,5 @@
-//! The `install` of `quartet init`, with a directory in place of each machine, and without users and services.
+//! Tests the `install` script that `quartet init` generates for each node. A directory stands in for each machine, and no system users or
+//! services are used.
 
 use std::fs;
 use std::path::PathBuf;
@@ -7,7 +8,8 @@ use anyhow::{Result, ensure};
 use quartet_tests::{Authority, LIMIT, Loopback, NodeProcess, quartet_binary, story, until};
 use tempfile::TempDir;
 
-/// For every script. `put N` installs a node, and `on N COMMAND` asks it.
+/// Shell functions available to every test script. `put N` runs the `install` script of node N, and `on N COMMAND` runs a `quartet` command
+/// against that node.
 const PRELUDE: &str = r#"
 PATH=$PWD/bin:$PATH certs=quartet-cluster/certs
 put() { quartet-cluster/n$1/install; }
@@ -15,7 +17,8 @@ on() { QUARTET_CONFIG=m$1/etc/quartet/quartet.toml quartet "${@:2}"; }
 refused() { if "${@:2}" >said 2>&1; then return 1; fi; cat said; grep -q "$1" said; }
 "#;
 
-/// Writes the cluster, and ends each `install` before it starts a service. In place of waiting for its node, it reloads it.
+/// A script that runs `quartet init` and installs three nodes. It patches each `install` to stop before starting a service, and to reload
+/// its node instead of waiting for it.
 const WRITE: &str = r#"
 mkdir bin; ln -s "$PROGRAM" bin/quartet
 printf '#!/bin/sh\necho 0\n' >bin/id; chmod +x bin/id
@@ -71,7 +74,7 @@ impl Site {
 }
 
 #[test]
-fn it_checks_the_files_that_the_node_will_have() -> Result<()> {
+fn install_validates_the_files_that_the_node_will_actually_use() -> Result<()> {
     story(LIMIT, async {
         let site = Site::new()?;
         let public = Authority::new(site.path("ca")).await?.issue("web", "/CN=web", "DNS:localhost").await?;
@@ -115,7 +118,7 @@ fn a_rotation_carries_revocations_and_shuts_no_node_out() -> Result<()> {
         )
         .await?;
         nodes[2] = site.start(3).await?;
-        // The third node has missed the step add, and the second will miss the step switch.
+        // In this CA rotation, node 3 has missed the step `add`, and node 2 will miss the step `switch`.
         site.run(
             r#"host=$1
             publish() { quartet pub -h $host -p 8883 --cafile $certs/authority.pem --cert $1.pem --key $1.key -q 1 -t devices/good/a -m x; }

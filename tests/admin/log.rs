@@ -1,5 +1,5 @@
-//! `quartet log` finds an incident in the log on a node's disk, and the state as it was, while the nodes run and
-//! afterwards.
+//! Tests `quartet log`, which shows the Raft log on a node's disk and replays it to an earlier state, both while the node runs and after it
+//! has stopped.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -22,7 +22,7 @@ async fn log(verb: &str, dir: &Path, words: &[&str]) -> Result<Vec<Value>> {
     lines.map(|line| serde_json::from_str(line).with_context(|| format!("in {line}"))).collect()
 }
 
-/// The state at the end of a replay.
+/// Runs `quartet log replay` and returns its last line, which describes the resulting state.
 async fn state(dir: &Path, words: &[&str]) -> Result<Value> {
     log("replay", dir, words).await?.pop().context("nothing is printed")
 }
@@ -32,7 +32,7 @@ fn steps(state: &Value) -> Vec<&str> {
     handshakes.filter_map(|handshake| handshake["step"].as_str()).collect()
 }
 
-/// The entry that applied a client's PUBREC.
+/// Returns the index of the log entry that holds a client's PUBREC.
 fn received(lines: &[Value]) -> Result<u64> {
     let is_pubrec = |line: &&Value| line["kind"] == "acknowledge" && line["acks"][0]["kind"] == "pubrec";
     let line = lines.iter().find(is_pubrec).with_context(|| format!("no PUBREC in {lines:?}"))?;
@@ -41,7 +41,7 @@ fn received(lines: &[Value]) -> Result<u64> {
 }
 
 #[test]
-fn a_handshake_that_was_cut_is_found_and_played_again() -> Result<()> {
+fn log_dump_and_replay_show_each_step_of_an_interrupted_handshake() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let (alice, bob, topic) = (unique("alice"), unique("bob\u{1b}[2J"), unique("orders"));
@@ -110,7 +110,7 @@ fn a_handshake_that_was_cut_is_found_and_played_again() -> Result<()> {
         }
         ensure!(told[0] == told[1], "a stopped node's disk tells something else: {told:?}");
 
-        // A reader that stops after one line causes no error.
+        // `log dump` must not fail if its output pipe is closed early, as by `head`.
         let mut command = std::process::Command::new(quartet_binary()?);
         command.args(["log", "dump", "--data-dir"]).arg(&dir).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn()?;
@@ -121,7 +121,8 @@ fn a_handshake_that_was_cut_is_found_and_played_again() -> Result<()> {
     })
 }
 
-/// The tables of a node's log with entries of `size` bytes; everything else that it stores is small.
+/// Returns the RocksDB table files of a node's Raft log that exceed `size` bytes. They hold the test's large entries; everything else
+/// stored is small.
 fn tables(dir: &Path, size: u64) -> Result<Vec<PathBuf>> {
     let files = fs::read_dir(dir.join("raft-log/rocksdb"))?.map(|file| Ok(file?.path()));
     let mut tables = files.collect::<Result<Vec<_>>>()?;
@@ -132,8 +133,8 @@ fn tables(dir: &Path, size: u64) -> Result<Vec<PathBuf>> {
     Ok(tables)
 }
 
-/// A copy of a log with one flipped bit. Purged entries stay in tables until those are rewritten, and nobody reads
-/// them; so bits are tried until one is noticed.
+/// Returns a dump of the log taken with one bit flipped. Tries several bits until the dump reports damage, because table files also hold
+/// purged entries, which are never read.
 async fn with_damage(dir: &Path, size: u64) -> Result<Vec<Value>> {
     for path in tables(dir, size)? {
         let table = fs::File::options().read(true).write(true).open(&path)?;
@@ -152,7 +153,7 @@ async fn with_damage(dir: &Path, size: u64) -> Result<Vec<Value>> {
 }
 
 #[test]
-fn a_log_is_read_while_it_is_purged_and_when_it_is_damaged() -> Result<()> {
+fn log_commands_work_during_purging_and_dump_skips_only_damaged_entries() -> Result<()> {
     story(LIMIT, async {
         let toml = "[storage]\ncheckpoint_after = \"1 MiB\"\nlog_kept = \"1 MiB\"\n".to_owned();
         let options = ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() };
@@ -163,7 +164,7 @@ fn a_log_is_read_while_it_is_purged_and_when_it_is_damaged() -> Result<()> {
         let payload = vec![b'x'; 50_000];
         let own = dir.clone();
         let looking = tokio::spawn(async move {
-            // The end of a log can be replayed whatever the node does meanwhile.
+            // Replaying to the end of the log must succeed even while the node appends and purges entries.
             for round in 0..1000 {
                 let state = state(&own, &[]).await?;
                 ensure!(state["sessions"].as_u64() >= Some(1), "{state}");
@@ -183,7 +184,7 @@ fn a_log_is_read_while_it_is_purged_and_when_it_is_damaged() -> Result<()> {
         let refused = refused.expect_code(1)?.stderr;
         ensure!(refused.contains("the state after entry 2 cannot be made from this disk"), "{refused}");
 
-        // A start writes the log's entries into tables.
+        // Restart the node, which makes RocksDB write the log entries into table files.
         cluster.kill(0)?;
         cluster.restart(0)?;
         cluster.serves().await?;
@@ -194,7 +195,8 @@ fn a_log_is_read_while_it_is_purged_and_when_it_is_damaged() -> Result<()> {
         ensure!(damaged.len() == 1, "{damaged:?}");
         let (first, last) = (damaged[0]["index"].as_u64(), damaged[0]["last"].as_u64());
         let lost = |line: &&Value| (first..=last).contains(&line["index"].as_u64());
-        // A leader's first entry has no time. It is shown with that of the entry before it, which may be the damaged one.
+        // Ignore times when comparing. A leader's first entry has no time and is shown with that of the previous entry, which may be the
+        // damaged entry.
         let timeless = |line: &Value| {
             let mut line = line.clone();
             line["time"].take();

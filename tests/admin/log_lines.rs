@@ -7,7 +7,7 @@ use serde_json::Value;
 use crate::security::users::Plant;
 
 #[test]
-fn all_nodes_name_the_new_leader_and_a_restarted_member_says_that_it_loads() -> Result<()> {
+fn all_nodes_log_the_new_leader_and_a_restarting_member_never_reports_not_joined() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let old = cluster.leader().await?;
@@ -20,7 +20,7 @@ fn all_nodes_name_the_new_leader_and_a_restarted_member_says_that_it_loads() -> 
         .await?;
 
         cluster.restart(old)?;
-        // Without a pause, since loading so little data is soon over.
+        // Poll without sleeping, because the node loads this little data very quickly.
         loop {
             let Ok(told) = http::get(cluster.http_address(old), "/readyz").await else { continue };
             ensure!(!told.body.contains("not yet part"), "{told:?}");
@@ -41,7 +41,7 @@ fn all_nodes_name_the_new_leader_and_a_restarted_member_says_that_it_loads() -> 
 }
 
 #[test]
-fn a_request_of_an_operator_is_logged_in_words_and_so_is_its_refusal() -> Result<()> {
+fn operator_requests_and_their_rejections_are_logged_in_plain_words() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
         let cluster = &plant.cluster;

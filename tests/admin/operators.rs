@@ -1,5 +1,5 @@
-//! What operators see and do: lists, a kick, a trace, the end of a session, removed retained messages; with the command
-//! line, and over HTTP with a token.
+//! Tests operator actions, both on the command line and over HTTP with a token: listing, disconnecting and tracing clients, and deleting
+//! sessions and retained messages.
 
 use std::fs;
 use std::time::Duration;
@@ -15,12 +15,12 @@ use crate::admin::answers::description::Description;
 
 const LIMIT: Duration = Duration::from_secs(240);
 
-/// Longer than any step takes on a loaded machine.
+/// The timeout for one test step, generous enough for a loaded machine.
 const SOON: Duration = Duration::from_secs(60);
 
 const TOKEN: &str = "0f1e2d3c4b5a69788796a5b4";
 
-/// Administrative action.
+/// The DISCONNECT reason code "Administrative action".
 const ADMINISTRATIVE: u8 = 0x98;
 
 async fn ask(cluster: &Cluster, node: usize, method: &str, path: &str) -> Result<http::Told> {
@@ -28,7 +28,8 @@ async fn ask(cluster: &Cluster, node: usize, method: &str, path: &str) -> Result
     http::request(cluster.http_address(node), method, path, &[&header], "").await
 }
 
-/// A new cluster gets the behaviour that removes sessions and retained messages a moment after it serves.
+/// Waits until all nodes report cluster version 2 or later, which is needed to delete sessions and retained messages. A new cluster reaches
+/// it shortly after it starts serving.
 async fn can_remove(cluster: &Cluster) -> Result<()> {
     eventually("every node has the behaviour that removes", SOON, || async {
         let status = cluster.status_from(0).await?;
@@ -37,7 +38,7 @@ async fn can_remove(cluster: &Cluster) -> Result<()> {
     .await
 }
 
-/// GET of a path. The answer is as the description says.
+/// Sends a GET for `path`, validates the response against the OpenAPI description, and returns its JSON body.
 async fn described(cluster: &Cluster, path: &str) -> Result<Value> {
     let told = ask(cluster, 0, "GET", path).await?;
     ensure!(told.status == 200, "{path}: {told:?}");
@@ -46,7 +47,7 @@ async fn described(cluster: &Cluster, path: &str) -> Result<Value> {
 }
 
 #[test]
-fn the_api_matches_its_description() -> Result<()> {
+fn http_api_responses_match_the_openapi_description() -> Result<()> {
     story(LIMIT, async {
         let toml = "[http.api]\ntokens = \"tokens\"\n".to_owned();
         let mut cluster = Cluster::prepare(&ClusterOptions { toml, ..ClusterOptions::default() })?;
@@ -151,7 +152,7 @@ fn the_api_matches_its_description() -> Result<()> {
 }
 
 #[test]
-fn the_command_line_lists_kicks_and_traces() -> Result<()> {
+fn cli_can_list_trace_and_disconnect_a_client() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let peer = cluster.any_peer()?;
@@ -183,10 +184,10 @@ fn the_command_line_lists_kicks_and_traces() -> Result<()> {
     })
 }
 
-/// A session with open handshakes and a queue is deleted; other clients get all their messages once. Its client begins
-/// anew.
+/// Deletes a session that has open handshakes and queued messages. Its client gets a fresh session, and other clients still get every
+/// message exactly once.
 #[test]
-fn a_session_is_deleted_beside_others_at_work() -> Result<()> {
+fn deleting_a_busy_session_does_not_disturb_other_clients() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let addresses: Vec<_> = (0..3).map(|node| cluster.address(node)).collect();
@@ -213,7 +214,7 @@ fn a_session_is_deleted_beside_others_at_work() -> Result<()> {
 
         let mut client = Client::connect(cluster.address(2), &connect).await?;
         ensure!(!client.session_present(), "the session is there");
-        // Its identifiers are free, and nothing of its queue arrives.
+        // The deleted session's packet ids must be free again, and none of its queued messages may arrive.
         client.publish(&format!("{topic}/own"), "anew", 2, 7).await?;
         client.silence().await?;
         ensure!(begun.id.is_some(), "{begun:?}");
@@ -226,12 +227,12 @@ fn a_session_is_deleted_beside_others_at_work() -> Result<()> {
     })
 }
 
-/// The topics that a new subscription to everything below `root` gets at once through this node.
+/// Returns the topics under `root` for which a new subscriber on `node` receives a retained message.
 async fn kept(cluster: &Cluster, node: usize, root: &str) -> Result<Vec<String>> {
     let connect = Connect::clean(Version::V5, unique("subscriber"));
     let mut client = Client::connect(cluster.address(node), &connect).await?;
     client.subscribe(1, &[(&format!("{root}/#"), 1)]).await?;
-    // This message follows them.
+    // Publish an end marker, which arrives after all retained messages.
     client.publish(&format!("{root}/last"), "", 1, 9).await?;
     let mut topics = Vec::new();
     loop {
@@ -244,7 +245,7 @@ async fn kept(cluster: &Cluster, node: usize, root: &str) -> Result<Vec<String>>
 }
 
 #[test]
-fn removed_retained_messages_are_gone_everywhere_and_stay_away() -> Result<()> {
+fn deleted_retained_messages_are_gone_on_all_nodes_even_after_a_restart() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let (root, peer) = (unique("house"), cluster.any_peer()?);
@@ -262,7 +263,7 @@ fn removed_retained_messages_are_gone_everywhere_and_stay_away() -> Result<()> {
         let (one, some) = (format!("{root}/hall/lamp"), format!("{root}/+/door"));
         delete(&[&one]).await?.expect_code(0)?;
         delete(&[&one]).await?.expect_code(1)?;
-        // There is no terminal to ask at.
+        // A wildcard deletion needs confirmation. Without a terminal the command fails and asks for `--yes`.
         let asked = delete(&[&some]).await?.expect_code(1)?;
         ensure!(asked.stderr.contains("remove 2 retained messages, add --yes"), "{asked:?}");
         ensure!(kept(&cluster, 1, &root).await? == ["/door", "/hall/door", "/loft/door"]);
@@ -283,9 +284,9 @@ fn removed_retained_messages_are_gone_everywhere_and_stay_away() -> Result<()> {
     })
 }
 
-/// A client chooses its identifier, but cannot write a line of the log with it.
+/// A client id that contains a newline or terminal escapes must not be able to forge a log line.
 #[test]
-fn no_client_writes_a_line_of_the_log() -> Result<()> {
+fn client_id_cannot_inject_lines_or_escape_codes_into_the_log() -> Result<()> {
     story(LIMIT, async {
         let debug = ("QUARTET__LOG__LEVEL".to_owned(), "debug".to_owned());
         let options = ClusterOptions { nodes: 1, environment: vec![debug], ..ClusterOptions::default() };

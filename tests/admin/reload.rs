@@ -6,11 +6,11 @@ use anyhow::{Result, ensure};
 use nix::sys::signal::Signal;
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, quartet, story, unique};
 
-/// Receive Maximum in CONNACK.
+/// The identifier of the CONNACK property Receive Maximum.
 const RECEIVE_MAXIMUM: u8 = 0x21;
 
 #[test]
-fn a_reload_applies_changes_and_names_the_rest() -> Result<()> {
+fn reload_applies_reloadable_keys_and_reports_those_that_need_a_restart() -> Result<()> {
     story(LIMIT, async {
         let options = ClusterOptions {
             toml: "[limits]\nreceive_maximum = 7\n".to_owned(),

@@ -13,7 +13,7 @@ async fn settings(address: &str, words: &[&str]) -> Result<Finished> {
     quartet(["settings"].iter().chain(words).chain(&["--address", address])).await
 }
 
-/// The value on one node.
+/// Returns the value of the setting `key` as the node at `address` reports it.
 async fn shown(address: &str, key: &str) -> Result<Value> {
     let finished = settings(address, &["--json"]).await?.expect_code(0)?;
     let all: Value = serde_json::from_str(&finished.stdout)?;
@@ -23,7 +23,7 @@ async fn shown(address: &str, key: &str) -> Result<Value> {
 }
 
 #[test]
-fn a_change_holds_through_every_node() -> Result<()> {
+fn setting_changed_through_one_node_takes_effect_on_the_others() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let addresses: Vec<String> = (0..3).map(|node| cluster.peer_address(node).to_string()).collect();
@@ -47,7 +47,7 @@ fn a_change_holds_through_every_node() -> Result<()> {
         ensure!(wrong.stderr.contains("did you mean maximum_subscriptions?"), "{wrong:?}");
         ensure!(wrong.stderr.contains("write at least 1"), "only the first fault is told: {wrong:?}");
 
-        // The leader is killed, and the settings stay.
+        // After the leader is killed, the other nodes must still show and change the settings.
         let leader = cluster.leader().await?;
         cluster.kill(leader)?;
         let other = &addresses[(leader + 1) % 3];
@@ -61,10 +61,11 @@ fn a_change_holds_through_every_node() -> Result<()> {
     })
 }
 
-/// The first settings come from the configuration and are proposed until they are in force, and not again.
+/// The initial settings come from the configuration file, and are proposed to Raft repeatedly until applied. They must not be proposed
+/// again afterwards, which could undo a change.
 #[test]
-fn a_change_right_after_the_first_start_stays() -> Result<()> {
-    /// A lost proposal is repeated after half a second.
+fn setting_changed_right_after_first_start_is_not_reset_to_the_initial_value() -> Result<()> {
+    /// How long to wait for a stray repetition of the initial settings. A lost proposal is repeated after half a second.
     const LATER: Duration = Duration::from_secs(2);
     story(LIMIT, async {
         let toml = "[settings]\nmaximum_sessions = 1111\n".to_owned();
@@ -81,9 +82,9 @@ fn a_change_right_after_the_first_start_stays() -> Result<()> {
     })
 }
 
-/// When all nodes serve, any of them can be stopped.
+/// Once all nodes serve, the initial settings must be replicated, so that any node can be stopped.
 #[test]
-fn the_first_settings_outlive_the_first_node() -> Result<()> {
+fn initial_settings_survive_the_loss_of_the_first_node() -> Result<()> {
     story(LIMIT, async {
         let toml = "[settings]\nmaximum_sessions = 1111\n".to_owned();
         let mut cluster = Cluster::start_with(ClusterOptions { toml, ..ClusterOptions::default() }).await?;

@@ -1,4 +1,4 @@
-//! A trace shows what becomes of a message, also where its answer cannot.
+//! Tests that `quartet trace` shows what happens to a message, even where the client's acknowledgement cannot show it.
 
 use std::fs;
 use std::process::Stdio;
@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 
 #[test]
-fn denied_and_dropped_messages_are_shown_as_such() -> Result<()> {
+fn trace_shows_when_a_message_is_denied_or_dropped() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
         let rules = cluster.directory().join("rules");
@@ -18,7 +18,7 @@ fn denied_and_dropped_messages_are_shown_as_such() -> Result<()> {
         let mut trace = Command::new(quartet_binary()?);
         trace.args(["trace", "old", "--address", &cluster.any_peer()?]).kill_on_drop(true);
         let mut trace = trace.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn()?;
-        // It says there that it has begun.
+        // Wait for the line on stderr that says the trace has started.
         let mut notes = BufReader::new(trace.stderr.take().context("piped")?).lines();
         notes.next_line().await?;
         let mut lines = BufReader::new(trace.stdout.take().context("piped")?).lines();

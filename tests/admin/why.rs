@@ -1,4 +1,5 @@
-//! `quartet why` names each usual cause of a missing message, afterwards and from a node that has not seen it.
+//! Tests that `quartet why` explains each common cause of a missing message. It is asked after the event, and through a node that the
+//! client was not connected to.
 
 use std::fs;
 
@@ -9,7 +10,7 @@ use quartet_tests::{
 
 const RULES: &str = "default allow\ndeny client ruled receive plant/secret\ndeny client nosy receive shut/#\ndeny client old publish orders/#\n";
 
-/// Waits until the answer has all these words, and returns it.
+/// Runs `quartet why` with the arguments `question` until its output contains all `words`, and returns the output.
 async fn says(cluster: &Cluster, question: &[&str], words: &[&str]) -> Result<String> {
     eventually(&format!("why {question:?} says {words:?}"), SOON, || async {
         let said = cluster.run(0, &[&["why"], question].concat()).await?.expect_code(0)?.stdout;
@@ -26,7 +27,7 @@ async fn subscriber(cluster: &Cluster, connect: Connect, filter: &str) -> Result
 }
 
 #[test]
-fn each_cause_gets_its_answer() -> Result<()> {
+fn why_command_explains_each_common_cause_of_a_missing_message() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start_with(ClusterOptions::default()).await?;
         let rules = cluster.directory().join("rules");
@@ -127,7 +128,7 @@ fn each_cause_gets_its_answer() -> Result<()> {
 }
 
 #[test]
-fn everyday_causes_are_found_and_leave_the_cluster_healthy() -> Result<()> {
+fn why_command_explains_client_mistakes_while_cluster_status_stays_healthy() -> Result<()> {
     story(LIMIT, async {
         let plant = crate::security::users::Plant::start().await?;
         let (cluster, kept) = (&plant.cluster, |id| Connect::kept(Version::V5, id));
@@ -170,7 +171,7 @@ fn everyday_causes_are_found_and_leave_the_cluster_healthy() -> Result<()> {
 }
 
 #[test]
-fn mistakes_with_queues_and_streams_and_a_hanging_client_each_get_one_cause() -> Result<()> {
+fn why_command_explains_bad_queue_or_stream_filters_and_missing_acknowledgements() -> Result<()> {
     story(LIMIT, async {
         let plant = crate::security::users::Plant::start().await?;
         let (cluster, kept) = (&plant.cluster, |id| Connect::kept(Version::V5, id));

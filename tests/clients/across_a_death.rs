@@ -1,8 +1,9 @@
-//! Programs with a publisher and a subscriber, each run while the node that holds one of the two is killed with -9.
+//! Tests client libraries across a node failure. Each test program has a publisher and a subscriber, and the node serving one of them is
+//! killed with SIGKILL.
 //!
-//! A program says `half` when messages flow, and `ok` when all that it asks of its library has come true. It publishes on
-//! until a connection was lost, so that the death falls into the stream on a slow machine too. With 3.1.1 the
-//! subscriber's node dies, with 5.0 the publisher's.
+//! A program prints `half` once messages are flowing, and `ok` when all its checks have passed. It keeps publishing until it has lost a
+//! connection, so that the kill interrupts traffic even on a slow machine. With MQTT 3.1.1 the subscriber's node is killed, with 5.0 the
+//! publisher's.
 
 use std::process::Stdio;
 
@@ -15,16 +16,16 @@ use tokio::time::timeout;
 use crate::clients::CLIENT_LIMIT;
 use crate::clients::installed::{installed, program};
 
-/// Messages of each run, half of them before the death.
+/// The number of messages in each run. Half of them are sent before the node is killed.
 const COUNT: &str = "1000";
 
-/// The version of a run, and whose node dies: the first client's (0) or the second's (1).
+/// The MQTT version of a run, and whose node is killed: the first client's (0) or the second client's (1).
 type Run = (&'static str, usize);
 
-/// 3.1.1 and the subscriber's node, 5.0 and the publisher's.
+/// The standard runs: MQTT 3.1.1 with the subscriber's node killed, and MQTT 5.0 with the publisher's node killed.
 const BOTH: &[Run] = &[("311", 1), ("5", 0)];
 
-/// Runs a program, and kills a node each time.
+/// Runs the program once for each of `runs`, kills a node halfway through, and expects the program to print `ok`.
 async fn across_a_death(name: &str, runs: &[Run], start: impl Fn() -> Command) -> Result<()> {
     let home = tempfile::tempdir()?;
     let mut dev = Dev::prepare(&home.path().join("dev"), &["--respawn-after", "2"])?;
@@ -51,7 +52,7 @@ async fn across_a_death(name: &str, runs: &[Run], start: impl Fn() -> Command) -
     Ok(())
 }
 
-/// A program with libraries of a sort.
+/// Installs the client libraries for `sort` (`python` or `node`), and runs the test program `file` across node kills.
 fn library(sort: &str, name: &str, file: &str, runs: &[Run]) -> Result<()> {
     story(LIMIT, async {
         let place = installed(sort).await?;
@@ -75,11 +76,11 @@ fn gmqtt() -> Result<()> {
 }
 
 #[test]
-fn mqtt_js() -> Result<()> {
+fn mqtt_js_delivers_exactly_once_when_a_node_is_killed() -> Result<()> {
     library("node", "MQTT.js", "through_mqttjs.cjs", BOTH)
 }
 
 #[test]
-fn mqtt_js_shared_subscription_and_will() -> Result<()> {
+fn mqtt_js_shared_subscription_and_will_work_when_a_node_is_killed() -> Result<()> {
     library("node", "MQTT.js, a group and a will", "through_mqttjs_group.cjs", &[("5", 0)])
 }

@@ -1,4 +1,4 @@
-//! `quartet import --from`: retained messages by MQTT.
+//! Tests `quartet import --from`, which copies retained messages from a running broker over MQTT.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -54,14 +54,14 @@ async fn copy(from: SocketAddr, to: SocketAddr, more: &[&str]) -> Result<Finishe
     quartet(["import", "--json", "--from", &from, "--to", &to].iter().chain(more)).await
 }
 
-/// Copied, there before, differing and missing.
+/// Extracts the message counts from the JSON report of a copy: copied, already present, differing and missing.
 fn counts(finished: &Finished) -> Result<Value> {
     let report: Value = serde_json::from_str(&finished.stdout)?;
     Ok(json!([report["copied"], report["present"], report["differing"], report["missing"]]))
 }
 
 #[test]
-fn messages_keep_their_form_and_a_second_copy_does_no_harm() -> Result<()> {
+fn copy_preserves_qos_and_properties_and_a_second_copy_overwrites_nothing() -> Result<()> {
     on_stage(async |stage| {
         stage.start_mosquitto("allow_anonymous true\n").await?;
         let cluster = Cluster::start().await?;
@@ -99,7 +99,8 @@ fn messages_keep_their_form_and_a_second_copy_does_no_harm() -> Result<()> {
     })
 }
 
-/// Passes bytes on, but reads nothing of the server in the first moments after each request, like a slow line.
+/// A TCP proxy that simulates a slow network. After a wildcard SUBSCRIBE it stops reading from the server for 300 ms, so that the server's
+/// queue overflows.
 async fn slow_line(listener: TcpListener, server: SocketAddr) -> Result<()> {
     loop {
         let (mut client, _) = listener.accept().await?;
@@ -113,7 +114,7 @@ async fn slow_line(listener: TcpListener, server: SocketAddr) -> Result<()> {
                     read = client.read(&mut request) => {
                         let request = &request[..read.ok().filter(|read| *read > 0)?];
                         server.write_all(request).await.ok()?;
-                        // SUBSCRIBE with a wildcard.
+                        // A short SUBSCRIBE packet (0x82) is taken to be a wildcard subscription.
                         if request[0] == 0x82 && request.len() < 30 {
                             tokio::time::sleep(Duration::from_millis(300)).await;
                         }
@@ -128,7 +129,7 @@ async fn slow_line(listener: TcpListener, server: SocketAddr) -> Result<()> {
 }
 
 #[test]
-fn all_arrive_although_mosquitto_drops_a_part_of_each_answer() -> Result<()> {
+fn all_retained_messages_are_copied_even_if_mosquittos_queue_overflows() -> Result<()> {
     on_stage(async |stage| {
         stage.start_mosquitto("allow_anonymous true\nsys_interval 1\n").await?;
         let cluster = Cluster::start().await?;
@@ -144,7 +145,7 @@ fn all_arrive_although_mosquitto_drops_a_part_of_each_answer() -> Result<()> {
 }
 
 #[test]
-fn a_copy_continues_when_its_node_is_killed() -> Result<()> {
+fn retained_copy_completes_after_the_target_node_is_killed_and_restarted() -> Result<()> {
     on_stage(async |stage| {
         stage.start_mosquitto("allow_anonymous true\n").await?;
         let mut cluster = Cluster::start().await?;

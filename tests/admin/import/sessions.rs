@@ -1,4 +1,4 @@
-//! The sessions in Mosquitto's database continue at any node, from each step of a handshake.
+//! Tests that sessions imported from Mosquitto's database can be resumed on any node, at each step of a handshake.
 
 use std::fs;
 
@@ -25,13 +25,13 @@ async fn move_over(stage: &mut Stage, nodes: usize) -> Result<()> {
 }
 
 #[test]
-fn every_step_of_a_handshake_continues_at_another_node() -> Result<()> {
+fn imported_handshakes_resume_from_every_step_on_another_node() -> Result<()> {
     on_stage(async |stage| {
         start(stage).await?;
         let login = |version, name: &str| Connect::kept(version, name).with_login("ann", "secret");
         let (reads, writes) = (login(Version::V5, "reads"), login(Version::V311, "writes"));
         let mut subscriber = Client::connect(stage.old(), &reads).await?;
-        // Subscription Identifier 7.
+        // Subscribe with Subscription Identifier 7, which must survive the import.
         subscriber.send(&frame::subscribe_with(Version::V5, 1, &[("a/#", 2)], &[0x0B, 7])).await?;
         subscriber.receive_suback(1).await?;
         let mut publisher = Client::connect(stage.old(), &writes).await?;
@@ -90,9 +90,9 @@ fn every_step_of_a_handshake_continues_at_another_node() -> Result<()> {
     })
 }
 
-/// Mosquitto 2.0.11 stores a wrong user name for anonymous clients that follow one with a name.
+/// Also covers a bug in Mosquitto 2.0.11, which stores a wrong user name for anonymous clients that follow a named client in its database.
 #[test]
-fn a_session_keeps_its_user_or_goes_to_its_first_client() -> Result<()> {
+fn imported_session_belongs_to_its_stored_user_or_else_to_its_first_client() -> Result<()> {
     on_stage(async |stage| {
         start(stage).await?;
         let login = |name: &str, user: &str| match user {
@@ -144,7 +144,7 @@ fn a_damaged_database_is_refused_and_nothing_is_written() -> Result<()> {
 }
 
 #[test]
-fn the_first_node_restores_the_state_by_itself() -> Result<()> {
+fn first_node_restores_the_imported_state_automatically_at_first_start() -> Result<()> {
     on_stage(async |stage| {
         start(stage).await?;
         let connect = Connect::kept(Version::V311, "kept").with_login("ann", "secret");
@@ -156,7 +156,7 @@ fn the_first_node_restores_the_state_by_itself() -> Result<()> {
         quartet(["cluster", "wait", "--config", &config]).await?.expect_code(0)?;
         ensure!(Client::connect(stage.node(1), &connect).await?.session_present());
 
-        // A cluster's own backup of that name is no reason to wait.
+        // If `state.backup` is an ordinary backup of the cluster rather than an import's, a node with no data must still start and serve.
         fs::remove_file(&state)?;
         let create = || quartet(["backup", "create", &state, "--config", &config]);
         until("a backup is made", || async { create().await?.expect_code(0).map(|_| true) }).await?;

@@ -1,4 +1,4 @@
-//! A directory with an old broker's files, its Mosquitto, and the nodes that an import makes of them.
+//! The fixture of the import tests: a directory with the old broker's files, a Mosquitto process, and the Quartet nodes imported from them.
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
-/// Runs a test with a new stage.
+/// Runs a test with a fresh `Stage`: a temporary directory, and loopback addresses for Mosquitto and three nodes.
 pub(crate) fn on_stage(test: impl AsyncFnOnce(&mut Stage) -> Result<()>) -> Result<()> {
     quartet_tests::story(LIMIT, async {
         let hosts = (0..4).map(|_| Loopback::take()).collect::<Result<_>>()?;
@@ -51,7 +51,7 @@ impl Stage {
         self.hosts[0].port(1883)
     }
 
-    /// The listener of a node, from 1.
+    /// The MQTT address of node `number`, counted from 1.
     pub(crate) fn node(&self, number: usize) -> SocketAddr {
         self.hosts[number].port(1883)
     }
@@ -66,7 +66,7 @@ impl Stage {
             .spawn()?)
     }
 
-    /// Starts Mosquitto with a listener and these lines.
+    /// Writes a `mosquitto.conf` with one listener followed by `lines`, and starts Mosquitto.
     pub(crate) async fn start_mosquitto(&mut self, lines: &str) -> Result<()> {
         let ip = self.old().ip();
         self.write(
@@ -76,7 +76,7 @@ impl Stage {
         self.run_mosquitto(1883).await
     }
 
-    /// Starts Mosquitto with the stage's `mosquitto.conf`, and waits for one of its ports.
+    /// Starts Mosquitto with the existing `mosquitto.conf`, and waits until it listens on `port`.
     pub(crate) async fn run_mosquitto(&mut self, port: u16) -> Result<()> {
         self.mosquitto =
             Some(self.spawn(Command::new("/usr/sbin/mosquitto").args(["-c", "mosquitto.conf"]))?);
@@ -86,7 +86,7 @@ impl Stage {
         .await
     }
 
-    /// Stops it in order, so that it writes its database.
+    /// Stops Mosquitto gracefully, so that it writes its database.
     pub(crate) async fn stop_mosquitto(&mut self) -> Result<()> {
         let mut mosquitto = self.mosquitto.take().context("it does not run")?;
         kill(Pid::from_raw(mosquitto.id().context("it has ended")?.cast_signed()), Signal::SIGTERM)?;
@@ -105,14 +105,14 @@ impl Stage {
         .await
     }
 
-    /// Runs a script of the shell in the stage's directory, and returns what it prints.
+    /// Runs a shell script in the test's directory, and returns its stdout.
     pub(crate) async fn shell(&self, script: &str) -> Result<String> {
         let done = Command::new("sh").args(["-ec", script]).current_dir(self.file("")).output().await?;
         ensure!(done.status.success(), "{script}: {done:?}");
         Ok(String::from_utf8(done.stdout)?)
     }
 
-    /// Starts a node that an import has written, from 1.
+    /// Starts node `number` (counted from 1) with the configuration that the import generated.
     pub(crate) fn start_node(&mut self, number: usize) -> Result<()> {
         let own = format!("new/node-{number}/quartet.toml");
         let node = self.spawn(Command::new(quartet_binary()?).args(["server", "--config", &own]))?;
@@ -120,7 +120,7 @@ impl Stage {
         Ok(())
     }
 
-    /// Restores and starts what an import has written, and waits until all nodes vote.
+    /// Restores the imported state, starts `count` nodes, and waits until all are voters.
     pub(crate) async fn start_nodes(&mut self, count: usize) -> Result<()> {
         let (config, state) = (self.path("new/node-1/quartet.toml"), self.path("new/node-1/state.backup"));
         if fs::exists(&state)? {

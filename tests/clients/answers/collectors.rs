@@ -1,4 +1,5 @@
-//! Which spellings of a stream and of a work queue reach the program of each library. `docs/clients.md` has the table.
+//! Tests which filter syntaxes for streams and work queues deliver messages to the application with each client library. The results must
+//! match the table in `docs/clients.md`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,7 +17,8 @@ use crate::security::users::Plant;
 
 const HEADING: &str = "Streams and work queues";
 
-/// The columns. `NAME` stands for the stream, the queue and their topic.
+/// Each column heading of the table, with the filter that it stands for. `NAME` is replaced by the name shared by the stream, the queue and
+/// their topic.
 const WAYS: [(&str, &str); 4] = [
     ("`$stream/…`", "$stream/NAME@earliest/NAME"),
     ("`$share/$stream:…`", "$share/$stream:NAME@earliest/NAME"),
@@ -38,7 +40,7 @@ async fn prepared(plant: &Plant) -> Result<String> {
     Ok(name)
 }
 
-/// A port of 127.0.0.1 that leads to the node: the programs take no host.
+/// Forwards a port on 127.0.0.1 to the node, and returns the port. The test programs have no argument for the host.
 async fn on_localhost(plant: &Plant) -> Result<u16> {
     let (listener, node) = (TcpListener::bind("127.0.0.1:0").await?, plant.cluster.address(0));
     let port = listener.local_addr()?.port();
@@ -81,7 +83,7 @@ fn judge(libraries: &'static [Library]) -> Result<()> {
 }
 
 #[test]
-fn spellings() -> Result<()> {
+fn stream_and_queue_filter_syntaxes_work_in_each_library_as_documented() -> Result<()> {
     judge(LIBRARIES)
 }
 
@@ -91,7 +93,7 @@ fn spellings_in_more_libraries() -> Result<()> {
 }
 
 #[test]
-fn user_properties() -> Result<()> {
+fn client_libraries_can_read_stream_history_using_user_properties() -> Result<()> {
     story(LIMIT, async {
         let plant =
             Plant::start_with(quartet_tests::ClusterOptions { nodes: 1, ..Default::default() }).await?;
@@ -110,7 +112,7 @@ fn user_properties() -> Result<()> {
     })
 }
 
-/// Each kill meets a worker wherever it is in its handshake.
+/// Workers are killed repeatedly, at arbitrary points in their handshakes.
 #[test]
 fn workers_that_are_killed_lose_no_job() -> Result<()> {
     const JOBS: usize = 200;

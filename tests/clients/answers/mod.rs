@@ -1,13 +1,13 @@
-//! Which libraries keep QoS 2 to the end: a PUBREC or a PUBCOMP is lost together with its connection, and the library comes back by
-//! itself. What happens then stands in `docs/clients.md`, and is held to it.
+//! Tests which client libraries keep QoS 2 exactly-once when a PUBREC or PUBCOMP is lost together with the connection, and the library
+//! reconnects on its own. The results must match the table in `docs/clients.md`.
 //!
 //! ```text
 //!   program ──► proxy, which loses one packet ──► node ──► another client, which counts
 //! ```
 //!
-//! Each library has a small program, `PROGRAM PORT VERSION publish|subscribe NAME TOPIC COUNT`, with the library's defaults but for a
-//! session that is kept. As a publisher it sends `NAME#1#` to `NAME#COUNT#` at QoS 2, each after the one before is complete, and
-//! says `done`. As a subscriber it says `ready`, and each payload that the library gives it.
+//! Each library has a small program, `PROGRAM PORT VERSION publish|subscribe NAME TOPIC COUNT`, which uses the library's defaults except
+//! for a persistent session. As a publisher it sends `NAME#1#` to `NAME#COUNT#` at QoS 2, one at a time, and then prints `done`. As a
+//! subscriber it prints `ready`, and then each payload that the library delivers.
 
 mod collectors;
 mod proxy;
@@ -30,24 +30,26 @@ use crate::clients::features::table;
 use crate::clients::installed::{compiled, installed, program};
 use proxy::{Lost, PUBCOMP, PUBREC, Proxy};
 
-/// The heading of the table.
+/// The heading of the table of expected results in `docs/clients.md`.
 const HEADING: &str = "Exactly once, when an answer is lost";
 
-/// Messages of each program. The answer to the fifth is lost, when the session has a past.
+/// The number of messages in each run. The proxy drops an acknowledgement of the fifth, so that the session already has completed
+/// handshakes.
 const COUNT: u64 = 8;
 const MESSAGES: usize = 8;
 const FIFTH: u32 = 5;
 
-/// What is published when all else is done.
+/// The payload of the marker message that ends a run.
 const LAST: &[u8] = b"last";
 
-/// How often the counting client looks up.
+/// How long the counting subscriber waits for a packet before it checks the run's progress again.
 const GLANCE: Duration = Duration::from_millis(100);
 
-/// How long a library may take to come back, and everything to arrive.
+/// The timeout for a library to reconnect and for all messages to arrive.
 const BACK: Duration = Duration::from_secs(60);
 
-/// A column of the table: what is lost, and whose side the library is on.
+/// A test case, which is one column of the table in `docs/clients.md`: which packet is lost, and whether the library publishes or
+/// subscribes.
 #[derive(Clone, Copy)]
 struct Column {
     name: &'static str,
@@ -83,20 +85,20 @@ const COLUMNS: [Column; 5] = [
     },
 ];
 
-/// A library, by its name in the table.
+/// A client library under test. `name` identifies its row in the table in `docs/clients.md`.
 #[derive(Clone, Copy)]
 struct Library {
     name: &'static str,
-    /// What `setup.sh` installs for it.
+    /// The argument with which `setup.sh` installs this library, such as `python` or `go`.
     sort: &'static str,
-    /// Its program, beside this file or built by `setup.sh`.
+    /// The library's test program: a file in this directory, or a program that `setup.sh` builds.
     program: &'static str,
     versions: &'static [&'static str],
 }
 
 const BOTH: &[&str] = &["311", "5"];
 
-/// The sort of a library whose program is a task of this process.
+/// The `sort` of a Rust library, whose test program runs as a task in this process.
 const HERE: &str = "here";
 
 const LIBRARIES: &[Library] = &[
@@ -108,7 +110,7 @@ const LIBRARIES: &[Library] = &[
     Library { name: "rumqttc", sort: HERE, program: "rumqttc.rs", versions: BOTH },
 ];
 
-/// Libraries that take long here: each case starts a JVM, or waits out a long default pause before a reconnect.
+/// Libraries that are slow to test: each case starts a JVM, or waits for a long default reconnect delay.
 const MORE: &[Library] = &[
     Library { name: "paho.mqtt.golang", sort: "go", program: "classic", versions: &["311"] },
     Library { name: "paho.golang", sort: "go", program: "autopaho", versions: &["5"] },
@@ -118,13 +120,13 @@ const MORE: &[Library] = &[
     Library { name: "HiveMQ's client", sort: "java", program: "HiveMq", versions: BOTH },
 ];
 
-/// Lines that are shown of it.
+/// How many of its last output lines are shown for a program that is stuck.
 const SHOWN: usize = 5;
 
-/// The library does not get on after the loss.
+/// The result for a library that makes no progress after the packet is lost.
 const STUCK: &str = "stuck";
 
-/// What became of each message, in the words of the table.
+/// Summarizes the delivery counts as a cell of the table in `docs/clients.md`, such as `once`, `twice` or `lost`.
 fn outcome(times: &BTreeMap<u64, u32>, published_again: bool) -> &'static str {
     let each = (1..=COUNT).map(|number| times.get(&number).copied().unwrap_or(0));
     match (each.clone().min(), each.max()) {
@@ -135,7 +137,7 @@ fn outcome(times: &BTreeMap<u64, u32>, published_again: bool) -> &'static str {
     }
 }
 
-/// How often each number came.
+/// Counts how often each message number of the publisher `name` occurs in `payloads`.
 fn times<'a>(payloads: impl IntoIterator<Item = &'a [u8]>, name: &str) -> BTreeMap<u64, u32> {
     let mut times = BTreeMap::new();
     for (_, number) in payloads.into_iter().filter_map(parse_numbered).filter(|(of, _)| of == name) {
@@ -144,7 +146,7 @@ fn times<'a>(payloads: impl IntoIterator<Item = &'a [u8]>, name: &str) -> BTreeM
     times
 }
 
-/// One library in one version.
+/// One client library, tested with one MQTT version.
 #[derive(Clone, Copy)]
 struct Run {
     library: Library,
@@ -152,7 +154,7 @@ struct Run {
 }
 
 impl Run {
-    /// Starts its program.
+    /// Starts the library's test program in `role`, which is `publish` or `subscribe`.
     async fn start(&self, role: &'static str, port: u16, name: &str, topic: &str) -> Result<Beside> {
         let Library { name: library, sort, program: file, .. } = self.library;
         if sort == HERE {
@@ -170,7 +172,7 @@ impl Run {
         Beside::start(library, &mut command)
     }
 
-    /// The library publishes: what another client gets.
+    /// Tests the library as a publisher while the proxy drops a packet. Returns the outcome that a separate subscriber sees.
     async fn publishes(&self, broker: SocketAddr, lost: Lost) -> Result<&'static str> {
         let (name, topic) = (unique("publisher"), unique("answers"));
         let mut subscriber = Subscriber::new(Connect::kept(Version::V5, unique("counts")));
@@ -195,7 +197,7 @@ impl Run {
         Ok(outcome(&came(&subscriber), lost.kind == PUBCOMP && proxy.published_again()?))
     }
 
-    /// The library subscribes: what it gives to its program.
+    /// Tests the library as a subscriber while the proxy drops a packet. Returns the outcome that its program sees.
     async fn subscribes(&self, broker: SocketAddr, lost: Lost) -> Result<&'static str> {
         let (name, topic) = (unique("subscriber"), unique("answers"));
         let proxy = Proxy::open(broker, lost).await?;
@@ -206,7 +208,7 @@ impl Run {
         let fed = async {
             for number in 1..=COUNT {
                 if number == u64::from(FIFTH) {
-                    // Otherwise the loss could also take the end of an earlier handshake.
+                    // Wait for the earlier handshakes to complete, so that closing the connection interrupts only this one.
                     let are_complete = || async { Ok((proxy.completed() >= FIFTH - 1).then_some(())) };
                     eventually("the first messages are complete", BACK, are_complete).await?;
                 }
@@ -230,7 +232,7 @@ impl Run {
         Ok(outcome(&times(program.said().iter().map(String::as_bytes), &name), false))
     }
 
-    /// Tells the last that a program said.
+    /// Prints the last output lines of a program that makes no progress, and returns `STUCK`.
     fn stuck(&self, program: &Beside) -> &'static str {
         let said = program.said();
         let last = &said[said.len().saturating_sub(SHOWN)..];
@@ -238,7 +240,7 @@ impl Run {
         STUCK
     }
 
-    /// Every column, one after the other: what differs from the table.
+    /// Runs every case in `COLUMNS`, and returns the outcomes that differ from the table in `docs/clients.md`.
     async fn all(self, broker: SocketAddr) -> Result<Vec<String>> {
         let rows = table(HEADING)?;
         let head = rows.first().context("an empty table")?;
@@ -262,7 +264,7 @@ impl Run {
     }
 }
 
-/// Publishes what comes last.
+/// Publishes the end marker `LAST` and completes its handshake.
 async fn last(broker: SocketAddr, topic: &str) -> Result<()> {
     let mut publisher = Publisher::new(Connect::kept(Version::V5, unique("last")));
     publisher.join(broker).await?;
@@ -270,7 +272,7 @@ async fn last(broker: SocketAddr, topic: &str) -> Result<()> {
     publisher.finish_down_to(0).await
 }
 
-/// Runs libraries side by side, on a cluster of one: nothing dies but connections.
+/// Tests the libraries concurrently against the documented table. One node is enough, because only connections fail.
 fn judge(libraries: &'static [Library]) -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
