@@ -1,5 +1,5 @@
-//! Somebody else's program that runs beside a test, and the lines that it has written. A library for Rust has its program in this
-//! process: a task that says its lines.
+//! Runs a third-party program in the background of a test, and collects its output lines. For a Rust library, the program is a task in this
+//! process.
 
 use std::future::Future;
 use std::process::Stdio;
@@ -13,12 +13,12 @@ use tokio::task::JoinHandle;
 
 use crate::clients::CLIENT_LIMIT;
 
-/// Lines that are shown when one is waited for in vain.
+/// How many of the last output lines are shown when waiting for a line times out.
 const SHOWN: usize = 30;
 
 type Said = Arc<Mutex<Vec<String>>>;
 
-/// The program; it ends with this value.
+/// A program that runs in the background of a test, with its output so far. Dropping this value stops the program.
 pub(crate) struct Beside {
     name: String,
     said: Said,
@@ -38,7 +38,7 @@ impl Drop for Runs {
     }
 }
 
-/// How a task says a line.
+/// The handle through which an in-process task writes its output lines.
 #[derive(Clone)]
 pub(crate) struct Say(Said);
 
@@ -49,12 +49,12 @@ impl Say {
 }
 
 impl Beside {
-    /// Starts it, and hears both its outputs.
+    /// Starts `command` in the background, and collects its stdout and stderr.
     pub(crate) fn start(name: impl Into<String>, command: &mut Command) -> Result<Self> {
         Self::spawn(name.into(), command.stdin(Stdio::null()))
     }
 
-    /// The same for a program that reads its input.
+    /// Like `start`, but also returns a pipe to the program's stdin.
     pub(crate) fn with_input(name: &str, command: &mut Command) -> Result<(Self, ChildStdin)> {
         let mut beside = Self::spawn(name.to_owned(), command.stdin(Stdio::piped()))?;
         let Runs::Process(process) = &mut beside.runs else { bail!("{name} is no process") };
@@ -71,7 +71,7 @@ impl Beside {
         Ok(Self { name, said, runs: Runs::Process(process) })
     }
 
-    /// Starts a task.
+    /// Runs `program` as a task in this process rather than as a child process.
     pub(crate) fn here<F>(name: impl Into<String>, program: impl FnOnce(Say) -> F) -> Self
     where
         F: Future<Output = ()> + Send + 'static,
@@ -81,22 +81,22 @@ impl Beside {
         Self { name: name.into(), said, runs: Runs::Here(task) }
     }
 
-    /// What it has written up to now.
+    /// All lines that the program has written so far.
     pub(crate) fn said(&self) -> Vec<String> {
         self.said.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// What `read` finds in the last line in which it finds anything.
+    /// Applies `read` to the output lines, newest first, and returns the first result that is `Some`.
     pub(crate) fn last<T>(&self, read: impl Fn(&str) -> Option<T>) -> Option<T> {
         self.said.lock().unwrap_or_else(PoisonError::into_inner).iter().rev().find_map(|line| read(line))
     }
 
-    /// How many lines have these words.
+    /// The number of output lines that contain `words`.
     pub(crate) fn times(&self, words: &str) -> usize {
         self.said().iter().filter(|line| line.contains(words)).count()
     }
 
-    /// Waits until so many lines have these words.
+    /// Waits until at least `times` output lines contain `words`.
     pub(crate) async fn says(&self, words: &str, times: usize) -> Result<()> {
         eventually(&format!("{} says {words:?} {times} times", self.name), CLIENT_LIMIT, || async {
             if self.times(words) >= times {
@@ -108,7 +108,7 @@ impl Beside {
         .await
     }
 
-    /// Insists that it runs.
+    /// Fails if the program has exited.
     pub(crate) fn runs(&mut self) -> Result<()> {
         let ended = match &mut self.runs {
             Runs::Process(process) => process.try_wait()?.map(|status| status.to_string()),
@@ -119,7 +119,7 @@ impl Beside {
     }
 }
 
-/// Keeps the lines of one output.
+/// Spawns a task that appends each line of `output` to `said`.
 fn hear(output: impl AsyncRead + Unpin + Send + 'static, said: &Said) {
     let say = Say(Arc::clone(said));
     let mut lines = BufReader::new(output).lines();
@@ -130,7 +130,7 @@ fn hear(output: impl AsyncRead + Unpin + Send + 'static, said: &Said) {
     });
 }
 
-/// Payloads that a program has written, one a line, as the harness judges them.
+/// Converts a program's output, one payload per line, into a `History` that can be checked for loss and duplicates.
 pub(crate) fn history<'a>(lines: impl IntoIterator<Item = &'a str>) -> History {
     let delivery = |line: &str| Delivery {
         topic: String::new(),

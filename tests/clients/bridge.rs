@@ -1,5 +1,5 @@
-//! Mosquitto as a bridge: its QoS 2 topics in both directions, with notifications, while the node that holds the bridge's
-//! connection is killed. What is published on one side comes to the other once, in the order in which it is sent.
+//! Tests a Mosquitto bridge to the cluster, with QoS 2 topics in both directions and notifications on, while the node serving the bridge is
+//! killed. Each message must reach the other side exactly once, in the order in which it was sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -15,13 +15,14 @@ use tokio::process::Command;
 
 use crate::clients::beside::Beside;
 
-/// Messages in each direction, before and after the death.
+/// The minimum number of messages sent in each direction before the node is killed, and again afterwards.
 const HALF: u64 = 50;
 
-/// Pause between two messages to Mosquitto, which takes them faster than a bridge can hand them on.
+/// The pause between two messages to Mosquitto, which accepts messages faster than its bridge can forward them.
 const PACE: Duration = Duration::from_millis(5);
 
-/// What the bridge is configured with: its defaults, but for the two limits. At MQTT 5.0 it does not keep its session.
+/// Builds the bridge's `mosquitto.conf`, with the in-flight and queue limits raised above their defaults. It does not use MQTT 5.0, with
+/// which Mosquitto's bridge does not keep its session.
 fn configuration(port: u16, cluster: SocketAddr, name: &str, topic: &str) -> String {
     format!(
         "listener {port} 127.0.0.1
@@ -40,7 +41,7 @@ topic {topic}/down/# in 2
     )
 }
 
-/// Publishes to Mosquitto until `count` says enough, and waits for all acknowledgements; how many it were.
+/// Publishes numbered QoS 2 messages until `enough` returns true, and waits for all acknowledgements. Returns the number of messages.
 async fn publish(
     mosquitto: SocketAddr,
     name: &str,
@@ -59,8 +60,8 @@ async fn publish(
     Ok(sent)
 }
 
-/// The numbers 1 to `count` in the order in which Mosquitto's log says that it first sent them. After a reconnect it can send a message
-/// before one that it has queued earlier. Its packet identifiers rise in the order of its queue.
+/// Returns the message numbers 1 to `count` in the order in which Mosquitto first sent them, according to its log. After a reconnect
+/// Mosquitto may send out of queue order. The numbers are derived from its packet identifiers, which rise in queue order.
 async fn handed_on(mosquitto: &Beside, bridge: &str, topic: &str, count: u64) -> Result<Vec<u64>> {
     let sending = format!("Sending PUBLISH to local.{bridge} ");
     eventually("Mosquitto's log has all messages", SOON, || async {
@@ -120,7 +121,7 @@ async fn bridge(dev: &Dev, home: &Path) -> Result<()> {
     let sent = publishing.await??;
     let report = load.stop().await?;
 
-    // What would come twice comes before the last ones.
+    // Publish an end marker in each direction. Any duplicate would arrive before it.
     let last = unique("last");
     publish(mosquitto, &last, &up, |sent| sent == 1).await?;
     publish(dev.address(), &last, &down, |sent| sent == 1).await?;
@@ -140,7 +141,7 @@ async fn bridge(dev: &Dev, home: &Path) -> Result<()> {
 }
 
 #[test]
-fn mosquitto_as_a_bridge() -> Result<()> {
+fn mosquitto_bridge_delivers_exactly_once_both_ways_when_its_node_is_killed() -> Result<()> {
     story(LIMIT, async {
         let home = tempfile::tempdir()?;
         let mut dev = Dev::prepare(&home.path().join("dev"), &["--respawn-after", "2"])?;

@@ -1,12 +1,12 @@
-//! A program of a client library that goes through its features and tells a line for each, judged by the table in
-//! `features.md`: every feature that the table says was seen must be told, and nothing else.
+//! Runs a program for each client library that tests MQTT features and prints one line per feature. The features that pass must be exactly
+//! those marked `yes` in the table in `features.md`.
 //!
 //! ```text
 //!   features   one cluster, every library at once     ok NAME | FAILED NAME: why
 //!   deaths     one cluster, every library at once     … ready ─► every node killed in turn ─► go on …
 //! ```
 //!
-//! In the second run every client that is connected loses its node at least once, between the two halves of each feature.
+//! In the `deaths` run, every connected client loses its node at least once, between the two halves of each feature test.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -22,20 +22,20 @@ use crate::clients::CLIENT_LIMIT;
 use crate::clients::installed::{installed, program};
 use crate::clients::rumqttc_features::{self, Deaths};
 
-/// The headings of the two tables.
+/// The headings of the two tables in `features.md`.
 const FEATURES: &str = "Features";
 const DEATHS: &str = "Across the death of every node";
 
-/// The library whose features are tasks of this process, by its name in the tables.
+/// The column name of rumqttc in `features.md`. Its feature tests run as tasks in this process.
 const RUMQTTC: &str = "rumqttc";
 
-/// A library whose features are a program.
+/// A client library whose feature tests run as a separate program.
 struct Library {
-    /// Its name in the table.
+    /// The library's column name in the tables of `features.md`.
     name: &'static str,
-    /// What `setup.sh` installs for it.
+    /// The argument with which `setup.sh` installs this library: `python` or `node`.
     sort: &'static str,
-    /// Its program, beside this file.
+    /// The path of the library's test program, relative to this file's directory.
     program: &'static str,
 }
 
@@ -47,7 +47,7 @@ const LIBRARIES: &[Library] = &[
     Library { name: "MQTT.js", sort: "node", program: "node/mqttjs_run.cjs" },
 ];
 
-/// The table under a heading of `docs/clients.md`: its rows, the head first, without the line between.
+/// Parses the Markdown table under `heading` in `docs/clients.md`. Returns the header row and the data rows, without the separator row.
 pub(crate) fn table(heading: &str) -> Result<Vec<Vec<String>>> {
     table_in("../docs/clients.md", heading)
 }
@@ -85,7 +85,8 @@ pub(crate) fn expected(heading: &str, client: &str) -> Result<BTreeSet<String>> 
     Ok(names)
 }
 
-/// What a client told of its features, against the table.
+/// Checks a library's output `lines` against the table under `heading` in `features.md`. Exactly the features marked `yes` must have
+/// passed.
 pub(crate) fn judge(heading: &str, client: &str, lines: &[String]) -> Result<()> {
     let failed: Vec<&String> = lines.iter().filter(|line| !line.starts_with("ok ")).collect();
     ensure!(failed.is_empty(), "{client}: {failed:#?}");
@@ -103,7 +104,7 @@ pub(crate) fn judge(heading: &str, client: &str, lines: &[String]) -> Result<()>
     Ok(())
 }
 
-/// One program that runs.
+/// A running feature-test program of one client library.
 struct Running {
     name: &'static str,
     child: Child,
@@ -123,7 +124,7 @@ impl Running {
         Ok(Self { name: library.name, child, orders, lines, told: Vec::new() })
     }
 
-    /// Hears it until it says `ready`, or to its end.
+    /// Collects the program's output lines until it prints `ready` or exits.
     async fn hear(&mut self) -> Result<()> {
         loop {
             let line = timeout(CLIENT_LIMIT, self.lines.next_line()).await;
@@ -144,7 +145,7 @@ impl Running {
     }
 }
 
-/// A cluster whose broker caps the keep alive, as the table says, and tells of itself often.
+/// Starts a cluster for the feature tests. It caps the keep alive at 40 s, as `features.md` expects, and publishes `$SYS` topics every 2 s.
 async fn cluster(home: &Path, more: &[&str]) -> Result<Dev> {
     let mut dev = Dev::prepare(&home.join("dev"), more)?;
     dev.set("QUARTET__LIMITS__MAXIMUM_KEEP_ALIVE", "40s");
@@ -161,7 +162,7 @@ async fn all(mode: &str, dev: &Dev) -> Result<Vec<Running>> {
     Ok(running)
 }
 
-/// Every feature of every library, side by side: they know the standard and nothing of us [MQTT3-7.0.0-2].
+/// Runs the feature tests of all libraries concurrently. The libraries use only standard MQTT, and no extension of Quartet [MQTT3-7.0.0-2].
 #[test]
 fn every_feature() -> Result<()> {
     story(LIMIT, async {
@@ -178,9 +179,9 @@ fn every_feature() -> Result<()> {
     })
 }
 
-/// What a session holds, with every node killed in turn in the middle.
+/// Runs each library's tests of session state, and kills every node in turn halfway through.
 #[test]
-fn every_session_across_deaths() -> Result<()> {
+fn sessions_of_every_library_survive_killing_each_node_in_turn() -> Result<()> {
     story(LIMIT, async {
         let home = tempfile::tempdir()?;
         let dev = cluster(home.path(), &["--respawn-after", "2"]).await?;

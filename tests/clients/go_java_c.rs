@@ -1,12 +1,12 @@
-//! The programs in Go, Java and C of `docs/examples`, while their nodes are killed with -9. The table in
-//! `docs/clients.md` says what is asserted.
+//! Runs the Go, Java and C example programs of `docs/examples` while their nodes are killed with SIGKILL. The table in `docs/clients.md`
+//! gives the guarantee that is asserted for each.
 //!
 //! ```text
 //!   numbered lines ──► program ──► cluster ──┬─► the same program, which prints them: judges the library as subscriber
 //!                                            └─► a watcher of the harness: judges the library as publisher
 //! ```
 //!
-//! The lines flow from before each death until the programs are back, so the death falls into the stream on any machine.
+//! Input lines flow from before each kill until the programs have reconnected, so the kill interrupts traffic however fast the machine is.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -29,23 +29,24 @@ use crate::clients::beside::Beside;
 use crate::clients::features::table;
 use crate::clients::installed::{compiled, installed};
 
-/// The heading of the table.
+/// The heading of the table of expected guarantees in `docs/clients.md`.
 const HEADING: &str = "Go, Java and C";
 
-/// Each program loses its node at least so often, unless the variable asks for another number.
+/// The minimum number of times that each program's node is killed. `QUARTET_CLIENT_DEATHS` overrides it.
 const DEATHS: u32 = 2;
 const MORE_DEATHS: &str = "QUARTET_CLIENT_DEATHS";
 
-/// Most lines that a program has been given and not printed. A slow one gets no backlog, and one death touches no more than these.
+/// The maximum number of input lines that a program has been given but not yet printed back. This keeps a slow program from falling behind,
+/// and bounds the messages that one kill can affect.
 const WINDOW: u64 = 40;
 
-/// The pause between two lines: shorter than the handshakes of a message, so that several are open.
+/// The pause between two input lines. It is shorter than a message's handshakes take, so that several handshakes are open at once.
 const PACE: Duration = Duration::from_millis(3);
 
-/// The line that ends the stream.
+/// The marker line that ends a program's input.
 const LAST: &str = "last line";
 
-/// A library, by its name in the table, and its program in the guide.
+/// A client library: its name in the table in `docs/clients.md`, and its example program.
 #[derive(Clone, Copy)]
 struct Library {
     name: &'static str,
@@ -54,20 +55,20 @@ struct Library {
     client_id: &'static str,
 }
 
-/// How many lines a program has been given, and after which one the stream pauses.
+/// The number of input lines given to a program so far, and the line number after which feeding pauses.
 #[derive(Default)]
 struct Lines {
     given: AtomicU64,
     until: AtomicU64,
 }
 
-/// A program in its stream.
+/// A running example program, with the task that feeds its input and a subscriber that records what it publishes.
 struct Running {
     library: Library,
     program: Arc<Beside>,
     watcher: Subscriber,
     lines: Arc<Lines>,
-    /// The stream ends when this is dropped.
+    /// Dropping this sender makes the feeder task write the last line and stop.
     flowing: oneshot::Sender<()>,
     feeder: JoinHandle<Result<()>>,
     deaths: u32,
@@ -77,12 +78,12 @@ fn number(payload: impl AsRef<[u8]>) -> Option<u64> {
     parse_numbered(payload.as_ref()).map(|(_, number)| number)
 }
 
-/// The number that a program has printed last.
+/// The most recent message number that the program has printed, or 0 if there is none.
 fn printed(program: &Beside) -> u64 {
     program.last(|line| number(line)).unwrap_or(0)
 }
 
-/// Gives a program its lines.
+/// Writes numbered lines to the program's stdin until `ended` resolves, and then the line `LAST`.
 async fn feed(
     client_id: &str,
     program: Arc<Beside>,
@@ -106,7 +107,7 @@ async fn feed(
 
 impl Running {
     async fn start(library: Library, dev: &Dev) -> Result<Self> {
-        // It reads nothing until the end: its session keeps what comes.
+        // The watcher reads nothing until the end of the test. Its persistent session queues the messages meanwhile.
         let mut watcher = Subscriber::new(Connect::kept(Version::V5, unique("watcher")));
         watcher.join(dev.address()).await?;
         watcher.subscribe(&format!("lines/{}", library.client_id), 2).await?;
@@ -120,7 +121,7 @@ impl Running {
         Ok(Self { library, program, watcher, lines, flowing, feeder, deaths: 0 })
     }
 
-    /// Ends the stream, and judges both sides by the table.
+    /// Ends the input, and checks the library as publisher and as subscriber against the table in `docs/clients.md`.
     async fn finish(self, dev: &Dev) -> Result<()> {
         let Self { library: Library { name, client_id, .. }, program, mut watcher, deaths, .. } = self;
         drop(self.flowing);
@@ -153,7 +154,8 @@ fn counted(came: &[u64]) -> String {
     format!("{} ({} different)", came.len(), came.iter().collect::<BTreeSet<_>>().len())
 }
 
-/// Holds the numbers that came to a cell of the table. A library's own faults must stay within what was open at the deaths.
+/// Checks the received message numbers against the guarantee in the table cell `cell`. Where a library may repeat or lose messages, it may
+/// do so for at most `WINDOW` messages per kill.
 fn judge(cell: &str, client_id: &str, came: &[u64], given: u64, deaths: u32) -> Result<()> {
     let history = History::of_payloads(came.iter().map(|&number| numbered(client_id, number, 0)));
     let mut seen = BTreeSet::new();
@@ -195,7 +197,8 @@ async fn flow(all: &[Running], most: u64, awaited: u64) -> Result<()> {
     Ok(())
 }
 
-/// Runs programs side by side, on nodes with these variables, and kills nodes until each program has lost enough.
+/// Runs the programs concurrently against nodes with the environment `variables`. Kills nodes until each program has lost its node the
+/// required number of times.
 fn across_deaths(libraries: &[Library], variables: &[(&str, &str)]) -> Result<()> {
     let deaths =
         std::env::var(MORE_DEATHS).map_or(Ok(DEATHS), |deaths| deaths.parse()).context(MORE_DEATHS)?;
@@ -235,7 +238,7 @@ fn across_deaths(libraries: &[Library], variables: &[(&str, &str)]) -> Result<()
 }
 
 #[test]
-fn with_the_brokers_defaults() -> Result<()> {
+fn go_java_and_c_clients_keep_their_documented_guarantees_across_node_kills() -> Result<()> {
     let libraries = [
         Library { name: "paho.golang", sort: "go", program: "paho5", client_id: "go5" },
         Library { name: "paho.mqtt.golang", sort: "go", program: "paho3", client_id: "go3" },
@@ -246,9 +249,10 @@ fn with_the_brokers_defaults() -> Result<()> {
     across_deaths(&libraries, &[])
 }
 
-/// This library repeats messages with the topic aliases of the connection before, so the broker must offer none.
+/// After a reconnect, Paho for Java (mqttv5) resends messages with the previous connection's topic aliases. So the broker must offer no
+/// aliases.
 #[test]
-fn without_topic_aliases() -> Result<()> {
+fn paho_java_v5_keeps_its_documented_guarantee_across_kills_if_aliases_are_off() -> Result<()> {
     let library =
         Library { name: "Paho for Java, mqttv5", sort: "java", program: "Paho5", client_id: "java5" };
     across_deaths(&[library], &[("QUARTET__LIMITS__TOPIC_ALIAS_MAXIMUM", "0")])

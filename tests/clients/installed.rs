@@ -7,18 +7,18 @@ use tokio::process::Command;
 
 use crate::clients::run;
 
-/// Where the programs are.
+/// The directory that holds the test programs for client libraries.
 pub(crate) fn here() -> PathBuf {
     quartet_tests::package().join("clients")
 }
 
-/// Installs a sort of client libraries, if it is not there yet; where it is.
+/// Installs the client libraries for `sort`, such as `python` or `node`, if needed. Returns the path that `setup.sh` prints for them.
 pub(crate) async fn installed(sort: &str) -> Result<String> {
     let setup = run(Command::new(here().join("setup.sh")).arg(sort)).await?;
     Ok(String::from_utf8(setup.stdout)?.trim().to_owned())
 }
 
-/// A program of ours with the libraries of its sort at `place`.
+/// Builds the command that runs a Python or Node.js test program. `place` is the path that `installed` returned for `sort`.
 pub(crate) fn program(sort: &str, place: &str, program: &str) -> Command {
     let mut command = match sort {
         "python" => Command::new(place),
@@ -28,7 +28,7 @@ pub(crate) fn program(sort: &str, place: &str, program: &str) -> Command {
             command
         }
     };
-    // What Python compiles does not belong beside the sources.
+    // Keep Python from writing bytecode files into the source tree.
     command.env("PYTHONDONTWRITEBYTECODE", "1").arg(here().join(program));
     command
 }

@@ -1,4 +1,4 @@
-//! Programs with their defaults, and what makes them give up:
+//! Tests clients with default settings in two situations that can make them give up:
 //!
 //! - A loss of majority: two of three nodes die, and come again after a while. At a CONNACK with an error MQTT.js stays away for ever, and
 //!   `mosquitto_sub` ends: whoever tries to connect in the meantime must not get one.
@@ -16,14 +16,15 @@ use tokio::process::Command;
 use crate::clients::beside::Beside;
 use crate::clients::installed::{installed, program};
 
-/// Seconds that dead nodes stay away: clients that try every second meet many refusals, and a CONNECT that is held ends in them.
+/// How many seconds killed nodes stay down. That is long enough for clients that retry every second to fail many times, and for a CONNECT
+/// that the broker holds back to time out.
 const AWAY: &str = "15";
 
-/// How long a client may take to be back once there is a majority: longer than MQTT.js waits for a CONNACK.
+/// The timeout for a client to reconnect once the majority is back. It is longer than MQTT.js waits for a CONNACK.
 const BACK: Duration = Duration::from_secs(45);
 
-/// Publishes the same message again and again until a client has it: with a session that is not kept it gets only what comes after
-/// its new subscription.
+/// Publishes a message repeatedly until `client` prints `words`. A client with a clean session only receives what is published after it has
+/// resubscribed.
 async fn until_heard(dev: &Dev, topic: &str, payload: &str, client: &Beside, words: &str) -> Result<()> {
     let mut publisher = Publisher::new(Connect::clean(Version::V311, unique("orders")));
     publisher.join(dev.address()).await?;
@@ -38,8 +39,8 @@ async fn until_heard(dev: &Dev, topic: &str, payload: &str, client: &Beside, wor
     .with_context(|| format!("it said {:#?}", client.said()))
 }
 
-/// Somebody tries to publish to a topic with a control character, as files with Windows line ends make it. What the broker says to that
-/// is asked elsewhere.
+/// Tries to publish to a topic that ends in a carriage return, as topics read from files with Windows line endings do. The broker's
+/// response is tested elsewhere.
 async fn control_character(dev: &Dev, below: &str) -> Result<()> {
     for version in quartet_tests::BOTH {
         for qos in 0..=2 {
@@ -48,14 +49,14 @@ async fn control_character(dev: &Dev, below: &str) -> Result<()> {
             let topic = format!("{below}/speed\r");
             let id = (qos > 0).then_some(1);
             client.send(&frame::publish(version, topic, "21.5", qos, id, false)).await?;
-            // Refused or closed; or, if it came through, acknowledged.
+            // Wait for any reaction: a rejection, a closed connection or an acknowledgement.
             client.next(QUIET).await?;
         }
     }
     Ok(())
 }
 
-/// `mosquitto_sub` as people type it, but for its name, by which its node is found.
+/// Starts `mosquitto_sub` with default settings, except for a fixed client id, by which the test finds its node.
 fn mosquitto_sub(dev: &Dev, version: &str, name: &str, topic: &str) -> Result<Beside> {
     let port = dev.address().port().to_string();
     let mut command = Command::new("stdbuf");
@@ -100,8 +101,8 @@ fn defaults_over_a_loss_of_majority() -> Result<()> {
             subscribers.push((subscriber, own, name));
         }
 
-        // First one node dies, which holds a mosquitto_sub, then two at once. In the other order the last death would fall into
-        // MQTT.js's repetition of what it has stored, and it does not survive that.
+        // First kill the node of one `mosquitto_sub`, then two nodes at once. In the reverse order the last kill would come while MQTT.js
+        // resends its stored messages, from which it does not recover.
         dev.kill_node(dev.node_of(&subscribers[0].2).await?).await?;
         for (subscriber, own, _) in &subscribers {
             until_heard(&dev, own, "after a death", subscriber, "after a death").await?;
@@ -124,7 +125,7 @@ fn defaults_over_a_loss_of_majority() -> Result<()> {
 
         let mut sent = Vec::new();
         for ((gateway, own, name), before) in gateways.iter().zip(connections) {
-            // MQTT.js first repeats its stored messages, one round trip at a time. Only then it says `connected` and subscribes.
+            // MQTT.js first resends its stored messages, one round trip at a time. Only then does it print `connected` and subscribe.
             gateway.says("connected", before + 1).await?;
             until_heard(&dev, &format!("{own}/orders"), "stop", gateway, "order stop").await?;
             gateway.says("sent ", 1).await?;
@@ -142,7 +143,7 @@ fn defaults_over_a_loss_of_majority() -> Result<()> {
         publisher.finish_down_to(0).await?;
         let history = History::of(reader.until(last).await?.delivered());
         for (name, count) in sent {
-            // Its session is not kept: what was acknowledged to nobody may come twice, and nothing may be lost.
+            // MQTT.js uses a clean session by default, so unacknowledged messages may arrive twice. None may be lost.
             for qos in [1, 2] {
                 history.judge(&format!("{name}-{qos}"), Expected::AtLeastOnce(count))?;
             }

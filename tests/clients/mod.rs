@@ -1,8 +1,9 @@
-//! Clients that people use, through the one address of `quartet dev`: Debian's `mosquitto_pub` and `mosquitto_sub`; and,
-//! each across the death of the node that holds one of its two connections, paho, aiomqtt and gmqtt for Python,
-//! MQTT.js, and rumqttc for Rust, with MQTT 3.1.1 and 5.0.
+//! Tests widely used clients through the balancer address of `quartet dev`: Debian's `mosquitto_pub` and `mosquitto_sub`, and the libraries
+//! paho, aiomqtt and gmqtt (Python), MQTT.js and rumqttc (Rust). Each library runs with MQTT 3.1.1 and 5.0 while the node serving its
+//! publisher or its subscriber is killed.
 //!
-//! What each library keeps of a session, and what can therefore be asked of it, stands on top of its program:
+//! The libraries differ in how much session state they keep, and so in what can be asserted. The header of each test program has the
+//! details:
 //!
 //! | client | comes back by | sender's state | receiver's state | asserted at QoS 2 |
 //! | --- | --- | --- | --- | --- |
@@ -12,13 +13,13 @@
 //! | gmqtt | itself | kept | none | all; again only with DUP |
 //! | rumqttc | the program polling on | kept, order aside | forgotten; the program gives it back | once |
 //!
-//! Libraries go through their features, one by one and once more across the death of every node (`features.rs`); which they
-//! have stands in `features.md`, and is held to it.
+//! `features.rs` tests the MQTT features of each library, once normally and once while every node is killed in turn. The results must match
+//! `features.md`.
 //!
-//! Programs of others do their usual work while a node or a majority dies: Node-RED (`node_red.rs`), Mosquitto as a bridge
-//! (`bridge.rs`), MQTT.js and `mosquitto_sub` with their defaults (`majority.rs`).
+//! Third-party applications run while one node or a majority is killed: Node-RED (`node_red.rs`), Mosquitto as a bridge (`bridge.rs`), and
+//! MQTT.js and `mosquitto_sub` with their defaults (`majority.rs`).
 //!
-//! A group of MQTT.js clients that share a subscription, and one with a will, go through the same death.
+//! MQTT.js clients that share a subscription, and one with a will, are also tested while a node is killed (`across_a_death.rs`).
 //!
 //! The programs in Go, Java and C of `docs/examples` lose their nodes in the middle of their traffic (`go_java_c.rs`).
 //!
@@ -48,10 +49,10 @@ use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-/// Longest that one step of a client's work takes.
+/// The timeout for one step of a client program.
 const CLIENT_LIMIT: Duration = Duration::from_secs(180);
 
-/// Runs a command to its end, which must be a good one.
+/// Runs a command to completion, and fails unless it exits successfully.
 pub(crate) async fn run(command: &mut Command) -> Result<Output> {
     let shown = format!("{:?}", command.as_std());
     let command = command.stdin(Stdio::null()).kill_on_drop(true);

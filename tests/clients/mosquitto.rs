@@ -1,4 +1,4 @@
-//! Debian's `mosquitto_pub` and `mosquitto_sub`, with 3.1, 3.1.1 and 5.0 and every QoS.
+//! Tests Debian's `mosquitto_pub` and `mosquitto_sub` against the cluster, with MQTT 3.1, 3.1.1 and 5.0 at every QoS.
 
 use std::process::Stdio;
 
@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use crate::clients::{CLIENT_LIMIT, run};
 
 #[test]
-fn mosquitto_clients_at_every_qos() -> Result<()> {
+fn mosquitto_sub_receives_all_messages_in_order_at_every_qos_and_version() -> Result<()> {
     story(LIMIT, async {
         let home = tempfile::tempdir()?;
         let mut dev = Dev::prepare(&home.path().join("dev"), &[])?;
@@ -55,9 +55,9 @@ fn mosquitto_clients_at_every_qos() -> Result<()> {
     })
 }
 
-/// A kept session of `mosquitto_sub` gets what was published while it was away, through whichever node.
+/// A persistent session of `mosquitto_sub` receives the messages published while it was offline, whichever node it reconnects to.
 #[test]
-fn mosquitto_sub_takes_up_its_session() -> Result<()> {
+fn mosquitto_sub_resumes_its_session_and_receives_queued_messages() -> Result<()> {
     story(LIMIT, async {
         let home = tempfile::tempdir()?;
         let mut dev = Dev::prepare(&home.path().join("dev"), &[])?;

@@ -1,5 +1,5 @@
-//! Node-RED with two MQTT 5 inputs on one connection whose filters overlap. Its inputs look for the one subscription
-//! identifier that a message carries: each must get every message once, whatever the other has subscribed to.
+//! Tests Node-RED with two MQTT 5 input nodes that share a connection and have overlapping filters. Node-RED routes a message by a single
+//! subscription identifier. Each input must still get every message exactly once.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -14,23 +14,24 @@ use tokio::process::Command;
 use crate::clients::beside::{Beside, history};
 use crate::clients::installed::installed;
 
-/// No editor, no HTTP, and nothing that asks the internet.
+/// Node-RED's `settings.js`, with the editor, HTTP endpoints, telemetry and update checks turned off.
 const SETTINGS: &str = "module.exports = {
   httpAdminRoot: false, httpNodeRoot: false, telemetry: { enabled: false, updateNotification: false }
 }";
 
-/// Messages before and after the death.
+/// The number of messages published before the node is killed, and again afterwards.
 const HALF: u64 = 100;
 
-/// The inputs' filters below the test's topic. What is published matches both.
+/// The filters of the two Node-RED inputs, relative to the test's topic. Every published message matches both.
 const FILTERS: [&str; 2] = ["power", "#"];
 
-/// The file that an input writes to.
+/// The path of the file to which Node-RED writes the messages of input number `input`.
 fn file(home: &Path, input: usize) -> String {
     home.join(format!("input-{input}")).to_string_lossy().into_owned()
 }
 
-/// A broker as the editor makes it, with a session that is kept; and an input for each filter that writes to a file.
+/// Builds Node-RED's `flows.json`: a broker connection as the editor creates it but with a persistent session, and for each filter an input
+/// that writes to a file.
 fn flows(broker: SocketAddr, client_id: &str, filters: &[String], home: &Path) -> Value {
     let mut nodes = vec![
         json!({ "id": "tab", "type": "tab", "label": "test" }),
@@ -68,7 +69,8 @@ async fn start(broker: SocketAddr, client_id: &str, filters: &[String], home: &P
     Ok(node_red)
 }
 
-/// It matches topics against its filters itself, and takes off only `$share/` and the next level.
+/// Node-RED matches incoming topics against its filters itself, and strips only a `$share/GROUP/` prefix. So it discards the messages of
+/// `$stream/…` and `$queue/…` filters.
 #[test]
 fn node_red_reads_streams_and_queues_as_shared_subscriptions() -> Result<()> {
     story(LIMIT, async {
@@ -92,7 +94,7 @@ fn node_red_reads_streams_and_queues_as_shared_subscriptions() -> Result<()> {
 }
 
 #[test]
-fn node_red_overlapping_inputs() -> Result<()> {
+fn overlapping_node_red_inputs_each_get_every_message_once_across_a_node_kill() -> Result<()> {
     story(LIMIT, async {
         let home = tempfile::tempdir()?;
         let mut dev = Dev::prepare(&home.path().join("dev"), &["--respawn-after", "2"])?;
@@ -114,7 +116,7 @@ fn node_red_overlapping_inputs() -> Result<()> {
         load.acknowledged(load.count() + HALF).await?;
         let report = load.stop().await?;
 
-        // What would come twice comes before the last one.
+        // Publish an end marker. Any duplicate would arrive before it.
         let last = numbered(&unique("last"), 1, 0);
         let mut publisher = Publisher::new(Connect::kept(Version::V311, unique("last")));
         publisher.join(dev.address()).await?;

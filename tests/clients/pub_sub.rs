@@ -1,4 +1,5 @@
-//! `quartet pub`, `sub`, `rr` and `passwd` beside Mosquitto's programs: the same shell lines give the same output and exit code.
+//! Compares `quartet pub`, `sub`, `rr` and `passwd` with Mosquitto's programs: the same shell command must give the same output, and the
+//! expected exit code.
 //!
 //! In a line, `$PUB`, `$SUB`, `$RR` and `$PASSWD` are the programs, and `pub`, `sub` and `rr` call them with the broker's address. `$T` is a
 //! fresh topic.
@@ -16,10 +17,12 @@ use tokio::process::Command;
 
 use crate::clients::beside::Beside;
 
-/// A shell line, a part of its output, its exit code with Mosquitto's clients, and that with `quartet pub` and `sub`.
+/// A test case: a shell command, text that its output must contain, its exit code with Mosquitto's clients, and its exit code with `quartet
+/// pub` and `sub`.
 type Case = (&'static str, &'static str, i32, Option<i32>);
 
-/// The line shows a default that only the links share with Mosquitto.
+/// Marks a case that relies on a default of Mosquitto. Quartet only has that default when it is run through a symbolic link such as
+/// `mosquitto_pub`, so the case is skipped for the `quartet` subcommands.
 const LINKS_ONLY: Option<i32> = None;
 
 const PRELUDE: &str = r#"
@@ -96,7 +99,7 @@ const REQUESTS: &[Case] = &[
     ("rr -t $T -e $T", "", 1, Some(2)),
 ];
 
-/// What `quartet passwd` prints is left out.
+/// Test cases for `passwd`. They compare the resulting password file, and discard what `quartet passwd` prints.
 #[rustfmt::skip]
 const PASSWORD_FILES: &[Case] = &[
     ("{ $PASSWD -c -b $T ann a; $PASSWD -b $T bob -b0b; $PASSWD -b $T ann b; } >/dev/null; cut -d: -f1 $T", "ann\nbob\n", 0, Some(0)),
@@ -121,7 +124,8 @@ const PACKETS: &[Case] = &[
     ("scripted denies $SUB $AT -t t -V 311", "", 0, Some(1)),
 ];
 
-/// Flags with which TLS must fail, and our advice. Mosquitto's exit code depends on timing here.
+/// Flags with which TLS must fail, each with the advice that Quartet's error must contain. Mosquitto's exact exit code is not compared,
+/// because it depends on timing.
 const TLS_FAILURES: &[(&str, &str)] = &[
     ("-p 8883 --cafile self.pem", "--cafile"),
     ("-p 8883 --cafile self.pem --insecure", "--cafile"),
@@ -144,7 +148,8 @@ enum Programs {
     Quartet,
 }
 
-/// A directory with certificates and the links, and an address for a broker.
+/// The environment for the shell commands: a directory with certificates and `mosquitto_*` symbolic links to `quartet`, and a loopback
+/// address for a broker.
 struct Shell {
     home: TempDir,
     loopback: Loopback,
@@ -227,7 +232,7 @@ impl Shell {
 
     async fn start_mosquitto(&self) -> Result<Beside> {
         let host = self.host();
-        // As root it would change to a user that cannot read this directory.
+        // Without `user root`, a Mosquitto started as root would switch to a user that cannot read this directory.
         let mut text = format!(
             "user root\nset_tcp_nodelay true\nallow_anonymous true\npassword_file passwords\nlistener 0 socket\nlistener 1883 {host}\n"
         );
@@ -291,7 +296,7 @@ fn both_do_the_same_at_mosquitto() -> Result<()> {
 }
 
 #[test]
-fn both_do_the_same_at_quartet() -> Result<()> {
+fn quartet_and_mosquitto_clients_print_the_same_against_a_quartet_broker() -> Result<()> {
     story(LIMIT, async {
         let shell = Shell::prepare().await?;
         let _cluster = shell.start_quartet().await?;
@@ -300,14 +305,14 @@ fn both_do_the_same_at_quartet() -> Result<()> {
 }
 
 #[test]
-fn both_request_and_write_passwords_alike() -> Result<()> {
+fn quartet_rr_and_passwd_behave_like_mosquitto_rr_and_mosquitto_passwd() -> Result<()> {
     story(LIMIT, async {
         let shell = Shell::prepare().await?;
         shell.output("$PASSWD -b -H sha512 passwords six 6; $PASSWD -b -I 500 passwords seven 7").await?;
         let _broker = shell.start_mosquitto().await?;
         shell.compare(&[REQUESTS, PASSWORD_FILES].concat()).await?;
         shell.output("pub -u six -P 6 -t $T -n; pub -u seven -P 7 -t $T -n").await?;
-        // `mosquitto_rr` 2.0.11 ignores -R and -s, and waits on after a refusal.
+        // These cases cannot be compared: `mosquitto_rr` 2.0.11 ignores -R and -s, and keeps waiting after its request is rejected.
         let output = shell.output("keep -t $T -m old; printf new | rr -t $T -e $T -s -R -q 2").await?;
         ensure!(output == "new\n", "{output}");
         let refused = shell.run(Programs::Links, "rr -t '$SYS/x' -e $T -n -q 1").await?.expect_code(1)?;
@@ -317,12 +322,12 @@ fn both_request_and_write_passwords_alike() -> Result<()> {
 }
 
 #[test]
-fn both_send_the_same_packets() -> Result<()> {
+fn quartet_and_mosquitto_clients_send_the_same_packets() -> Result<()> {
     story(LIMIT, async { Shell::prepare().await?.compare(PACKETS).await })
 }
 
 #[test]
-fn every_flag_in_the_help_of_mosquitto_is_known() -> Result<()> {
+fn quartet_clients_recognize_every_flag_in_the_help_of_mosquitto_clients() -> Result<()> {
     story(LIMIT, async {
         let shell = Shell::prepare().await?;
         for command in ["pub", "sub", "rr"] {
@@ -333,7 +338,7 @@ fn every_flag_in_the_help_of_mosquitto_is_known() -> Result<()> {
             flags.dedup();
             ensure!(flags.len() > 40, "{help}");
             for flag in flags {
-                // Alone, a flag lacks its value or a topic, so nothing connects.
+                // With just one flag, the command lacks a value or a topic, so it exits before connecting.
                 let said = shell.run(Programs::Quartet, &format!("{command} {flag}")).await?.stderr;
                 ensure!(!said.contains("unexpected argument"), "{command} {flag}: {said}");
             }
@@ -349,13 +354,13 @@ fn every_flag_in_the_help_of_mosquitto_is_known() -> Result<()> {
     })
 }
 
-/// `mosquitto_sub` 2.0.11 fails at these, so there is nothing to compare with.
+/// `mosquitto_sub` 2.0.11 fails at these features, so `quartet sub` is tested without a comparison.
 #[test]
-fn sub_removes_retained_messages_samples_and_resolves_aliases() -> Result<()> {
+fn quartet_sub_supports_remove_retained_random_filter_and_topic_aliases() -> Result<()> {
     story(LIMIT, async {
         let shell = Shell::prepare().await?;
         let _broker = shell.start_mosquitto().await?;
-        // More than may be in flight.
+        // Use 30 retained messages, more than the 20 removals that may be in flight at once.
         let line = "for n in $(seq 30); do keep -t $T/$n -m $n; done; keep -t $T -m end
             sub -t $T/+ -T +/7 --remove-retained --retained-only | wc -l
             sub -t $T/+ -t $T -C 2 --random-filter 100";
@@ -373,7 +378,7 @@ fn sub_removes_retained_messages_samples_and_resolves_aliases() -> Result<()> {
 }
 
 #[test]
-fn messages_and_loads_pass_tls_and_websockets() -> Result<()> {
+fn pub_sub_and_bench_work_over_tls_and_websockets() -> Result<()> {
     story(LIMIT, async {
         let shell = Shell::prepare().await?;
         let _cluster = shell.start_quartet().await?;

@@ -1,5 +1,4 @@
-//! A proxy on loopback that loses one packet together with its connection, as a node does that dies at that moment: the packet
-//! does not arrive, and both ends are closed.
+//! A loopback proxy that drops one chosen packet and closes both sides of the connection, as if the node had crashed at that moment.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -11,46 +10,46 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 
-/// Packet types, as the first four bits name them.
+/// MQTT packet types, as encoded in the upper four bits of the first byte.
 const CONNECT: u8 = 1;
 const PUBLISH: u8 = 3;
 pub(super) const PUBREC: u8 = 5;
 pub(super) const PUBCOMP: u8 = 7;
 
-/// A client that has connected so often since the loss gets no further.
+/// A client that has reconnected this many times since the dropped packet is considered stuck.
 const IN_VAIN: u32 = 5;
 
-/// So many of a PUBLISH's last bytes tell it from others: a payload ends with its number.
+/// How many trailing bytes identify a PUBLISH. They are enough because each payload ends with its message number.
 const END: usize = 16;
 
-/// Which packet is lost: the `nth` of its type, whichever way it goes.
+/// Selects the packet to drop: the `nth` packet of type `kind`, in either direction.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Lost {
     pub(super) kind: u8,
     pub(super) nth: u32,
-    /// So many connections after that one are closed before anything is said.
+    /// How many reconnection attempts after the dropped packet the proxy closes immediately.
     pub(super) refused: u32,
 }
 
 /// What the proxy has seen.
 #[derive(Debug, Default)]
 struct Seen {
-    /// Packets of the type that is to be lost.
+    /// How many packets of the type to drop have been seen so far.
     count: u32,
-    /// PUBCOMPs of the client.
+    /// The number of PUBCOMPs that the client has sent.
     completed: u32,
-    /// The client's last PUBLISH under each identifier: its end.
+    /// For each packet identifier, the trailing bytes of the client's latest PUBLISH.
     published: BTreeMap<u16, Vec<u8>>,
-    /// The packet identifier of the lost one.
+    /// The packet identifier of the dropped packet. `None` until a packet is dropped.
     lost: Option<u16>,
     refused: u32,
-    /// CONNECTs since the loss.
+    /// The number of CONNECTs since the packet was dropped.
     returned: u32,
-    /// The client published the same under that identifier after the loss.
+    /// Whether, after the drop, the client resent the same PUBLISH with the dropped packet's identifier.
     published_again: bool,
 }
 
-/// The proxy; it ends with this value.
+/// A running proxy. Dropping this value stops it from accepting connections.
 pub(super) struct Proxy {
     address: SocketAddr,
     seen: Arc<Mutex<Seen>>,
@@ -58,7 +57,7 @@ pub(super) struct Proxy {
 }
 
 impl Proxy {
-    /// Listens, and goes to `broker`.
+    /// Starts a proxy on a free loopback port. It forwards to `broker`, and drops the packet that `lost` selects.
     pub(super) async fn open(broker: SocketAddr, lost: Lost) -> Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let address = listener.local_addr()?;
@@ -70,7 +69,7 @@ impl Proxy {
                     continue;
                 }
                 let told = Arc::clone(&told);
-                // An end of either side, or the loss, ends both.
+                // Both sockets are closed when either side closes, or when the packet is dropped.
                 tokio::spawn(async move { drop(relay(client, broker, lost, &told).await) });
             }
         });
@@ -81,22 +80,22 @@ impl Proxy {
         self.address.port()
     }
 
-    /// The messages that the client has received to the end.
+    /// The number of QoS 2 messages that the client has completed with PUBCOMP.
     pub(super) fn completed(&self) -> u32 {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner).completed
     }
 
-    /// Whether the client has come back since the loss.
+    /// Whether the client has reconnected since the packet was dropped.
     pub(super) fn returned(&self) -> bool {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner).returned > 0
     }
 
-    /// Whether the client comes back and loses its connection again and again.
+    /// Whether the client is stuck in a loop of reconnecting and losing its connection.
     pub(super) fn in_vain(&self) -> bool {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner).returned >= IN_VAIN
     }
 
-    /// Whether the client published the message again whose answer was lost. An error if nothing was lost.
+    /// Whether the client resent the PUBLISH whose acknowledgement was dropped. Fails if no packet has been dropped.
     pub(super) fn published_again(&self) -> Result<bool> {
         let seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         ensure!(seen.lost.is_some(), "nothing was lost: {seen:?}");
@@ -110,7 +109,7 @@ impl Drop for Proxy {
     }
 }
 
-/// Whether a new connection is one of those that fail.
+/// Whether to close a new connection at once, to simulate a failed reconnection attempt after the drop.
 fn refuses(seen: &Mutex<Seen>, lost: Lost) -> bool {
     let mut seen = seen.lock().unwrap_or_else(PoisonError::into_inner);
     let refuses = seen.lost.is_some() && seen.refused < lost.refused;
@@ -130,7 +129,7 @@ async fn relay(client: TcpStream, broker: SocketAddr, lost: Lost, seen: &Mutex<S
     }
 }
 
-/// Hands on packet by packet until one is the one to lose.
+/// Forwards packets in one direction, and returns when it reaches the packet to drop.
 async fn pass(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
@@ -163,7 +162,7 @@ async fn pass(
     }
 }
 
-/// A packet's bytes, and where its variable header begins.
+/// Reads one MQTT packet. Returns its bytes and the offset of its variable header.
 async fn read(from: &mut OwnedReadHalf) -> Result<(Vec<u8>, usize)> {
     let mut packet = vec![from.read_u8().await?];
     let mut length = 0;

@@ -1,11 +1,13 @@
-//! Each library gets new messages after its broker has gone back in time, whatever it does at the PUBRELs that free its identifiers.
+//! Tests that each client library still receives new messages after the broker is restored from an older backup, however it reacts to the
+//! PUBRELs with which the broker frees its packet identifiers.
 
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 use crate::replication::sites::on_machine;
 
-/// Holds each connection until the broker is back. Otherwise the libraries would back off for long, and aiomqtt may hang.
+/// Starts a proxy that holds each connection open until the broker is back, and returns its port. Without it the libraries would back off
+/// for a long time, and aiomqtt may hang.
 async fn patient_proxy(broker: SocketAddr) -> Result<u16> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let port = listener.local_addr()?.port();
@@ -42,7 +44,7 @@ async fn feed(broker: SocketAddr, programs: &[(Run, String, Beside)], name: &str
 }
 
 #[test]
-fn no_library_is_deaf_after_a_restore() -> Result<()> {
+fn every_library_receives_new_messages_once_after_a_backup_is_restored() -> Result<()> {
     story(2 * LIMIT, async {
         let mut cluster =
             Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;

@@ -1,4 +1,4 @@
-//! rumqttc, with the program that its documentation shows: it polls on after an error.
+//! The test program for the rumqttc client library. As in rumqttc's documentation, it keeps polling the event loop after an error.
 
 use std::time::Duration;
 
@@ -7,13 +7,13 @@ use quartet_tests::numbered;
 use super::COUNT;
 use crate::clients::beside::Say;
 
-/// Between a lost connection and the next try.
+/// The pause between a lost connection and the next attempt.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Requests that wait for the event loop.
+/// The capacity of the channel for requests to rumqttc's event loop.
 const REQUESTS: usize = 10;
 
-/// The program in one version, whose types have the same names in two modules.
+/// Generates the test program for one MQTT version. rumqttc has identically named types for 3.1.1 and 5.0 in two modules.
 macro_rules! client {
     ($version:ident, $($module:ident)::+, $qos:path) => {
         mod $version {
@@ -59,7 +59,7 @@ macro_rules! client {
 client!(v311, rumqttc, ::rumqttc::QoS);
 client!(v5, rumqttc::v5, ::rumqttc::v5::mqttbytes::QoS);
 
-/// Runs for ever.
+/// Runs the rumqttc test program with the given MQTT version and role. Never returns.
 pub(super) async fn run(version: &str, role: &str, port: u16, name: &str, topic: &str, say: Say) {
     if version == "5" {
         let mut options = ::rumqttc::v5::MqttOptions::new(name, "127.0.0.1", port);

@@ -1,4 +1,4 @@
-//! The console in Chromium. The tests are the scripts in `console/`; each starts its own `quartet dev`.
+//! Tests the web console in Chromium. The tests are the scripts in `console/`; each starts its own `quartet dev`.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Dev, LIMIT, package, quartet_binary, story, tell};
@@ -30,7 +30,7 @@ fn every_view_works_under_load_while_a_node_is_killed() -> Result<()> {
 }
 
 #[test]
-fn roles_cookies_and_hostile_names() -> Result<()> {
+fn console_enforces_roles_protects_its_cookie_and_shows_hostile_names_safely() -> Result<()> {
     run("guards.cjs")
 }
 

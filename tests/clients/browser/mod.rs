@@ -1,7 +1,7 @@
-//! MQTT.js in a real browser: Chromium without a window opens a page of ours, which speaks MQTT over WebSocket with the one
-//! address of `quartet dev` and says what it saw, while the node that holds one of its two clients is killed with -9.
+//! Tests MQTT.js in a real browser. Headless Chromium opens a test page, which connects two clients to `quartet dev` over WebSocket and
+//! reports what they see. Meanwhile the node serving one of them is killed with SIGKILL.
 //!
-//! The page (`page.js`) is served from 127.0.0.1, so its origin is one that a node on loopback takes unless told otherwise.
+//! The page (`page.js`) is served from 127.0.0.1, an origin that a node on loopback accepts by default.
 
 mod console;
 mod site;
@@ -16,16 +16,16 @@ use site::Site;
 use tokio::process::{Child, Command};
 use tokio::time::timeout;
 
-/// Longest until the page says its next word: a browser starts slowly on a busy machine.
+/// The timeout for the test page's next status message. A browser starts slowly on a busy machine.
 const NEXT_WORD: Duration = Duration::from_secs(180);
 
-/// Messages of each stream, half of them before the death.
+/// The number of messages in each sequence that the page publishes. Half of them are sent before the node is killed.
 const COUNT: &str = "1000";
 
-/// Names of the browser: Debian's, Ubuntu's, Google's.
+/// The names of the browser's executable in Debian's, Ubuntu's and Google's packages.
 const BROWSERS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
-/// It asks nobody for anything, keeps nothing, and needs no window.
+/// Chromium flags for a headless run without background network requests, sync or first-run setup.
 const FLAGS: [&str; 10] = [
     "--headless=new",
     "--no-sandbox",
@@ -54,7 +54,7 @@ fn browse(url: &str, home: &Path) -> Result<Child> {
     bail!("none of {BROWSERS:?} is installed: scripts/setup.sh tests")
 }
 
-/// Where this sort of modules is, installed if need be.
+/// Installs the set of Node.js modules named `sort` if needed, and returns its directory.
 pub(crate) async fn modules(sort: &str) -> Result<String> {
     let setup = quartet_tests::package().join("clients/setup.sh");
     let output = Command::new(setup).arg(sort).stdin(Stdio::null()).kill_on_drop(true).output().await?;
@@ -62,7 +62,7 @@ pub(crate) async fn modules(sort: &str) -> Result<String> {
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
-/// The page's next word that means something.
+/// Waits for the test page's next status message. Lines that start with `note: ` are printed and skipped.
 async fn word(site: &mut Site) -> Result<String> {
     loop {
         let line = timeout(NEXT_WORD, site.said()).await.context("the page says nothing")??;

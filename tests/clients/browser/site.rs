@@ -1,4 +1,4 @@
-//! The web server of the test's page: three files, and a place for what the page says.
+//! A minimal web server for the browser test. It serves three files, and receives the page's status messages at `/say`.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -9,10 +9,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
-/// Longest request: a stack trace is the longest that the page says.
+/// The maximum size of a request, in bytes. The largest thing that the page sends is a stack trace.
 const LONGEST: usize = 1 << 20;
 
-/// Words that wait to be heard; a page says a handful.
+/// The capacity of the channel for the page's status messages. A page sends only a few.
 const WORDS: usize = 1000;
 
 /// A running server.
@@ -34,19 +34,19 @@ impl Site {
         let serving = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 let (say, library) = (say.clone(), library.clone());
-                // A browser opens connections ahead and drops them.
+                // Ignore errors: a browser opens connections in advance and drops them unused.
                 tokio::spawn(async move { answer(stream, &library, say).await.ok() });
             }
         });
         Ok(Self { address, words, serving })
     }
 
-    /// Where it listens.
+    /// The address that the web server listens on.
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
     }
 
-    /// What a page says next.
+    /// Waits for the next status message that the page sends to `/say`.
     pub(crate) async fn said(&mut self) -> Result<String> {
         self.words.recv().await.context("the server ended")
     }
@@ -58,7 +58,7 @@ impl Drop for Site {
     }
 }
 
-/// One request, one answer, and the end.
+/// Reads one HTTP request, answers it, and closes the connection.
 async fn answer(mut stream: TcpStream, library: &str, say: mpsc::Sender<String>) -> Result<()> {
     let mut request = Vec::new();
     let (head, body) = loop {
