@@ -1,4 +1,4 @@
-//! This cluster as a target. A message is acknowledged in the entry that publishes what it has become.
+//! Runs a link whose target is this cluster. One log entry both acknowledges the original message and publishes the transformed messages.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -14,7 +14,7 @@ use crate::intake::Intake;
 use crate::relay::{WAIT_FOR_ROOM, no_room, relay_some};
 use crate::{LinkLost, LinkSession, Runner};
 
-/// A record on its way into this cluster.
+/// A record that waits to be published in this cluster.
 pub(crate) struct Item {
     pub(crate) record: Record,
     pub(crate) source: RelaySource,
@@ -23,7 +23,8 @@ pub(crate) struct Item {
 }
 
 impl Item {
-    /// An operator has skipped the positions up to `skipped`.
+    /// Wraps a record from the link's session. A record at or before the position `skipped` was skipped by an operator, and becomes a dead
+    /// letter.
     pub(crate) fn of_session(record: Record, skipped: u64) -> Self {
         Self {
             source: RelaySource::Message(record.delivery.packet_id),
@@ -33,7 +34,7 @@ impl Item {
     }
 }
 
-/// Runs until the link is lost.
+/// Republishes the link's messages in this cluster until this runner no longer owns the link.
 pub(crate) async fn carry(
     runner: &Runner,
     plan: &LocalPlan,
@@ -60,7 +61,8 @@ pub(crate) async fn carry(
     }
 }
 
-/// Publishes the first items, and ends each at its source. Returns the limit that refuses the next one, if any.
+/// Publishes up to one batch from the front of `items`, and marks each item as done at its source. Returns the cluster limit that blocks
+/// the next item, if any.
 pub(crate) async fn publish_some(
     runner: &Runner,
     plan: &LocalPlan,
@@ -107,7 +109,7 @@ pub(crate) async fn publish_some(
     Ok(limit)
 }
 
-/// The rules that a client's message has to keep.
+/// Checks the message against the rules that also apply to messages from MQTT clients.
 fn check(runner: &Runner, session: &dyn LinkSession, message: &Message) -> Result<(), ForbiddenMessage> {
     if message.size() > runner.maximum_packet_size {
         return Err(ForbiddenMessage::TooLarge);

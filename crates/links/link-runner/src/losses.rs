@@ -1,4 +1,4 @@
-//! Finds what a target has lost, and commits losses to the link's notes.
+//! Detects that a target has lost data, and records losses in the link's notes (its replicated key-value entries).
 
 use quartet_broker::{Capability, RelaySource};
 use quartet_link::{Loss, Losses, note, read_note};
@@ -8,7 +8,7 @@ use crate::error::Failure;
 use crate::timeouts::{WRITE_TIMEOUT, within};
 use crate::{LinkLost, LinkSession, Runner};
 
-/// The stream and the place at which the link has last had its position.
+/// The key of the link's note that records under which stream name, and at which target, the position was last stored.
 const TARGET_NOTE: &str = "target";
 
 /// Commits a loss and these changes in one entry. Before cluster version 5 notes are left out.
@@ -37,7 +37,8 @@ pub(crate) async fn commit(
     Ok(())
 }
 
-/// Compares the target's position with the link's. A gap is closed, so that it counts once.
+/// Compares the position stored at the target with the link's, to detect lost data. A position that is too low is advanced, so that the
+/// loss is counted only once.
 pub(crate) async fn compare_positions(
     runner: &Runner,
     session: &mut dyn LinkSession,
@@ -66,7 +67,7 @@ pub(crate) async fn compare_positions(
             Some((stream, _)) if stream == here.0 => {
                 runner.progress.warn(&format!("{what}: it is another one"))
             }
-            // A restored cluster begins a new stream.
+            // Not a loss: a cluster that was restored from a backup stores its position under a new stream name.
             _ => {}
         }
         within(WRITE_TIMEOUT, target.commit(written, &[])).await?;

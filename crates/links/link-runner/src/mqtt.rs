@@ -1,4 +1,4 @@
-//! Another broker as a target: the socket of a [`Bridge`].
+//! Runs a link to another MQTT broker: the socket I/O and the timers around a [`Bridge`].
 //!
 //! A runner that has lost its link without knowing it must not send an old PUBLISH. So it connects first, and sends nothing until it has
 //! taken the link again. Every later runner connects after that entry, and the broker closes this connection then [MQTT-3.1.4-3].
@@ -24,18 +24,19 @@ pub(crate) use login::try_out;
 use packets::{PacketReader, PacketWriter};
 
 const PING_INTERVAL: Duration = Duration::from_secs(5);
-/// A broker that sends nothing for this long, and takes nothing of a long write, is given up. So is one that leaves a packet unanswered.
+/// The connection is closed if, for this long, the broker neither sends anything nor accepts bytes of a pending write, or leaves a packet
+/// unanswered.
 const SILENCE: Duration = Duration::from_secs(15);
-/// Messages that the broker has all rejected are sent again after this time.
+/// The pause before messages are sent again when the broker has rejected all of them.
 const TRY_AGAIN: Duration = Duration::from_secs(3);
-/// The socket is not read while this many of the broker's packets are in the log's way. It is also the link's Receive Maximum.
+/// The socket is not read while this many of the broker's packets wait to be committed to the log. Also the link's Receive Maximum.
 const UNANSWERED: u16 = 1024;
 /// Nothing more is published while this many bytes are unwritten.
 const UNWRITTEN: usize = 256 << 10;
-/// Time for the broker to read the last answers.
+/// How long the link waits, when it disconnects, for the broker to read the last acknowledgements and close the socket.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// One connection.
+/// The state of one connection to the other broker.
 struct Connected<'a> {
     runner: &'a Runner,
     reader: PacketReader,
@@ -45,15 +46,17 @@ struct Connected<'a> {
     heard_at: Instant,
     /// The answer that the link has waited for longest, and since when.
     awaited: Option<(Awaited, Instant)>,
-    /// When the link stops waiting for a later message (`false`), or sends the suspects again (`true`).
+    /// The timer for rejected messages. With `false`, it ends the wait for a later message that could show whether the broker works. With
+    /// `true`, it resends the rejected messages.
     doubt: Option<(Instant, bool)>,
-    /// The answers that a broker gets are bounded too, if it sends and does not read.
+    /// Packets received since the write buffer last had free space. This bounds the pending answers to a broker that sends but does not
+    /// read.
     answers_unwritten: usize,
     has_closed: bool,
     is_silent: bool,
 }
 
-/// Runs until something fails.
+/// Connects to the other broker and exchanges messages with it until an error occurs.
 pub(crate) async fn carry(
     runner: &Runner,
     plan: &MqttPlan,
@@ -64,7 +67,7 @@ pub(crate) async fn carry(
     let before = session.view()?;
     let window = runner.window(session, history.has_suspects())?;
     let unreleased = session.take(window).await?;
-    // The identifier must be free among the messages that were in flight before.
+    // The packet identifier for SUBSCRIBE comes from the earlier view: it must not belong to a message that was already in flight.
     let (free, marks) = (before.free_packet_id, session.view()?.link.marks);
     if !connack.session_present && (before.inflight > 0 || !unreleased.is_empty()) {
         let count = before.inflight + unreleased.len() as u64;
@@ -74,7 +77,7 @@ pub(crate) async fn carry(
         );
         losses::commit(runner, session, Some(Loss { count, what }), Vec::new()).await?;
     }
-    // It has probably lost the retained messages too.
+    // A broker that has lost the session has probably lost its retained messages too, so send them again.
     if !connack.session_present
         && before.position() > 0
         && plan.retains
@@ -181,7 +184,7 @@ impl Connected<'_> {
         Ok(())
     }
 
-    /// Does what the bridge asks for. Returns whether it may have more at once.
+    /// Performs the bridge's output: packets, log commands and dead letters. Returns whether the bridge may have more output immediately.
     async fn perform(&mut self, session: &mut dyn LinkSession, is_idle: bool) -> Result<bool, Failure> {
         let progress = &*self.runner.progress;
         if self.writer.output.len() < UNWRITTEN && !self.has_closed {
@@ -204,7 +207,8 @@ impl Connected<'_> {
         Ok(!output.dead_letters.is_empty())
     }
 
-    /// The connection stays while all messages fail: the other direction may work.
+    /// Starts the timer for rejected messages, or clears it once messages succeed. The connection stays open even if all outgoing messages
+    /// fail, because the incoming direction may work.
     fn watch_doubt(&mut self) {
         if self.bridge.is_in_doubt() {
             self.doubt.get_or_insert((Instant::now() + DOUBT, false));
@@ -219,7 +223,7 @@ impl Connected<'_> {
             self.bridge.try_again();
         } else if let Some(why) = self.bridge.is_in_doubt().then(|| self.bridge.no_later_message()).flatten()
         {
-            // Only a new attempt gets the wider window.
+            // Reconnect if a wider session window is needed to get a later message: the window is set only when connecting.
             if self.runner.window(session, true)? > self.window {
                 return Err(Failure::Stalled { stall: why, wait: Duration::ZERO });
             }

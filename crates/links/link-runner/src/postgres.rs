@@ -1,4 +1,5 @@
-//! PostgreSQL as a target. The table `quartet_links` has a row for each stream, with its position and its runner.
+//! PostgreSQL as a link's target. The table `quartet_links` has a row for each link's stream of messages, with the last written position
+//! and the number of the runner (the task that runs the link).
 //!
 //! A new runner writes its own number into that row, and reads the position. A batch is one transaction, whose last statement moves the
 //! position and fails if the row names another runner. So a runner that is still alive elsewhere commits nothing more.
@@ -30,8 +31,8 @@ use tables::{Layout, Tables};
 /// After a row has failed, this many clean batches are still written row by row. A failed batch costs more than that.
 const CAREFUL_BATCHES: u32 = 4;
 
-/// The classes of errors that a row seldom causes: the connection, the transaction, resources, locks, an operator, the system. Writing
-/// row by row could repeat a long wait for each row, so these take the slow search of [`Hint::Busy`].
+/// The SQLSTATE classes that a row seldom causes: connection, transaction, resources, locks, operator and system. Writing row by row could
+/// repeat a long wait for each row, so these errors count as [`Hint::Busy`], which retries the whole batch first.
 const OF_THE_SERVER: [&str; 7] = ["08", "25", "40", "53", "55", "57", "58"];
 
 pub(crate) struct PostgresTarget<'a> {
@@ -39,7 +40,7 @@ pub(crate) struct PostgresTarget<'a> {
     connection: Connection,
     tables: Tables<'a>,
     layout: Layout,
-    /// The entry in which this runner took the link. Later runners have higher ones.
+    /// The fencing token: the log index at which this runner took the link. Later runners have higher numbers.
     number: i64,
     position: i64,
     careful_batches: u32,
@@ -87,7 +88,7 @@ impl<'a> PostgresTarget<'a> {
         })
     }
 
-    /// Writes rows, and returns those that have failed. `None` if the table is not as it was when they were made.
+    /// Inserts the rows, and returns the rejected records by index. `None` if the table's columns have changed since the rows were built.
     async fn insert(&mut self, rows: &Rows) -> Result<Option<Vec<(usize, Rejection)>>, Error> {
         let (begin, parameters) = (self.connection.beginning(), rows.parameters());
         let (client, is_careful) = (&self.connection.client, self.careful_batches > 0);
@@ -102,7 +103,7 @@ impl<'a> PostgresTarget<'a> {
                 "SET CONSTRAINTS ALL IMMEDIATE".to_owned(),
             ),
         };
-        // They are sent together. The INSERT keeps the table from changing before its columns are read.
+        // The four statements are pipelined. The INSERT's lock keeps the table from changing before its columns are read.
         let (begun, inserted, failed, columns) = futures::join!(
             client.batch_execute(&begin),
             client.query_typed(&first, &parameters),
@@ -126,7 +127,7 @@ impl BatchTarget for PostgresTarget<'_> {
 
     async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure> {
         self.deaths.note(records, &self.runner.plan.shape);
-        // The caller's time-out ends this if the table never stops changing.
+        // The caller's time-out ends this loop if the table's columns never stop changing.
         loop {
             let (rows, mut dispositions) = Rows::of(&self.runner.plan.shape, &self.layout, records);
             let error = match self.insert(&rows).await {
@@ -159,7 +160,8 @@ impl BatchTarget for PostgresTarget<'_> {
             let has_changed =
                 std::mem::replace(&mut self.layout, layout).fingerprint != self.layout.fingerprint;
             match error.filter(|_| !has_changed) {
-                // The database's encoding lacks a character, or the user may not use PL/pgSQL.
+                // Even the row-by-row insert has failed as a whole: the database's encoding lacks a character, or the user may not use
+                // PL/pgSQL.
                 Some(rejection) if std::mem::take(&mut self.careful_batches) > 0 => {
                     return Ok(Answer::Whole(dispositions.len(), rejection));
                 }
@@ -211,7 +213,7 @@ impl BatchTarget for PostgresTarget<'_> {
     }
 }
 
-/// Checks the database and its tables without a change. Returns what it has found, and what each part of a record becomes.
+/// Checks the database and its tables without changing them. Returns a summary, and the rows that `record` would become, as JSON.
 pub(crate) async fn try_out(
     runner: &Runner,
     plan: &PostgresPlan,
@@ -241,7 +243,8 @@ pub(crate) async fn try_out(
 }
 
 fn rejection(code: &str, constraint: &str, message: &str) -> Rejection {
-    // A value that its type, a unique key or a check does not take. A missing partition has the code of a check, but no constraint.
+    // Whether a column's type, a unique key or a check constraint has rejected a value. A missing partition has the code of a check
+    // violation too, but names no constraint.
     let is_value = (code.starts_with("22") && code != "2200H")
         || matches!(code, "23505" | "42601")
         || (code == "23514" && !constraint.is_empty());

@@ -1,4 +1,4 @@
-//! The transactions of one attempt. Every call blocks.
+//! The Kafka producer of a link. It writes records and the link's position in one transaction. Every call blocks.
 
 use std::time::{Duration, Instant};
 
@@ -21,25 +21,28 @@ use super::topics::Topics;
 use crate::error::{Failure, KafkaFailure};
 use crate::timeouts::WRITE_TIMEOUT;
 
-/// An offset must belong to a topic. This one stays the same when a link's own topics change.
+/// The link's position is stored as a consumer offset of this topic, because an offset must belong to a topic. A fixed topic keeps the
+/// position valid when the link's data topics change.
 pub(super) const POSITION_TOPIC: &str = "quartet-links";
 
-/// Bytes of one partition in one request: a quarter of Kafka's default limit.
+/// Maximum bytes for one partition in one request: a quarter of Kafka's default limit.
 const PARTITION_BYTES: usize = 256 << 10;
-/// Larger records are refused. Kafka's own limit is 1 MiB by default.
+/// Maximum size of a record in bytes. Kafka's own limit is 1 MiB by default.
 const LARGEST_RECORD: usize = 16 << 20;
-/// Shorter than [`WRITE_TIMEOUT`], so that the error has Kafka's reason.
+/// How long Kafka may take to confirm a record. Shorter than [`WRITE_TIMEOUT`], so that the error includes Kafka's reason.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
-/// The wait for deliveries has steps of this length.
+/// The time-out of each poll while the producer waits for delivery reports.
 const POLL: Duration = Duration::from_millis(1);
 /// How often the wait for deliveries also checks whether the transaction has failed.
 const LOOK_INTERVAL: Duration = Duration::from_millis(20);
-/// Kafka completes a transaction some milliseconds after its commit. A client that begins the next one earlier waits for 20 ms.
+/// The pause between a commit and the next transaction. Kafka needs a few milliseconds to complete a committed transaction, and a client
+/// that begins the next one earlier waits for 20 ms.
 const COMPLETION: Duration = Duration::from_millis(4);
-/// One try to reach a broker. A wrong port or password ends the attempt after it.
+/// The time-out of the first try to reach a broker. It is short, so that a wrong port or password is reported soon.
 const FIRST_CONTACT: Duration = Duration::from_secs(1);
 
-/// Errors that are often about a record, so the search for it begins at once. All others take the slow one of [`Hint::Busy`].
+/// Errors that a bad record often causes, so the link looks for that record at once. Other errors are treated as [`Hint::Busy`], where the
+/// whole batch is retried first.
 const MAY_BE_CONTENT: [RDKafkaErrorCode; 6] = {
     use RDKafkaErrorCode::*;
     [
@@ -52,7 +55,7 @@ const MAY_BE_CONTENT: [RDKafkaErrorCode; 6] = {
     ]
 };
 
-/// Errors that say "later".
+/// Temporary errors: Kafka may accept the same records later.
 const LATER: [RDKafkaErrorCode; 5] = {
     use RDKafkaErrorCode::*;
     [MessageTimedOut, OperationTimedOut, LeaderNotAvailable, NotEnoughReplicas, NotEnoughReplicasAfterAppend]
@@ -62,9 +65,9 @@ const LATER: [RDKafkaErrorCode; 5] = {
 #[derive(Default)]
 struct Deliveries {
     broker_errors: BrokerErrors,
-    /// The first one that may be about a record, or else the first one.
+    /// The first error that a bad record may have caused, or else the first error of any kind.
     error: Mutex<Option<KafkaError>>,
-    /// The topic of that record.
+    /// The topic of the record that got `error`.
     topic: Mutex<Option<String>>,
 }
 
@@ -81,7 +84,7 @@ pub(super) struct Producer {
     pub(super) position: u64,
 }
 
-/// The messages that were left out, by their place in the batch; or why nothing was written.
+/// The result of sending a batch: the rejected messages with their indexes in the batch, or `Err` if the whole batch was rejected.
 type Staged = Result<Vec<(usize, Rejection)>, Rejection>;
 
 impl Producer {
@@ -98,12 +101,12 @@ impl Producer {
             .set("transaction.timeout.ms", milliseconds(WRITE_TIMEOUT))
             .set("delivery.timeout.ms", milliseconds(DELIVERY_TIMEOUT))
             .set("request.timeout.ms", milliseconds(CALL_TIMEOUT))
-            // The partitions that Kafka's own producer chooses.
+            // Map keys to the same partitions as Kafka's Java producer does.
             .set("partitioner", "murmur2")
             .set("compression.type", compression)
             .set("batch.size", PARTITION_BYTES.to_string())
             .set("message.max.bytes", LARGEST_RECORD.to_string())
-            // The batch bounds it.
+            // No limit on queued messages: the size of the link's batch already bounds them.
             .set("queue.buffering.max.messages", "0")
             .set("linger.ms", "1")
             // A transaction cannot begin until Kafka has completed the one before, which takes a few milliseconds.
@@ -139,7 +142,7 @@ impl Producer {
         Ok(started)
     }
 
-    /// Fences all earlier producers of the stream, and then reads the position.
+    /// Fences all earlier producers with this transactional id, and returns the link's stored position.
     fn take_over(&self) -> Result<u64, Failure> {
         self.producer.init_transactions(CALL_TIMEOUT).map_err(|error| {
             let hint = "starting transactions (with fewer than three brokers, lower \
@@ -161,7 +164,8 @@ impl Producer {
         self.producer.context().broker_errors.explain(doing, error)
     }
 
-    /// Sends the records of messages, and returns the messages that were left out. After a rejection of all, nothing is staged.
+    /// Sends the messages' records without committing, and returns the rejected messages. If the whole batch is rejected, the transaction
+    /// is aborted.
     pub(super) fn stage(&mut self, mut messages: Vec<(usize, Vec<KafkaRecord>)>) -> Result<Staged, Failure> {
         let mut has_measured = false;
         loop {
@@ -179,7 +183,8 @@ impl Producer {
                 }
             }
             let Some(code) = self.send_or_abort(&records)? else { return Ok(Ok(left_out)) };
-            // The largest record for that topic is tried alone. That spares most of the halving, whose every step is a failed transaction.
+            // After a size error, try the largest record of the failing topic alone. That is cheaper than bisecting the batch, where every
+            // step is a failed transaction.
             let topic = self.producer.context().topic.lock().take();
             let largest = records
                 .iter()
@@ -196,12 +201,13 @@ impl Producer {
         }
     }
 
-    /// Returns the code of a failure that may be about a record.
+    /// Sends the records, and returns `None` on success. On an error that a bad record may have caused, aborts the transaction and returns
+    /// the error code.
     fn send_or_abort(&mut self, records: &[&KafkaRecord]) -> Result<Option<RDKafkaErrorCode>, Failure> {
         let Some(error) = (!records.is_empty()).then(|| self.send(records).err()).flatten() else {
             return Ok(None);
         };
-        // librdkafka repeats what Kafka postpones, such as a partition without a leader or enough replicas, and then reports a time-out.
+        // librdkafka retries temporary errors, such as a partition without a leader or enough replicas, and finally reports a time-out.
         let code = content_code(&error).ok_or_else(|| {
             match (error.rdkafka_error_code(), self.failed("writing", &error)) {
                 (Some(code), Failure::Kafka(KafkaFailure::Call(why))) if LATER.contains(&code) => {
@@ -213,7 +219,7 @@ impl Producer {
         self.abort().map(|()| Some(code))
     }
 
-    /// Waits until Kafka has all of them.
+    /// Sends the records, beginning a transaction if none is open, and waits until Kafka has confirmed all of them.
     fn send(&mut self, records: &[&KafkaRecord]) -> KafkaResult<()> {
         if !std::mem::replace(&mut self.is_open, true) {
             std::thread::sleep(COMPLETION.saturating_sub(self.committed_at.elapsed()));
@@ -239,7 +245,7 @@ impl Producer {
             if began.elapsed() > DELIVERY_TIMEOUT + FIRST_CONTACT {
                 return Err(KafkaError::Flush(RDKafkaErrorCode::OperationTimedOut));
             }
-            // In a transaction that has failed, the client keeps the records that it wants to repeat until their time-out.
+            // After a transaction has failed, librdkafka keeps records queued for a retry until they time out. Purge them to end the wait.
             if looked_at.elapsed() > LOOK_INTERVAL {
                 looked_at = Instant::now();
                 if self.failure().is_some() {
@@ -248,7 +254,7 @@ impl Producer {
             }
         }
         let Err(error) = self.producer.context().error.lock().take().map_or(sent, Err) else { return Ok(()) };
-        // Records that are dropped because of another one do not say why.
+        // A record that was dropped because another record failed does not report the cause, so prefer the transaction's error.
         Err(self.failure().filter(|_| content_code(&error).is_none()).unwrap_or(error))
     }
 
@@ -260,7 +266,8 @@ impl Producer {
         })
     }
 
-    /// A client that has aborted may skip sequence numbers, or stop sending. So a new one takes over, which aborts too.
+    /// Aborts the open transaction by replacing the Kafka client with a new one. The old client is not reused, because after an abort it
+    /// may skip sequence numbers or stop sending.
     pub(super) fn abort(&mut self) -> Result<(), Failure> {
         if !std::mem::take(&mut self.is_open) {
             return Ok(());
@@ -268,7 +275,7 @@ impl Producer {
         let new = new_client(&self.settings, &self.producer.context().broker_errors)?;
         *new.context().topic.lock() = self.producer.context().topic.lock().take();
         let old = std::mem::replace(&mut self.producer, new);
-        // This only spares the new one a wait.
+        // This explicit abort may fail: it only saves the new client a wait.
         old.abort_transaction(FIRST_CONTACT).ok();
         drop_elsewhere(old);
         match self.take_over()? == self.position {
@@ -287,7 +294,7 @@ impl Producer {
         stored.map_err(|error| {
             self.failed(&format!("storing the position as an offset of the topic {POSITION_TOPIC}"), &error)
         })?;
-        // The library's own flush waits in long steps.
+        // Poll instead of calling rdkafka's `flush`, which waits in long steps.
         while self.producer.in_flight_count() > 0 {
             self.producer.poll(POLL);
         }
@@ -333,7 +340,7 @@ fn create_topics(settings: &ClientConfig, own: Option<String>) -> KafkaResult<()
     Ok(())
 }
 
-/// The position, once no transaction that changes it is open; 0 if Kafka has none.
+/// Reads the link's stored position, or 0 if Kafka has none. Waits for any open transaction that changes the position.
 fn read_position(consumer: &BaseConsumer<BrokerErrors>) -> KafkaResult<u64> {
     while consumer.poll(Duration::ZERO).is_some() {}
     let found = consumer.committed_offsets(position_list(Offset::Invalid)?, CALL_TIMEOUT)?;

@@ -31,10 +31,10 @@ use crate::relay::no_room;
 use crate::timeouts::{WRITE_TIMEOUT, within};
 use crate::{LinkSession, Runner, losses};
 
-/// How often the link asks for partitions and offsets. That also shows a Kafka that hangs.
+/// How often the link asks Kafka for partitions and offsets. These requests also detect a Kafka that hangs.
 const SURVEY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// One reader, and what it has found.
+/// The state of a link from Kafka for the lifetime of one `Reader`.
 struct Source<'a> {
     runner: &'a Runner,
     plan: &'a KafkaSourcePlan,
@@ -43,11 +43,11 @@ struct Source<'a> {
     cursors: BTreeMap<String, TopicCursor>,
     flows: Flows,
     skipped: Option<OffsetRange>,
-    /// Messages that an operator retries. The session's window bounds them.
+    /// Dead letters that an operator has retried and that wait to be published. The session's window bounds their number.
     retried: VecDeque<Item>,
 }
 
-/// Runs until something fails.
+/// Publishes records from Kafka in this cluster until an error occurs.
 pub(crate) async fn carry(
     runner: &Runner,
     plan: &KafkaSourcePlan,
@@ -76,7 +76,8 @@ pub(crate) async fn carry(
 }
 
 impl Source<'_> {
-    /// Ends when a topic was made anew. librdkafka may stall then, or go on at the old offset.
+    /// Reads and publishes records. Returns `Ok` when a topic was recreated: that needs a new reader, because librdkafka may stall or
+    /// continue at the old offset.
     async fn run(mut self) -> Result<(), Failure> {
         let (progress, mut survey_at) = (&*self.runner.progress, Instant::now());
         loop {
@@ -103,11 +104,11 @@ impl Source<'_> {
         }
     }
 
-    /// Publishes the records among the events, and then follows the others.
+    /// Publishes the polled records, and then handles the end-of-partition events and errors.
     async fn take(&mut self, events: Vec<Polled>) -> Result<(), Failure> {
         let (mut items, mut ends, mut errors) = (VecDeque::new(), BTreeMap::new(), BTreeMap::new());
         for Polled { topic, partition: number, offset, event } in events {
-            // Behind a damaged batch the client would go on with the next one.
+            // Ignore a partition's events after an error, because librdkafka would skip a damaged batch and continue with the next one.
             let Some(partition) =
                 partition(&topic, number).filter(|partition| !errors.contains_key(partition))
             else {
@@ -128,12 +129,14 @@ impl Source<'_> {
         ends.retain(|partition, _| !self.flows.of(partition).is_halted());
         for (partition, end) in ends {
             self.flows.of(&partition).reach_end(end);
-            // Markers and aborted records have offsets too. They are neither lag, nor a loss when Kafka deletes them.
+            // Advance past transaction markers and aborted records. They have offsets too, but must not count as lag, or as a loss when
+            // Kafka deletes them.
             passed.extend((end > next(&partition)).then_some(RelaySource::Offset(partition, end)));
         }
         errors.retain(|partition, _| !self.flows.of(partition).is_halted());
         for (partition, (code, offset, why)) in errors {
-            // Only markers are between the last record and a damaged batch. The link stands at the batch, so that `skip` means that.
+            // Only transaction markers are between the last record and a damaged batch. Advance the stored offset to that batch, so that
+            // `quartet link skip` applies to it.
             let next = next(&partition);
             let damaged = u64::try_from(offset)
                 .ok()
@@ -211,7 +214,7 @@ impl Source<'_> {
         .await?)
     }
 
-    /// Publishes what an operator retries. Returns why that has to wait, if so.
+    /// Publishes the dead letters that an operator has retried. Returns an error text if a limit of the cluster makes them wait.
     async fn retry(&mut self) -> Result<Option<String>, Failure> {
         for event in self.session.receive().now_or_never().transpose()?.unwrap_or_default() {
             if let SessionEvent::Record(record) = event {
@@ -219,7 +222,7 @@ impl Source<'_> {
             }
         }
         while !self.retried.is_empty() {
-            // Each of these takes much memory, so only the first of a run is fetched.
+            // Oversized records take much memory, so fetch one at a time: stop before the next oversized record.
             let run = 1 + self
                 .retried
                 .iter()
@@ -237,7 +240,8 @@ impl Source<'_> {
         Ok(None)
     }
 
-    /// Gives an item its record back, if it only has the place of one. If that fails, it becomes a dead letter again.
+    /// If the item holds only the location of an oversized record, fetches that record from Kafka. If that fails, the item becomes a dead
+    /// letter again.
     async fn fetch_again(&mut self, item: &mut Item) -> Result<(), Failure> {
         let message = &item.record.message;
         if !Oversized::is_marked(message) {

@@ -1,4 +1,4 @@
-//! Which topics can be written. A record for another one would end the whole transaction, after a long wait.
+//! Caches which Kafka topics can be written. A record for an unwritable topic would fail the whole transaction, after a long wait.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -14,35 +14,36 @@ use super::client::{Blocking, BrokerErrors, CALL_TIMEOUT, settings};
 use crate::Runner;
 use crate::error::{Failure, KafkaFailure};
 
-/// Most names that are remembered. Publishers choose them.
+/// Maximum number of cached topic names. The bound is needed because publishers can influence the names.
 const MAX_NAMES: usize = 10_000;
 
 /// Kafka creates a topic within this time after it was first asked for, if it creates topics by itself.
 const CREATION: Duration = Duration::from_secs(2);
 const ASK_AGAIN: Duration = Duration::from_millis(50);
 
-/// What Kafka has refused is not asked again for this long.
+/// How long Kafka's rejection of a topic is cached.
 const REFUSED_FOR: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(super) struct Topics {
     known: HashMap<String, Known>,
-    /// The smallest record that each topic has refused for its size.
+    /// For each topic: the size in bytes of the smallest record that it rejected as too large, and when.
     too_large: HashMap<String, (usize, Instant)>,
-    /// Kafka has not created a topic by itself, so the link does not wait for that again.
+    /// Set once Kafka has failed to auto-create a topic, so that the link does not wait for auto-creation again.
     creates_none: bool,
 }
 
 #[derive(Clone)]
 enum Known {
     Exists,
-    /// Another topic differs from it only in `.` and `_`.
+    /// The name differs from that of an existing topic only in `.` and `_`, which Kafka does not allow.
     Collides,
     Refused(RDKafkaErrorCode, Instant),
 }
 
 impl Topics {
-    /// Gives the record the name under which it can be written, or says why it cannot.
+    /// Returns a rejection if the record cannot be written to its topic. If the topic's name collides with another, switches the record to
+    /// its escaped topic name.
     pub(super) fn check(
         &mut self,
         client: &Client<impl ClientContext>,
@@ -68,7 +69,7 @@ impl Topics {
         })
     }
 
-    /// Kafka has refused this record alone for its size.
+    /// Remembers that Kafka rejected this record as too large, so that `check` rejects records of at least this size for its topic.
     pub(super) fn is_too_large(&mut self, record: &KafkaRecord) {
         self.too_large.insert(record.topic.clone(), (record.size(), Instant::now()));
     }
@@ -130,7 +131,7 @@ fn too_large(topic: &str) -> Rejection {
     )
 }
 
-/// Logs in, and looks for these topics without creating any. Returns what it has found.
+/// Logs in to Kafka and looks up the topics without creating any. Returns a summary for `quartet link test`.
 pub(crate) async fn try_out(runner: &Runner, sasl: &str, topics: Vec<String>) -> Result<String, Failure> {
     let (mut settings, broker_errors) = (settings(runner, sasl)?, BrokerErrors::default());
     settings.set("group.id", &runner.stream);

@@ -19,7 +19,7 @@ use crate::timeouts::{CONNECT_TIMEOUT, step};
 /// Keep Alive in seconds. Some hosted brokers accept no less.
 const KEEP_ALIVE: u16 = 30;
 
-/// Most bytes of a WebSocket's message, which is read as a whole: above the packets that brokers allow by default.
+/// Maximum size in bytes of a WebSocket message, which is read as a whole. It is above the packet sizes that brokers allow by default.
 const LARGEST_MESSAGE: usize = 64 << 20;
 
 pub(super) async fn login(

@@ -30,7 +30,8 @@ pub(super) fn split(
     (reader, PacketWriter { socket: write, output: BytesMut::new(), version, is_due: false })
 }
 
-/// Writes the rest, and reads until the broker closes. Unread bytes would reset the connection, and the broker could miss answers.
+/// Flushes the output, and reads until the broker closes. Closing with unread bytes would reset the connection, and the broker could miss
+/// acknowledgements.
 pub(super) async fn close(
     reader: &mut PacketReader,
     writer: &mut PacketWriter,
@@ -78,7 +79,8 @@ impl PacketReader {
         };
         let before = self.decoder.clone();
         match self.decoder.decode(&mut self.input) {
-            // Before 5.0 the broker does not know the limit, and would send this message again for ever.
+            // Skip the payload of an oversized PUBLISH instead of failing. Before MQTT 5.0 the broker does not know our size limit, and
+            // would resend the message for ever.
             Err(DecodeError {
                 problem: PacketProblem::TooLarge { size, .. },
                 packet_type: Some(PacketType::Publish),
@@ -124,7 +126,7 @@ pub(super) struct PacketWriter {
     socket: WriteHalf<Stream>,
     pub(super) output: BytesMut,
     version: Version,
-    /// Bytes wait here or in TLS.
+    /// Whether unwritten bytes remain in `output` or in the TLS layer.
     pub(super) is_due: bool,
 }
 
@@ -134,7 +136,7 @@ impl PacketWriter {
         encode(packet, self.version, &mut self.output).map_err(|error| explained(&error))
     }
 
-    /// Writes a part. Cancelling it loses nothing.
+    /// Writes some of the buffered output to the socket. Cancelling the call loses nothing.
     pub(super) async fn write(&mut self) -> Result<(), Failure> {
         self.socket.write_buf(&mut self.output).await.map_err(|error| explained(&error))?;
         if self.output.is_empty() {

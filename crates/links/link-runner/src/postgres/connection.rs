@@ -16,8 +16,8 @@ use crate::error::{Failure, SecretError};
 use crate::timeouts::{CONNECT_TIMEOUT, step};
 use crate::tls::{self, Check};
 
-/// A commit must be on disk before the session forgets its messages. The server gives up before the runner does, so that statements do
-/// not pile up there, and it ends the transaction of a runner that is stopped.
+/// The SQL that begins each transaction. Commits are synchronous, because the link's session drops its messages afterwards. The server's
+/// time-outs are shorter than the runner's, so that statements do not pile up, and they end the transaction of a frozen runner.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED;
     SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off';
     SET LOCAL statement_timeout = '25s'; SET LOCAL lock_timeout = '10s'; SET LOCAL idle_in_transaction_session_timeout = '8s'";
@@ -27,7 +27,7 @@ pub(super) struct Connection {
     _task: AbortOnDropHandle<Result<(), Error>>,
     /// Whether a transaction has begun.
     pub(super) is_open: bool,
-    /// Whether the database's encoding has all characters.
+    /// Whether the database's encoding is UTF-8, and so can store every character.
     pub(super) has_utf8: bool,
     begin: String,
 }
@@ -51,7 +51,7 @@ impl Connection {
         let (tls, mut settings) =
             (MakeRustlsConnect::new(tls::config(runner, check)?), settings(runner, plan)?);
         settings.host(&host.name).hostaddr(address.ip()).port(host.port);
-        // As in psql, the other way is tried if TLS fails or pg_hba.conf has no line for this one.
+        // As in psql, switch between TLS and plain text if TLS fails, or if pg_hba.conf has no line for the mode that was tried first.
         let is_way = |error: &Error| {
             error.code().map_or_else(|| is_of_tls(error), |code| matches!(code.code(), "28000" | "08P01"))
         };

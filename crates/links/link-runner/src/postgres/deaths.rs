@@ -1,4 +1,4 @@
-//! Shows the deaths of Sparkplug in a table of metrics.
+//! Records Sparkplug deaths (NDEATH and DDEATH) in a table of metrics.
 
 use std::collections::BTreeMap;
 
@@ -11,19 +11,19 @@ use tokio_postgres::{Client, Error};
 use super::statements::quoted;
 use super::tables::Tables;
 
-/// How a table shows deaths.
+/// How a table of metrics records Sparkplug deaths (NDEATH and DDEATH).
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum DeathsShown {
     #[default]
     Not,
-    /// A history has a row for each.
+    /// A history table gets a row for each death.
     AsRows,
-    /// In a table of latest values, the rows of the dead get `online = false`.
+    /// In a table of latest values, the rows of the dead edge node or device get `online = false`.
     AsMarks,
 }
 
-/// The deaths that are not committed, by their positions. The link's window bounds them. A birth counts as the death of the devices and
-/// metrics that it leaves out.
+/// The topics of the Sparkplug deaths that are not committed yet, by position. The link's window bounds their number. A birth counts as the
+/// death of the devices and metrics that it leaves out.
 #[derive(Default)]
 pub(super) struct Deaths(BTreeMap<u64, Topic>);
 
@@ -36,7 +36,8 @@ impl Deaths {
         self.0.extend(deaths.map(|record| (record.position(), record.message.topic.clone())));
     }
 
-    /// Marks the rows of the deaths up to a position, apart from those that later messages of this transaction have written.
+    /// Sets `online = false` for the edge nodes and devices that died up to position `until`. Skips the rows that later messages of this
+    /// transaction have written.
     pub(super) async fn mark(
         &mut self,
         client: &Client,

@@ -1,4 +1,4 @@
-//! How each partition is doing. A failing partition is left out for a while, so that the others go on.
+//! The read state of each Kafka partition. A failing partition is paused for a while, so that the others continue.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
@@ -9,30 +9,30 @@ use quartet_link::kafka::OffsetRange;
 use crate::error::joined;
 use crate::progress::SourceLag;
 
-/// The first break of a partition. It doubles up to 3.2 s: each try fetches its records again.
+/// The first pause of a failing partition. It doubles up to 3.2 s, because each retry fetches the partition's records again.
 const FIRST_BREAK: Duration = Duration::from_millis(100);
 const DOUBLINGS: u32 = 5;
-/// Most partition errors that are shown. More do not fit into the link's error.
+/// Maximum number of partition errors that are shown. More do not fit into the link's error text.
 const SHOWN: usize = 3;
 
-/// The next offset of each partition, as the log has it.
+/// The next offset to read in each partition, as committed to the Raft log.
 pub(super) type Offsets = BTreeMap<Partition, u64>;
 
 #[derive(Default)]
 pub(super) struct Flows {
-    /// The partitions that Kafka has named.
+    /// The read state of each partition that Kafka has reported.
     pub(super) partitions: BTreeMap<Partition, Flow>,
-    /// What is wrong with whole topics.
+    /// Errors that affect a whole topic, by topic name.
     pub(super) topic_errors: BTreeMap<String, String>,
 }
 
 #[derive(Default)]
 pub(super) struct Flow {
-    /// The offset behind the last record that is known.
+    /// The offset after the partition's last known record.
     pub(super) end: u64,
-    /// About the time of its oldest waiting record.
+    /// The approximate timestamp of the partition's oldest unpublished record.
     pub(super) oldest: Option<SystemTime>,
-    /// Kafka has refused the next offset.
+    /// Whether Kafka has rejected the link's next offset as out of range.
     pub(super) is_out_of_range: bool,
     halt: Option<Halt>,
 }
@@ -40,14 +40,14 @@ pub(super) struct Flow {
 struct Halt {
     why: String,
     offset: u64,
-    /// Earlier halts at this offset.
+    /// How often the partition was halted at this offset before. Each repeat doubles the pause.
     repeats: u32,
-    /// `None` until the reader has let go of the partition, and so of the records that it had fetched ahead.
+    /// When the pause ends. `None` until the partition is unassigned from the reader, which discards its prefetched records.
     until: Option<Instant>,
 }
 
 impl Flow {
-    /// Drops what was read of it. It begins again at its stored offset after a break.
+    /// Pauses the partition after a failure at `offset`. Its fetched records are dropped, and reading later resumes at the stored offset.
     pub(super) fn halt(&mut self, offset: u64, why: String) {
         let repeats = self
             .halt
@@ -62,7 +62,7 @@ impl Flow {
         self.halt.as_ref().is_some_and(|halt| halt.until.is_none())
     }
 
-    /// All of its records are published.
+    /// Records that the partition is published up to its end, and clears its error state.
     pub(super) fn reach_end(&mut self, end: u64) {
         *self = Self { end, ..Self::default() };
     }
@@ -73,7 +73,7 @@ impl Flows {
         self.partitions.entry(partition.clone()).or_default()
     }
 
-    /// The partitions for the next read.
+    /// Returns the partitions that are not paused, each with the next offset to read.
     pub(super) fn wanted(&mut self, offsets: &Offsets, now: Instant) -> Offsets {
         let wanted = |(partition, flow): (&Partition, &mut Flow)| {
             let next = *offsets.get(partition)?;
@@ -87,7 +87,7 @@ impl Flows {
         self.partitions.iter_mut().filter_map(wanted).collect()
     }
 
-    /// The records of a topic that are known to wait.
+    /// The number of a topic's known records that the link has not published yet.
     pub(super) fn unread(&self, topic: &str, offsets: &Offsets) -> u64 {
         self.behind(offsets)
             .filter(|(range, _)| range.topic == topic)
@@ -122,7 +122,8 @@ impl Flows {
         })
     }
 
-    /// Why a part of the link stands still. A single halt is usual: leaders change, and queues fill for a moment.
+    /// Describes the topics and partitions that are stuck, if any. A partition's first halt is not reported, because leader changes and
+    /// briefly full queues are normal.
     pub(super) fn error(&self) -> Option<String> {
         let halts = self.partitions.iter().filter_map(|(Partition { topic, number }, flow)| {
             let Halt { why, offset, .. } = flow

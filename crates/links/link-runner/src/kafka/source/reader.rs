@@ -1,4 +1,4 @@
-//! The calls of a link that reads Kafka. All of them block.
+//! The Kafka consumer of a link that reads from Kafka. All its calls block.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -16,15 +16,15 @@ use crate::error::{Failure, KafkaFailure};
 use crate::kafka::client::{BrokerErrors, CALL_TIMEOUT};
 use crate::kafka::producer::connect;
 
-/// Longest wait for a first record. The link then looks at its other work.
+/// How long a read waits for its first record, before the link turns to its other work.
 const IDLE: Duration = Duration::from_millis(100);
 /// Longest wait for the offsets of one topic. The other topics stand still meanwhile.
 const OFFSETS_TIMEOUT: Duration = Duration::from_secs(3);
-/// Bytes of the records that are taken at once. The client reads four times as many ahead.
+/// A read stops once it has collected this many bytes of records. librdkafka prefetches four times as many.
 const READ_BYTES: usize = 1 << 20;
-/// The memory of an event beside its content.
+/// Estimated memory overhead of one polled event in bytes, in addition to its content.
 const EVENT_BYTES: usize = 256;
-/// The year 9999 is the last that has a text.
+/// The maximum record timestamp, in milliseconds since 1970. Times after the year 9999 cannot be formatted.
 const LATEST: i64 = 253_402_300_799_000;
 
 pub(super) struct Reader {
@@ -37,7 +37,7 @@ pub(super) struct Reader {
 impl Reader {
     pub(super) fn start(mut settings: ClientConfig) -> Result<Self, Failure> {
         let broker_errors = BrokerErrors::default();
-        // `check.crcs` is left to the build: see scripts/librdkafka.mk.
+        // `check.crcs` is not set here: our build of librdkafka decides it (see scripts/librdkafka.mk).
         settings
             .set("isolation.level", "read_committed")
             .set("enable.auto.commit", "false")
@@ -60,7 +60,7 @@ impl Reader {
         self.asker.context().explain(doing, error)
     }
 
-    /// The id of the cluster, and the topics as they are now.
+    /// Returns the id of the Kafka cluster and the current metadata of the topics.
     pub(super) fn describe(
         &self,
         topics: &[String],
@@ -80,7 +80,7 @@ impl Reader {
         let ask = |which| {
             self.offsets(partitions, which).map_err(|error| self.failed("asking for offsets", &error))
         };
-        // The end is first, so that no record can come in between unseen.
+        // Ask for the end offsets first, so that a record that arrives between the two requests is not skipped.
         let (ends, firsts) = (
             ask(Offset::End)?,
             ask(since.map_or(Offset::Beginning, |date| Offset::Offset(date.cast_signed())))?,
@@ -118,7 +118,8 @@ impl Reader {
         partitions.iter().map(offset).collect()
     }
 
-    /// The next events of these partitions. One that was not wanted in the last call begins at its offset here.
+    /// Polls the next events of the `wanted` partitions. A partition that the previous call did not include starts at its offset in
+    /// `wanted`.
     pub(super) fn read(&mut self, wanted: BTreeMap<Partition, u64>) -> Result<Vec<Polled>, Failure> {
         self.assign(wanted).map_err(|error| self.failed("choosing partitions", &error))?;
         let (mut events, mut bytes) = (Vec::new(), 0);
@@ -134,7 +135,7 @@ impl Reader {
                     .sum::<usize>();
             }
             bytes += EVENT_BYTES;
-            // The client mends its own errors, or the survey shows them.
+            // Drop errors that have no topic: librdkafka recovers from them, or the periodic check in `survey.rs` reports them.
             events.extend(Some(polled).filter(|polled| !polled.topic.is_empty()));
         }
         Ok(events)

@@ -13,10 +13,11 @@ use super::{Source, partition};
 use crate::error::{Failure, KafkaFailure};
 use crate::{LinkLost, LinkSession, Runner, losses};
 
-/// Without a date, which links of 0.4.0 lack, a topic begins at its end.
+/// The start date for links created by 0.4.0, which stored none. No record is this new, so reading begins at the end of each topic.
 const NEVER: u64 = i64::MAX.cast_unsigned();
 
-/// The cursor of each topic. A new one is committed before Kafka is asked, which may be away for long.
+/// Loads or creates the cursor of each topic. New cursors are committed before Kafka is contacted, because Kafka may be down for a long
+/// time.
 pub(super) async fn cursors(
     runner: &Runner,
     plan: &KafkaSourcePlan,
@@ -42,7 +43,8 @@ fn key(topic: &str) -> String {
 }
 
 impl Source<'_> {
-    /// Checks that the topics are those of the offsets. `None` if one was made anew: nothing that the reader has fetched counts then.
+    /// Returns the metadata of the topics whose ids match the stored offsets. `None` if a topic was recreated: everything that the reader
+    /// has fetched must then be discarded.
     pub(super) async fn identify(&mut self) -> Result<Option<Vec<TopicDescription>>, Failure> {
         let topics = self.plan.topics.clone();
         let (cluster, found) = self.call(move |reader| reader.describe(&topics)).await?;
@@ -105,12 +107,12 @@ impl Source<'_> {
             .filter(|(_, has_leader)| *has_leader)
             .filter_map(|(number, _)| partition(name, *number));
         let (known, new): (Vec<_>, Vec<_>) = led.partition(|partition| marks.offsets.contains_key(partition));
-        // These are read even if a leader of the topic does not answer.
+        // Register the known partitions first, so that they are read even if one of the topic's leaders does not answer below.
         known.iter().for_each(|partition| _ = self.flows.of(partition));
         for (partition, range) in self.ranges(known, None).await? {
             let (next, flow) = (marks.offsets[&partition], self.flows.of(&partition));
             flow.oldest = (next < range.end).then(|| flow.oldest.unwrap_or_else(SystemTime::now));
-            // Until Kafka refuses the offset, the reader may have the deleted records already.
+            // Report a loss only after Kafka has rejected the offset. Until then, the reader may have prefetched the deleted records.
             if std::mem::take(&mut flow.is_out_of_range)
                 && let Some(loss) = range.loss_for(next)
             {
