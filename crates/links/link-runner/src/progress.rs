@@ -1,4 +1,4 @@
-//! What a runner tells operators. It is not replicated.
+//! The state, counters and last error of a running link, for operators. They are not replicated.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant, SystemTime};
@@ -7,12 +7,12 @@ use parking_lot::Mutex;
 use quartet_link::kafka::OffsetRange;
 use quartet_link::{Record, one_line};
 
-/// The rate is the average of about this time.
+/// The reported message rate is averaged over roughly this period.
 const RATE_SPAN: Duration = Duration::from_secs(10);
-/// A failure that lasts, and dead letters, are logged once in this time.
+/// A lasting failure and further dead letters are logged at most once per this interval.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
-/// What a runner does.
+/// The state of a runner, the task that runs a link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RunnerState {
     /// The runner makes its first attempt.
@@ -29,19 +29,19 @@ pub enum RunnerState {
 pub struct ProgressReport {
     /// The runner's state.
     pub state: RunnerState,
-    /// Messages that have arrived.
+    /// The number of messages delivered.
     pub carried: u64,
-    /// Messages that the definition has left out.
+    /// The number of messages that the link's definition has filtered out.
     pub filtered: u64,
-    /// Messages that were refused.
+    /// The number of messages that were refused.
     pub refused: u64,
-    /// Attempts that have failed.
+    /// The number of failed attempts to run the link.
     pub failures: u64,
-    /// Messages a second.
+    /// Messages delivered per second, averaged over about `RATE_SPAN`.
     pub rate: f64,
     /// The last failure or refusal, and its time.
     pub last_error: Option<(String, Instant)>,
-    /// What waits in Kafka, as far as the runner has seen.
+    /// For a link from Kafka: the known records that are not published yet.
     pub lag: SourceLag,
 }
 
@@ -50,7 +50,7 @@ pub struct ProgressReport {
 pub struct SourceLag {
     /// The number of unpublished records.
     pub records: u64,
-    /// About the time of the oldest one.
+    /// The approximate timestamp of the oldest unpublished record.
     pub oldest: Option<SystemTime>,
     /// The unpublished offsets of the partition that is failing, or else furthest behind.
     pub stands_at: Option<OffsetRange>,
@@ -70,12 +70,12 @@ struct Tally {
     /// Messages carried in each of the last seconds.
     seconds: VecDeque<(Instant, u64)>,
     logged_at: Option<Instant>,
-    /// Messages stand still, although the attempt goes on.
+    /// Whether delivery is blocked although the current attempt has not failed.
     is_stalled: bool,
 }
 
 impl LinkProgress {
-    /// For a new runner of this link.
+    /// Creates empty counters for a new runner of the link named `link`.
     #[must_use]
     pub fn new(link: &str) -> Self {
         Self { link: link.to_owned(), began: Instant::now(), tally: Mutex::default() }
@@ -99,7 +99,7 @@ impl LinkProgress {
         }
     }
 
-    /// The target works, and has got this many messages.
+    /// Counts `count` delivered messages, and sets the state to `Running`.
     pub(crate) fn carried(&self, count: u64) {
         let mut tally = self.tally.lock();
         if std::mem::replace(&mut tally.report.state, RunnerState::Running) != RunnerState::Running {
@@ -121,7 +121,7 @@ impl LinkProgress {
         self.tally.lock().report.filtered += count;
     }
 
-    /// Messages stand still for this reason while the attempt goes on; with `None` they move again.
+    /// Reports why delivery is blocked although the current attempt continues. `None` clears that state.
     pub(crate) fn stalled(&self, why: Option<&str>) {
         let mut tally = self.tally.lock();
         let is_new = !std::mem::replace(&mut tally.is_stalled, why.is_some());
@@ -130,7 +130,7 @@ impl LinkProgress {
         }
     }
 
-    /// A message is refused.
+    /// Counts a refused message, and stores `why` as the last error.
     pub(crate) fn refused(&self, why: &str) {
         let mut tally = self.tally.lock();
         tally.report.refused += 1;
@@ -140,7 +140,8 @@ impl LinkProgress {
         }
     }
 
-    /// Tells of an odd metric among these records. Not every target has a place for its problem.
+    /// Reports the first Sparkplug metric with a problem among these records as the last error, because not every target has a field for
+    /// the problem.
     pub(crate) fn note_odd_metric(&self, records: &[Record]) {
         if let Some(problem) = records.iter().find_map(|record| record.context.as_ref()?.problem.get())
             && let Some(error) = self.tally.lock().note(problem, false)
@@ -149,14 +150,14 @@ impl LinkProgress {
         }
     }
 
-    /// Something is wrong at the target that does not stop the link.
+    /// Logs a problem at the target that does not stop the link, and stores it as the last error.
     pub(crate) fn warn(&self, what: &str) {
         if let Some(error) = self.tally.lock().note(what, true) {
             tracing::warn!(link = self.link, error, "link continues");
         }
     }
 
-    /// An attempt has failed.
+    /// Counts a failed attempt, and sets the state to `Failing`.
     pub fn failed(&self, why: &str) {
         let mut tally = self.tally.lock();
         tally.report.failures += 1;
@@ -170,7 +171,7 @@ impl LinkProgress {
 }
 
 impl Tally {
-    /// Keeps an error. Returns it if it is to be logged.
+    /// Stores the last error. Returns it if it should be logged: if it is new, or if `LOG_INTERVAL` has passed.
     fn note(&mut self, error: &str, is_new: bool) -> Option<String> {
         let (error, now) = (one_line(error), Instant::now());
         self.report.last_error = Some((error.clone(), now));

@@ -8,20 +8,21 @@ use quartet_link::{DeadLetter, Record, Refusal, SessionEvent};
 
 use crate::{LinkLost, LinkProgress, LinkSession};
 
-/// A command ends with the step that reaches so many messages or bytes: its entry delays clients.
+/// No further step is added to a relay command that has this many messages, or `COMMAND_BYTES` bytes. A large log entry delays clients.
 const COMMAND_MESSAGES: usize = 256;
 const COMMAND_BYTES: usize = 512 << 10;
 
-/// A step that a limit has refused is proposed again after this time.
+/// The pause before a relay step is proposed again after a limit of the cluster has refused it.
 pub(crate) const WAIT_FOR_ROOM: Duration = Duration::from_millis(200);
 
-/// Most dead letters that a retry holds at once.
+/// Maximum number of dead letters in flight during a retry.
 const RETRY_WINDOW: u16 = 512;
 
-/// A retry waits so long for its next messages, which may come from disk.
+/// How long a retry waits for the next dead letters, which may have to be read from disk.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Takes the first steps. Returns the limit that refuses the next one, if any.
+/// Commits as many of the first `steps` as fit into one command, and removes those that were applied. Returns the cluster limit that blocks
+/// the next step, if any.
 pub(crate) async fn relay_some(
     session: &mut dyn LinkSession,
     steps: &mut VecDeque<RelayStep>,
@@ -38,7 +39,7 @@ pub(crate) async fn relay_some(
     Ok(relayed.limit)
 }
 
-/// Takes all steps, in order. It waits for room as long as that takes, and the link says so meanwhile.
+/// Commits all steps in order. While a limit of the cluster blocks a step, retries without a time-out and reports the link as stalled.
 pub(crate) async fn relay_all(
     session: &mut dyn LinkSession,
     progress: &LinkProgress,
@@ -68,7 +69,7 @@ pub(crate) fn no_room(limit: Limit) -> String {
     format!("this cluster has no room for the link's next message (the limit {}); {remedy}", limit.name())
 }
 
-/// Commits records to the link's dead letters. They stay in flight.
+/// Commits records to the link's dead letters. The originals stay unacknowledged in the link's session.
 pub(crate) async fn dead_letter(
     session: &mut dyn LinkSession,
     progress: &LinkProgress,

@@ -1,4 +1,4 @@
-//! The attempts of one runner, and the waits between them.
+//! The runner: the task that connects a link to its target, and tries again with backoff after each failure.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -15,14 +15,16 @@ use crate::postgres::PostgresTarget;
 use crate::{HostOrder, LinkLost, LinkProgress, LinkSession, RunnerState, batches, kafka, local, mqtt};
 
 const FIRST_WAIT: Duration = Duration::from_millis(100);
-/// Time for the last answers of a failed attempt to reach the log. Taking the link would overtake them, and their messages be sent again.
+/// The time for a failed attempt's last acknowledgements to reach the log. If the command that takes the link again overtook them, their
+/// messages would be resent.
 const LAST_ANSWERS: Duration = Duration::from_millis(50);
-/// Waits double up to this, so that a target that is back is used again soon.
+/// The maximum backoff between attempts. It is short, so that a recovered target is used again soon.
 const LONGEST_WAIT: Duration = Duration::from_secs(10);
 /// A runner that fails for this long leaves the link to another node, which may reach the target.
 const HAND_OVER_AFTER: Duration = Duration::from_secs(60);
 
-/// The patience of a new link. It outlasts a deployment, and a transaction that somebody has left open over a coffee.
+/// The default of `--patience`: how long messages wait for a target with temporary errors. It outlasts a deployment, or a transaction that
+/// somebody has left open during a break.
 const USUAL_PATIENCE: Duration = Duration::from_mins(15);
 
 /// The secrets of a node. They are read at each attempt, so a new password needs no restart.
@@ -30,7 +32,7 @@ pub trait Secrets: Send + Sync {
     /// The text of a secret.
     ///
     /// # Errors
-    /// Where it was looked for.
+    /// The secret is missing or unusable. The error says where the node has looked for it.
     fn read(&self, name: &str) -> Result<String, SecretError>;
 }
 
@@ -38,9 +40,9 @@ pub trait Secrets: Send + Sync {
 pub struct Runner {
     /// The link's name.
     pub name: String,
-    /// The name of its stream of positions at the target. No other link and no other cluster has it.
+    /// The name under which the target stores the link's position. It is unique across links and clusters.
     pub stream: String,
-    /// What the link does.
+    /// The link's validated definition.
     pub plan: LinkPlan,
     /// The node's secrets.
     pub secrets: Arc<dyn Secrets>,
@@ -52,7 +54,7 @@ pub struct Runner {
     pub hosts: HostOrder,
 }
 
-/// What one attempt leaves for the next.
+/// The retry state that is kept from one connection attempt to the next.
 #[derive(Default)]
 struct History {
     batches: BatchHistory,
@@ -64,7 +66,7 @@ impl Runner {
     /// Runs a link that this node holds. Returns `Ok` if another node should try.
     ///
     /// # Errors
-    /// [`LinkLost`].
+    /// [`LinkLost`] if this runner no longer owns the link.
     pub async fn run(&self, session: &mut dyn LinkSession) -> Result<(), LinkLost> {
         let usual = if session.note(VERSION_NOTE).is_empty() { Duration::ZERO } else { USUAL_PATIENCE };
         let batches = BatchHistory::with_patience(self.plan.patience.unwrap_or(usual));
@@ -129,7 +131,8 @@ impl Runner {
         }
     }
 
-    /// The window of an attempt. It is wide if the last one had no room for a message behind its suspects.
+    /// The number of unacknowledged messages that the next attempt allows. It is `SEARCH_WINDOW` if rejected messages have filled the
+    /// window, so that no later message could test the target.
     pub(crate) fn window(&self, session: &dyn LinkSession, has_suspects: bool) -> Result<u16, LinkLost> {
         let view = session.view()?;
         let needs_room = view.waiting_bytes >= LINK_WINDOW_BYTES && view.queued > 0;
@@ -140,7 +143,7 @@ impl Runner {
         })
     }
 
-    /// The text of a secret that the definition may name.
+    /// Reads an optional secret. Returns `None` if `name` is `None`.
     pub(crate) fn secret(&self, name: &Option<String>) -> Result<Option<String>, SecretError> {
         name.as_deref().map(|name| self.secrets.read(name)).transpose()
     }

@@ -1,4 +1,4 @@
-//! What a runner needs of its node.
+//! The interface through which a link's runner reads the replicated state and proposes commands.
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
@@ -15,32 +15,32 @@ pub struct LinkLost;
 
 /// The session of a link, owned by this runner.
 pub trait LinkSession: Send {
-    /// The link in the state of this node.
+    /// Returns the link as it is in this node's copy of the replicated state.
     ///
     /// # Errors
-    /// [`LinkLost`].
+    /// [`LinkLost`] if this runner no longer owns the link.
     fn view(&self) -> Result<LinkView, LinkLost>;
 
-    /// Takes the link again, with this window. That is committed only if no other runner has had it in between. All unacknowledged
-    /// messages come again. Returns the QoS 2 identifiers that the session holds.
+    /// Renews this runner's ownership of the link, with up to `window` messages in flight. Fails if another runner has owned the link in
+    /// between. All unacknowledged messages are redelivered. Returns the QoS 2 identifiers that the session holds.
     fn take(&mut self, window: u16) -> BoxFuture<'_, Result<Vec<PacketId>, LinkLost>>;
 
     /// Waits for events. Cancelling it loses nothing.
     fn receive(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>>;
 
-    /// The same for answers alone. Records wait where they take no memory.
+    /// Like `receive`, but returns only answers to commands. Records stay queued, where they take no memory.
     fn receive_answers(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>>;
 
-    /// Checks a message of another broker as one of a client.
+    /// Checks a message that enters through the link against the rules for messages from MQTT clients.
     ///
     /// # Errors
-    /// The rule that it breaks.
+    /// The rule that the message breaks.
     fn check(&self, topic: &Topic, properties: &PublishProperties) -> Result<(), ForbiddenMessage>;
 
     /// The cluster version in force. During an upgrade it may lack [`relay`](Self::relay) or notes.
     fn cluster_version(&self) -> u16;
 
-    /// Up to `most` of the link's notes whose keys have this prefix, in the order of the keys.
+    /// Returns up to `most` of the link's notes (its replicated key-value entries) whose keys have this prefix, in key order.
     fn notes(&self, prefix: &str, most: usize) -> Vec<LinkNote>;
 
     /// The value of a note; empty if there is none.
@@ -48,24 +48,24 @@ pub trait LinkSession: Send {
         self.notes(key, 1).pop().filter(|note| note.key == key).map(|note| note.value).unwrap_or_default()
     }
 
-    /// The date of the cluster.
+    /// The cluster's replicated wall-clock time.
     fn date(&self) -> Timestamp;
 
-    /// The link's filters over time. It may read this stream.
+    /// Returns the link's current and earlier topic filters. `stream` names the stream that the link reads, if any.
     fn scope(&self, stream: Option<&str>) -> Scope;
 
-    /// The cluster's certificate for the topic of a Sparkplug birth.
+    /// Returns the Sparkplug birth certificate that the cluster retains for the birth topic `birth`, if any.
     fn certificate(&self, birth: &str) -> Option<MessageHandle>;
 
-    /// Reads the payload of a message, unless that is gone.
+    /// Reads the payload of a message. `None` if the message is no longer stored.
     fn payload(&self, handle: MessageHandle) -> BoxFuture<'static, Option<Bytes>>;
 
-    /// Proposes steps, and waits until the log has decided on them.
+    /// Proposes steps that move messages inside the cluster, and waits for the result of applying them.
     fn relay(&mut self, steps: Vec<RelayStep>) -> BoxFuture<'_, Result<Relayed, LinkLost>>;
 
-    /// Proposes acknowledgements that have no answer.
+    /// Proposes acknowledgements to which the session sends no answer.
     fn acknowledge(&mut self, acks: Vec<Ack>);
 
-    /// Proposes commands, and waits for room if necessary.
+    /// Proposes commands to the log. Waits while the node has no capacity for more proposals.
     fn propose(&mut self, commands: Vec<BridgeCommand>) -> BoxFuture<'_, ()>;
 }

@@ -1,4 +1,4 @@
-//! A connection to a target, with TLS if its URL says so.
+//! Opens a TCP connection to a link's target, with TLS if the target's URL asks for it.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::tls::{self, Check};
 
 pub(crate) type Socket = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
-/// Opens connections with the secrets of one attempt.
+/// Opens connections to the target. Its TLS secrets are read once, when the dialer is created.
 pub(crate) struct Dialer(Option<TlsConnector>);
 
 impl Dialer {

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use crate::error::Failure;
 
-/// Longest wait for one step of connecting: the name, TCP, TLS or the login.
+/// The time-out of each step of connecting: DNS lookup, TCP, TLS or login.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Longest wait for one batch or statement. A batch has a few MiB, which pass a slow line in this time.
+/// The time-out of one batch or statement. It lets a batch of a few MiB pass over a slow network.
 pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Bounds a wait for the target.

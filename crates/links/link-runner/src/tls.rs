@@ -19,7 +19,7 @@ pub(crate) enum Check {
     AuthorityAndHost,
 }
 
-/// The configuration with the link's secrets.
+/// Builds the TLS client configuration, with the CAs and the client certificate from the link's secrets.
 pub(crate) fn config(runner: &Runner, check: Check) -> Result<ClientConfig, SecretError> {
     let builder = tls::builder(rustls::DEFAULT_VERSIONS)?;
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier(runner, check)?);

@@ -1,4 +1,5 @@
-//! `quartet link test`: what a message would become, and whether the target can be used. Nothing is written.
+//! The dry run of `quartet link test`: checks that the target can be used, and shows what the link would send for a message. Nothing is
+//! written.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::{Runner, kafka, mqtt, postgres};
 /// Longest wait for the target: an operator waits for the answer.
 const TIMEOUT: Duration = Duration::from_secs(12);
 
-/// The result of a test.
+/// The result of a link's dry run (`quartet link test`).
 #[derive(Debug)]
 pub struct Trial {
     /// What was found at the target, or why it cannot be used.
@@ -67,7 +68,7 @@ impl Runner {
         let (shape, message) = (&self.plan.shape, |message: &_| json!(MessageJson::from(message)));
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         Ok(match &self.plan.target {
-            // These are replaced if the database answers: only it knows the types.
+            // These rows of text are a fallback. If the database answers, its rows replace them, because only it knows the column types.
             TargetPlan::Postgres(plan) => {
                 let row = |part: &quartet_link::Part<'_>| {
                     let values = plan

@@ -1,4 +1,5 @@
-//! The records that a runner has got and its target has not. This value says what to do next; the runner does it and reports back.
+//! A state machine for the records that a link has not yet written to its target. It returns the next step; the link's runner performs the
+//! I/O and reports the result.
 //!
 //! ```text
 //!   record ──► Stage ── all written ────────────────────────────► Commit, with the position ──► acknowledged
@@ -6,8 +7,9 @@
 //!                │ rejected alone: a suspect (`fault.rs`)             │
 //!                └─ at fault, or unreadable ──► DeadLetter in the log ┘
 //! ```
-//! A target that stores a position gets its records in order: what it writes behind a suspect only tests the target, and is undone. Its
-//! position passes a refused record only after the log has that record. The session's window bounds all records.
+//! A target that stores a position gets its records in order. Records after a *suspect* (a rejected record that may be at fault) are
+//! written only to test the target, and are rolled back. The position passes a refused record only after the log has it as a dead letter.
+//! The session's window bounds the number of records.
 
 mod answers;
 mod history;
@@ -22,7 +24,8 @@ use crate::error::{ContentError, Stall};
 use crate::{Hint, Record, Refusal, Rejection};
 pub use history::BatchHistory;
 
-/// The pause before a later record gets another try. It is short, since a search in an outage tries many records.
+/// The pause before a record that has failed alone is sent again. It is short, because during an outage the search for a bad record tries
+/// many records.
 const REPETITION_PAUSE: Duration = Duration::from_millis(20);
 
 /// What the runner has to do next.
@@ -30,7 +33,7 @@ const REPETITION_PAUSE: Duration = Duration::from_millis(20);
 pub enum BatchStep {
     /// Write these records without a commit, and report the [`Answer`].
     Stage(Vec<Record>),
-    /// Roll back what is staged.
+    /// Roll back the records that were written but not committed.
     Undo,
     /// Commit these records to the link's dead letters.
     DeadLetter(Vec<(Record, Refusal)>),
@@ -41,11 +44,12 @@ pub enum BatchStep {
         /// The records up to that position that became dead letters.
         refused: Vec<(Record, Refusal)>,
     },
-    /// Say why the link waits, and do so for this time. Then connect anew: a balancer may choose another server.
+    /// Report the text as the reason, and wait for the duration. Then reconnect, because a load balancer may choose another server.
     Postpone(Duration, String),
     /// Wait for more records.
     Wait,
-    /// Wait a moment for a later record. Call [`Batches::no_later_message`] if no record comes.
+    /// A record was rejected. Wait briefly for a later record that can show whether the target works, and call
+    /// [`Batches::no_later_message`] if none comes.
     Doubt,
     /// End the attempt: the target is at fault.
     Fail(Stall),
@@ -54,25 +58,25 @@ pub enum BatchStep {
 /// The answer of a target to [`BatchStep::Stage`].
 #[derive(Debug)]
 pub enum Answer {
-    /// The dispositions of the first records, at least one. A target that rejects one and writes a later one has tried the first again
-    /// after that.
+    /// The outcome of each record in a non-empty prefix of the batch. If a rejected record precedes a written one, it was retried after
+    /// that success.
     Each(Vec<Disposition>),
     /// The target has rejected this many records from the start of the batch as a whole, without saying which is at fault.
     Whole(usize, Rejection),
-    /// A target without transactions has taken a part of the first record, and will go on with the next part.
+    /// A target without transactions has accepted some parts of the first record. The next `Stage` continues with the remaining parts.
     Partly,
 }
 
-/// What has become of one record.
+/// The outcome of trying to write one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Disposition {
     /// The record is written.
     Written,
-    /// The link's definition makes nothing of it.
+    /// The link's definition filters the record out.
     Filtered,
-    /// The definition cannot be applied to it.
+    /// The link's definition cannot be applied to the record's content.
     Unreadable(ContentError),
-    /// The target does not take it.
+    /// The target has rejected the record.
     Rejected(Rejection),
 }
 
@@ -80,13 +84,14 @@ pub enum Disposition {
 struct Pending {
     record: Record,
     state: State,
-    /// The record has failed alone, in an answer for the whole batch.
+    /// Set if the target has rejected a batch that held only this record. The value is the likely cause.
     failed_alone: Option<Hint>,
     /// How often the record has failed since a later record succeeded.
     last_tries: u32,
-    /// How often it has failed alone before that.
+    /// How often the record has failed alone before any later record succeeded.
     first_tries: u32,
-    /// Whether the record waits for a second later success, or has had it.
+    /// Whether a later record has already succeeded once. After an error that suggests an outage, this record is blamed only after a second
+    /// such success.
     had_later_success: bool,
 }
 
@@ -105,28 +110,28 @@ enum State {
 pub struct Batches {
     /// Whether the target stores a position, and has transactions.
     is_ordered: bool,
-    /// The target had the records up to here when the attempt began.
+    /// The position up to which the target already had all records when this attempt began.
     stored: u64,
     marks: Arc<LinkMarks>,
     pending: VecDeque<Pending>,
     /// The position of the newest record.
     newest: u64,
     largest_batch: usize,
-    /// Most records of the next batch.
+    /// Maximum number of records in the next batch.
     limit: usize,
-    /// The last position of a batch that an earlier attempt has sent.
+    /// The last position of a batch that must be sent again unchanged, or 0 if there is none.
     repeated: u64,
-    /// Up to this position, every answer may mean a bad record.
+    /// Up to this position, any failure starts the search for a bad record, even if the error suggests an outage.
     searched: u64,
-    /// Up to this position records go one at a time: each step of a halving would cost a time-out.
+    /// Up to this position, records are sent one at a time, because each step of bisecting the batch would cost a time-out.
     singly: u64,
-    /// The places in `pending` of the records that are being staged.
+    /// The indexes in `pending` of the records in the batch that is being written.
     sent: Vec<usize>,
-    /// Answers in a row in which a record has failed alone, and none has succeeded.
+    /// The number of consecutive answers in which a single record has failed and none has succeeded.
     failed_alone: usize,
-    /// What has to be done before anything else.
+    /// A step that `next_step` returns before any other.
     due: Option<BatchStep>,
-    /// A wait for the target, which comes after the rollback.
+    /// A pending `Postpone` step. It is returned after `due`, so that the rollback comes before the wait.
     postponement: Option<BatchStep>,
     history: BatchHistory,
     acks: Vec<Ack>,
@@ -134,7 +139,7 @@ pub struct Batches {
 }
 
 impl Batches {
-    /// For a target that has all records up to the position `stored`, if it stores one.
+    /// Begins an attempt. `stored` is the position up to which the target has all records, or `None` if the target stores no position.
     #[must_use]
     pub fn new(
         stored: Option<u64>,
@@ -164,17 +169,17 @@ impl Batches {
         }
     }
 
-    /// Removes guards, for a test.
+    /// Enables deliberate bugs (mutants), so that tests can check that they are detected.
     pub fn set_mutants(&mut self, mutants: Mutants) {
         (self.mutants, self.history.suspects.mutants) = (mutants, mutants);
     }
 
-    /// Tells the time since the runner began, before [`staged`](Self::staged).
+    /// Sets the current time, measured from the runner's start. Call this before [`staged`](Self::staged).
     pub fn set_time(&mut self, now: Duration) {
         self.history.patience.now = now;
     }
 
-    /// Takes the session's next record.
+    /// Adds the next record from the link's session. A record that the target already has is only acknowledged.
     pub fn push(&mut self, record: Record) {
         let position = record.position();
         let is_dead_lettered = self.marks.dead_letters.contains(&position);
@@ -235,7 +240,8 @@ impl Batches {
         }
     }
 
-    /// The number of the first records among which a commit ends all that are not fresh.
+    /// The length of the prefix of `pending` that the next commit covers. For an ordered target it ends before the first `Fresh` record;
+    /// otherwise it is all of `pending`.
     fn settled(&self) -> usize {
         let first_fresh = || self.pending.iter().position(|pending| pending.state == State::Fresh);
         self.is_ordered.then(first_fresh).flatten().unwrap_or(self.pending.len())
@@ -258,7 +264,8 @@ impl Batches {
         let untried = self.pending.iter().enumerate().filter(|(_, pending)| {
             pending.state == State::Fresh && !suspects.waits(pending.record.position())
         });
-        // Behind a long run of bad records the newest are the likeliest to succeed. Only a target that can undo them keeps its order.
+        // After a long run of bad records, jump to the newest ones, which are the likeliest to succeed. That preserves the order only if
+        // the target can roll them back.
         let looks_ahead = self.is_ordered && 2 * self.failed_alone >= suspects.patience();
         let passed = if looks_ahead { untried.clone().count().saturating_sub(self.limit) } else { 0 };
         for (place, Pending { record, failed_alone, .. }) in untried.skip(passed) {
@@ -301,7 +308,8 @@ impl Batches {
         self.history.hint.map_or(Duration::ZERO, Hint::wait)
     }
 
-    /// Whether all goes well, and the next batch has room for more records than these, within so many bytes.
+    /// Whether waiting could enlarge the next batch: nothing has failed, and some records are pending, but fewer than the limit and less
+    /// than `bytes` bytes.
     #[must_use]
     pub fn could_fill(&self, bytes: usize) -> bool {
         (1..self.limit).contains(&self.pending.len()) && self.is_calm() && self.bytes() < bytes
@@ -313,7 +321,7 @@ impl Batches {
         self.pending.iter().map(|pending| pending.record.message.size() as usize).sum()
     }
 
-    /// Whether no record is in doubt.
+    /// Whether no failure of the target or of a record is unresolved.
     #[must_use]
     pub fn is_calm(&self) -> bool {
         self.history.hint.is_none()
@@ -321,7 +329,7 @@ impl Batches {
             && self.pending.iter().all(|pending| pending.failed_alone.is_none())
     }
 
-    /// The log has the records of `DeadLetter`.
+    /// Reports that the records of the `DeadLetter` step are committed to the log.
     pub fn dead_letter(&mut self) {
         let settled = self.settled();
         for pending in self.pending.iter_mut().take(settled) {
@@ -331,7 +339,7 @@ impl Batches {
         }
     }
 
-    /// The target has done the `Commit`. Returns how many records it has got, and how many were filtered.
+    /// Reports that the target has completed the `Commit` step. Returns the numbers of written and of filtered records.
     pub fn committed(&mut self) -> (u64, u64) {
         (self.history.after, self.history.until) = (self.done_until(), 0);
         self.history.advance();
@@ -354,7 +362,7 @@ impl Batches {
         (written, filtered)
     }
 
-    /// No record has come during `Doubt`.
+    /// Reports that no record has arrived during the `Doubt` step. Either the only rejected record is then blamed, or the attempt fails.
     pub fn no_later_message(&mut self) {
         let Some((position, rejection)) = self.history.suspects.guess() else {
             self.due = self.history.suspects.explain().map(BatchStep::Fail);
@@ -374,7 +382,7 @@ impl Batches {
         self.pending.is_empty()
     }
 
-    /// What the next attempt has to know.
+    /// Ends this attempt, and returns the retry state for the next one.
     #[must_use]
     pub fn into_history(mut self) -> BatchHistory {
         if self.history.searches() {

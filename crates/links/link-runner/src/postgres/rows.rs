@@ -11,7 +11,7 @@ use super::deaths::DeathsShown;
 use super::tables::Layout;
 use crate::batches::Shaped;
 
-/// The names of the arrays before those of the fields. `place` is that of the record in its batch.
+/// The names and SQL types of the standard array parameters, which precede those of the fields. `place` is the record's index in its batch.
 pub(super) const ARRAYS: [(&str, &str); 7] = [
     ("place", "integer"),
     ("position", "bigint"),
@@ -34,7 +34,7 @@ pub(super) struct Rows {
     fields: Vec<Vec<Option<String>>>,
 }
 
-/// What differs between the rows of one record.
+/// The values that are specific to one row. A record can become several rows, which share its position, topic and properties.
 struct Row {
     time: SystemTime,
     is_live: bool,
@@ -44,7 +44,8 @@ struct Row {
 }
 
 impl Rows {
-    /// The rows of the first records, and the disposition of each if the database takes them.
+    /// Builds the rows for a prefix of `records`. Also returns the outcome of each of those records, assuming that the database accepts the
+    /// rows.
     pub(super) fn of(shape: &Shape, layout: &Layout, records: &[Record]) -> (Self, Vec<Disposition>) {
         let with_deaths = (layout.deaths == DeathsShown::AsRows).then(|| shape.with_deaths());
         let shape = with_deaths.as_ref().unwrap_or(shape);

@@ -17,13 +17,13 @@ fn list(items: impl IntoIterator<Item = String>) -> String {
     items.into_iter().collect::<Vec<_>>().join(", ")
 }
 
-/// The names and types of the arrays of a batch with so many fields.
+/// The names and SQL types of a batch's arrays: the standard arrays, and then one text array for each of `fields` fields.
 fn arrays(fields: usize) -> impl Iterator<Item = (String, &'static str)> {
     let standard = ARRAYS.into_iter().map(|(name, sql_type)| (quoted(name), sql_type));
     standard.chain((0..fields).map(|field| (format!("field_{field}"), "text")))
 }
 
-/// The rows of these arrays, as a table with the column `nth`.
+/// Returns SQL that unnests a batch's arrays into a table, with the row number in the column `nth`. `array` gives the SQL for each array.
 fn unnested(fields: usize, array: impl Fn(usize, &str, &str) -> String) -> String {
     let values = list((1..).zip(arrays(fields)).map(|(nth, (name, sql_type))| array(nth, &name, sql_type)));
     format!("unnest({values}) WITH ORDINALITY AS batch ({}, nth)", list(arrays(fields).map(|(name, _)| name)))
@@ -48,8 +48,8 @@ fn insert(tables: &Tables<'_>, layout: &Layout, source: &str) -> String {
     // A message that is retried comes late, and must not replace a newer one.
     let age = |table: &str| comparable(&format!("{table}.\"time\""), &layout.time_type);
     let mut is_newer = format!(" WHERE ({} > {}) IS NOT TRUE", age("stored"), age("excluded"));
-    // The clock of an edge node may be set back. So a live metric replaces whatever an earlier message has written, and a late one from
-    // the future replaces nothing.
+    // The clock of a Sparkplug edge node may be set back. So a live metric replaces the stored row whatever its timestamp, and a late
+    // metric with a future timestamp replaces nothing.
     let trusts_order = tables.plan.has_metrics && layout.has("time");
     let live = if trusts_order { "CASE WHEN is_live THEN place END" } else { "NULL::integer" };
     if trusts_order {
@@ -60,12 +60,12 @@ fn insert(tables: &Tables<'_>, layout: &Layout, source: &str) -> String {
         is_newer +=
             &format!(" OR ({new_key}) IN (SELECT {key} FROM quartet_made WHERE quartet_live IS NOT NULL)");
     }
-    // A late row does not know whether its device lives.
+    // A late (retained or retried) message has NULL for `online`, so keep the stored value in that case.
     let update = |name: String| match layout.deaths == DeathsShown::AsMarks && name == quoted("online") {
         true => format!("{name} = coalesce(excluded.{name}, stored.{name})"),
         false => format!("{name} = excluded.{name}"),
     };
-    // For a unique index, keys with NULL all differ.
+    // Do not deduplicate rows whose key has a NULL: a unique index treats them all as distinct.
     let (distinct, newest) =
         (format!("{key}, CASE WHEN num_nulls({key}) > 0 THEN quartet_nth END"), age("quartet_made"));
     format!(
@@ -79,7 +79,8 @@ fn insert(tables: &Tables<'_>, layout: &Layout, source: &str) -> String {
     )
 }
 
-/// A time of this type in a form that sorts, or else NULL. A column without a type is text.
+/// Returns SQL that turns a time of type `sql_type` into a sortable value, or NULL if that is impossible. Columns that were defined without
+/// a type are text.
 fn comparable(time: &str, sql_type: &str) -> String {
     match sql_type {
         "text" | "character varying" => format!(
@@ -97,7 +98,7 @@ pub(super) fn insert_all(tables: &Tables<'_>, layout: &Layout) -> String {
     insert(tables, layout, &batch(layout.fields.len()))
 }
 
-/// Each row as JSON.
+/// Returns a query that yields each row of the batch as JSON, without inserting it.
 pub(super) fn show(layout: &Layout) -> String {
     format!(
         "SELECT to_json(quartet_row)::text FROM (SELECT {} FROM {}) AS quartet_row",
@@ -106,8 +107,8 @@ pub(super) fn show(layout: &Layout) -> String {
     )
 }
 
-/// Gives a batch to [`one_by_one`], which can have no parameters. The cursor has one record in each row: as arrays if
-/// records have `several` rows, which costs twice as much.
+/// Returns SQL that declares a cursor over the batch for [`one_by_one`], whose DO block cannot take parameters. Each cursor row is one
+/// record. If records have `several` table rows, the cursor's columns are arrays, which costs twice as much.
 pub(super) fn declare(layout: &Layout, several: bool) -> String {
     if !several {
         return format!(
@@ -124,8 +125,8 @@ pub(super) fn declare(layout: &Layout, several: bool) -> String {
     )
 }
 
-/// Writes each record on its own, in the server: that takes one round trip, and puts no error into the server's log. Records that have
-/// failed before a success are tried once more. It returns place, code, constraint and message of those that fail.
+/// Returns a PL/pgSQL block that inserts each record separately. That takes one round trip, and puts no error into the server's log. A
+/// failed record is tried once more if a later one succeeds. The result has the index, SQLSTATE, constraint and message of each failure.
 pub(super) fn one_by_one(tables: &Tables<'_>, layout: &Layout, several: bool) -> String {
     let (source, place) = match several {
         true => (unnested(layout.fields.len(), |_, name, _| format!("quartet_record.{name}")), "place[1]"),
@@ -183,8 +184,9 @@ pub(super) fn claim(tables: &Tables<'_>) -> String {
     )
 }
 
-/// Inserts the refused rows, if they are the first `arrays` parameters. The next four are a stream, its runner, its position and its new
-/// position. It divides by zero if the row has another runner or position: the COMMIT is sent without waiting for the answer.
+/// Returns the last statement of a batch, which advances the stored position. The first `arrays` parameters, if any, are refused rows to
+/// insert. The next four are the stream, the runner, and the old and new position. If the stored runner or position differs, a division by
+/// zero fails the transaction, because COMMIT is sent without waiting for the answer.
 pub(super) fn finish(tables: &Tables<'_>, arrays: usize) -> String {
     let [stream, runner, from, to] = [1, 2, 3, 4].map(|nth| arrays + nth);
     let refused = format!(

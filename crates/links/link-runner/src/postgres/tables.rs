@@ -1,4 +1,4 @@
-//! The three tables of a link, and the columns that its own table has now.
+//! Finds, creates and inspects the three PostgreSQL tables of a link: for messages, for refused messages and for positions.
 
 use quartet_link::Field;
 use quartet_link::postgres::{Column, ColumnType, PostgresPlan};
@@ -10,7 +10,7 @@ use super::deaths::DeathsShown;
 use super::statements::quoted;
 use crate::error::{Failure, PostgresError};
 
-/// The standard columns. A table that exists gets those that it has.
+/// The names and types of the standard columns. In an existing table, the link fills only the standard columns that are present.
 const STANDARD: [(&str, &str); 5] = [
     ("position", "bigint"),
     ("time", "timestamptz"),
@@ -23,7 +23,8 @@ const STANDARD: [(&str, &str); 5] = [
 const FINGERPRINT: &str = "SELECT coalesce(string_agg(concat_ws(' ', attname, atttypid, atttypmod, attnotnull, atthasdef), ',' ORDER BY attnum), '')
     FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped";
 
-/// Name, type below all domains, and length of each column, and whether it needs a value.
+/// A query for each column of table $1: its name, its base type with domains resolved, its type modifier, and whether an INSERT must give
+/// it a value.
 const COLUMNS: &str = "WITH RECURSIVE found AS (
         SELECT attnum, attname, atttypid AS type, atttypmod AS modifier, attnotnull AND NOT atthasdef AND attidentity = ''
             AND NOT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = attrelid AND NOT tgisinternal) AS is_required
@@ -47,9 +48,9 @@ pub(super) struct Layout {
     pub(super) fingerprint: String,
     /// The columns that are written, and their values in SQL.
     pub(super) assignments: Vec<(String, String)>,
-    /// The columns whose values the link makes as text.
+    /// The columns whose values the link extracts from the message and sends as text.
     pub(super) fields: Vec<FieldColumn>,
-    /// The standard columns among the others.
+    /// The names of the standard columns that are written directly, and not through `fields`.
     standard: Vec<&'static str>,
     /// The type of the column `time`; empty if there is none.
     pub(super) time_type: String,
@@ -95,7 +96,8 @@ impl<'a> Tables<'a> {
         Ok(if is_folded { folded } else { exact })
     }
 
-    /// The standard columns of a new table. A metric needs no copy of its message.
+    /// The standard columns of a new table. A table of Sparkplug metrics needs no copy of the message, so it gets only `position`, `time`
+    /// and those in its key.
     fn standard(&self) -> impl Iterator<Item = (&'a str, &'static str)> {
         STANDARD.into_iter().filter(|(name, _)| {
             !self.plan.has_metrics
@@ -104,7 +106,8 @@ impl<'a> Tables<'a> {
         })
     }
 
-    /// The statements that would create what is missing. A table with all standard columns is the link's own, and gets new columns.
+    /// Returns the statements that create the missing tables and columns. Columns are added only to a table that has all standard columns,
+    /// because the link then treats the table as its own.
     async fn missing(&self, client: &Client) -> Result<Vec<String>, Failure> {
         let (plan, required) =
             (self.plan, |(name, sql_type)| format!("{} {sql_type} NOT NULL", quoted(name)));
@@ -127,7 +130,7 @@ impl<'a> Tables<'a> {
             (&self.refused, STANDARD.map(required).join(", ") + ", reason text NOT NULL"),
             (&self.positions, "stream text PRIMARY KEY, link text NOT NULL, position bigint NOT NULL, runner bigint NOT NULL".to_owned()),
         ] {
-            // IF NOT EXISTS alone needs the right to create tables.
+            // Check first, because CREATE TABLE IF NOT EXISTS needs the CREATE privilege even if the table exists.
             if !exists(client, table).await? {
                 statements.push(format!("CREATE TABLE IF NOT EXISTS {table} ({columns})"));
             }
@@ -159,7 +162,8 @@ impl<'a> Tables<'a> {
         Ok(())
     }
 
-    /// What a link would find and do, in words, and the layout that its table would have then.
+    /// Checks the tables without changing them. Returns a description of the schema changes that the link would make, and the resulting
+    /// layout.
     pub(super) async fn inspect(&self, client: &Client) -> Result<(String, Layout), Failure> {
         let (missing, mut found) = (self.missing(client).await?, self.columns(client).await?);
         let rights = "SELECT coalesce(has_any_column_privilege(to_regclass($1), 'INSERT'), has_schema_privilege(coalesce($2, current_schema()), 'CREATE'))";
@@ -218,9 +222,10 @@ impl<'a> Tables<'a> {
         client.query_typed(COLUMNS, &[(&self.rows, Type::TEXT)]).await?.iter().map(found).collect()
     }
 
-    /// Compares the link's table with its definition.
+    /// Reads the table's columns, and decides from the link's definition how each gets its value.
     pub(super) async fn layout(&self, client: &Client) -> Result<Layout, Failure> {
-        // In this order, a change in between makes the fingerprint stale, and not the columns.
+        // Read the fingerprint before the columns. A schema change in between then leaves a stale fingerprint, which the next insert
+        // detects.
         let fingerprint = self.fingerprint(client).await?;
         Ok(Layout { fingerprint, ..self.assign(self.columns(client).await?)? })
     }
@@ -252,7 +257,7 @@ impl<'a> Tables<'a> {
         let can_mark = is_standard("online", "boolean")
             && is_standard("position", "bigint")
             && ["group_id", "node_id", "device_id"].iter().all(|name| is_standard(name, "text"));
-        // With the time in its key, a table is a history too.
+        // A table keeps all values, and not only the latest, if it has no upsert key or if `time` is part of that key.
         let is_history = plan.upsert.is_empty() || plan.upsert.iter().any(|key| key == "time");
         layout.deaths = match (has_state, is_history) {
             (true, true) => DeathsShown::AsRows,
@@ -289,7 +294,7 @@ impl<'a> Tables<'a> {
 }
 
 impl Layout {
-    /// Whether the table gets this standard column as it is.
+    /// Whether the link writes this standard column directly, and not through a field.
     pub(super) fn has(&self, standard: &str) -> bool {
         self.standard.contains(&standard)
     }
@@ -302,7 +307,7 @@ async fn exists(client: &Client, table: &str) -> Result<bool, Error> {
         .map(|rows| !rows.is_empty())
 }
 
-/// A table that exists gets those of these columns that it has.
+/// Whether this is a built-in column for Sparkplug metrics. An existing table may lack such columns.
 fn is_of_metrics(column: &Column) -> bool {
     matches!(column.field, Field::Metric(_))
 }

@@ -1,4 +1,4 @@
-//! The failures of connecting, and their remedies.
+//! Tests that a link reports connection failures with their cause and a remedy.
 
 use std::net::SocketAddr;
 
@@ -24,7 +24,7 @@ async fn answering(answer: &'static [u8]) -> Result<SocketAddr> {
     Ok(address)
 }
 
-/// The failure of the URL's only host.
+/// Tests a link to `url`, which has a single host, and returns the error for that host.
 async fn failure(url: String) -> Result<Failure> {
     match runner(url, json!({}))?.try_out(None).await.target {
         Err(Failure::NoHost(mut hosts)) => Ok(hosts.pop().context("no host was tried")?.1),
@@ -34,8 +34,8 @@ async fn failure(url: String) -> Result<Failure> {
 
 #[tokio::test]
 #[cfg_attr(not(target_os = "linux"), ignore = "elsewhere a bound port may drop the connection silently")]
-async fn a_closed_port_is_recognised() -> Result<()> {
-    // The port stays ours, and nothing listens on it.
+async fn closed_port_is_reported_as_connection_refused_with_a_remedy() -> Result<()> {
+    // Bind without listening, so that connections are refused and no other process can take the port.
     let socket = TcpSocket::new_v4()?;
     socket.bind("127.0.0.1:0".parse()?)?;
     let why = failure(format!("http://{}", socket.local_addr()?)).await?;
@@ -45,7 +45,7 @@ async fn a_closed_port_is_recognised() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_port_with_another_protocol_is_recognised() -> Result<()> {
+async fn http_server_on_mqtt_port_is_reported_as_not_tls_or_missing_connack() -> Result<()> {
     let http = b"HTTP/1.1 400 Bad Request\r\n\r\n";
     let why = failure(format!("mqtts://{}", answering(http).await?)).await?;
     assert!(matches!(&why, Failure::Library(error) if error.causes == [Cause::NotTls]), "{why}");
@@ -55,7 +55,7 @@ async fn a_port_with_another_protocol_is_recognised() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_refused_login_has_the_code_of_the_server_and_a_remedy() -> Result<()> {
+async fn refused_login_reports_the_server_code_and_a_remedy() -> Result<()> {
     let why = failure(format!("mqtt://{}", answering(b"\x20\x03\0\x87\0").await?)).await?;
     assert!(matches!(why, Failure::Mqtt(MqttError::Refused { reason: ReasonCode::NotAuthorized })), "{why}");
     assert_eq!(why.to_string(), "it refuses the connection: NotAuthorized; check the user and the password");
@@ -79,7 +79,7 @@ async fn the_next_host_is_tried_after_a_refusal() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_unusable_secret_is_named_and_not_quoted() -> Result<()> {
+async fn error_for_unusable_secret_shows_its_name_but_not_its_value() -> Result<()> {
     let runner =
         runner(format!("https://{}", answering(b"").await?), json!({ "authority_secret": "password" }))?;
     let why = runner.try_out(None).await.target.expect_err("no CA");

@@ -1,4 +1,4 @@
-//! A link to an HTTP server, from its session's messages to their acknowledgements.
+//! Tests how a link delivers messages to a mock HTTP server and acknowledges them.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -13,10 +13,11 @@ use tokio::net::TcpListener;
 use crate::runner;
 use crate::session::Session;
 
-/// Only a runner that hangs takes this long.
+/// The time limit of a test. Only a runner that hangs reaches it.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Answers with the status for each request's idempotency key. Like a careless server, it quotes the credentials.
+/// A mock HTTP server. `status` chooses the response status from the request's idempotency key. The body echoes the credentials, as a
+/// careless server would.
 async fn serve(listener: TcpListener, mut status: impl FnMut(&str) -> u16) -> Result<Infallible> {
     loop {
         let (mut socket, _) = listener.accept().await?;
@@ -68,7 +69,7 @@ async fn a_failed_batch_is_repeated_with_the_same_idempotency_key() -> Result<()
 }
 
 #[tokio::test]
-async fn a_rejected_message_becomes_a_dead_letter_without_the_password() -> Result<()> {
+async fn rejected_message_becomes_a_dead_letter_with_the_password_redacted() -> Result<()> {
     let status = |key: &str| if key.starts_with("s:1-") { 400 } else { 200 };
     let (report, dead_letters) = deliver(json!({}), &["bad", "good"], status).await?;
     let [dead] = &dead_letters[..] else { panic!("{dead_letters:?}") };

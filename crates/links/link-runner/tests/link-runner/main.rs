@@ -1,4 +1,4 @@
-//! A runner between a session in memory and mock targets on loopback. `tests/links` has the real servers.
+//! Tests of the link runner with an in-memory session and mock targets on loopback. `tests/links` uses real servers.
 
 mod connecting;
 mod delivery;

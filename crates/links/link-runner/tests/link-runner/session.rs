@@ -1,4 +1,4 @@
-//! A link's session in memory. It takes the link away once all its messages are acknowledged.
+//! An in-memory `LinkSession` for tests. Once all its messages are acknowledged it returns `LinkLost`, which stops the runner.
 
 use std::sync::Arc;
 

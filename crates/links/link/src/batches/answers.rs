@@ -11,11 +11,11 @@ use crate::error::Stall;
 use crate::patience::Verdict;
 use crate::{Hint, Refusal, Rejection};
 
-/// A batch that takes longer is followed by a smaller one. Twice this time is still within the time-outs.
+/// If a batch takes longer than this, the next batch is smaller. Twice this time is still within the time-outs.
 const SLOW: Duration = Duration::from_secs(9);
 
 impl Batches {
-    /// The target has answered `Stage` after the time `took`.
+    /// Handles the target's answer to a `Stage` step. `took` is how long the target needed.
     pub fn staged(&mut self, answer: Answer, took: Duration) {
         match answer {
             Answer::Each(dispositions) => self.each(dispositions, took),
@@ -33,7 +33,8 @@ impl Batches {
                 .for_each(|pending| pending.state = State::Fresh);
             self.due = Some(BatchStep::Undo);
         }
-        // Records that are never written must not fill the window behind a suspect: no later record could come.
+        // Acknowledge the filtered records after a rejected one now. Otherwise they could fill the window, and no later record could arrive
+        // to test the target.
         let (mut place, settled) = (0, self.settled());
         self.pending.retain(|pending| {
             place += 1;
@@ -77,7 +78,7 @@ impl Batches {
         self.limit = if took > SLOW { (count / 2).max(1) } else { (self.limit * 2).min(self.largest_batch) };
     }
 
-    /// The positions of the first records that were sent.
+    /// The range of positions of the first `count` records of the batch that was sent.
     fn positions(&self, count: usize) -> Option<RangeInclusive<u64>> {
         let position = |nth: usize| Some(self.pending[*self.sent.get(nth)?].record.position());
         Some(position(0)?..=position(count.checked_sub(1)?)?)
@@ -86,7 +87,7 @@ impl Batches {
     fn whole(&mut self, count: usize, mut rejection: Rejection, took: Duration) {
         let Some((&place, positions)) = self.sent.first().zip(self.positions(count)) else { return };
         let (topics, last) = (Vec::from_iter(topics(&self.pending, &self.sent[..count])), *positions.end());
-        // The records behind these have had no try.
+        // The records after `last` were not tried, so they do not belong to the batch that is repeated.
         self.history.until = self.history.until.min(last);
         match self.history.patience.rejected(positions, &topics, &rejection) {
             Verdict::Wait(pause, why) => {
@@ -137,14 +138,14 @@ impl Batches {
             if hint.pause_before(pending.last_tries).is_some() {
                 return;
             }
-            // An outage may have begun just after the later success. A second one rules that out.
+            // An outage may have begun just after a later record succeeded. Require a second success before blaming this record.
             if hint.is_outage() && has_later && !std::mem::replace(&mut pending.had_later_success, true) {
                 suspects.forget(position);
                 self.limit = 1;
             }
         } else {
             pending.first_tries += 1;
-            // Without transactions, the next record would overtake this one for good.
+            // Without transactions, retry this record first: sending the next one would change their order irreversibly.
             let is_repeated =
                 !self.is_ordered && position > self.searched && hint != Hint::Silent && hint.wait().is_zero();
             if is_repeated && pending.first_tries < hint.repetitions() {
@@ -158,7 +159,7 @@ impl Batches {
         }
     }
 
-    /// The target takes the parts of the first record, so its tries begin again.
+    /// Handles `Answer::Partly`. The target has accepted part of the first record, so that record's failure counts are reset.
     fn partly(&mut self) {
         self.history.advance();
         (self.searched, self.failed_alone) = (0, 0);
@@ -172,7 +173,7 @@ impl Batches {
     }
 }
 
-/// The hashes of the topics at these places.
+/// The topic hashes of the records at the indexes `places` of `pending`.
 fn topics(pending: &VecDeque<Pending>, places: &[usize]) -> impl Iterator<Item = u64> {
     places.iter().map(|place| text_digest(pending[*place].record.message.topic.as_str()))
 }

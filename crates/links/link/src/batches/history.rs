@@ -6,26 +6,26 @@ use crate::Hint;
 use crate::fault::Suspects;
 use crate::patience::Patience;
 
-/// What one attempt of a runner leaves for the next.
+/// The retry state of a link's batches that is kept from one connection attempt to the next.
 #[derive(Clone, Debug, Default)]
 pub struct BatchHistory {
-    /// All records up to here are done.
+    /// The position up to which all records are done.
     pub(super) after: u64,
-    /// The last position of the batch behind that. It is repeated unchanged, so that it keeps its idempotency key.
+    /// The last position of the batch that follows `after`. That batch is repeated unchanged, so that it keeps its idempotency key.
     pub(super) until: u64,
 
-    /// How often in a row it has failed with an answer that points to the target.
+    /// How often in a row the batch has failed with an error that suggests a fault of the target.
     pub(super) failures: u32,
-    /// The hint of the last failure since a commit.
+    /// The likely cause of the last failure. `None` if nothing has failed since the last commit.
     pub(super) hint: Option<Hint>,
-    /// Commits, and parts of records that the target has taken.
+    /// A progress counter: the number of commits, plus the number of times that the target has accepted part of a record.
     pub(super) advances: u64,
     pub(super) suspects: Suspects,
     pub(super) patience: Patience,
 }
 
 impl BatchHistory {
-    /// For a runner that waits so long for a target that says "later", or is flaky.
+    /// Creates an empty history. `limit` is how long messages wait for a target that reports temporary errors or fails intermittently.
     #[must_use]
     pub fn with_patience(limit: Duration) -> Self {
         let mut history = Self::default();
@@ -33,31 +33,33 @@ impl BatchHistory {
         history
     }
 
-    /// How often the target has said "later". Another node would hear the same, and spend the patience again.
+    /// How often the target has reported a temporary error. While this grows, the link stays on this node: another node would get the same
+    /// errors and restart the wait.
     #[must_use]
     pub fn postponements(&self) -> u64 {
         self.patience.postponements
     }
 
-    /// A number that grows while the target takes anything.
+    /// A counter that grows whenever the target commits a batch or accepts part of a record.
     #[must_use]
     pub fn advances(&self) -> u64 {
         self.advances
     }
 
-    /// The tries of the batch, until a few attempts have searched it. Another node would have to begin them again.
+    /// The number of failed tries of the current batch, capped at twice `Hint::repetitions`. While this grows, the link stays on this node,
+    /// because another node would restart the count.
     #[must_use]
     pub fn tries(&self) -> u32 {
         self.failures.min(self.hint.map_or(0, |hint| 2 * hint.repetitions()))
     }
 
-    /// Whether the attempt has ended while a record waited for a later one.
+    /// Whether a rejected record still waits for a later record to show whether the target works.
     #[must_use]
     pub fn has_suspects(&self) -> bool {
         self.suspects.len() > 0
     }
 
-    /// Whether the batch has had its repetitions.
+    /// Whether the batch has failed unchanged often enough that the link now searches it for a bad record.
     pub(super) fn searches(&self) -> bool {
         self.failures > 0 && self.hint.is_some_and(|hint| self.failures >= hint.repetitions())
     }
