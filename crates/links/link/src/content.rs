@@ -1,4 +1,4 @@
-//! What a link makes of the content of a message, whatever its target.
+//! Filters, splits and transforms the content of a link's messages, for all kinds of targets.
 //!
 //! ```text
 //!   record ── --where ──► ── --each ──► parts ── fields, --body ──► one row, record, request or message for each
@@ -29,39 +29,39 @@ pub use field::{Field, FieldValue};
 pub(crate) use jq::Expression;
 pub use template::Template;
 
-/// Most parts of one message. They are written in one transaction, or one log entry.
+/// Maximum number of parts into which one message is split. They are written in one transaction, or one log entry.
 pub(crate) const MAXIMUM_PARTS: usize = 10_000;
 
-/// Most bytes that a link makes of one message, beyond the message's own size. They are in memory together.
+/// Maximum bytes by which the output for one message may exceed the size of its payload. All of that output is in memory at once.
 const MAXIMUM_GROWTH: usize = 16 << 20;
-/// The growth limit in bytes for Sparkplug, where a birth may have 100,000 metrics.
+/// Replaces `MAXIMUM_GROWTH` (output bytes beyond the payload's size) for Sparkplug, where a birth message may have 100,000 metrics.
 const METRICS_GROWTH: usize = 64 << 20;
 
-/// The options `--decode`, `--where`, `--each` and `--body`.
+/// How a link filters, splits and transforms messages: the compiled options `--decode`, `--where`, `--each` and `--body`.
 #[derive(Clone, Debug, Default)]
 pub struct Shape {
     condition: Option<Expression>,
     each: Option<Expression>,
     body: Option<Expression>,
-    /// Whether each metric of Sparkplug is a part.
+    /// Whether payloads are decoded as Sparkplug, and split into one part per metric.
     pub decodes: bool,
-    /// Whether a death without metrics is a part too.
+    /// Whether a Sparkplug death message without metrics still yields one part.
     shows_deaths: bool,
-    /// Whether the metrics of tenants are set aside, since the target could not tell them apart.
+    /// Whether Sparkplug messages of tenants become dead letters, because the target could not tell the tenants apart.
     pub refuses_tenants: bool,
 }
 
-/// A message, or one element of its array, or one of its metrics.
+/// The unit that a link writes: a whole message, one array element that `--each` has selected, or one Sparkplug metric.
 #[derive(Debug)]
 pub struct Part<'a> {
     /// The whole message.
     pub record: &'a Record,
-    /// The number of the element, from 1.
+    /// The number of the element or metric within its message, from 1. `None` if the part is the whole message.
     pub number: Option<usize>,
-    /// The payload for jq, once it is read.
+    /// The payload as a jq value, parsed on first use.
     payload: &'a OnceCell<Result<Val, ContentError>>,
     element: Option<Element<'a>>,
-    /// The JSON of the element, once it is needed.
+    /// The element as JSON text, computed on first use.
     json: OnceCell<String>,
     /// The result of `--body`.
     body: Option<Body>,
@@ -71,11 +71,11 @@ pub struct Part<'a> {
 #[expect(clippy::large_enum_variant, reason = "a box would cost each metric an allocation")]
 enum Element<'a> {
     Json(Val),
-    /// With its value for jq, once that is needed.
+    /// A Sparkplug metric with its topic, and its jq value, which is computed on first use.
     Metric(SparkplugTopic<'a>, Metric, OnceCell<Result<Val, ContentError>>),
 }
 
-/// What a part becomes for a target that takes bytes.
+/// The content that is sent for a part, as a payload, a Kafka value or an HTTP body.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Body {
     /// The payload as it was published.
@@ -111,7 +111,7 @@ impl Shape {
         })
     }
 
-    /// The shape for a table that has a row for each death.
+    /// Returns a copy that also yields a part for a Sparkplug death without metrics, for tables that store each death as a row.
     #[must_use]
     pub fn with_deaths(&self) -> Self {
         Self { shows_deaths: true, ..self.clone() }
@@ -121,7 +121,8 @@ impl Shape {
         [&self.condition, &self.each, &self.body].into_iter().flatten()
     }
 
-    /// The shape for a receiver that retains. An empty retained message has to delete its copy, although jq can make nothing of it.
+    /// Returns the shape to apply if the receiver retains messages. An empty retained message on which jq fails is passed on unchanged,
+    /// because it must delete the receiver's copy.
     pub(crate) fn for_retaining(&self, record: &Record) -> &Self {
         const PLAIN: &Shape = &Shape {
             condition: None,
@@ -135,10 +136,11 @@ impl Shape {
         if is_deletion && self.apply(record, |_| Ok(((), 0))).is_err() { PLAIN } else { self }
     }
 
-    /// Makes something of each part of a record; nothing if the record is filtered. `make` also returns the bytes of its result.
+    /// Splits a record into parts and calls `make` on each, which returns an output and its size in bytes. Returns all outputs and their
+    /// total size. A filtered record has no outputs.
     ///
     /// # Errors
-    /// Why the record is unreadable.
+    /// The link's definition cannot be applied to the record's content.
     pub fn apply<T>(
         &self,
         record: &Record,
@@ -147,7 +149,7 @@ impl Shape {
         if record.message.is_lost() || record.is_only_context() {
             return Ok((Vec::new(), 0));
         }
-        // A fault of ours or of a library costs this message, and not the link.
+        // Catch panics, so that a bug here or in a library fails only this message and not the whole link.
         catch_unwind(AssertUnwindSafe(|| self.make_parts(record, make)))
             .unwrap_or(Err(ContentError::Panicked))
     }
@@ -214,7 +216,8 @@ impl Shape {
             .map_err(|why| ContentError::InWhere { why: why.into() })
     }
 
-    /// The part with its body, unless it is filtered. A string loses its quotes, and `null` is empty.
+    /// Evaluates `--body` for the part. Returns `None` if the part is filtered out. A JSON string loses its quotes, and `null` gives an
+    /// empty body.
     fn finished<'a>(&self, part: Part<'a>) -> Result<Option<Part<'a>>, ContentError> {
         if self.decodes && !self.holds(&part)? {
             return Ok(None);
@@ -248,13 +251,13 @@ impl Part<'_> {
         self.json().map_or(&self.record.message.payload, String::as_bytes)
     }
 
-    /// The time of a metric, or else that of publishing.
+    /// The timestamp of the Sparkplug metric if there is one, or else the time at which the message was published.
     #[must_use]
     pub fn time(&self) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_millis(self.milliseconds())
     }
 
-    /// Whether the part is a metric's present value, whatever the clock of its edge node says.
+    /// Whether the part is the current value of a Sparkplug metric: neither historical nor delivered late. Its timestamp is not considered.
     #[must_use]
     pub fn is_live(&self) -> bool {
         self.metric().is_some_and(|(_, metric)| !metric.is_historical)
@@ -287,12 +290,12 @@ impl Part<'_> {
         made.unwrap_or_else(|| Body::Payload(self.record.message.payload.clone()))
     }
 
-    /// The whole payload for jq.
+    /// The whole payload as a jq value.
     fn message(&self) -> Result<Val, ContentError> {
         self.payload.get_or_init(|| json::value(&self.record.message.payload)).clone()
     }
 
-    /// The input of jq.
+    /// The input (`.`) of jq expressions: this part's element or metric, or else the whole payload.
     fn input(&self) -> Result<Val, ContentError> {
         match &self.element {
             None => self.message(),

@@ -9,15 +9,15 @@ use serde::{Deserialize, Serialize};
 use crate::kafka::Oversized;
 use crate::{Record, sparkplug};
 
-/// Most characters of an error, which may quote a message or the target's answer.
+/// Maximum number of characters in an error text, which may quote a message or the target's answer.
 const LONGEST_ERROR: usize = 500;
 
 /// Why a message becomes a dead letter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refusal {
-    /// The kind.
+    /// The category of the failure.
     pub reason: RefusalReason,
-    /// The answer of the target, or the link's own words.
+    /// The error text: the target's answer, or an explanation by the link.
     pub answer: String,
 }
 
@@ -27,7 +27,7 @@ pub struct Refusal {
 pub enum RefusalReason {
     /// The target has refused the message.
     Refused,
-    /// The link could not make from the message what its definition says.
+    /// The link's definition could not be applied to the message's content.
     Unreadable,
     /// An operator has skipped the message.
     Skipped,
@@ -36,7 +36,7 @@ pub enum RefusalReason {
 /// A message that a link could not deliver, and keeps for an operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeadLetter {
-    /// The position that the message had, or its offset in Kafka.
+    /// The message's position (its sequence number in the link), or its offset in Kafka.
     pub position: u64,
     /// When the message was published.
     pub time: Timestamp,
@@ -60,13 +60,13 @@ impl Refusal {
         Self { reason, answer: one_line(answer) }
     }
 
-    /// For a message from which the link can make nothing.
+    /// The refusal for a message to whose content the link's definition cannot be applied.
     #[must_use]
     pub fn unreadable(why: impl Display) -> Self {
         Self::new(RefusalReason::Unreadable, &why.to_string())
     }
 
-    /// For a message that an operator has skipped.
+    /// The refusal for a message that an operator has skipped.
     #[must_use]
     pub fn skipped() -> Self {
         Self::new(RefusalReason::Skipped, "an operator has skipped it")
@@ -92,7 +92,7 @@ impl Refusal {
         RelayStep { source, sink: RelaySink::DeadLetters, messages: vec![message] }
     }
 
-    /// The refusal of a record in words.
+    /// Describes the refusal for operators, with the record's position and topic.
     #[must_use]
     pub fn text(&self, record: &Record) -> String {
         format!("{} (position {}, topic {:?})", self.answer, record.position(), record.message.topic.as_str())
@@ -114,7 +114,7 @@ impl DeadLetter {
         })
     }
 
-    /// The step that gives such a message back to its link.
+    /// Returns the step that moves a stored dead letter back into its link's queue. `None` if `stored` is not a valid dead letter.
     #[must_use]
     pub fn retry(stored: &Record) -> Option<RelayStep> {
         let Self { time, message, refusal, .. } = Self::read(&stored.message)?;
@@ -126,7 +126,7 @@ impl DeadLetter {
     }
 }
 
-/// A bounded text without control characters.
+/// Cuts the text to `LONGEST_ERROR` characters, and replaces control characters with spaces.
 #[must_use]
 pub fn one_line(text: &str) -> String {
     text.chars().take(LONGEST_ERROR).map(|letter| if letter.is_control() { ' ' } else { letter }).collect()

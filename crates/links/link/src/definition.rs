@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{DefinitionError, InvalidName};
 
-/// Most bytes of a definition as JSON. It is written with each checkpoint.
+/// Maximum size in bytes of a definition as JSON. Definitions are written with each checkpoint.
 const MAX_BYTES: usize = 16 << 10;
 
-/// Most characters of a name. It becomes a part of identifiers at the target.
+/// Maximum number of characters in the name of a link or secret. A link's name becomes part of identifiers at the target.
 const LONGEST_NAME: usize = 48;
 
 #[rustfmt::skip]
@@ -30,36 +30,36 @@ pub struct LinkDefinition {
     pub filters: Vec<String>,
     /// The stream from which the link takes its messages, beginning in the past.
     pub from_stream: Option<String>,
-    /// Where the link begins in that stream, written as for a client. By default `earliest`.
+    /// Where the link begins in `from_stream`, in the syntax that MQTT clients use for streams. The default is `earliest`.
     pub since: Option<String>,
-    /// `sparkplug`: each metric is carried on its own.
+    /// The payload format to decode. The only value is `sparkplug`, which delivers each metric separately.
     pub decode: Option<String>,
-    /// Sparkplug: whether the link asks an edge node for a rebirth when its data is in doubt.
+    /// Sparkplug: whether the link asks an edge node for a rebirth when it lacks a reliable birth to decode the node's data.
     pub rebirth: bool,
-    /// Sparkplug: whether a birth stays in force across a break in `seq`.
+    /// Sparkplug: whether a birth stays valid after a gap in the `seq` numbers.
     pub no_seq_check: bool,
-    /// An expression of jq that chooses among them.
+    /// A jq condition. Only the messages or metrics that satisfy it are delivered.
     #[serde(rename = "where")]
     pub condition: Option<String>,
-    /// An expression of jq for an array, each of whose elements is carried on its own.
+    /// A jq expression that selects an array. Each element is delivered separately.
     pub each: Option<String>,
     /// An expression of jq for what is sent in place of the payload.
     pub body: Option<String>,
     /// The template of the topic on which messages are published here.
     pub topic: Option<String>,
-    /// Most messages of one transaction or request.
+    /// Maximum number of messages in one transaction or request.
     pub batch: Option<u16>,
     /// How long a batch may wait to fill, as in `1s`.
     pub linger: Option<String>,
-    /// How long messages wait for a target that says "later", or is flaky, as in `15min`.
+    /// How long messages wait for a target that reports temporary errors or fails intermittently, as in `15min`.
     pub patience: Option<String>,
     /// PostgreSQL: the table.
     pub table: Option<String>,
     /// PostgreSQL: further columns, each `NAME[:TYPE]=FIELD`.
     pub columns: Vec<String>,
-    /// PostgreSQL: the columns of a key, of which only the latest row is kept.
+    /// PostgreSQL: the key columns of an upsert. Only the latest row for each key is kept.
     pub upsert: Vec<String>,
-    /// PostgreSQL: the zone of times that name none.
+    /// PostgreSQL: the time zone for timestamps that have none.
     pub time_zone: Option<String>,
     /// Kafka: the template of the topic. With `from`, the topics that are read, with commas between them.
     pub kafka_topic: Option<String>,
@@ -69,7 +69,7 @@ pub struct LinkDefinition {
     pub kafka_compression: Option<String>,
     /// Kafka: whether an empty payload deletes its key.
     pub kafka_tombstones: bool,
-    /// Kafka: whether different values of a field always make different topics.
+    /// Kafka: whether field values in topic names are always escaped, so that different values never give the same topic.
     pub kafka_escape: bool,
     /// Kafka: whether a new link also reads the records that are there already.
     pub kafka_from_beginning: bool,
@@ -79,7 +79,7 @@ pub struct LinkDefinition {
     pub no_retain: bool,
     /// MQTT: a topic at the other broker that says whether the link is connected.
     pub state_topic: Option<String>,
-    /// MQTT: the protocol that TLS names.
+    /// MQTT: the ALPN protocol name for the TLS handshake.
     pub alpn: Option<String>,
     /// MQTT: whether the other broker's certificate may be for any host.
     pub no_host_check: bool,
@@ -87,13 +87,13 @@ pub struct LinkDefinition {
     pub remote_filters: Vec<String>,
     /// MQTT: subscriptions of earlier definitions, which the link ends at the other broker. The cluster sets them.
     pub retired_filters: Vec<String>,
-    /// MQTT: the beginning of topics in this cluster.
+    /// MQTT: the topic prefix in this cluster, which corresponds to `remote_prefix`.
     pub local_prefix: Option<String>,
-    /// MQTT: the beginning of topics at the other broker.
+    /// MQTT: the topic prefix at the other broker, which corresponds to `local_prefix`.
     pub remote_prefix: Option<String>,
     /// MQTT: the client id at the other broker.
     pub client_id: Option<String>,
-    /// HTTP: `batch`, `single` or `lines`.
+    /// HTTP: how messages become requests: `batch`, `single` or `lines`.
     pub format: Option<String>,
     /// HTTP: the method.
     pub method: Option<String>,
@@ -111,12 +111,12 @@ pub struct LinkDefinition {
     pub authority_secret: Option<String>,
     /// The secret with the link's certificate.
     pub certificate_secret: Option<String>,
-    /// The secret with the key of that certificate.
+    /// The secret with the private key of the link's certificate.
     pub key_secret: Option<String>,
 }
 
 impl LinkDefinition {
-    /// The names of its secrets.
+    /// The names of all secrets that the definition refers to.
     pub fn secrets(&self) -> impl Iterator<Item = &str> {
         let single = [
             &self.url_secret,
@@ -132,10 +132,10 @@ impl LinkDefinition {
             .chain(self.header_secrets.iter().filter_map(|pair| Some(pair.split_once('=')?.1.trim())))
     }
 
-    /// Reads JSON.
+    /// Parses a definition from JSON.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The text is too long, or is not the JSON of a definition.
     pub fn from_json(text: &str) -> Result<Self, DefinitionError> {
         if text.len() > MAX_BYTES {
             return Err(DefinitionError::TooLarge { max: MAX_BYTES });
@@ -158,13 +158,13 @@ impl LinkDefinition {
         fields
     }
 
-    /// What the link reads of a stream, if anything.
+    /// If the link reads a stream: the stream's name, the starting point and the topic filters.
     #[must_use]
     pub fn reading(&self) -> Option<(&str, Option<&str>, &[String])> {
         Some((self.from_stream.as_deref()?, self.since.as_deref(), &self.filters))
     }
 
-    /// The tenant whose stream the link reads, and its own name for that.
+    /// If the link reads a tenant's stream: the tenant, and the stream's name within that tenant.
     pub(crate) fn stream_of_tenant(&self) -> Option<(Namespace<'_>, &str)> {
         Namespace::split_name(self.from_stream.as_deref()?).filter(|(tenant, _)| tenant.is_valid())
     }
@@ -204,7 +204,7 @@ impl LinkDefinition {
 /// Checks the name of a link or of a secret.
 ///
 /// # Errors
-/// What a name may have. It does not repeat the text, which may be a secret by mistake.
+/// The name is invalid. The error states the rules but omits the name, which may be a secret's value by mistake.
 pub fn check_name(of: &str, name: &str) -> Result<(), InvalidName> {
     let is_plain = name.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
     if is_plain && name.len() <= LONGEST_NAME && name.starts_with(|first: char| first.is_ascii_alphanumeric())

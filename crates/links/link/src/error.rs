@@ -1,4 +1,4 @@
-//! The errors of links, by the time at which they occur. Operators read their texts, and dead letters store them.
+//! The errors of links, grouped by the phase in which they occur. Operators read their texts, and dead letters store them.
 
 mod content;
 mod definition;

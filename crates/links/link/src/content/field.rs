@@ -1,4 +1,4 @@
-//! One value of a message: for a column, a key, a topic, a URL or a header.
+//! Fields: values that a link extracts from a message for a column, a key, a topic, a URL or a header.
 
 use std::collections::BTreeMap;
 
@@ -9,30 +9,30 @@ use super::{Expression, Part, json};
 use crate::error::{ContentError, ExpressionError};
 use crate::sparkplug::MetricField;
 
-/// One value of a message.
+/// Selects one value of a message. Each variant shows how it is written in a link's definition.
 #[derive(Clone, Debug)]
 pub enum Field {
-    /// `topic`.
+    /// `topic`: the message's topic.
     Topic,
-    /// `topic.N`: a level, here counted from 0.
+    /// `topic.N`: one level of the topic. N counts from 1, and the stored index from 0.
     Level(usize),
-    /// `tenant`. It is empty without one, so that it can be a part of a key.
+    /// `tenant`: the name of the message's tenant. Without a tenant it is empty rather than missing, so that it can be part of a key.
     Tenant,
     /// `tenant_topic`: the topic as its tenant sees it.
     TenantTopic,
-    /// `tenant_topic.N`: a level of that, here counted from 0.
+    /// `tenant_topic.N`: one level of the topic as its tenant sees it. N counts from 1, and the stored index from 0.
     TenantLevel(usize),
-    /// `payload`, as text.
+    /// `payload`: the payload as text.
     Payload,
     /// `json.A.B`: a value in the payload.
     Json(Vec<String>),
-    /// `property.NAME`: the first user property with this name. `key` is that of a record from Kafka.
+    /// `property.NAME`: the first user property with this name. The field `key` is short for the property that holds a Kafka record's key.
     Property(String),
-    /// `position`.
+    /// `position`: the message's sequence number in this link.
     Position,
-    /// `message_id`.
+    /// `message_id`: the id that the cluster has given the message.
     MessageId,
-    /// `time`.
+    /// `time`: when the message was published, or the timestamp of a Sparkplug metric.
     Time,
     /// `client`: the publisher's client id.
     Client,
@@ -47,9 +47,9 @@ pub enum Field {
 /// The value of a field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FieldValue {
-    /// The record does not have it, or it is JSON's `null`.
+    /// The message lacks the field, or its value is JSON's `null`.
     Missing,
-    /// Text.
+    /// Plain text, such as a topic or a client id.
     Text(String),
     /// JSON, in which numbers have all the digits that the publisher wrote.
     Json(String),
@@ -84,7 +84,7 @@ impl Field {
         field.ok_or_else(|| ExpressionError::UnknownField { text: text.to_owned() })
     }
 
-    /// Whether its value depends on the message's tenant.
+    /// Whether the field's value depends on the message's tenant.
     pub(crate) fn reads_tenant(&self) -> bool {
         match self {
             Self::Jq(expression) => expression.reads_tenant(),

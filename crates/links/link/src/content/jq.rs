@@ -57,7 +57,7 @@ pub struct Expression {
     variables: Vec<Variable>,
     /// Whether the expression reads its input. If not, it also works on payloads that are not text.
     reads_input: bool,
-    /// The keys, if the expression is a path such as `.a.b`. Following them costs a fifth of a run.
+    /// The object keys, if the expression is a plain path such as `.a.b`. Looking them up directly takes a fifth of the time of running jq.
     keys: Option<Arc<[String]>>,
     results: Results,
     /// The expression's literal regular expressions.
@@ -69,7 +69,8 @@ impl Expression {
         Self::compile(source, &|_| true)
     }
 
-    /// Whether it needs a variable of tenants. It may have one of its own with such a name.
+    /// Whether the expression uses the built-in `$tenant` or `$tenant_topic`. It is compiled without them to find out, because it may
+    /// define its own variable with such a name.
     pub(crate) fn reads_tenant(&self) -> bool {
         self.source.contains("$tenant")
             && Self::compile(&self.source, &|name| !name.starts_with("$tenant")).is_err()
@@ -126,7 +127,7 @@ impl Expression {
         })
     }
 
-    /// Refuses what would not do the same as in jq. Links that exist already are not asked.
+    /// Rejects an expression that would behave differently here than in jq. Existing links are exempt from this check.
     pub(crate) fn check_new(&self) -> Result<(), ExpressionError> {
         if syntax::is_ambiguous(&self.source) {
             return Err(ExpressionError::AmbiguousAssignment);
@@ -140,7 +141,7 @@ impl Expression {
         self.patterns.iter().try_for_each(try_out)
     }
 
-    /// The expression's first `most` results, and one more.
+    /// Evaluates the expression, and returns up to `most + 1` results, so that the caller can detect that there are too many.
     fn results(&self, part: &Part<'_>, most: usize) -> Result<Vec<Val>, ContentError> {
         let variables = self.variables.iter().map(|read| read(part)).collect::<Result<Vec<_>, _>>()?;
         let input = if self.reads_input { part.input()? } else { Val::Null };
@@ -166,7 +167,7 @@ impl Expression {
         catch_unwind(AssertUnwindSafe(run)).unwrap_or(Err(ContentError::JqPanicked))
     }
 
-    /// Whether one of its results is neither `false` nor `null`.
+    /// Evaluates the expression as a condition: true if any result is neither `false` nor `null`.
     pub(crate) fn holds(&self, part: &Part<'_>) -> Result<bool, ContentError> {
         Ok(self.results(part, BUDGET)?.iter().any(ValT::as_bool))
     }
@@ -209,7 +210,8 @@ fn keys(source: &str) -> Option<Arc<[String]>> {
     source.strip_prefix('.')?.split('.').map(|key| Some(key).filter(is_key).map(str::to_owned)).collect()
 }
 
-/// `None` leaves the answer to jq: its errors, and the values that have to be weighed.
+/// The fast path for `.a.b`: returns the scalar at `keys`. On `None` the caller runs jq, which reports errors and charges larger values to
+/// the budget.
 fn scalar_at<'a>(input: &'a Val, keys: &[String]) -> Option<&'a Val> {
     let found = keys.iter().try_fold(input, |value, key| match value {
         Val::Obj(fields) => fields.get(&text(key)),
@@ -231,7 +233,7 @@ fn text(text: &str) -> Val {
     text.to_owned().into()
 }
 
-/// The user properties. The first one of a name counts.
+/// The message's user properties as a jq object. If a name is repeated, its first value is used.
 fn properties(part: &Part<'_>) -> Val {
     let mut all = jaq_json::Map::default();
     for property in part.record.message.properties.iter() {

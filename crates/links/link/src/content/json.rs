@@ -1,4 +1,5 @@
-//! JSON as devices write it: some add a byte order mark or the NUL of a C string, and print a broken sensor as `nan`.
+//! Lenient JSON parsing for device payloads. Some devices add a byte order mark or the NUL of a C string, or print a broken sensor's value
+//! as `nan`.
 
 use std::borrow::Cow;
 
@@ -6,11 +7,11 @@ use jaq_json::{Num, Val};
 
 use crate::error::ContentError;
 
-/// Most bytes of a payload for jq. Its values take up to sixteen times as much memory.
+/// Maximum size in bytes of a payload that jq reads. The parsed value takes up to sixteen times as much memory.
 const LARGEST: usize = 4 << 20;
-/// Most levels of arrays and objects. Reading and dropping them is recursive.
+/// Maximum nesting depth of arrays and objects. Parsing and dropping them is recursive.
 pub(super) const DEEPEST: usize = 128;
-/// Most characters of a number. Reading one takes the square of its length.
+/// Maximum number of characters in a number. Parsing takes time quadratic in the length.
 const LONGEST_NUMBER: usize = 1000;
 
 /// The words for NaN, infinity and its negative, in this order.
@@ -20,10 +21,10 @@ pub(super) type Words = [&'static str; 3];
 pub(super) const AS_STRINGS: Words = ["\"NaN\"", "\"Infinity\"", "\"-Infinity\""];
 const AS_NUMBERS: Words = ["NaN", "Infinity", "-Infinity"];
 
-/// The text without its mark and NULs, and with these words for numbers that JSON lacks.
+/// Returns the text without a byte order mark and trailing NULs, and with NaN and the infinities spelled as in `words`.
 ///
 /// # Errors
-/// It is nested too deeply, or has a number that is too long.
+/// The JSON is nested too deeply, or has a number that is too long.
 pub(super) fn repaired(text: &str, words: Words) -> Result<Cow<'_, str>, ContentError> {
     let text = text
         .trim_start_matches('\u{feff}')
@@ -39,7 +40,7 @@ pub(super) fn repaired(text: &str, words: Words) -> Result<Cow<'_, str>, Content
         match byte {
             b'[' | b'{' => depth += 1,
             b']' | b'}' => depth = depth.saturating_sub(1),
-            // jq's reader would take the rest of the line for a comment, and so count levels differently.
+            // Treat `#` as invalid JSON. jaq's parser would skip the rest of the line as a comment, and so count the depth differently.
             b'#' => return Ok(Cow::Borrowed("")),
             b'"' => {}
             _ if length > LONGEST_NUMBER && !byte.is_ascii_alphabetic() => {
@@ -78,13 +79,13 @@ fn special_number(word: &[u8]) -> Option<usize> {
     if is("nan") { Some(0) } else { (is("inf") || is("infinity")).then(|| 1 + usize::from(word[0] == b'-')) }
 }
 
-/// The value of a text that has to be JSON.
+/// Parses JSON text into a jq value, after the repairs of `repaired`.
 pub(super) fn parse(text: &str) -> Result<Val, ContentError> {
     jaq_json::read::parse_single(repaired(text, AS_NUMBERS)?.as_bytes())
         .map_err(|error| ContentError::TextNotJson { error: error.to_string() })
 }
 
-/// A payload for jq. Text that is no JSON is a string.
+/// Converts a payload to a jq value. Text that is not JSON becomes a string.
 pub(super) fn value(payload: &[u8]) -> Result<Val, ContentError> {
     if payload.len() > LARGEST {
         return Err(ContentError::TooLargeForJq { max: LARGEST });
@@ -94,7 +95,7 @@ pub(super) fn value(payload: &[u8]) -> Result<Val, ContentError> {
     Ok(parsed.unwrap_or_else(|_| text.to_owned().into()))
 }
 
-/// A value as JSON that every reader takes. jaq also reads and prints `+1.5`, `NaN`, bytes, and keys that are no strings.
+/// Serializes a value as strict JSON. jaq's own output may contain `+1.5`, `NaN`, byte strings, and keys that are not strings.
 pub(super) fn text(value: &Val) -> String {
     let mut json = String::new();
     write(value, &mut json);

@@ -1,9 +1,9 @@
-//! Text with fields in braces: `plant.{topic.2}`.
+//! Templates: text with message fields in braces, such as `plant.{topic.2}`.
 
 use super::{Field, Part};
 use crate::error::{ContentError, ExpressionError};
 
-/// Text with fields.
+/// A parsed template: literal text with placeholders for message fields.
 #[derive(Clone, Debug)]
 pub struct Template {
     first: String,
@@ -48,7 +48,7 @@ impl Template {
         self.rest.is_empty().then_some(&self.first)
     }
 
-    /// Whether nothing comes behind this field of it.
+    /// Whether `field`, a reference into this template, is the very end of the template.
     pub(crate) fn ends_with(&self, field: &Field) -> bool {
         self.rest.last().is_some_and(|slot| std::ptr::eq(&slot.field, field) && slot.behind.is_empty())
     }
@@ -61,7 +61,7 @@ impl Template {
         [self.first.as_str()].into_iter().chain(self.rest.iter().map(|slot| slot.behind.as_str()))
     }
 
-    /// The text for a part. A field that it lacks is empty, and each value passes `escape`.
+    /// Fills in the template for a part of a message. A missing field is empty, and each value is passed through `escape`.
     pub(crate) fn fill(
         &self,
         part: &Part<'_>,
@@ -95,7 +95,7 @@ impl Template {
     }
 }
 
-/// The place of the brace that closes the one at the start. jq has braces and strings of its own.
+/// The index of the brace that closes the one at the start of `text`. Skips the nested braces and the strings of jq expressions.
 fn closing(text: &str) -> Option<usize> {
     let (mut depth, mut is_quoted, mut is_escaped) = (0, false, false);
     let end = text.bytes().position(|byte| {

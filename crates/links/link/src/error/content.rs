@@ -6,7 +6,7 @@ use quartet_sparkplug::DecodeError;
 use super::message::ForbiddenMessage;
 use crate::sparkplug::context::UnknownBirth;
 
-/// Why a link's definition cannot be applied to a message. The variants `In…` add the place of another error.
+/// Why a link's definition cannot be applied to a message. The variants `In…` wrap another error and say where it occurred.
 #[expect(missing_docs, reason = "the texts say it")]
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ContentError {

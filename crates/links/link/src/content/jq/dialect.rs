@@ -1,4 +1,4 @@
-//! Rewrites the forms that mean something else in jaq than in jq.
+//! Rewrites the syntax that means something else in jaq (the interpreter that we use) than in jq.
 
 use jaq_core::load::lex::StrPart;
 use jaq_core::load::parse::{BinaryOp, Pattern, Term};
@@ -8,7 +8,7 @@ use jaq_core::path::{Opt, Part, Path};
 use super::metering::{Tree, call, is_constant, pipe};
 use super::syntax::REMAINDER;
 
-/// Rewrites the outermost form. The caller goes on into its parts.
+/// Rewrites the outermost term so that jaq evaluates it as jq would. The caller recurses into the subterms.
 pub(super) fn as_in_jq(term: Tree<'_>) -> Tree<'_> {
     let right = || Term::Var("$!right");
     let assign = |paths: Box<_>, value: Box<_>, change| bind(*value, "$!right", update(*paths, change));
@@ -44,12 +44,12 @@ pub(super) fn as_in_jq(term: Tree<'_>) -> Tree<'_> {
     }
 }
 
-/// jq finds all paths first, and makes the objects and arrays that they lack.
+/// Builds `paths |= change` with jq's semantics: all paths are found first, and missing objects and arrays are created.
 fn update<'s>(paths: Tree<'s>, change: Tree<'s>) -> Tree<'s> {
     Term::Call("!update", vec![Term::Arr(Some(Term::Call("path", vec![paths]).into())), change])
 }
 
-/// jq rounds an index that has a fraction.
+/// Wraps an index expression so that a fractional index is rounded with the function `rounding`, as in jq.
 pub(super) fn index<'s>(term: Tree<'s>, rounding: &'s str) -> Tree<'s> {
     match &term {
         Term::Str(..) => term,
@@ -58,7 +58,7 @@ pub(super) fn index<'s>(term: Tree<'s>, rounding: &'s str) -> Tree<'s> {
     }
 }
 
-/// In jq a slice of `null` is `null`.
+/// Builds a slice expression that yields `null` for a slice of `null`, as in jq.
 pub(super) fn slice<'s>(of: Tree<'s>, ends: [Option<Tree<'s>>; 2], optional: Opt) -> Tree<'s> {
     let [from, to] = ends.map(|end| end.map(|end| pipe(Term::Var("$!input"), end)));
     let slice = Term::Path(Term::Id.into(), Path(vec![(Part::Range(from, to), optional)]));

@@ -8,16 +8,16 @@ use jaq_json::{Num, Val, ValR};
 use super::metering::Metered;
 use crate::content::json;
 
-/// The functions that are written in jq. They come last, and so hide jaq's.
+/// Parses our functions that are written in jq. They are loaded last, and so shadow jaq's functions of the same name.
 pub(super) fn definitions() -> Vec<Def<&'static str>> {
     jaq_core::load::parse(include_str!("functions.jq"), |parser| parser.defs()).unwrap_or_default()
 }
 
-/// Native functions that replace those of jaq of the same name. No program can write a name with `!`.
+/// Our native functions, which replace jaq's of the same name. Names with `!` are internal: a user's program cannot spell them.
 pub(super) fn natives() -> [Fun<Metered>; 9] {
     let native = Native::<Metered>::new;
     [
-        // jaq's would read any depth.
+        // jaq's own `fromjson` has no limit on nesting depth.
         (
             "fromjson",
             v(0),
@@ -33,11 +33,11 @@ pub(super) fn natives() -> [Fun<Metered>; 9] {
             v(0),
             native(|(_, input)| bome(Ok(matches!(input, Val::Num(Num::Float(_) | Num::Dec(_))).into()))),
         ),
-        // jaq defines these two by a division by zero.
+        // jaq defines `nan` and `infinite` by a division by zero, which is an error here.
         ("nan", v(0), native(|_| bome(Ok(f64::NAN.into())))),
         ("infinite", v(0), native(|_| bome(Ok(f64::INFINITY.into())))),
         ("_number", v(0), native(|(_, input)| bome(number(input)))),
-        // In jq each partial sum would be weighed, which takes the square of the time.
+        // The sum is native because a definition in jq would meter the size of each partial sum, which takes quadratic time.
         (
             "_sum",
             v(0),

@@ -1,4 +1,4 @@
-//! The function `influx(MEASUREMENT; TAGS; FIELDS; TIME)`: one line of InfluxDB's line protocol, in which users' text stays text.
+//! The jq function `influx(MEASUREMENT; TAGS; FIELDS; TIME)`. It builds one line of InfluxDB's line protocol, and escapes users' text.
 
 use jaq_core::native::{Fun, bome, v};
 use jaq_core::{Error, Native};
@@ -7,7 +7,7 @@ use jaq_json::{Num, Val};
 use super::metering::Metered;
 use crate::content::json::{self, plain as text};
 
-/// Why the arguments make no line.
+/// Why the arguments of `influx` cannot form a valid line.
 #[derive(Debug, thiserror::Error)]
 enum LineError {
     #[error("it takes a name, an object of tags, an object of fields, and a time")]
@@ -60,7 +60,8 @@ fn line(measurement: &Val, tags: &Val, fields: &Val, time: &Val) -> Result<Strin
     if separator == ' ' { Err(LineError::NoFields) } else { Ok(format!("{line} {time}")) }
 }
 
-/// A name or the value of a tag. The protocol has no escape for a backslash or the end of a line there.
+/// Escapes the `special` characters in a name or a tag value. Backslashes and control characters are rejected, because the line protocol
+/// cannot escape a backslash or a line break there.
 fn name(value: &Val, special: &str) -> Result<String, LineError> {
     let text = text(value);
     if text.contains(|letter: char| letter == '\\' || letter.is_control()) {

@@ -16,17 +16,17 @@ use jaq_json::{Num, Val};
 use super::{dialect, numbers};
 use crate::content::json::DEEPEST;
 
-/// The budget of one run. A unit is about one byte that is allocated or read.
+/// The budget for one evaluation of a jq expression. A unit is about one byte that is allocated or read.
 pub(super) const BUDGET: usize = 64 << 20;
-/// The cost of a step: half a million of them take about a tenth of a second.
+/// The budget units that one evaluation step costs. The budget allows half a million steps, which take about a tenth of a second.
 const STEP: usize = 128;
-/// The memory of a value without its content.
+/// The size in bytes of a jq value without its content.
 pub(super) const VALUE: usize = 16;
-/// What a search costs for each byte of its input at least: each match is an object.
+/// The minimum budget units that a search function costs per byte of input. It is high because each match allocates an object.
 const SEARCH: usize = 64;
-/// Most bits of an integer. A product takes the square of that.
+/// Maximum number of bits in an integer. Multiplication takes time quadratic in that number.
 const LONGEST_INTEGER: u64 = 4096;
-/// Most bytes of stack for one run: a quarter of a thread's.
+/// Maximum bytes of stack for one evaluation: a quarter of a thread's stack.
 const STACK: usize = 512 << 10;
 
 /// Native functions whose first argument is searched in their input.
@@ -36,7 +36,7 @@ const CHEAP: [&str; 8] = ["first", "last", "limit", "skip", "range", "length", "
 
 pub(super) type Tree<'s> = Term<&'s str>;
 
-/// The types of a run.
+/// Tells jaq which value type and context type a metered evaluation uses.
 pub(super) struct Metered;
 
 impl DataT for Metered {
@@ -44,7 +44,7 @@ impl DataT for Metered {
     type Data<'a> = &'a Meter<'a>;
 }
 
-/// What one run has left.
+/// Tracks the remaining budget and the stack use of one jq evaluation.
 pub(super) struct Meter<'a> {
     lut: &'a Lut<Metered>,
     left: Cell<usize>,
@@ -88,7 +88,7 @@ fn stack_address() -> usize {
     std::ptr::from_ref(std::hint::black_box(&local)).addr()
 }
 
-/// `None` if the value is larger than what is left, or too deep.
+/// Subtracts the size of `value` from the remaining budget `left`. Returns `None` if the value is too large or nested too deeply.
 fn take_size(value: &Val, left: &mut usize, depth: usize) -> Option<()> {
     let content = match value {
         _ if depth > DEEPEST => return None,
@@ -108,16 +108,16 @@ fn take_size(value: &Val, left: &mut usize, depth: usize) -> Option<()> {
     }
 }
 
-/// The functions that rewritten programs call. No program can name them.
+/// The metering functions whose calls `Rewriter` inserts into programs. A user's program cannot spell their names.
 pub(super) fn functions() -> [Fun<Metered>; 8] {
-    // They pass their input on, also as a path and in an update.
+    // Defines a jq function that charges the meter and passes its input on. It also works in path expressions and updates.
     macro_rules! passing {
         ($charge:expr) => {
             Native::<Metered>::new(|(context, value)| {
                 box_once($charge(*context.data(), &value).map(|_| numbers::whole_if_exact(value)))
             })
             .with_paths(|(context, found)| match found.1.iter().nth(DEEPEST) {
-                // Dropping a path is recursive.
+                // Limit the length of a path, because dropping one is recursive and could overflow the stack.
                 Some(_) => box_once(Err(Exn::halt(0))),
                 None => box_once($charge(*context.data(), &found.0).map(|_| found)),
             })
@@ -157,11 +157,11 @@ pub(super) fn functions() -> [Fun<Metered>; 8] {
     ]
 }
 
-/// Rewrites programs.
+/// Rewrites jq programs so that they charge the meter at each step.
 pub(super) struct Rewriter {
     /// The names of the native functions, and the numbers of their arguments.
     natives: Vec<(&'static str, usize)>,
-    /// The literal regular expressions that it has seen.
+    /// The literal regular expressions in the programs rewritten so far.
     pub(super) patterns: RefCell<Vec<String>>,
 }
 
@@ -197,7 +197,7 @@ impl Rewriter {
     }
 
     pub(super) fn definition<'s>(&self, Def { name, args, body }: Def<&'s str>) -> Def<&'s str> {
-        // The step is in front, so that a call at the end stays a tail call.
+        // Charge the step before the body, so that a call at the end of the body stays a tail call.
         Def { name, args, body: pipe(call("!step"), self.term(body)) }
     }
 
@@ -234,7 +234,7 @@ impl Rewriter {
                 self.pattern(pattern),
                 steps.into_iter().map(|step| stepped(self.term(step))).collect(),
             ),
-            // Catching an error prints the values in it.
+            // Charge for the size of a caught error, because catching it formats the values in it.
             Term::TryCatch(term, catch) => {
                 let catch = catch.map_or_else(|| call("empty"), |catch| self.term(*catch));
                 Term::TryCatch(inner(term), Some(pipe(call("!weigh"), catch).into()))
@@ -298,7 +298,7 @@ impl Rewriter {
             BinaryOp::Comma => plain(stepped(left), operator, right),
             BinaryOp::Cmp(_) if !is_cheap => plain(weighed(left), operator, right),
             BinaryOp::Alt | BinaryOp::Or | BinaryOp::And | BinaryOp::Cmp(_) => plain(left, operator, right),
-            // In jq the right side is the outer loop.
+            // Pass the right operand first: if both operands have several results, jq iterates over the right one in the outer loop.
             BinaryOp::Math(math) => weighed(Term::Call(math.as_str(), vec![right, left])),
             BinaryOp::Assign | BinaryOp::Update | BinaryOp::UpdateMath(_) | BinaryOp::UpdateAlt => {
                 weighed(plain(left, operator, right))

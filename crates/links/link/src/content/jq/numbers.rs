@@ -10,7 +10,7 @@ use super::metering::Meter;
 /// Below this, jq prints a whole number with all its digits.
 const WHOLE: f64 = 1e17;
 
-/// jaq prints `4 / 2` as `2.0`, and cannot use it as an index.
+/// Converts a float without a fraction to an integer. Otherwise jaq would print `4 / 2` as `2.0`, and could not use it as an index.
 pub(super) fn whole_if_exact(value: Val) -> Val {
     match value {
         Val::Num(Num::Float(number)) if number.fract() == 0.0 && number.abs() < WHOLE => {
@@ -41,7 +41,7 @@ pub(super) fn calculate<'e>(meter: &Meter<'_>, left: Val, math: Math, right: Val
                 .charge(times.saturating_mul(text.len()))
                 .map(|()| Val::utf8_str(text.repeat(times)));
         }
-        // Their result may be small, although they read much.
+        // Charge for the operands: subtraction and division may read large values and still give a small result.
         (_, Math::Sub | Math::Div, _) => drop((meter.weigh(&left)?, meter.weigh(&right)?)),
         _ => {}
     }

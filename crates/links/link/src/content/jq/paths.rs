@@ -1,4 +1,5 @@
-//! Assignments as in jq. They charge for what they copy, and not for the whole value: a loop may assign thousands of times.
+//! Implements assignments with jq's semantics. They charge the evaluation budget only for what they copy, and not for the whole value,
+//! because a loop may assign thousands of times.
 
 use std::mem::take;
 

@@ -1,4 +1,4 @@
-//! Reads a program, and answers questions about its form.
+//! Parses a jq program and analyses its syntax tree.
 
 use jaq_core::load::lex::{StrPart, Tok, Token};
 use jaq_core::load::parse::{BinaryOp, Term};
@@ -10,10 +10,10 @@ use crate::error::ExpressionError;
 /// jaq binds `%` more tightly than `*` and `/`. So `a % b` is parsed as `a * REMAINDER * b`, and turned back afterwards.
 pub(super) const REMAINDER: &str = "$!remainder";
 
-/// Most bytes of an expression. Its compiler is recursive.
+/// Maximum length of an expression in bytes. The compiler is recursive, so a longer one could overflow the stack.
 const LONGEST: usize = 4096;
 
-/// Most brackets inside each other, and most operators and brackets in all, for the same reason.
+/// Maximum nesting depth of brackets. Like `MOST_SYMBOLS`, the maximum number of tokens, it bounds the compiler's recursion.
 const DEEPEST: usize = 24;
 
 const MOST_SYMBOLS: usize = 300;
@@ -64,7 +64,7 @@ fn too_long() -> ExpressionError {
     ExpressionError::TooLong { bytes: LONGEST, symbols: MOST_SYMBOLS, levels: DEEPEST }
 }
 
-/// `false` only where that is plain: variables and constants, with operators between them.
+/// Whether the term may read its input (`.`). Returns `false` only in obvious cases: variables and constants, with operators between them.
 pub(super) fn reads_input(term: &Term<&str>) -> bool {
     use jaq_core::load::parse::BinaryOp::{Alt, And, Cmp, Math, Or, Pipe};
     use jaq_core::path::Part::Index;
@@ -103,7 +103,7 @@ fn with_remainders(token: Token<&str>) -> Vec<Token<&str>> {
     }
 }
 
-/// Whether the source has `a = b // c`. jq reads that as `(a = b) // c`, and jaq as most people do.
+/// Whether the source has `a = b // c`. jq reads that as `(a = b) // c`, and jaq as `a = (b // c)`.
 pub(super) fn is_ambiguous(source: &str) -> bool {
     fn within(tokens: &[Token<&str>]) -> bool {
         let has = |run: &[Token<&str>], symbols: &[&str]| run.iter().any(|token| symbols.contains(&token.0));
@@ -114,14 +114,14 @@ pub(super) fn is_ambiguous(source: &str) -> bool {
     Lexer::new(source).lex().is_ok_and(|tokens| within(&tokens))
 }
 
-/// What the results of a program are for `--each`.
+/// How `--each` turns the results of a jq program into elements. This depends on the program's syntax.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Results {
-    /// `.a`: one array of elements.
+    /// As for `.a`: the result must be an array, whose items are the elements.
     Array,
-    /// `.a[].b`: elements, or arrays of them.
+    /// As for `.a[].b`: a result that is an array is split into elements, and any other result is one element.
     Mixed,
-    /// `.a[] | select(.b)`: elements, even if they are arrays.
+    /// As for `.a[] | select(.b)`: each result is one element, even if it is an array.
     Elements,
 }
 
