@@ -1,7 +1,8 @@
-//! Whose fault it is when a target rejects a message. Its answer does not tell: a missing partition and a bad value can have one code.
+//! Decides whether the message or the target is at fault when a target rejects a message. The error alone does not tell: a missing
+//! partition and a bad value can have the same code.
 //!
-//! So a rejected message is only a *suspect*. It is at fault once a later message has succeeded, and it has failed again after that.
-//! While all messages fail, the target is at fault, and they wait.
+//! A rejected message is at first only a *suspect*. It is at fault if a later message succeeds and the suspect then fails again. While all
+//! messages fail, the target is at fault, and the messages wait.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,44 +12,45 @@ use quartet_broker::{Mutants, mutant};
 use crate::error::Stall;
 use crate::{Refusal, RefusalReason};
 
-/// Suspects in a row after which a link pauses, so that a broken target is not flooded.
+/// The number of consecutive rejected messages after which a link first pauses, so that a broken target is not flooded.
 const FIRST_PATIENCE: usize = 8;
-/// The patience doubles with each pause, up to 256. If so many fail in a row, an operator has to skip messages.
+/// How often `FIRST_PATIENCE` doubles, once per pause, up to 256 messages. If that many fail in a row, an operator has to skip messages.
 const DOUBLINGS: u32 = 5;
 
-/// A target has not taken a message.
+/// A target's rejection of a message or a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Rejection {
     /// The target's answer.
     pub answer: String,
-    /// What that suggests.
+    /// The likely cause of the rejection.
     pub hint: Hint,
-    /// Equal for answers of one kind, as the status of HTTP is. Without it the link does not wait (`patience.rs`).
+    /// Identifies the kind of error, like an HTTP status. With `None`, the link does not wait for the target to recover (`patience.rs`).
     pub code: Option<u16>,
     /// Whether the target says that it may take the message later.
     pub says_later: bool,
-    /// A hash of where the messages were to go, if their topic does not tell.
+    /// A hash of the messages' destination at the target, such as a URL. `None` if their topic identifies the destination.
     pub place: Option<u64>,
 }
 
-/// What an answer suggests. It decides how many tries and pauses a message gets, and never whose fault it is.
+/// The likely cause of a rejection. It decides how many tries and pauses a message gets, but never whose fault the failure is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hint {
-    /// The target: it has given no answer for a long time.
+    /// The target has not answered for a long time.
     Silent,
-    /// The target, almost for sure: it is overloaded, denies the link, or has ended the connection. It may have asked for a wait.
+    /// The target is almost certainly the cause: it is overloaded, denies access, or has closed the connection. The value is the wait that
+    /// it asked for, or zero.
     Busy(Duration),
-    /// Probably the target, as with the status 500 of HTTP.
+    /// The target is probably the cause, as with HTTP status 500.
     Target,
-    /// Either the target or the message.
+    /// The cause may be either the target or the message.
     Open,
-    /// The message: a value does not fit its column, or the topic is denied. If no later message comes, one such message becomes a dead
-    /// letter without a later success. The next one does not, until a message has succeeded.
+    /// The message is probably the cause: a value does not fit its column, or the topic is denied. If no later message arrives to test the
+    /// target, one such message becomes a dead letter anyway. That happens only once until a message succeeds.
     Message,
 }
 
 impl Hint {
-    /// How often a batch is sent unchanged before its messages are tried apart.
+    /// How often a batch is sent unchanged before its messages are tried separately.
     pub(crate) fn repetitions(self) -> u32 {
         match self {
             Self::Silent => 2,
@@ -58,7 +60,7 @@ impl Hint {
         }
     }
 
-    /// The pause before the `nth` try of a message behind which another has succeeded; `None` if it has had all.
+    /// The pause before the `nth` retry of a rejected message after a later message has succeeded. `None` if no tries are left.
     pub(crate) fn pause_before(self, nth: u32) -> Option<Duration> {
         let (tries, first) = match self {
             Self::Silent => (1, 0),
@@ -85,7 +87,7 @@ impl Rejection {
         Self { answer: answer.into(), hint, code: None, says_later: false, place: None }
     }
 
-    /// A target without codes says "later": it has a lock, a deadlock or no room.
+    /// A temporary rejection by a target that has no status codes, for example because of a lock, a deadlock or a lack of space.
     pub fn later(answer: impl Into<String>) -> Self {
         Self { code: Some(0), says_later: true, ..Self::new(Hint::Busy(Duration::ZERO), answer) }
     }
@@ -95,21 +97,21 @@ impl Rejection {
     }
 }
 
-/// The suspects, by position. The window of the link's session bounds them.
+/// The rejected messages that may be at fault, by position. The window of the link's session bounds their number.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Suspects {
     waiting: BTreeMap<u64, Rejection>,
-    /// A later message has succeeded, so these get their last try.
+    /// The rejected messages after which a later message has succeeded. If they fail again, they become dead letters.
     on_last_try: BTreeMap<u64, Rejection>,
-    /// Pauses since the last success.
+    /// How often the link has paused since a message last succeeded.
     pauses: u32,
-    /// Whether a message became a dead letter without a later success since the last success.
+    /// Whether `guess` has blamed a message without proof that the target works. The next success resets this.
     has_guessed: bool,
     pub(crate) mutants: Mutants,
 }
 
 impl Suspects {
-    /// A message has failed alone. Returns the verdict if it is at fault.
+    /// Records the rejection of a single message. Returns a refusal if that was its last try, so that it must become a dead letter.
     pub(crate) fn rejected(&mut self, position: u64, rejection: Rejection) -> Option<Refusal> {
         if self.on_last_try.remove(&position).is_some() || mutant!(self.mutants, BlamedAtFirstFailure) {
             return Some(rejection.into_refusal());
@@ -118,7 +120,7 @@ impl Suspects {
         None
     }
 
-    /// A message has succeeded. Returns whether earlier ones get their last try now.
+    /// Records that the message at `position` has succeeded. Returns whether earlier rejected messages now get their last try.
     pub(crate) fn succeeded(&mut self, position: u64) -> bool {
         (self.pauses, self.has_guessed) = (0, false);
         self.forget(position);
@@ -130,7 +132,7 @@ impl Suspects {
         true
     }
 
-    /// Gives a message its last tries without a later success.
+    /// Gives a rejected message its last tries, although no later message has shown that the target works.
     pub(crate) fn accuse(&mut self, position: u64, rejection: Rejection) {
         self.on_last_try.insert(position, rejection);
     }
@@ -140,7 +142,7 @@ impl Suspects {
         self.on_last_try.remove(&position);
     }
 
-    /// Whether this message waits for a later success, and must not be sent.
+    /// Whether the message at `position` was rejected, and must not be resent until a later message succeeds.
     pub(crate) fn waits(&self, position: u64) -> bool {
         self.waiting.contains_key(&position)
     }
@@ -149,7 +151,7 @@ impl Suspects {
         self.on_last_try.contains_key(&position)
     }
 
-    /// The first one that waits for a later success.
+    /// The oldest rejected message that waits for a later message to succeed.
     pub(crate) fn first(&self) -> Option<(u64, &Rejection)> {
         self.waiting.first_key_value().map(|(position, rejection)| (*position, rejection))
     }
@@ -158,17 +160,18 @@ impl Suspects {
         self.waiting.len()
     }
 
-    /// How many failures in a row are tried before a pause.
+    /// How many messages may fail in a row before the link pauses.
     pub(crate) fn patience(&self) -> usize {
         match self.first().map(|(_, rejection)| rejection.hint) {
-            // Each try takes long, or comes earlier than the target has asked.
+            // Allow few tries here: each one runs into a time-out, or comes earlier than the target has asked.
             Some(hint) if hint == Hint::Silent || !hint.wait().is_zero() => 2 << self.pauses.min(1),
             Some(Hint::Busy(_)) => 2 << self.pauses.min(DOUBLINGS),
             _ => FIRST_PATIENCE << self.pauses.min(DOUBLINGS),
         }
     }
 
-    /// No later message has come. Returns the only suspect, if [its hint](Hint::Message) lets it become a dead letter.
+    /// Called when no later message has arrived to test the target. Removes and returns the only rejected message, if [its
+    /// hint](Hint::Message) lets it become a dead letter anyway.
     pub(crate) fn guess(&mut self) -> Option<(u64, Rejection)> {
         let is_alone =
             self.len() == 1 && self.first().is_some_and(|(_, rejection)| rejection.hint == Hint::Message);
@@ -178,14 +181,14 @@ impl Suspects {
         self.waiting.pop_first()
     }
 
-    /// The target is at fault for now. All messages are tried again, in their order.
+    /// Blames the target for now: forgets all rejections, so that the messages are tried again in order.
     pub(crate) fn pause(&mut self) {
         self.pauses += u32::from(!self.waiting.is_empty());
         self.waiting.clear();
         self.on_last_try.clear();
     }
 
-    /// Why the link stands still, if it has suspects.
+    /// Describes why the link is stalled. `None` if no rejected message is waiting.
     pub(crate) fn explain(&self) -> Option<Stall> {
         let (position, rejection) = self.first()?;
         let answer = rejection.answer.clone();

@@ -1,4 +1,5 @@
-//! A link to an HTTP server: its plan, and messages as requests. Users' text stays text in a URL, a header and a line.
+//! The settings of a link to an HTTP server, and the conversion of messages to requests. Message content cannot inject syntax into a URL, a
+//! header or a line.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -14,24 +15,24 @@ use crate::message_json::MessageJson;
 use crate::url::choice;
 use crate::{Field, LinkDefinition, Part, TargetUrl, Template, check_name};
 
-/// All but the unreserved characters of RFC 3986.
+/// The characters that are percent-encoded in a URL: all but the unreserved characters of RFC 3986.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// Most bytes of a URL or a header that has fields. Servers refuse longer ones, some by closing the connection.
+/// Maximum length in bytes of a URL or a header after its fields are filled in. Servers refuse longer ones, some by closing the connection.
 const LONGEST_FILLED: usize = 8000;
 
-/// Headers that only the link may set: they decide where a request goes and ends.
+/// Headers that an operator may not set, because they control the routing and framing of a request.
 const OWN_HEADERS: [&str; 4] = ["host", "content-length", "transfer-encoding", "connection"];
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const JSON: &str = "application/json";
 
-/// A link to an HTTP server.
+/// The validated settings of a link to an HTTP server.
 #[derive(Clone, Debug)]
 pub struct HttpPlan {
     /// How messages become requests.
     pub format: Format,
-    /// The method.
+    /// The HTTP method of each request.
     pub method: &'static str,
     /// Headers, each with the secret that has its value.
     pub secret_headers: Vec<(String, String)>,
@@ -43,24 +44,24 @@ pub struct HttpPlan {
 /// How messages become requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// Many in one JSON object.
+    /// Many messages per request, in one JSON object.
     Batch,
     /// One message for each request.
     Single,
-    /// Many, one on each line.
+    /// Many messages per request, one on each line.
     Lines,
 }
 
-/// A request, or a message's share of one.
+/// An HTTP request, or the piece that one message contributes to a batched request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpRequest {
-    /// With the query.
+    /// The path of the URL, including the query.
     pub path: String,
-    /// The headers that are no secrets.
+    /// The headers, except those whose values come from secrets.
     pub headers: Vec<(String, String)>,
-    /// The body.
+    /// The request body.
     pub body: Bytes,
-    /// The position of the message, with the number of its element.
+    /// Identifies the request's first message in the idempotency key: `POSITION`, or `POSITION.ELEMENT` for a split message.
     first: String,
 }
 
@@ -75,7 +76,7 @@ impl HttpPlan {
         let path = match Template::parse(&url.request_path()) {
             path if format.is_some() || definition.body.is_some() => path?,
             Ok(path) if !path.reads_tenant() => path,
-            // Before 0.4.0 braces had no meaning, and before 0.6.0 `{tenant}` had none.
+            // Keep the path literal for old links: before 0.4.0 braces had no meaning, and before 0.6.0 `{tenant}` had none.
             _ => Template::plain(&url.request_path()),
         };
         let headers = pairs(&definition.headers, "HEADER=VALUE")?
@@ -124,7 +125,7 @@ impl HttpPlan {
         self.path.reads_tenant() || self.headers.iter().any(|(_, value)| value.reads_tenant())
     }
 
-    /// Refuses a field of tenants that would stay in the URL as text.
+    /// Rejects a new definition whose URL has a tenant field, such as `{tenant}`, that would be sent literally instead of being filled in.
     pub(crate) fn check_new(&self) -> Result<(), DefinitionError> {
         match self.path.constant().map(Template::parse) {
             Some(Ok(path)) if path.reads_tenant() => Err(DefinitionError::TenantFieldNeedsSingleFormat),
@@ -132,10 +133,10 @@ impl HttpPlan {
         }
     }
 
-    /// A part's share of a request, and its bytes.
+    /// Builds the piece that one part of a message contributes to a request. Also returns its size in bytes.
     ///
     /// # Errors
-    /// Why the message is unreadable.
+    /// The message's content gives no valid URL, header or line.
     pub fn share(&self, part: &Part<'_>, stream: &str) -> Result<(HttpRequest, usize), ContentError> {
         let (record, body) = (part.record, part.body());
         let first = format!(
@@ -204,7 +205,7 @@ impl HttpPlan {
         usual.to_owned()
     }
 
-    /// The requests for these shares, in order.
+    /// Combines the results of `share` into requests, in order, and gives each request an idempotency key.
     #[must_use]
     pub fn requests(&self, shares: Vec<HttpRequest>, link: &str, stream: &str) -> Vec<HttpRequest> {
         let together = if self.format == Format::Single { 1 } else { shares.len().max(1) };
@@ -239,7 +240,8 @@ fn pairs(texts: &[String], form: &'static str) -> Result<Vec<(String, String)>, 
     texts.iter().map(pair).collect()
 }
 
-/// One line with its end. A second one would be a message that nobody has published.
+/// Returns the body as one line with a trailing newline. Inner line breaks are rejected, because the server would read them as further
+/// messages.
 fn line(body: &[u8]) -> Result<Bytes, ContentError> {
     let text = body.strip_suffix(b"\n").map_or(body, |text| text.strip_suffix(b"\r").unwrap_or(text));
     if text.contains(&b'\n') || text.contains(&b'\r') {
@@ -248,7 +250,7 @@ fn line(body: &[u8]) -> Result<Bytes, ContentError> {
     Ok([text, b"\n"].concat().into())
 }
 
-/// A value is one segment of a path, or one value of a query. Only the whole topic keeps its slashes.
+/// Percent-encodes a field's value as one path segment or query value. Only a whole topic keeps its slashes.
 fn in_url(field: &Field, value: &str) -> Result<String, ContentError> {
     let segment = |text: &str| match text {
         "." | ".." => Err(ContentError::DotSegment { text: text.to_owned() }),

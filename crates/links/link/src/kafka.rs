@@ -1,4 +1,4 @@
-//! Links to Kafka and from it: their plans, and messages as records and back.
+//! The settings of links to and from Kafka, and the conversion between MQTT messages and Kafka records.
 
 mod cursor;
 mod oversized;
@@ -20,29 +20,29 @@ pub use oversized::Oversized;
 /// The user property with the key of a record from Kafka.
 pub(crate) const KEY_PROPERTY: &str = "kafka.key";
 
-/// Kafka's limit for the name of a topic.
+/// Kafka's maximum length of a topic name, in characters.
 const LONGEST_TOPIC: usize = 249;
 
-/// A link to Kafka.
+/// The validated settings of a link that writes to Kafka.
 #[derive(Clone, Debug)]
 pub struct KafkaPlan {
-    /// The topic of a record.
+    /// The template for each record's Kafka topic.
     pub topic: Template,
     key: Template,
-    /// The mechanism of the login.
+    /// The SASL mechanism for the login.
     pub sasl: &'static str,
-    /// The codec.
+    /// The compression codec.
     pub compression: &'static str,
     has_tombstones: bool,
     always_escapes: bool,
 }
 
-/// A link from Kafka.
+/// The validated settings of a link that reads from Kafka.
 #[derive(Clone, Debug)]
 pub struct KafkaSourcePlan {
     /// The topics that the link reads.
     pub topics: Vec<String>,
-    /// The mechanism of the login.
+    /// The SASL mechanism for the login.
     pub sasl: &'static str,
     /// How the link publishes the Kafka records in this cluster.
     pub local: LocalPlan,
@@ -53,15 +53,16 @@ pub struct KafkaSourcePlan {
 pub struct KafkaRecord {
     /// The record's topic.
     pub topic: String,
-    /// A name that no other values of the fields make, if that is another. Kafka allows no two topics that differ only in `.` and `_`.
+    /// The topic name with escaped field values, if it differs from `topic`. It is the fallback after a collision: Kafka allows no two
+    /// topics that differ only in `.` and `_`.
     pub escaped_topic: Option<String>,
     /// The record's key, which chooses the partition.
     pub key: String,
-    /// `None` for a tombstone.
+    /// The record's value. `None` for a tombstone.
     pub value: Option<Bytes>,
     /// The record's headers.
     pub headers: Vec<(String, Bytes)>,
-    /// In milliseconds since 1970.
+    /// The record's timestamp, in milliseconds since 1970.
     pub time: u64,
 }
 
@@ -72,7 +73,8 @@ impl KafkaPlan {
         url: &TargetUrl,
     ) -> Result<Self, DefinitionError> {
         let topic = Template::parse(definition.kafka_topic.as_deref().unwrap_or(name))?;
-        // Otherwise publishers could choose any topic, or a name that Kafka does not allow.
+        // The template must begin with a literal letter or digit. Otherwise publishers could choose any topic, or a name that Kafka does
+        // not allow.
         if !topic
             .texts()
             .next()
@@ -100,10 +102,10 @@ impl KafkaPlan {
         self.topic.reads_tenant() || self.key.reads_tenant()
     }
 
-    /// The record of a part, and its bytes.
+    /// Builds the Kafka record for one part of a message. Also returns its size in bytes.
     ///
     /// # Errors
-    /// Why the message is unreadable.
+    /// A jq expression in the template of the topic or the key fails on the message.
     pub fn record(&self, part: &Part<'_>) -> Result<(KafkaRecord, usize), ContentError> {
         let plain =
             self.topic.fill(part, |value| value.replace(|letter| !is_topic_character(letter), "_"))?;
@@ -124,7 +126,7 @@ impl KafkaPlan {
 }
 
 impl KafkaRecord {
-    /// The bytes of its key, value and headers.
+    /// The total size in bytes of the record's key, value and headers.
     #[must_use]
     pub fn size(&self) -> usize {
         let headers: usize = self.headers.iter().map(|(name, value)| name.len() + value.len()).sum();
@@ -160,7 +162,7 @@ fn headers(part: &Part<'_>, message: &Message) -> Vec<(String, Bytes)> {
     headers
 }
 
-/// Each byte but letters and digits as `-` and two hexadecimal digits.
+/// Escapes a value for a topic name: each byte other than a letter or digit becomes `-` and two hexadecimal digits.
 fn escaped(value: String) -> String {
     value
         .bytes()
@@ -176,7 +178,7 @@ fn escaped(value: String) -> String {
         .collect()
 }
 
-/// A name that is too long ends with a hash of all of it.
+/// Cuts a topic name that is too long for Kafka, and ends it with a hash of the full name.
 fn shortened(name: String) -> String {
     if name.len() <= LONGEST_TOPIC {
         return name;
@@ -221,8 +223,8 @@ impl KafkaSourcePlan {
     }
 }
 
-/// A record from Kafka as a message on the topic that it has there. Its key and headers are user properties; those that are no text for
-/// MQTT are in Base64, under a name that ends with `_base64`.
+/// Converts a Kafka record to a message on `topic`. The key and the headers become user properties. A value that is not a valid MQTT string
+/// is encoded in Base64, and its name gets the suffix `_base64`.
 pub fn message_of<'a>(
     topic: Topic,
     key: Option<&'a [u8]>,

@@ -1,4 +1,5 @@
-//! Links as values. `link-runner` does their I/O; their sessions are in the core (`broker/receivers/link.rs`).
+//! The logic of links (bridges to other systems), without I/O. `link-runner` does the I/O, and the links' sessions are in the core
+//! (`broker/receivers/link.rs`).
 //!
 //! ```text
 //!   LinkDefinition ── check ──► LinkPlan        what an operator wrote, and what it means

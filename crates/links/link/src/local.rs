@@ -11,7 +11,7 @@ use crate::error::{ContentError, DefinitionError, TopicError};
 use crate::kafka::KEY_PROPERTY;
 use crate::{Field, LinkDefinition, Record, Shape, Template};
 
-/// How a link publishes here.
+/// The settings with which a link publishes messages in this cluster.
 #[derive(Clone, Debug)]
 pub struct LocalPlan {
     topic: Template,
@@ -43,7 +43,8 @@ impl LocalPlan {
         self.topic.reads_tenant()
     }
 
-    /// A link to Kafka writes the topic into the key and into a header. Levels behind such a field could be forged, so it has to be last.
+    /// Whether the field's value may contain `/`, and so fill several topic levels. The Kafka key and the header `mqtt.topic` may, because
+    /// a link to Kafka writes the topic there. They must end the template, or the levels after them could be forged.
     fn has_levels(&self, field: &Field) -> bool {
         match field {
             Field::Property(name) => {
@@ -64,14 +65,16 @@ impl LocalPlan {
         rest.is_some_and(|rest| rest.is_empty() || self.topic.constant().is_none())
     }
 
-    /// The messages that a record becomes, and their bytes. One that was republished becomes none, so that no links form a loop.
+    /// Returns the messages to publish for a record, and their total size in bytes. A record that was itself republished yields none, so
+    /// that links cannot form a loop.
     ///
     /// # Errors
-    /// Why the record is unreadable.
+    /// The link's definition cannot be applied to the record's content.
     pub fn messages(&self, shape: &Shape, record: &Record) -> Result<(Vec<Message>, usize), ContentError> {
         let original = &*record.message;
         let by = original.published_by.as_deref().cloned().unwrap_or_default();
-        // A certificate has that mark too. A decoding link writes only those that were there before it.
+        // Sparkplug birth certificates are marked as republished too, but are let through. A decoding link writes only the certificates
+        // that are older than the link.
         let is_certificate = shape.decodes && is_of_broker(&original.topic);
         if by.is_republished && !is_certificate {
             return Ok((Vec::new(), 0));

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::MessageError;
 
-/// A message.
+/// The JSON form of an MQTT message.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct MessageJson {
@@ -41,7 +41,7 @@ pub struct PropertiesJson {
     response_topic: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     correlation_data_base64: Option<String>,
-    /// Pairs, since a name may be repeated and the order counts.
+    /// The user properties. They are pairs and not a map, because a name may be repeated and the order matters.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     user: Vec<(String, String)>,
 }
@@ -83,10 +83,10 @@ impl From<&Message> for MessageJson {
 }
 
 impl MessageJson {
-    /// Takes the bytes of the payload out.
+    /// Removes the payload from this value, and returns its decoded bytes.
     ///
     /// # Errors
-    /// It is missing, given twice, or not Base64.
+    /// The payload is missing, is given in both forms, or is not valid Base64.
     pub fn take_payload(&mut self) -> Result<Bytes, MessageError> {
         match (self.payload.take(), self.payload_base64.take()) {
             (Some(text), None) => Ok(text.into()),
@@ -95,7 +95,7 @@ impl MessageJson {
         }
     }
 
-    /// The message. Its QoS is 2 unless another is given.
+    /// Validates the fields and converts them to a `Message`. The default QoS is 2.
     ///
     /// # Errors
     /// The field that MQTT does not allow, and why.

@@ -1,4 +1,4 @@
-//! A link to another broker: its plan, and the handshakes of its connections.
+//! A link to another MQTT broker: its settings, and the state machine of its connections.
 
 mod awaited;
 mod bridge;
@@ -17,26 +17,26 @@ pub use bridge::{Bridge, BridgeCommand, BridgeOutput};
 pub use outgoing::BridgeHistory;
 use remote_filters::disjoint;
 
-/// A link to another broker.
+/// The validated settings of a link to another MQTT broker.
 #[derive(Clone, Debug)]
 pub struct MqttPlan {
     /// The protocol version.
     pub version: Version,
-    /// The messages that come from there.
+    /// The topic filters of the messages that the link imports from the other broker.
     pub remote_filters: Vec<TopicFilter>,
-    /// The link's subscriptions there. They cover these filters, and do not overlap.
+    /// The link's subscriptions at the other broker. They cover `remote_filters`, and do not overlap.
     pub subscriptions: Vec<TopicFilter>,
-    /// Subscriptions that its session there may still have.
+    /// Subscriptions of earlier definitions that may still exist at the other broker. The link unsubscribes from them.
     pub retired: Vec<TopicFilter>,
-    /// The beginning of topics here.
+    /// The topic prefix in this cluster. Outgoing messages get `remote_prefix` in its place.
     pub local_prefix: String,
-    /// The beginning of topics there.
+    /// The topic prefix at the other broker. Incoming messages get `local_prefix` in its place.
     pub remote_prefix: String,
     /// The highest QoS in both directions.
     pub maximum_qos: QoS,
     /// Whether messages keep their RETAIN flag on the way out.
     pub retains: bool,
-    /// The topic there that has `1` while the link is connected, and `0` otherwise.
+    /// A topic at the other broker whose payload is `1` while the link is connected, and `0` otherwise.
     pub state_topic: Option<Topic>,
 }
 
@@ -81,7 +81,7 @@ impl MqttPlan {
     /// The message that a record becomes at the other broker; `None` if it is filtered.
     ///
     /// # Errors
-    /// Why the record is unreadable.
+    /// The link's definition cannot be applied to the record's content or topic.
     pub fn message(&self, shape: &Shape, record: &Record) -> Result<Option<Message>, ContentError> {
         let shape = if self.retains { shape.for_retaining(record) } else { shape };
         let Some(body) = shape.apply(record, |part| Ok((part.body(), 0)))?.0.pop() else { return Ok(None) };
@@ -104,9 +104,9 @@ fn with_prefix(topic: &Topic, from: &str, to: &str) -> Option<Topic> {
     }
     let text = match topic.as_str().strip_prefix(from) {
         Some(rest) => format!("{to}{rest}"),
-        // `a/#` also matches `a`.
+        // The topic is the prefix without its slash. That happens because `a/#` also matches `a`.
         None if from.strip_suffix('/') == Some(topic.as_str()) => to.strip_suffix('/')?.to_owned(),
-        // It was queued under an earlier definition.
+        // The topic lacks the prefix, because the message was queued under an earlier definition of the link.
         None => format!("{to}{}", topic.as_str()),
     };
     Topic::try_from(text.as_str()).ok()

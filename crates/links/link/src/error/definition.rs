@@ -1,4 +1,4 @@
-//! Errors in what an operator has written. They are found before the link runs.
+//! Errors in a link's definition. They are found before the link runs.
 
 use quartet_packet::{FilterProblem, TopicProblem};
 

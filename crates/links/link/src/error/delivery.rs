@@ -22,7 +22,7 @@ pub enum BridgeError {
     RemoteFull { reason: ReasonCode },
 }
 
-/// Why a link makes no progress. `answer` is the target's, and `position` is that of the first suspect.
+/// Why a link makes no progress. `answer` is the target's error text, and `position` identifies the first rejected message.
 #[expect(missing_docs, reason = "the texts say it")]
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Stall {

@@ -52,7 +52,7 @@ pub enum ForbiddenMessage {
     TooLarge,
 }
 
-/// The parser counts lines and columns within the field, which would mislead.
+/// The error's text without line and column. The parser counts those within the field and not the request, which would mislead.
 fn without_location(error: &serde_json::Error) -> String {
     error.to_string().split(" at line ").next().unwrap_or_default().to_owned()
 }

@@ -1,14 +1,15 @@
-//! Where a link from Kafka stands. An offset means something only in one topic of one cluster, so a note has their ids.
+//! The read position of a link from Kafka. An offset is valid only in one topic of one Kafka cluster, so the link also stores their ids.
 
 use quartet_broker::Partition;
 use serde::{Deserialize, Serialize};
 
 use crate::Loss;
 
-/// What the stored offsets of one topic refer to.
+/// Identifies the Kafka cluster and topic to which the link's stored offsets belong.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TopicCursor {
-    /// A partition without an offset begins at this date, in milliseconds. With `None` it is newer than the link, and is read whole.
+    /// The time, in milliseconds since 1970, from which a partition without a stored offset is read. With `None`, such a partition is newer
+    /// than the link, and is read from its beginning.
     pub since: Option<u64>,
     cluster: Option<String>,
     /// The id that Kafka has given the topic.
@@ -17,28 +18,29 @@ pub struct TopicCursor {
     earlier_id: Option<String>,
 }
 
-/// Which topic a broker describes.
+/// How the topic that a Kafka broker reports relates to the topic that the link has been reading.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Identity {
     /// The topic that the stored offsets belong to.
     Same,
-    /// The previous topic with this name: this broker lags.
+    /// The deleted predecessor of the topic: this Kafka broker's metadata is stale.
     Earlier,
     /// A new topic with the same name.
     New,
 }
 
 impl TopicCursor {
-    /// The keys of these notes are this and the topic.
+    /// A cursor is stored in the link's notes, under this prefix followed by the topic name.
     pub const PREFIX: &str = "topic/";
 
-    /// For a topic that the link has not seen yet.
+    /// Creates the cursor for a topic that the link has not seen yet.
     #[must_use]
     pub fn since(since: Option<u64>) -> Self {
         Self { since, ..Self::default() }
     }
 
-    /// Takes the ids that a broker names. One that is unknown on either side proves nothing.
+    /// Compares the cluster id and topic id that a Kafka broker reports with the stored ids, and updates the cursor. An id that is unknown
+    /// on either side is not a mismatch.
     pub fn meet(&mut self, cluster: Option<String>, id: Option<String>) -> Identity {
         let differ = |old: &Option<_>, new: &Option<_>| old.is_some() && new.is_some() && old != new;
         if id.is_some() && id == self.earlier_id {
@@ -54,16 +56,16 @@ impl TopicCursor {
     }
 }
 
-/// Some offsets of a partition.
+/// A range of offsets in one Kafka partition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OffsetRange {
-    /// The name of its topic.
+    /// The name of the Kafka topic.
     pub topic: String,
     /// The number of the partition.
     pub partition: u32,
     /// The first offset.
     pub first: u64,
-    /// The offset behind the last one.
+    /// The end of the range, exclusive.
     pub end: u64,
 }
 
@@ -78,8 +80,8 @@ impl OffsetRange {
             && (self.first..self.end).contains(&offset)
     }
 
-    /// `self` holds the offsets that Kafka has. Returns what is lost if the link's next one is outside of them. The link then goes on with
-    /// the first: where new records have replaced lost ones is unknown, and twice is better than never.
+    /// Returns the loss if `next`, the link's next offset, is outside of this range of offsets that Kafka has. The link then restarts at
+    /// `first`: it cannot know where new records have replaced lost ones, and duplicates are better than gaps.
     #[must_use]
     pub fn loss_for(&self, next: u64) -> Option<Loss> {
         let Self { topic, partition, first, end } = self;
@@ -110,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_topic_is_new_once_and_a_lagging_broker_does_not_bring_the_old_one_back() {
+    fn recreated_topic_is_detected_once_and_stale_metadata_is_ignored() {
         let mut cursor = TopicCursor::since(Some(5));
         let seen =
             [("a", ""), ("a", "1"), ("", ""), ("a", "2"), ("a", "1"), ("a", "2"), ("b", ""), ("a", "2")];
@@ -123,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn offsets_outside_of_a_partition_are_lost() {
+    fn next_offset_outside_of_the_partition_range_is_reported_as_a_loss() {
         let range = OffsetRange { topic: "t".to_owned(), partition: 0, first: 10, end: 20 };
         assert_eq!(
             [7, 10, 20, 21].map(|next| range.loss_for(next).map(|loss| loss.count)),

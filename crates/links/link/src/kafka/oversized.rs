@@ -6,30 +6,32 @@ use serde::{Deserialize, Serialize};
 
 use crate::Refusal;
 
-/// Part of the stored format: only this text identifies such a dead letter. Those of 0.4.0 have it too, but no location.
+/// The error text of an oversized record's dead letter. It is part of the stored format, because nothing else identifies such a dead
+/// letter. Those written by 0.4.0 have the text too, but no location.
 const ANSWER: &str = "it is larger than limits.maximum_packet_size, and is kept without its value";
-/// Marks such a message in a retry. No record from Kafka gets a content type.
+/// The content type that marks a retried message as the placeholder of an oversized record. Real records from Kafka never get a content
+/// type.
 const CONTENT_TYPE: &str = "application/x-quartet-kafka-place";
 
-/// The place of such a record in its topic.
+/// The location in Kafka of a record that is too large for the Raft log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Oversized {
     /// The id of the topic.
     pub topic_id: Option<String>,
     /// The number of the partition.
     pub partition: u32,
-    /// The offset.
+    /// The record's offset in its partition.
     pub offset: u64,
 }
 
 impl Oversized {
-    /// Why such a record becomes a dead letter.
+    /// The refusal with which an oversized record becomes a dead letter.
     #[must_use]
     pub fn refusal() -> Refusal {
         Refusal::unreadable(ANSWER)
     }
 
-    /// The message that is stored as the dead letter in place of the record's.
+    /// Builds the placeholder that is stored as the dead letter. Its payload is the record's location as JSON.
     #[must_use]
     pub fn stand_in(&self, of: &Message) -> Message {
         Message {
@@ -39,13 +41,13 @@ impl Oversized {
         }
     }
 
-    /// Whether a retried message stands in for a record.
+    /// Whether a retried message is the placeholder of an oversized record.
     #[must_use]
     pub fn is_marked(message: &Message) -> bool {
         message.properties == mark()
     }
 
-    /// Marks a message for its retry, if it became a dead letter for this reason.
+    /// Marks a retried dead letter as a placeholder, if `refusal` says that its record was oversized.
     pub(crate) fn marked(message: Message, refusal: &Refusal) -> Message {
         if *refusal == Self::refusal() { Message { properties: mark(), ..message } } else { message }
     }

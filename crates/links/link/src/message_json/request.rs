@@ -1,4 +1,4 @@
-//! A message as a program writes it in a request: its payload may be any JSON, `null` stands for a default, and an error names its field.
+//! Parses the messages in an HTTP publish request. A payload may be any JSON, `null` stands for a default, and each error names its field.
 
 use std::collections::BTreeMap;
 
@@ -53,7 +53,7 @@ pub fn read(json: &str) -> Result<(Option<String>, Message), MessageError> {
     let message = MessageJson {
         topic: field("topic", Some(fields.topic))?.unwrap_or_default(),
         payload: match fields.payload {
-            // Its bytes stay as they are, so that no number is rounded and a signature still holds.
+            // Keep a JSON payload byte for byte, so that no number is rounded and a signature stays valid.
             Some(json) if !json.get().starts_with('"') => Some(json.get().to_owned()),
             text => field("payload", text)?,
         },
@@ -69,7 +69,7 @@ pub fn read(json: &str) -> Result<(Option<String>, Message), MessageError> {
 /// The JSON of each message of a batch.
 ///
 /// # Errors
-/// It is no batch.
+/// The JSON is not an object with just the list `messages`.
 pub fn split_batch(json: &str) -> Result<Vec<&str>, MessageError> {
     if json.trim_start().starts_with('[') {
         return Err(MessageError::ListAsBatch);
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_json_payload_keeps_its_bytes() {
+    fn json_payload_is_kept_byte_for_byte() {
         for payload in [r#"{"b": 1.10, "a": 12345678901234567890123}"#, "[1]", "21.5", "false"] {
             let json = format!(
                 r#"{{"topic": "t", "payload": {payload}, "key": 7, "retain": null, "properties": {{"user": null}}}}"#
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn an_error_names_its_field() {
+    fn parse_error_names_the_invalid_field() {
         for (more, name) in [
             (r#""qos": "1""#, "qos: "),
             (r#""retain": 1"#, "retain: "),
@@ -126,7 +126,7 @@ mod tests {
             let error = read(&format!(r#"{{"topic": "t", "payload": "", {more}}}"#)).expect_err("refused");
             assert!(error.to_string().contains(name), "{error}");
         }
-        // An empty retained payload would delete the topic's value.
+        // A `null` payload must not default to empty, because an empty retained payload would delete the topic's retained message.
         assert!(read(r#"{"topic": "t", "payload": null}"#).is_err());
     }
 }

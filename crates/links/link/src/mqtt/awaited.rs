@@ -4,22 +4,22 @@ use std::fmt;
 
 use quartet_packet::{PacketId, TopicFilter};
 
-/// An answer that the other broker owes. Its text names the packet that the link has sent.
+/// An acknowledgement that the link awaits from the other broker. `Display` names the packet that the link has sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Awaited {
     /// SUBACK or UNSUBACK, for a packet that begins with this filter.
     Subscription(TopicFilter),
-    /// PUBACK.
+    /// The PUBACK for a PUBLISH at QoS 1.
     PubAck {
-        /// The position of the message.
+        /// The message's sequence number in the link.
         position: u64,
     },
-    /// PUBREC.
+    /// The PUBREC for a PUBLISH at QoS 2.
     PubRec {
-        /// The position of the message.
+        /// The message's sequence number in the link.
         position: u64,
     },
-    /// PUBCOMP.
+    /// The PUBCOMP for the PUBREL with this identifier.
     PubComp(PacketId),
 }
 

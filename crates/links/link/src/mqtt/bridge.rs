@@ -21,13 +21,14 @@ use crate::error::{BridgeError, ForbiddenMessage, Stall};
 use crate::plan::BRIDGED;
 use crate::{Record, Refusal, SessionEvent, Shape};
 
-/// Most filters of one SUBSCRIBE or UNSUBSCRIBE: the limit of AWS IoT.
+/// Maximum number of filters in one SUBSCRIBE or UNSUBSCRIBE. This is the limit of AWS IoT.
 const FILTERS_AT_ONCE: usize = 8;
 
-/// No further message is prepared while this many bytes of them wait for the socket.
+/// No further PUBLISH is prepared while this many payload bytes wait for the socket.
 const OUTPUT_BYTES: usize = 256 << 10;
 
-/// With so many bytes of records that wait, a line stays busy until the next ones are read.
+/// The bridge asks for more records while fewer than this many bytes wait to be sent. That keeps the network busy until the next records
+/// are read.
 const WAITING_BYTES: usize = 4 << 20;
 
 /// A command for the link's session.
@@ -37,29 +38,29 @@ pub enum BridgeCommand {
     Acknowledge(Vec<Ack>),
     /// A message of the other broker.
     Publish {
-        /// The other broker's identifier; `None` at QoS 0.
+        /// The packet identifier that the other broker has chosen; `None` at QoS 0.
         packet_id: Option<PacketId>,
         /// The message's DUP flag. After a restart, Mosquitto publishes messages again that it has released.
         dup: bool,
-        /// The message, with its topic of this side.
+        /// The message, with its topic translated for this cluster.
         message: Message,
         /// Whether the message is published here.
         verdict: PublishVerdict,
     },
 }
 
-/// What the runner has to do.
+/// The I/O that the bridge asks its caller, the link's runner, to perform.
 #[derive(Debug, Default)]
 pub struct BridgeOutput {
-    /// For the other broker, in order.
+    /// Packets to send to the other broker, in order.
     pub packets: Vec<Packet>,
-    /// For the session, in order.
+    /// Commands to propose for the link's session, in order.
     pub commands: Vec<BridgeCommand>,
-    /// The number of messages that have arrived, in either direction.
+    /// The number of messages delivered, in either direction.
     pub carried: u64,
     /// The number of messages that `--where` has left out.
     pub filtered: u64,
-    /// For each message of the other broker that is refused for good, why.
+    /// One error text for each incoming message that was refused permanently.
     pub refused: Vec<String>,
     /// Records for the link's dead letters. Report each to [`Bridge::dead_letter`] once the log has it.
     pub dead_letters: Vec<(Record, Refusal)>,
@@ -90,27 +91,29 @@ impl BridgeOutput {
     }
 }
 
-/// The handshakes of one connection.
+/// The state machine of one connection to another broker. It does no I/O.
 #[derive(Debug)]
 pub struct Bridge {
     outgoing: Outgoing,
-    /// How many of the subscriptions and then of the retired filters the broker has confirmed. Nothing is published before the last, so
-    /// that no identifier is used twice.
+    /// The number of filters that the broker has acknowledged: first the subscribed, then the unsubscribed ones. Records are published only
+    /// after the last, so that no packet identifier is used twice.
     confirmed: usize,
-    /// The broker's identifiers that the session holds since an earlier connection.
+    /// The identifiers of incoming QoS 2 messages from an earlier connection that still await PUBREL.
     inherited: BTreeSet<PacketId>,
-    /// The inherited identifiers that the broker has forgotten. They are released here, and the broker gets no PUBCOMP.
+    /// QoS 2 identifiers from an earlier connection that the other broker has forgotten. They are released locally, and the broker gets no
+    /// PUBCOMP.
     forgotten: BTreeSet<PacketId>,
-    /// The broker's packets that the session has not answered yet.
+    /// The number of the other broker's packets that the link's session has not answered yet.
     unanswered: usize,
-    /// One side had no room for a message, which only the next connection can repeat. No new handshake begins, and the open ones are
-    /// completed, so that their messages are not repeated with it.
+    /// Set when either side had no capacity for a message, which can only be resent on a new connection. No new handshake begins, and the
+    /// open ones are completed, so that their messages are not resent too.
     full: Option<BridgeError>,
     output: BridgeOutput,
 }
 
 impl Bridge {
-    /// Begins after the broker's CONNACK. `unreleased` are the identifiers that the session holds; `free` is not in flight.
+    /// Creates the bridge after the other broker's CONNACK. `unreleased` are the incoming QoS 2 identifiers that await PUBREL. `free` is an
+    /// unused identifier for SUBSCRIBE and UNSUBSCRIBE.
     #[must_use]
     pub fn new(
         plan: MqttPlan,
@@ -139,12 +142,12 @@ impl Bridge {
         if let Some(topic) = state_topic {
             bridge.output.publish(Publish { retain, ..Publish::new(topic, "1".into()) });
         }
-        // Also if the session is present: the runner that created it may have died before its SUBSCRIBE.
+        // Subscribe even if the session is present: the runner that created it may have died before its SUBSCRIBE.
         bridge.change_subscriptions(free);
         bridge
     }
 
-    /// What has to be done since the last call.
+    /// Takes the output that has accumulated since the last call.
     pub fn take_output(&mut self) -> BridgeOutput {
         std::mem::take(&mut self.output)
     }
@@ -178,7 +181,7 @@ impl Bridge {
         }
     }
 
-    /// Whether few bytes of records wait for the broker, so that it should get more.
+    /// Whether the bridge needs more records to send: less than `WAITING_BYTES` are waiting.
     #[must_use]
     pub fn wants_records(&self) -> bool {
         self.outgoing.waiting_bytes < WAITING_BYTES
@@ -219,12 +222,13 @@ impl Bridge {
         }
     }
 
-    /// The log has this record of [`BridgeOutput::dead_letters`].
+    /// Reports that this record from [`BridgeOutput::dead_letters`] is committed to the log, which ends its handshake.
     pub fn dead_letter(&mut self, record: &Record) {
         self.outgoing.leave_out(record, Undelivered::Refused.code(), &mut self.output);
     }
 
-    /// Whether rejected messages wait, and none is on its way. Call [`no_later_message`](Self::no_later_message) if that lasts.
+    /// Whether messages were rejected, and no later message is in flight to test the broker. Call
+    /// [`no_later_message`](Self::no_later_message) if that lasts.
     #[must_use]
     pub fn is_in_doubt(&self) -> bool {
         self.outgoing.is_in_doubt()
@@ -236,7 +240,8 @@ impl Bridge {
         self.outgoing.is_moving
     }
 
-    /// No later message has come. Returns why the link stands still, if it does; then call [`try_again`](Self::try_again) after a pause.
+    /// Reports that no new message has arrived to test the broker after a rejection. If the link is stalled, returns why; then call
+    /// [`try_again`](Self::try_again) after a pause.
     pub fn no_later_message(&mut self) -> Option<Stall> {
         self.outgoing.no_later_message(&mut self.output)
     }
@@ -260,7 +265,8 @@ impl Bridge {
         })
     }
 
-    /// What the next connection has to know. The broker `has_closed` this one, or `is_silent` on what is [awaited](Self::awaited).
+    /// Returns the retry state for the next connection. `has_closed` means that the broker closed this connection, and `is_silent` that it
+    /// never sent the [awaited](Self::awaited) answer.
     #[must_use]
     pub fn into_history(self, has_closed: bool, is_silent: bool) -> BridgeHistory {
         self.outgoing.into_history(has_closed, is_silent)
@@ -270,7 +276,7 @@ impl Bridge {
         self.full = self.outgoing.answered(kind, packet_id, reason, &mut self.output).or(self.full.take());
     }
 
-    /// Handles a PUBLISH of the broker. With a `fault` it is refused.
+    /// Handles a PUBLISH from the other broker. If `fault` is set, the message breaks a rule of this cluster and is refused.
     ///
     /// # Errors
     /// Why the connection must end.
@@ -288,7 +294,7 @@ impl Bridge {
             return Ok(());
         }
         let plan = &self.outgoing.plan;
-        // A subscription may be wider than the filters, or of an earlier definition.
+        // Check the topic again: a subscription may be wider than the configured filters, or left over from an earlier definition.
         let is_wanted = plan.remote_filters.iter().any(|filter| matches(filter, &remote));
         let local = with_prefix(&remote, &plan.remote_prefix, &plan.local_prefix);
         let (topic, verdict) = match local.filter(|topic| is_wanted && !topic.is_reserved()) {
@@ -312,7 +318,7 @@ impl Bridge {
         Ok(())
     }
 
-    /// The session answers a packet of the broker.
+    /// Handles the local session's answer to a packet of the other broker, and forwards the acknowledgement.
     fn answer(&mut self, answer: &ServerPacket) {
         let (packet, has_arrived) = match *answer {
             ServerPacket::PubAck(_, ReasonCode::QuotaExceeded)
@@ -346,7 +352,8 @@ impl Bridge {
         self.output.packets.extend(packet);
     }
 
-    /// Whether the next filters are subscribed, and these. Those of earlier definitions end last, so that no message is lost in between.
+    /// Returns the next filters to send, with `true` for SUBSCRIBE and `false` for UNSUBSCRIBE. Old filters are unsubscribed last, so that
+    /// no message is lost in between.
     fn next_filters(&self) -> (bool, &[quartet_packet::TopicFilter]) {
         let MqttPlan { subscriptions, retired, .. } = &self.outgoing.plan;
         let (subscribes, rest) = match self.confirmed.checked_sub(subscriptions.len()) {
