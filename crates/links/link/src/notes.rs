@@ -1,4 +1,5 @@
-//! Notes of a link that are JSON, and among them what its target or source has lost.
+//! Reads and writes a link's notes (its replicated key-value entries) as JSON, including the record of data that its target or source has
+//! lost.
 
 use quartet_broker::LinkNote;
 use serde::de::DeserializeOwned;
@@ -7,10 +8,11 @@ use serde::{Deserialize, Serialize};
 use crate::one_line;
 
 const LOST: &str = "lost";
-/// A note of its own, so that an operator never overwrites a loss that comes at the same time.
+/// The key for the losses that an operator has dismissed. It is separate from `LOST`, so that a dismissal never overwrites a concurrent
+/// loss.
 const DISMISSED: &str = "dismissed";
 
-/// A note with this value.
+/// Builds a note that stores `value` as JSON under `key`.
 pub fn note(key: &str, value: &impl Serialize) -> LinkNote {
     LinkNote { key: key.to_owned(), value: serde_json::to_vec(value).unwrap_or_default().into() }
 }
@@ -21,16 +23,17 @@ pub fn read_note<T: DeserializeOwned>(value: &[u8]) -> Option<T> {
     serde_json::from_slice(value).ok()
 }
 
-/// A target has lost what the link had written, or a source what the link had not read yet.
+/// Data loss outside the cluster: a target has lost messages that the link had written, or a source has lost records that the link had not
+/// read yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Loss {
-    /// The positions or offsets; 0 if that is unknown.
+    /// The number of lost messages or Kafka offsets; 0 if unknown.
     pub count: u64,
     /// What has happened, and where.
     pub what: String,
 }
 
-/// All losses of a link.
+/// The total of the data that a link's target or source has lost, and how much of it an operator has dismissed.
 #[derive(Clone, Debug, Default)]
 pub struct Losses {
     all: Sum,
@@ -44,20 +47,21 @@ struct Sum {
 }
 
 impl Losses {
-    /// Reads the notes that `value` finds by their key.
+    /// Loads the losses from the link's notes. `value` looks up a note by its key.
     pub fn read<V: AsRef<[u8]>>(value: impl Fn(&str) -> V) -> Self {
         let [all, dismissed] =
             [LOST, DISMISSED].map(|key| read_note(value(key).as_ref()).unwrap_or_default());
         Self { all, dismissed }
     }
 
-    /// The count since the link was added.
+    /// The number of messages lost since the link was added.
     #[must_use]
     pub fn total(&self) -> u64 {
         self.all.count
     }
 
-    /// The count since the last dismissal, with the words of the last loss.
+    /// The number of messages lost since an operator last dismissed the losses, with the description of the latest loss. `None` if there is
+    /// no new loss.
     #[must_use]
     pub fn open(&self) -> Option<Loss> {
         (self.all != self.dismissed).then(|| Loss {
@@ -66,14 +70,14 @@ impl Losses {
         })
     }
 
-    /// The note that adds a loss. `None` if an earlier attempt has added it.
+    /// Returns the updated note that includes `loss`. `None` if an earlier attempt has already recorded this loss.
     #[must_use]
     pub fn add(&self, loss: &Loss) -> Option<LinkNote> {
         let sum = Sum { count: self.all.count.saturating_add(loss.count), last: one_line(&loss.what) };
         (sum.last != self.all.last).then(|| note(LOST, &sum))
     }
 
-    /// The note that dismisses all of these.
+    /// Returns the note that marks all losses so far as dismissed by an operator.
     #[must_use]
     pub fn dismiss(&self) -> LinkNote {
         note(DISMISSED, &self.all)

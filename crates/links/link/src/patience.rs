@@ -1,8 +1,8 @@
-//! When a link waits for its target, before it asks whose fault a failure is (`fault.rs`).
+//! Decides how long a link waits for a failing target to recover, before it looks for a bad message (`fault.rs`).
 //!
-//! A target that says "later" is believed. So is one that is *flaky*: other messages have got the same answer, and then succeeded. The batch
-//! is then sent again unchanged until the link's patience is spent. That happens once for an outage. A *place* of the target, a topic or a
-//! URL, whose messages fail while others succeed is *sick*, and is not waited for.
+//! The link waits if the target reports a temporary error, or is *flaky*: other messages have got the same error and then succeeded. The
+//! batch is resent unchanged for up to the link's *patience* (`--patience`), once per outage. A destination at the target (a *place*: a
+//! topic or a URL) whose messages fail while others succeed is *sick*, and the link does not wait for it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -10,65 +10,69 @@ use std::time::Duration;
 
 use crate::{Hint, Rejection};
 
-/// The wait for a target that may be flaky: some eight tries, which one bad server of two passes.
+/// How long a batch is retried if the target is not yet known to be flaky. That gives about eight tries, enough if one of two servers is
+/// bad.
 const GRACE: Duration = Duration::from_secs(10);
 
-/// A target is flaky after so many recoveries from one answer. A single one may be the end of an outage.
+/// A target counts as flaky after it has recovered this many times from the same error code. A single recovery may be the end of an outage.
 const RECOVERIES: u32 = 2;
 
-/// It is steady again after so many successes in a row.
+/// A target no longer counts as flaky after this many successes in a row.
 const STEADY: u32 = 100;
 
-/// What was learnt about the target holds for the link's patience, and at least this long.
+/// The minimum time for which a target's failures and recoveries are remembered. A longer `--patience` extends it.
 const SHORTEST_MEMORY: Duration = Duration::from_secs(600);
 
-/// A place stays sick for this long while no message of its topic succeeds. Some devices report once a day.
+/// How long a failing destination (a topic or URL) is remembered while no message of its topic succeeds. Some devices report only once a
+/// day.
 const LONGEST_SICKNESS: Duration = Duration::from_hours(48);
 
-/// Most sick places, and most of their topics, at about 50 bytes each. Further ones get all tries.
+/// Maximum number of failing destinations, and of their topics, that are remembered, at about 50 bytes each. Messages for further
+/// destinations get all the usual tries.
 const MOST_SICK: usize = 65_536;
 
-/// The pause between two tries doubles from the first to the second.
+/// The pause between two tries doubles from the start of this range up to its end.
 const PAUSES: RangeInclusive<Duration> = Duration::from_millis(50)..=Duration::from_secs(10);
 
-/// What follows a failure.
+/// What the link does after the target has rejected a batch.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// Send the batch again after this pause. The text is for the status.
+    /// Send the batch again after this pause. The text explains the wait in the link's status.
     Wait(Duration, String),
-    /// Find out whose fault it is.
+    /// Find out whether a message or the target is at fault.
     Search,
-    /// The same for messages that were waited for: that has been their repetitions.
+    /// Search for a bad message without first repeating the batch, because the link has already waited and retried.
     SearchNow,
-    /// The same without pauses, or a sick place would fill the link.
+    /// Search for a bad message without the long pauses. Otherwise a destination that keeps failing would fill the link's queue.
     SearchQuickly,
 }
 
 /// The failures of a target over time. All times count from the start of the runner.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Patience {
-    /// With zero the link never waits.
+    /// The longest wait for a failing target (`--patience`). With zero the link never waits.
     pub(crate) limit: Duration,
     pub(crate) now: Duration,
-    /// When the present run of failures began, and its length.
+    /// When the current run of failures began, and the number of tries in it.
     failing: Option<(Duration, u32)>,
-    /// Until when the patience is spent, and the grace.
+    /// After a wait of the full `limit` has run out, no other is granted until this time. `grace_spent` does the same for the short wait
+    /// `GRACE`.
     spent: Duration,
     grace_spent: Duration,
-    /// The last position that has had its wait.
+    /// The last position of the latest batch whose wait has run out.
     waited: u64,
-    /// Whether a message was at fault since then. If none was, the outage was only long.
+    /// Whether a message was found at fault since the full wait ran out. If none was, the cause was only a long outage.
     has_blamed: bool,
     /// The batches that have failed since the last recovery, by their first position. The link's window bounds them.
     failed: BTreeMap<u64, FailedBatch>,
-    /// For each code: the number of recoveries, and the time of the last.
+    /// For each error code: how often a batch has succeeded after that error, and when it last did.
     recoveries: BTreeMap<u16, (u32, Duration)>,
     successes: u32,
-    /// For each place and code: the messages that were at fault, and the time of the last.
+    /// For each destination hash and error code: how many messages were found at fault, and when the last one was.
     sick: BTreeMap<(u64, u16), (u32, Duration)>,
-    /// The topics of those messages, until one of theirs succeeds.
+    /// The topic hashes of the messages counted in `sick`. A topic is removed when one of its messages succeeds.
     sick_topics: BTreeSet<u64>,
-    /// The number of times that the target has said "later".
+    /// How often the target has reported a temporary error.
     pub(crate) postponements: u64,
 }
 
@@ -76,7 +80,7 @@ pub(crate) struct Patience {
 struct FailedBatch {
     last: u64,
     code: u16,
-    /// The topic and the place of its first message.
+    /// The hash of the topic of the batch's first message. `place` is the hash of that message's destination.
     topic: u64,
     place: u64,
 }
@@ -86,12 +90,12 @@ impl Patience {
         self.limit.max(SHORTEST_MEMORY)
     }
 
-    /// A count, unless it was too old at the time `at`.
+    /// Returns the count of a `(count, last update)` pair, or 0 if the update is older than `memory()` at the time `at`.
     fn recent(&self, count: Option<&(u32, Duration)>, at: Duration) -> u32 {
         count.filter(|(_, last)| at < *last + self.memory()).map_or(0, |(count, _)| *count)
     }
 
-    /// The messages of a place that were at fault with this code.
+    /// How many messages for the destination `place` were recently found at fault with this error code.
     fn faults(&self, topic: u64, place: u64, code: u16) -> u32 {
         let memory = self.memory().max(if self.sick_topics.contains(&topic) {
             LONGEST_SICKNESS
@@ -104,7 +108,8 @@ impl Patience {
             .map_or(0, |(count, _)| *count)
     }
 
-    /// The target has rejected the batch with these positions, and these hashes of topics.
+    /// Records that the target has rejected a batch, and decides whether to wait or to search for a bad message. `topics` are the hashes of
+    /// the batch's topics.
     pub(crate) fn rejected(
         &mut self,
         positions: RangeInclusive<u64>,
@@ -165,7 +170,7 @@ impl Patience {
         Verdict::Wait(pause.max(hint.wait()), text)
     }
 
-    /// The target has taken the batch with these positions.
+    /// Records that the target has accepted the batch with these positions.
     pub(crate) fn succeeded(&mut self, positions: RangeInclusive<u64>, topics: impl Iterator<Item = u64>) {
         if !self.sick_topics.is_empty() {
             topics.for_each(|topic| _ = self.sick_topics.remove(&topic));
@@ -185,12 +190,12 @@ impl Patience {
         }
     }
 
-    /// The message at this position is at fault.
+    /// Records that the message at `position`, and not the target, has caused a failure.
     pub(crate) fn blamed(&mut self, position: u64) {
         (self.failing, self.has_blamed) = (None, true);
         let Some(FailedBatch { code, topic, place, .. }) = self.failed.remove(&position) else { return };
         let faults = self.faults(topic, place, code);
-        // A place is sick only when the whole patience was in vain.
+        // Mark a destination as failing only after the link has waited for the full `limit` without success.
         if faults == 0 && self.now >= self.spent {
             return;
         }
@@ -207,7 +212,7 @@ impl Patience {
         }
     }
 
-    /// All messages up to this position are done.
+    /// Forgets the failed batches up to position `until`, because all those messages are done.
     pub(crate) fn passed(&mut self, until: u64) {
         self.failed.retain(|first, _| *first > until);
         if until >= self.waited && !self.has_blamed {
@@ -221,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_device_that_reports_seldom_is_waited_for_again_only_after_a_success() {
+    fn link_does_not_wait_again_for_a_failing_topic_until_one_of_its_messages_succeeds() {
         let mut patience = Patience { limit: Duration::from_mins(15), ..Patience::default() };
         let waits = |patience: &mut Patience, position, minute| {
             patience.now = Duration::from_mins(minute);

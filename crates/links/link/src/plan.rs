@@ -1,4 +1,4 @@
-//! A checked definition.
+//! Validates a link's definition, and turns it into the `LinkPlan` that is run.
 
 use std::time::Duration;
 
@@ -15,26 +15,26 @@ use crate::postgres::PostgresPlan;
 use crate::sparkplug::topics::{IsTenant, whole_nodes};
 use crate::{Field, LinkDefinition, Shape, TargetUrl, check_name};
 
-/// Most filters in each direction. One log entry subscribes to all of them.
+/// Maximum number of topic filters in each direction. One log entry subscribes to all of them.
 const MAXIMUM_FILTERS: usize = 64;
-/// Most messages of a batch. Larger ones are no faster.
+/// Maximum number of messages in a batch. Larger batches are no faster.
 const LARGEST_BATCH: u16 = 4096;
-/// The default for HTTP: web frameworks limit a request, some to 100 kB.
+/// Default messages per batch for HTTP. It is small because web frameworks limit a request, some to 100 kB.
 const HTTP_BATCH: u16 = 100;
 /// Default messages per batch for PostgreSQL: its commits are cheap, and the acknowledgements of a larger batch delay clients.
 const POSTGRESQL_BATCH: u16 = 1024;
-/// A batch is one log entry, which delays clients.
+/// Default messages per batch for publishing in this cluster. A batch is one log entry, and a large entry delays clients.
 const LOCAL_BATCH: u16 = 256;
-/// After 30 s without a batch, the status calls a link stuck.
+/// The maximum of `--linger`. It stays below the 30 s without a batch after which the status reports a link as stuck.
 const LONGEST_LINGER: Duration = Duration::from_secs(20);
 
-/// A message that waits for longer than this has stopped its link as good as for ever.
+/// The maximum of `--patience`. A message that waited for longer would in effect stop its link for ever.
 const LONGEST_PATIENCE: Duration = Duration::from_hours(30 * 24);
 
-/// What a link does.
+/// A link's definition in validated and parsed form.
 #[derive(Clone, Debug)]
 pub struct LinkPlan {
-    /// What the operator wrote.
+    /// The definition as the operator wrote it.
     pub definition: LinkDefinition,
     /// Where the target is.
     pub url: TargetUrl,
@@ -42,11 +42,11 @@ pub struct LinkPlan {
     pub filters: Vec<TopicFilter>,
     /// How the link filters and transforms the content of messages.
     pub shape: Shape,
-    /// Most messages of a batch.
+    /// Maximum number of messages in a batch.
     pub batch: u16,
     /// How long a batch may wait to fill.
     pub linger: Duration,
-    /// See [`LinkDefinition::patience`].
+    /// How long messages wait for a failing target to recover; `None` for the default. See [`LinkDefinition::patience`].
     pub patience: Option<Duration>,
     /// The part that depends on the kind of target.
     pub target: TargetPlan,
@@ -55,7 +55,7 @@ pub struct LinkPlan {
 /// The kinds of targets.
 #[derive(Clone, Debug)]
 pub enum TargetPlan {
-    /// A table.
+    /// A PostgreSQL table.
     Postgres(PostgresPlan),
     /// Kafka topics.
     Kafka(KafkaPlan),
@@ -73,7 +73,7 @@ impl LinkPlan {
     /// Checks the definition of the link `name`.
     ///
     /// # Errors
-    /// The first fault, in one line.
+    /// The first problem found in the definition.
     pub fn new(name: &str, definition: LinkDefinition) -> Result<Self, DefinitionError> {
         check_name("link", name)?;
         let url = TargetUrl::parse(definition.from.as_ref().unwrap_or(&definition.to))?;
@@ -104,7 +104,8 @@ impl LinkPlan {
         }
         let filters = filters(&definition.filters, definition.local_prefix.as_deref())?;
         let mut shape = Shape::new(&definition)?;
-        // A row of a metric has no topic, and two tenants may have edge nodes with equal names.
+        // Sparkplug metrics of tenants need a tenant column: their rows have no topic, and two tenants may have edge nodes with equal
+        // names.
         shape.refuses_tenants = shape.decodes
             && !definition.has_one_namespace()
             && matches!(&target, TargetPlan::Postgres(plan) if plan.tenant_column().is_none());
@@ -120,10 +121,11 @@ impl LinkPlan {
         })
     }
 
-    /// Refuses jq or a URL that would not do what it says. A link that an earlier release has added keeps running with it.
+    /// Extra checks for a new definition: rejects a jq expression or a URL that would not behave as written. Links that an earlier release
+    /// has added keep running without these checks.
     ///
     /// # Errors
-    /// What to write instead.
+    /// An expression or the URL is misleading. The error says what to write instead.
     pub fn check_new(&self) -> Result<(), DefinitionError> {
         if let TargetPlan::Http(plan) = &self.target {
             plan.check_new()?;
@@ -155,7 +157,7 @@ impl LinkPlan {
         format!("{} {}://", if self.definition.from.is_some() { "from" } else { "to" }, self.url.scheme)
     }
 
-    /// The subscriptions that its session at another broker may have, the newest first.
+    /// The subscriptions that the link may have at another broker: the current ones, and then those of earlier definitions.
     #[must_use]
     pub fn remote_subscriptions(&self) -> Vec<TopicFilter> {
         match &self.target {
@@ -164,7 +166,8 @@ impl LinkPlan {
         }
     }
 
-    /// Continues a session at another broker that has these subscriptions. The link ends those that it does not need.
+    /// Takes the subscriptions that earlier definitions have made at the other broker, and marks those that are no longer needed for
+    /// UNSUBSCRIBE.
     pub fn retire(&mut self, mut earlier: Vec<TopicFilter>) {
         let TargetPlan::Mqtt(plan) = &mut self.target else { return };
         earlier.retain(|filter| !plan.subscriptions.contains(filter));
@@ -173,16 +176,18 @@ impl LinkPlan {
         plan.retired = earlier;
     }
 
-    /// The window of its session: the next batch arrives while one is written.
+    /// Maximum number of unacknowledged messages in the link's session. It holds at least two batches, so that the next arrives while one
+    /// is written.
     #[must_use]
     pub fn window(&self) -> u16 {
         2 * self.batch.max(HTTP_BATCH)
     }
 
-    /// The filters of its session, without those for certificates. A runner of 0.5.0 would write all that it gets.
+    /// The filters to which the link's session subscribes, without those for Sparkplug certificates. A decoding link widens them to whole
+    /// edge nodes, but only if the cluster version allows it: a node of 0.5.0 would write the extra messages too.
     #[must_use]
     pub fn subscriptions(&self, cluster_version: u16, is_tenant: IsTenant<'_>) -> Vec<TopicFilter> {
-        // With a wider filter, `last:N` would count other messages.
+        // Do not widen the filter with `--since last:N`, because other messages would then count towards N.
         let counts = self.definition.since.as_ref().is_some_and(|since| since.starts_with("last"));
         let is_wide = self.shape.decodes && !counts && Capability::LinkHistory.is_in(cluster_version);
         self.filters
@@ -191,15 +196,15 @@ impl LinkPlan {
             .collect()
     }
 
-    /// The options of its session's subscriptions.
+    /// The options of the link's subscriptions in this cluster.
     #[must_use]
     pub fn options(&self) -> SubscriptionOptions {
         match self.target {
             TargetPlan::Mqtt(_) => BRIDGED,
-            // Positions prevent duplicates, so one acknowledgement is enough.
+            // QoS 1 is enough, because duplicates are recognised by their position (their sequence number in the link).
             _ => SubscriptionOptions {
                 qos: QoS::AtLeastOnce,
-                // For the certificates of edge nodes that were born before the link.
+                // A Sparkplug link needs the retained birth certificates of edge nodes that came online before the link was added.
                 retain_handling: if self.shape.decodes {
                     RetainHandling::SendIfNew
                 } else {
@@ -264,7 +269,7 @@ fn patience(text: &str) -> Result<Duration, DefinitionError> {
 fn check_stream(definition: &LinkDefinition) -> Result<(), DefinitionError> {
     match &definition.from_stream {
         None if definition.since.is_some() => Err(DefinitionError::SinceWithoutStream),
-        // Each filter would go through the past on its own, so a message could come twice.
+        // Each filter would replay the stream separately, so a message could be delivered twice.
         Some(_) if definition.filters.len() != 1 => Err(DefinitionError::StreamNeedsOneFilter),
         Some(name) => Ok(check_name("stream", definition.stream_of_tenant().map_or(name, |(_, own)| own))?),
         None => Ok(()),
@@ -304,7 +309,7 @@ pub(crate) fn filters(texts: &[String], prefix: Option<&str>) -> Result<Vec<Topi
         (Ok(filter), _) if filter.is_shared() => {
             Err(DefinitionError::SharedFilter { text: text.clone(), pattern: filter.pattern().to_owned() })
         }
-        // The prefix without its `/` is a single topic that gets another name.
+        // A filter must begin with the prefix. It may also equal the prefix without its `/`, which renames that single topic.
         (_, Some(prefix)) if !text.starts_with(prefix) && prefix.strip_suffix('/') != Some(text) => {
             Err(DefinitionError::FilterOutsidePrefix { text: text.clone(), prefix: prefix.to_owned() })
         }

@@ -12,21 +12,21 @@ use column::check_identifier;
 pub use connection::{ChannelBinding, ConnectionPlan, SslMode};
 pub use value::ColumnType;
 
-/// PostgreSQL's names have 63 bytes, and the table of refused rows has this name with `_refused`.
+/// Maximum length of a table name in bytes. PostgreSQL allows 63, and the table of refused rows appends `_refused`.
 const LONGEST_TABLE: usize = 55;
 
-/// A link to PostgreSQL.
+/// The validated settings of a link to PostgreSQL.
 #[derive(Clone, Debug)]
 pub struct PostgresPlan {
     /// How the link connects.
     pub connection: ConnectionPlan,
     /// The schema of the tables; `None`: by the user's search path.
     pub schema: Option<String>,
-    /// The table.
+    /// The name of the table that receives the messages.
     pub table: String,
     /// The columns besides the standard ones.
     pub columns: Vec<Column>,
-    /// The columns of the key of which only the latest row is kept; none if every message is a row.
+    /// The key columns of an upsert, which keeps only the latest row for each key. Empty if every message adds a row.
     pub upsert: Vec<String>,
     /// Whether each row is a metric of Sparkplug.
     pub has_metrics: bool,
@@ -71,7 +71,7 @@ impl PostgresPlan {
         Ok(Self { connection, schema, table, columns, upsert, has_metrics })
     }
 
-    /// The column that keeps the rows of tenants apart. If the table has a key, it is a part of that.
+    /// The name of the column that holds each row's tenant, if any. With an upsert key, the column must be part of that key.
     #[must_use]
     pub fn tenant_column(&self) -> Option<&str> {
         let parts_rows = |column: &&Column| {

@@ -1,4 +1,4 @@
-//! A message in a link's stream.
+//! `Record`: a message that a link delivers, with its position (its sequence number in the link).
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -23,15 +23,16 @@ pub enum SessionEvent {
 /// A message with its position and time.
 #[derive(Clone, Debug)]
 pub struct Record {
-    /// What the link's session says about it.
+    /// The delivery details from the link's session, such as position, time and packet identifier.
     pub delivery: LinkDelivery,
     /// The message as it was published.
     pub message: Arc<Message>,
     /// In a link that decodes Sparkplug: the birth that was in force at this message, and what else is known.
     pub context: Option<Arc<Context>>,
-    /// Whether this cluster has judged the message's idempotency key.
+    /// Whether this cluster has already checked the message's idempotency key for duplicates.
     pub is_key_judged: bool,
-    /// Present if its topic is a tenant's. What came before this date was of an earlier tenant with that name.
+    /// When the topic's tenant was created, or `None` if the topic has no tenant. Older messages belong to an earlier tenant with the same
+    /// name.
     pub tenant_since: Option<Timestamp>,
 }
 
@@ -49,7 +50,7 @@ impl Record {
         }
     }
 
-    /// The name of the tenant that has its topic.
+    /// The name of the tenant that owns the message's topic, if any.
     #[must_use]
     pub fn tenant(&self) -> Option<&str> {
         self.tenant_since?;
@@ -62,12 +63,12 @@ impl Record {
         self.tenant().and_then(|name| Namespace(name).seen_topic(topic)).unwrap_or_else(|| topic.clone())
     }
 
-    /// The topic, if it is one of Sparkplug. A certificate has that of its birth.
+    /// Parses the topic as a Sparkplug topic. For a birth certificate, returns the topic of the original birth.
     pub(crate) fn sparkplug(&self) -> Option<SparkplugTopic<'_>> {
         crate::sparkplug::topics::parse(self.message.topic.as_str(), self.tenant())
     }
 
-    /// Whether the link has got the record only to understand others, and does not write it.
+    /// Whether the link needs this record only to decode other Sparkplug messages, and does not write it.
     #[must_use]
     pub fn is_only_context(&self) -> bool {
         self.context.as_ref().is_some_and(|context| !context.is_written)
@@ -79,13 +80,14 @@ impl Record {
         self.delivery.position
     }
 
-    /// When the message was published, in milliseconds since 1970. A saved message is older than its delivery.
+    /// When the message was published, in milliseconds since 1970. For a message that was saved from a lost site, this is its original time
+    /// and not that of its delivery.
     #[must_use]
     pub fn date(&self) -> u64 {
         self.message.saved_at().unwrap_or(self.delivery.time).0
     }
 
-    /// The same as a time of the system.
+    /// When the message was published, as a `SystemTime`.
     #[must_use]
     pub fn time(&self) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_millis(self.date())

@@ -1,4 +1,5 @@
-//! `--decode sparkplug`: what a link knows about each record, and the record's metrics.
+//! Decodes Sparkplug B messages into metrics for links with `--decode sparkplug`, and tracks the births that define their aliases and
+//! types.
 //!
 //! ```text
 //!   record ── Births ──► its Context ──► metrics ──► columns
@@ -31,7 +32,7 @@ pub use scope::Scope;
 use crate::Record;
 use crate::error::ContentError;
 
-/// The metrics of a record. If the target `shows_deaths`, one without metrics gets a nameless one.
+/// Decodes the metrics of a record. With `shows_deaths`, a death message without metrics yields one nameless metric.
 pub(crate) fn metrics(
     record: &Record,
     shows_deaths: bool,

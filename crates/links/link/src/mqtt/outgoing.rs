@@ -1,7 +1,7 @@
 //! The messages that go to another broker on one connection, and whose fault it is if one does not arrive (`fault.rs`).
 //!
-//! A broker of 5.0 rejects a message with a reason code. An older one can only close the connection. If it does that twice at the same
-//! message, the link sends one at a time. A message at which it then closes twice more has failed alone.
+//! An MQTT 5.0 broker rejects a message with a reason code. An older broker can only close the connection. If it does that twice at the
+//! same message, the link sends messages one at a time. A message at which it then closes twice more counts as rejected.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -14,33 +14,34 @@ use crate::error::{BridgeError, Stall};
 use crate::fault::Suspects;
 use crate::{Hint, Record, Refusal, RefusalReason, Rejection, Shape};
 
-/// Open handshakes before 5.0, where a broker cannot announce its limit: Mosquitto's default.
+/// Maximum number of messages in flight before MQTT 5.0, where a broker cannot announce its limit. This is Mosquitto's default.
 const WINDOW_BEFORE_V5: usize = 20;
 
 /// How many connections in a row must end at one message before the message is suspected. A single end may be the network's fault.
 const ENDS: u32 = 2;
 
-/// What one connection leaves for the next.
+/// The retry state that is kept from one connection to the next.
 #[derive(Clone, Debug, Default)]
 pub struct BridgeHistory {
     suspects: Suspects,
-    /// The first unanswered position of the last connections, and their number.
+    /// The position of the first unacknowledged message when the last connection ended, and how many connections in a row have ended there.
     ended_at: (u64, u32),
     /// Messages up to this position are sent one at a time.
     careful_until: u64,
-    /// A message that has ended a connection with its last try.
+    /// The position of a message whose last try has ended the connection. The next connection makes it a dead letter with this refusal.
     at_fault: Option<(u64, Refusal)>,
 }
 
 impl BridgeHistory {
-    /// Whether a message waits for a later one.
+    /// Whether a rejected message waits for a later message to show whether the broker works.
     #[must_use]
     pub fn has_suspects(&self) -> bool {
         self.suspects.len() > 0
     }
 }
 
-/// A handshake, and the answer that it waits for. `PubRel` comes from the session.
+/// An open outgoing handshake, and the packet that it waits for. `PubRel` comes from the local session, and the others from the other
+/// broker.
 #[derive(Debug)]
 struct Handshake {
     awaits: AckKind,
@@ -54,7 +55,7 @@ pub(super) struct Outgoing {
     shape: Shape,
     pub(super) connack: ConnAck,
     marks: Arc<LinkMarks>,
-    /// Records that wait for a place in the broker's window. The session's window bounds them, and the suspects.
+    /// Records that wait for a free slot in the other broker's window. The session's window bounds both this queue and `suspects`.
     waiting: VecDeque<Record>,
     pub(super) waiting_bytes: usize,
     suspects: BTreeMap<u64, Record>,
@@ -98,7 +99,7 @@ impl Outgoing {
         self.waiting.push_back(record);
     }
 
-    /// The log has the broker's PUBREC.
+    /// Sends PUBREL. Called once the other broker's PUBREC is committed to the log.
     pub(super) fn release(&mut self, packet_id: PacketId, output: &mut BridgeOutput) {
         self.open.insert(packet_id, Handshake { awaits: AckKind::PubComp, record: None });
         output.packets.push(Packet::PubRel(PubRel::new(packet_id)));
@@ -151,7 +152,7 @@ impl Outgoing {
                 output.publish(publish);
             }
             Ok(Some(publish)) => {
-                // At most once: an earlier runner may have sent it.
+                // Do not resend a redelivered QoS 0 message: an earlier runner may have sent it already.
                 if !record.delivery.dup || record.message.qos > QoS::AtMostOnce {
                     output.carried += 1;
                     output.publish(publish);
@@ -173,7 +174,8 @@ impl Outgoing {
         publish.retain = message.retain && self.connack.retain_available;
         if self.plan.version.is_v5() {
             (publish.message_expiry, publish.properties) = (message.message_expiry, message.properties);
-            // The other broker sees one user, and would take equal keys of two publishers for a repeat. So the link gives its own.
+            // Replace the idempotency key with a unique one. The other broker sees the link as one user, and would treat equal keys of two
+            // publishers as a duplicate.
             if record.is_key_judged && publish.properties.last_user_property(IDEMPOTENCY_KEY).is_some() {
                 let own = record.message.id.map(|id| format!("{id}-{}", record.position()));
                 let own = own.as_deref().map(|key| (IDEMPOTENCY_KEY, key));
@@ -205,7 +207,8 @@ impl Outgoing {
         }
     }
 
-    /// The broker answers a packet of ours. A repeated answer is ignored. Returns why the connection has to end, if the broker has no room.
+    /// Handles PUBACK, PUBREC or PUBCOMP from the other broker, and ignores duplicates. Returns an error that ends the connection if the
+    /// broker cannot accept the message now.
     pub(super) fn answered(
         &mut self,
         kind: AckKind,
@@ -231,7 +234,7 @@ impl Outgoing {
             output.acknowledge(AckKind::PubRec, packet_id);
         } else {
             output.carried += 1;
-            // This ends a handshake of any QoS: the broker's may be lower than the session's.
+            // `Discard` ends the session's handshake at any QoS. The QoS towards the other broker may be lower than the session's.
             output.acknowledge(AckKind::Discard, packet_id);
         }
         None
@@ -245,7 +248,7 @@ impl Outgoing {
             if is_specific { Hint::Message } else { Hint::Open },
             format!("the other broker answers {reason:?}"),
         );
-        // Its identifier is free there now.
+        // The rejection has freed the packet identifier at the other broker, so a retry has no DUP flag.
         (record.delivery.dup, self.is_moving) = (false, false);
         match self.history.suspects.rejected(record.position(), rejection) {
             Some(refusal) => output.dead_letters.push((record, refusal)),
@@ -262,12 +265,13 @@ impl Outgoing {
         }
     }
 
-    /// Whether suspects wait, and no later message is in flight.
+    /// Whether rejected messages are waiting, and no later message is in flight to test the broker.
     pub(super) fn is_in_doubt(&self) -> bool {
         !self.suspects.is_empty() && self.open.is_empty()
     }
 
-    /// No later message has come. Returns why the link stands still, if it does.
+    /// Called when no new message has arrived after a rejection. Makes the only rejected message a dead letter if its error allows that;
+    /// otherwise returns why the link is stalled.
     pub(super) fn no_later_message(&mut self, output: &mut BridgeOutput) -> Option<Stall> {
         let (position, refusal) = match self.history.suspects.guess() {
             Some((position, rejection)) => (position, rejection.into_refusal()),
@@ -277,7 +281,7 @@ impl Outgoing {
         None
     }
 
-    /// Sends the suspects again.
+    /// Puts the rejected messages back at the front of the send queue.
     pub(super) fn try_again(&mut self) {
         self.history.suspects.pause();
         std::mem::take(&mut self.suspects)
@@ -286,7 +290,8 @@ impl Outgoing {
             .for_each(|record| self.waiting.push_front(record));
     }
 
-    /// The oldest handshake that waits for the broker: its position, or 0 behind PUBREL; its identifier; and the answer.
+    /// Returns the oldest handshake that waits for the other broker: the message's position (0 once PUBREL is sent), the packet identifier,
+    /// and the expected packet.
     pub(super) fn awaited(&self) -> Option<(u64, PacketId, AckKind)> {
         let of_broker = self.open.iter().filter(|(_, handshake)| handshake.awaits != AckKind::PubRel);
         of_broker
@@ -296,14 +301,15 @@ impl Outgoing {
             .min()
     }
 
-    /// The connection is over. The broker `has_closed` it, or has left a message unanswered, or neither.
+    /// Returns the retry state for the next connection. If the broker `has_closed` this one or `is_silent`, that may count against the
+    /// first unacknowledged message.
     pub(super) fn into_history(self, has_closed: bool, is_silent: bool) -> BridgeHistory {
         let Self { open, received, mut history, .. } = self;
         let positions =
             || open.values().filter_map(|handshake| handshake.record.as_ref()).map(Record::position);
         let Some((first, last)) = positions().min().zip(positions().max()) else { return history };
         let is_careful = first <= history.careful_until;
-        // A broker that answers nothing may only be full.
+        // Do not suspect the message if the broker answers nothing at all: the broker may only be full.
         if !(has_closed || is_silent && (is_careful || received > first)) {
             return history;
         }
@@ -324,7 +330,7 @@ impl Outgoing {
                 .rejected(first, Rejection::new(Hint::Open, answer))
                 .map(|refusal| (first, refusal));
         }
-        // The messages behind the suspect go one at a time too.
+        // Also send the messages after the suspected one singly.
         history.careful_until = last + WINDOW_BEFORE_V5 as u64;
         history
     }

@@ -20,7 +20,7 @@ pub(crate) fn disjoint(filters: &[TopicFilter]) -> Vec<TopicFilter> {
 
 /// The narrowest filter that covers both; `None` if no topic matches both.
 fn merged(one: &TopicFilter, other: &TopicFilter) -> Option<TopicFilter> {
-    // [MQTT-4.7.2-1]
+    // A wildcard in the first level does not match topics that begin with `$` [MQTT-4.7.2-1].
     if one.as_str().starts_with('$') != other.as_str().starts_with('$') {
         return None;
     }
@@ -45,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn overlapping_filters_become_one() {
+    fn overlapping_filters_are_merged_into_one_that_covers_them() {
         for (given, wanted) in [
             ("a/b a/c b/#", "a/b a/c b/#"),
             ("a/b a/# a a/b", "a/#"),

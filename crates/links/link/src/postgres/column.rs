@@ -3,12 +3,12 @@
 use crate::Field;
 use crate::error::TableError;
 
-/// Most columns. Each is a parameter of the statement, and is computed for every message.
+/// Maximum number of columns. Each is a parameter of the statement, and is computed for every message.
 const MAXIMUM_COLUMNS: usize = 100;
-/// PostgreSQL cuts longer names.
+/// Maximum length of a column name in bytes. PostgreSQL truncates longer names.
 const LONGEST_COLUMN: usize = 63;
 
-/// The types with which a link creates columns. They go into SQL as they are, so the list is closed.
+/// The types with which a link creates columns. They go into SQL unescaped, so no others are allowed.
 const TYPES: [&str; 13] = [
     "text",
     "boolean",

@@ -6,10 +6,10 @@ use crate::TargetUrl;
 use crate::error::UrlError;
 use crate::url::{choice, decoded};
 
-/// The bounds of `connect_timeout`, in seconds. It holds for each host, and the next one has to get its turn.
+/// The minimum and maximum of `connect_timeout`, in seconds. It applies to each host, and must leave time to try the next host.
 const CONNECT_SECONDS: (u64, u64) = (2, 25);
 
-/// Hints for other clients and for poolers, and what a link decides by itself.
+/// URL parameters that are accepted and ignored: hints for other clients and poolers, and settings that a link chooses itself.
 #[rustfmt::skip]
 const WITHOUT_EFFECT: [&str; 20] = [
     "pgbouncer", "supa", "connection_limit", "pool_timeout", "socket_timeout", "statement_cache_size", "uselibpqcompat", "client_encoding",
@@ -20,21 +20,21 @@ const WITHOUT_EFFECT: [&str; 20] = [
 /// How a link connects to PostgreSQL.
 #[derive(Clone, Debug)]
 pub struct ConnectionPlan {
-    /// The user.
+    /// The user name for the login.
     pub user: String,
-    /// The database.
+    /// The name of the database.
     pub database: String,
-    /// The use of TLS.
+    /// Whether TLS is used, and how the server's certificate is checked.
     pub ssl_mode: SslMode,
     /// Whether the login is tied to the TLS connection.
     pub channel_binding: ChannelBinding,
-    /// Options for the server.
+    /// The URL's `options` parameter, which is passed to the server at login.
     pub options: Option<String>,
-    /// The name that the server shows.
+    /// The name under which the server lists the connection.
     pub application_name: Option<String>,
     /// Longest wait for one host.
     pub connect_timeout: Option<Duration>,
-    /// The schema of a table that names none.
+    /// The default schema, for a table name without one.
     pub(super) schema: Option<String>,
 }
 
@@ -58,11 +58,11 @@ pub enum SslMode {
 /// PostgreSQL's `channel_binding`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ChannelBinding {
-    /// Never.
+    /// Never use channel binding.
     Disable,
     /// Use channel binding if the server supports it.
     Prefer,
-    /// Always.
+    /// Fail unless the login uses channel binding.
     Require,
 }
 

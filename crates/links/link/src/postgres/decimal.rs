@@ -1,13 +1,13 @@
-//! A number exactly as it was written.
+//! An exact decimal number, used to detect that a column would round a value.
 
-/// Most places by which an exponent moves the point. PostgreSQL judges numbers beyond that.
+/// The largest absolute exponent that is parsed here. Numbers beyond that are left for PostgreSQL to check.
 const LARGEST_EXPONENT: i64 = 1000;
 
 /// `digits` times ten to the power of `exponent`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Decimal {
     is_negative: bool,
-    /// Without zeros at either end; empty for 0.
+    /// The significant digits, without leading or trailing zeros. Empty for 0.
     digits: String,
     exponent: i64,
 }
@@ -32,12 +32,12 @@ impl Decimal {
         Some(Self { is_negative: number.starts_with('-') && !digits.is_empty(), digits, exponent })
     }
 
-    /// The places behind the point that it needs; below 0 if it ends with zeros.
+    /// The number of decimal places that the value needs. Negative for an integer that ends with zeros.
     pub(super) fn places(&self) -> i64 {
         if self.digits.is_empty() { i64::MIN } else { -self.exponent }
     }
 
-    /// The decimal times ten to the power of `shift`, without the fraction that is left then.
+    /// Returns the value times ten to the power of `shift`, truncated to an integer. `None` on overflow.
     pub(super) fn shifted(&self, shift: i64) -> Option<i128> {
         let exponent = self.exponent + shift;
         let kept = self.digits.len().saturating_sub(usize::try_from(-exponent).unwrap_or(0));
@@ -46,7 +46,7 @@ impl Decimal {
         Some(if self.is_negative { -number } else { number })
     }
 
-    /// Whether the decimal comes back from this floating-point number, if that is printed with as many digits.
+    /// Whether the float `stored` preserves this decimal: printing it, in shortest form or with as many digits, gives the same number.
     pub(super) fn survives(&self, stored: impl std::fmt::LowerExp) -> bool {
         let places = self.digits.len().saturating_sub(1);
         [format!("{stored:e}"), format!("{stored:.places$e}")]

@@ -1,5 +1,5 @@
-//! A value on its way into a column. PostgreSQL rounds and cuts some values without an error, so those are refused here. It judges all
-//! others itself.
+//! Converts a field's value to text for a PostgreSQL column. Values that PostgreSQL would silently round or truncate are rejected here. All
+//! other checks are left to PostgreSQL.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,14 +9,14 @@ use super::decimal::Decimal;
 use crate::FieldValue;
 use crate::error::ValueError;
 
-/// The first letter of a time: it is an instant, or a time on some clock.
+/// The letter that is put before a timestamp with a time zone when it is sent to the database. `LOCAL` marks a timestamp without a zone.
 const INSTANT: char = 'I';
 const LOCAL: char = 'L';
 
-/// The digits of a second that PostgreSQL stores.
+/// The number of fractional digits of a second that PostgreSQL stores.
 const MICROSECONDS: i64 = 6;
 
-/// The type of a column, below its domains.
+/// The base type of a column, with PostgreSQL domains resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ColumnType {
     /// The type's name, as `format_type` writes it without a length.
@@ -26,10 +26,11 @@ pub struct ColumnType {
 }
 
 impl ColumnType {
-    /// The text that is sent for a value. The time of publishing `may_be_cut` to the column's precision.
+    /// Converts a value to the text that is sent for this column, or `None` for NULL. `may_be_cut` allows a loss of precision, and is set
+    /// for the time of publishing.
     ///
     /// # Errors
-    /// The column would change the value.
+    /// The value does not fit the column, or would be rounded or truncated.
     pub fn text(&self, value: FieldValue, may_be_cut: bool) -> Result<Option<String>, ValueError> {
         let text = match (value, self.name.strip_suffix("[]")) {
             (FieldValue::Json(json), _) if matches!(&*self.name, "json" | "jsonb") => json,
@@ -49,7 +50,8 @@ impl ColumnType {
         }))
     }
 
-    /// The SQL that turns such a text into a value. The length of the column is left to `INSERT`, since a cast would cut the value.
+    /// Returns the SQL that converts a result of `Self::text` to the column's type. The length check is left to `INSERT`, because a cast
+    /// would truncate the value.
     #[must_use]
     pub fn sql(&self, text: &str) -> String {
         let (is_instant, time) = (format!("left({text}, 1) = '{INSTANT}'"), format!("substr({text}, 2)"));
@@ -59,7 +61,7 @@ impl ColumnType {
             "timestamp without time zone" => format!(
                 "CASE WHEN {is_instant} THEN {time}::timestamptz::timestamp ELSE {time}::timestamp END"
             ),
-            // In spring the clocks skip an hour.
+            // Fail on a local time that does not exist, because daylight saving time skips that hour.
             "timestamp with time zone" => format!(
                 "(CASE WHEN {is_instant} OR {time}::timestamptz::timestamp = {time}::timestamp THEN {time}
                   ELSE 'no such time in this zone: ' || {time} END)::timestamptz"
@@ -73,7 +75,7 @@ impl ColumnType {
     }
 
     fn array(&self, element: &str, json: &str) -> Result<String, ValueError> {
-        /// PostgreSQL's limit.
+        /// PostgreSQL's maximum number of array dimensions.
         const DIMENSIONS: usize = 6;
         if json.bytes().filter(|byte| !byte.is_ascii_whitespace()).take_while(|byte| *byte == b'[').count()
             > DIMENSIONS
@@ -101,7 +103,7 @@ impl ColumnType {
         let number = || Decimal::parse(&text);
         let precision = if self.modifier < 0 { MICROSECONDS } else { self.modifier.into() };
         match name {
-            // The commonest bad value. The database would say the same, and the batch would have to be written row by row.
+            // Text in a numeric column is the commonest bad value. If the database had to reject it, the batch would be written row by row.
             "smallint" | "integer" | "bigint" | "numeric" | "real" | "double precision"
                 if is_no_number(&text) =>
             {
@@ -134,7 +136,7 @@ impl ColumnType {
             {
                 changed("rounded")
             }
-            // It has fifteen digits for sure.
+            // A double always preserves fifteen digits, so only longer numbers need the check.
             "double precision"
                 if text.len() > 15
                     && number()
@@ -171,7 +173,8 @@ impl ColumnType {
     }
 }
 
-/// A time since 1970. Its size tells its unit: each is right until the year 2286.
+/// Formats a Unix timestamp as RFC 3339. The unit, from seconds to nanoseconds, is inferred from the number of digits, which works until
+/// the year 2286.
 fn instant(number: &Decimal) -> Option<String> {
     let whole = u128::try_from(number.shifted(0)?).ok()?;
     let shift = match whole.checked_ilog10().map_or(1, |log| log + 1) {
@@ -185,7 +188,7 @@ fn instant(number: &Decimal) -> Option<String> {
     Some(humantime::format_rfc3339_micros(SystemTime::UNIX_EPOCH + since).to_string())
 }
 
-/// `20260301`.
+/// Whether the text is certainly not a number: it has no digit, and is neither NaN nor an infinity.
 fn is_no_number(text: &str) -> bool {
     let word = text.trim().trim_start_matches(['+', '-']);
     !text.contains(|symbol: char| symbol.is_ascii_digit())

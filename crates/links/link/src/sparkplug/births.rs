@@ -21,17 +21,18 @@ use super::sequences::{self, Sequences};
 use super::timeline::{self, Event, EventKind, Timeline};
 use crate::Record;
 
-/// An NDEATH whose `bdSeq` is ahead by no more than this ends the birth too: a later one is missing, or the library counts its deaths.
-/// Any other is a late will.
+/// An NDEATH also ends the current birth if its `bdSeq` is ahead by at most this much: a later birth was missed, or the client library
+/// increments `bdSeq` for deaths. Any other mismatch is the late will of an old session.
 const MISSED_SESSIONS: u8 = 3;
 
-/// A certificate that the link has already is noted again only after so many milliseconds, since its note may be large.
+/// The minimum interval in milliseconds before a known birth certificate is written to the link's replicated notes again, because it may be
+/// large.
 const NOTED_FOR: u64 = 10_000;
 
-/// Reads a note about what the link's queue has dropped.
+/// Looks up the ranges of times or positions in which the link's queue has dropped messages of a given kind.
 pub type Drops<'a> = &'a dyn Fn(DropNote<'_>) -> Spans;
 
-/// What a link knows of its edge nodes.
+/// Tracks the births, deaths and `seq` numbers of the Sparkplug edge nodes whose messages a link decodes.
 #[derive(Debug)]
 pub struct Births {
     scope: Scope,
@@ -42,16 +43,17 @@ pub struct Births {
     newest: u64,
 }
 
-/// The certificate that would explain a record.
+/// Describes the birth certificate (the cluster's retained copy of a birth) that is needed to decode a record.
 #[derive(Debug)]
 pub struct WantedCertificate {
-    /// The topic of its birth.
+    /// The topic of the NBIRTH or DBIRTH.
     pub birth: String,
-    /// Its message must have one of these numbers: it is older than the record, and newer than each death and break.
+    /// The message numbers that the certificate may have: it must be older than the record, and newer than every death and every gap in
+    /// `seq`.
     pub numbers: Range<u64>,
 }
 
-/// A record, and the topics of the events that concern it.
+/// A Sparkplug record, with the timeline keys of its own birth, its edge node's birth, and that node's gaps in `seq`.
 struct Subject<'a> {
     record: &'a Record,
     topic: SparkplugTopic<'a>,
@@ -65,7 +67,7 @@ impl<'a> Subject<'a> {
     fn of(record: &'a Record) -> Option<Self> {
         let topic =
             record.sparkplug().filter(|topic| topic.is_birth() || !record.message.topic.is_dollar())?;
-        // That only deletes a retained message.
+        // An empty retained payload only deletes a retained message, and is no Sparkplug message.
         if record.message.retain && record.message.payload.is_empty() {
             return None;
         }
@@ -96,7 +98,7 @@ impl<'a> Subject<'a> {
 }
 
 impl Births {
-    /// Continues from the notes of earlier runners, which `notes` finds by the prefix of their keys.
+    /// Restores the state that earlier runners have stored in the link's notes. `notes` looks those up by key prefix.
     pub fn new(scope: Scope, checks_seq: bool, notes: impl Fn(&str) -> Vec<LinkNote>) -> Self {
         Self {
             scope,
@@ -107,7 +109,8 @@ impl Births {
         }
     }
 
-    /// Learns from a record, and gives it its context. If that lacks a birth, a certificate may [`recover`](Self::recover) it.
+    /// Updates the known births from a record, and sets `record.context`. If the record's birth is unknown, returns which certificate to
+    /// pass to [`recover`](Self::recover).
     pub fn explain(&mut self, record: &mut Record, drops: Drops<'_>) -> Option<WantedCertificate> {
         let (context, wanted) = match (carried::take(record, self.checks_seq), Subject::of(record)) {
             (Some(context), _) => (context, None),
@@ -121,13 +124,14 @@ impl Births {
         wanted
     }
 
-    /// Whether the link has the wanted certificate with this number, so that its payload is not needed.
+    /// Whether the link already knows the wanted certificate, whose message number is `number`. Its payload then need not be read.
     #[must_use]
     pub fn has(&self, wanted: &WantedCertificate, number: u64, record: &Record) -> bool {
         self.timeline.latest(&wanted.birth, record.position()).is_some_and(|own| own.number == number)
     }
 
-    /// Explains a record by the certificate that was wanted for it.
+    /// Sets the record's context from the birth certificate that `explain` has asked for. `payload` may be `None` if the link already knows
+    /// that certificate.
     pub fn recover(&mut self, record: &mut Record, number: u64, payload: Option<&Bytes>) {
         let Some(subject) = Subject::of(record) else { return };
         match (payload, self.latest(&subject.own, &subject)) {
@@ -153,7 +157,8 @@ impl Births {
         }
     }
 
-    /// Returns the notes that the log must have, in this order, before records go on. All records before `first_open` are done.
+    /// Returns the changed notes, which must be committed in this order before the records are delivered. All records before position
+    /// `first_open` are done.
     pub fn take_changes(&mut self, first_open: u64) -> Vec<LinkNote> {
         self.timeline.take_changes(first_open).into_iter().chain(self.sequences.take_changes()).collect()
     }
@@ -162,7 +167,8 @@ impl Births {
         self.timeline.latest(topic, subject.record.position())
     }
 
-    /// A message of a lost site comes late. It teaches nothing, and a birth that came after it does not explain it.
+    /// The context for a message that was saved from a lost site and arrives late. It does not update the known births, and is not decoded
+    /// with a birth that is newer than itself.
     fn of_saved(&self, subject: &Subject<'_>) -> Context {
         let record = subject.record;
         let in_force = self
@@ -178,7 +184,7 @@ impl Births {
         let is_live = !is_certificate && !self.scope.is_replayed(record);
         self.newest = self.newest.max(number);
         if topic.is_birth() {
-            // The certificate of a birth is the next message.
+            // Identify a birth by the message number of its certificate, which the cluster publishes directly after the birth.
             let number = number + u64::from(!is_certificate);
             if is_live {
                 self.learn(subject, EventKind::Birth, number, &record.message.payload);
@@ -189,7 +195,8 @@ impl Births {
         if is_live && !matches!(topic.kind, "NCMD" | "DCMD" | "NDEATH") {
             self.check_seq(subject, drops);
         }
-        // A retained will has the number of its CONNECT, and so looks replayed. Replays come before all live messages.
+        // A retained will gets its message number at CONNECT, and so can look like a retained replay. It is live if it follows a live
+        // message, because replays come first.
         let follows_live = topic.kind == "NDEATH"
             && self.sequences.get(&subject.node).is_some_and(|last| last.position < position);
         if (is_live || follows_live) && topic.is_death() {
@@ -219,7 +226,7 @@ impl Births {
         (context, wanted)
     }
 
-    /// Whether a retained birth with this number is newer than all that the link knows.
+    /// Whether a retained birth with this message number is newer than every known birth, death and `seq` gap of its device or edge node.
     fn is_news(&self, subject: &Subject<'_>, number: u64) -> bool {
         let is_unordered = |own: &Event| own.number == 0 && self.scope.is_replayed(subject.record);
         !self.latest(&subject.own, subject).is_some_and(is_unordered) && number > self.newest_event(subject)
@@ -233,7 +240,8 @@ impl Births {
             .unwrap_or(0)
     }
 
-    /// If nothing is known to be missing, the certificate of the link's own birth shows that this is still in force.
+    /// The lowest message number that a certificate needs to decode this record. Unless a birth is known to be missing, the certificate of
+    /// the birth that the link already has is enough: it shows that this birth is still valid.
     fn oldest_certificate(&self, subject: &Subject<'_>, gap: Option<Doubt>) -> u64 {
         let newest = self.newest_event(subject);
         let confirms = |own: &Event| {
@@ -270,7 +278,7 @@ impl Births {
         let sees_all = [("NDATA", ""), ("DBIRTH", "/+"), ("DDATA", "/+"), ("DDEATH", "/+")]
             .iter()
             .all(|(kind, device)| self.scope.has_seen(&(topic.of_node(kind) + device), before.time, now));
-        // What the link's own queue has dropped is judged by `own_gap`.
+        // A gap in `seq` that the link's own queue may have caused by dropping messages is handled by `own_gap` instead.
         let is_own = drops(DropNote::Arrivals).any_between(before.time, now)
             || has_shed(drops, before.position, before.time, record);
         if sees_all && !is_own {
@@ -293,7 +301,7 @@ impl Births {
 
     fn bury(&mut self, subject: &Subject<'_>) {
         let (is_node, cursor) = (subject.topic.device.is_none(), self.sequences.get(&subject.node));
-        // A will has the number of its CONNECT.
+        // Order the death after all known messages. Its own message number is too low, because a will gets its number at CONNECT.
         let number =
             self.newest.max(self.newest_event(subject)).max(cursor.map_or(0, |cursor| cursor.number + 1));
         let node = self.latest(&subject.node, subject).filter(|_| is_node);
@@ -306,7 +314,7 @@ impl Births {
         self.timeline.add(subject.event(EventKind::Death, number), matters);
     }
 
-    /// The last birth up to this position, unless it has ended.
+    /// Returns the birth that is valid for the subject at `position`, or the reason why there is none.
     fn in_force(&self, subject: &Subject<'_>, position: u64) -> Result<&Event, Doubt> {
         // A new tenant inherits no birth from a removed one.
         let is_own = |event: &&Event| subject.record.tenant_since.is_none_or(|since| since.0 <= event.time);
@@ -333,7 +341,7 @@ impl Births {
         self.checks_seq && self.latest(&subject.breaks, subject).is_some_and(|last| last.number >= own.number)
     }
 
-    /// Why the link itself may have missed a later birth than its own.
+    /// Returns why the link's queue or filters may have made it miss a birth newer than `own`, or `None` if there is no such reason.
     fn own_gap(&self, subject: &Subject<'_>, own: &Event, drops: Drops<'_>) -> Option<Doubt> {
         let now = subject.record.delivery.time.0;
         if self.is_broken(subject, own) {
@@ -346,7 +354,8 @@ impl Births {
         } else if has_shed(drops, own.position, own.time, subject.record) {
             Some(Doubt::Shed)
         } else {
-            // 0.5.0 has learnt only from the first certificate.
+            // A birth with number 0 was stored by 0.5.0, which learnt only from the first certificate. So a subscription to certificates is
+            // not enough for it.
             let has_seen = if own.number == 0 { Scope::has_seen } else { Scope::has_seen_births };
             (!has_seen(&self.scope, &subject.own, own.time, now)).then_some(Doubt::Unseen)
         }
@@ -375,7 +384,7 @@ impl Births {
     }
 }
 
-/// Whether the link's queue has lost waiting messages between a position with its date, and a record.
+/// Whether the link's queue has dropped queued messages between an earlier message, given by `position` and `time`, and `record`.
 fn has_shed(drops: Drops<'_>, position: u64, time: u64, record: &Record) -> bool {
     drops(DropNote::Oldest).any_between(position + 1, record.position())
         || drops(DropNote::Newest).any_between(time, record.delivery.time.0)

@@ -1,4 +1,5 @@
-//! A dead letter carries its part of its birth in user properties, since another birth may be in force at its retry.
+//! Stores the aliases and types that a Sparkplug dead letter needs in its user properties, because another birth may be valid when it is
+//! retried.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -11,13 +12,13 @@ use crate::Record;
 
 const BIRTH: &str = "quartet.birth";
 
-/// The birth from before messages went missing. It counts only if an operator has turned the check off.
+/// The user property for a birth that may be outdated, because messages went missing after it. A retry uses it only with `--no-seq-check`.
 const DOUBTED_BIRTH: &str = "quartet.birth-in-doubt";
 
-/// In Base64 so many bytes fit into one property.
+/// The number of bytes that fit into one user property after Base64 encoding.
 const PROPERTY_BYTES: usize = 48_000;
 
-/// The properties with which a record becomes a dead letter.
+/// Returns the properties for a record's dead letter: the message's own, plus the part of the Sparkplug birth that decodes it.
 pub(crate) fn with_birth(record: &Record) -> PublishProperties {
     let Some(context) = &record.context else { return record.message.properties.clone() };
     let part = || context.birth.part_for(&record.message.payload).unwrap_or_default();
@@ -36,7 +37,7 @@ pub(crate) fn with_birth(record: &Record) -> PublishProperties {
         .unwrap_or_default()
 }
 
-/// Takes the birth out of a record that was a dead letter.
+/// Removes the birth properties from a retried dead letter, and returns the context that they describe. `None` if the record has none.
 pub(super) fn take(record: &mut Record, checks_seq: bool) -> Option<Context> {
     let (mut pieces, mut others, mut doubt) = (Vec::new(), Vec::new(), None);
     for property in record.message.properties.iter() {

@@ -5,7 +5,8 @@ use quartet_sparkplug::{Metric, Value};
 
 use super::context::Context;
 
-/// The columns that tables of 0.5.0 lack. Users may have their own of these names, so a table gets them only if it has all three.
+/// The columns that tables created by 0.5.0 lack. Users may have added columns with these names, so the link writes them only if the table
+/// has all three.
 pub const STATE_COLUMNS: [&str; 3] = ["quality", "online", "problem"];
 
 /// Reads one column of a metric.
@@ -41,12 +42,13 @@ pub(crate) const COLUMNS: [(&str, &str, MetricField); 14] =
         ("problem", "text", |_, metric, _| metric.problem.clone()),
     ];
 
-/// PLCs end a string with NUL, and leave the rest of its buffer behind that. PostgreSQL takes no NUL.
+/// Returns the text before the first NUL. PLCs end a string with NUL and send the rest of the buffer too, and PostgreSQL rejects NUL in
+/// text.
 fn up_to_nul(text: &str) -> String {
     text.split('\0').next().unwrap_or_default().to_owned()
 }
 
-/// The same for each string in JSON.
+/// Truncates each string in the JSON text at its first NUL, which PostgreSQL would reject.
 fn strings_up_to_nul(json: &str) -> String {
     let (mut kept, mut is_cut, mut is_escaped) = (String::with_capacity(json.len()), false, false);
     for (at, letter) in json.char_indices() {
@@ -62,7 +64,7 @@ fn strings_up_to_nul(json: &str) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn each_string_ends_at_its_nul() {
+    fn json_strings_are_truncated_at_their_first_nul() {
         assert_eq!(super::strings_up_to_nul(r#"["a\u0000\"b\\","\\u0000",1]"#), r#"["a","\\u0000",1]"#);
     }
 }

@@ -6,22 +6,24 @@ use std::sync::{Arc, OnceLock};
 use quartet_packet::sparkplug::SparkplugTopic;
 use quartet_sparkplug::Birth;
 
-/// What the other messages of its edge node say about a record. The default is that of a record that is not written.
+/// What is needed to decode a Sparkplug record, derived from earlier messages of its edge node. The default describes a record that is not
+/// written to the target.
 #[derive(Debug, Default)]
 pub struct Context {
     pub(super) birth: Arc<Birth>,
-    /// Why the birth cannot explain this record.
+    /// Why the record cannot be decoded with `birth`, or `None` if it can.
     pub(super) doubt: Option<Doubt>,
     pub(crate) is_written: bool,
     /// Whether the record was retained or is retried, so that newer ones may have come before it.
     pub is_late: bool,
-    /// Whether the record is a death, and has ended its birth.
+    /// Whether the record is an NDEATH or DDEATH that has ended the current birth.
     pub(super) is_death: bool,
-    /// Whether the earlier values of its device or edge node are no longer current: it is such a death, or a birth that has all of them.
+    /// Whether this record makes the earlier values of its device or edge node stale: it is a death that ends the current birth, or a new
+    /// birth, which has all values.
     pub ends_values: bool,
-    /// Whether messages are missing just before it.
+    /// Whether messages of the edge node are missing just before this record.
     pub(super) follows_break: bool,
-    /// The problem of the first odd metric that the link has made something of.
+    /// Describes the first metric of this record that has a problem and was not filtered out.
     pub problem: OnceLock<String>,
 }
 
