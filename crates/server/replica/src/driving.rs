@@ -1,4 +1,5 @@
-//! The loop that drives the member: it gives it time, commands and Raft's news, and does the I/O that it asks for.
+//! The loop that drives the `Member` state machine: it feeds in the time, commands and Raft's events, and performs the I/O that the member
+//! requests.
 
 pub(crate) mod backlog;
 mod calls;
@@ -31,10 +32,11 @@ use crate::proposing::gates::Gates;
 use crate::sink::Sink;
 use crate::{Error, tick};
 
-/// Messages buffered for the connection to the leader: enough to keep it busy, few enough that a rewind takes effect soon.
+/// How many messages are buffered for the connection to the leader: enough to keep it busy, but few enough that resent commands go out
+/// soon.
 const MESSAGES_AHEAD: usize = 4;
 
-/// The loop of one replica.
+/// A replica's main loop, which performs the I/O for its `Member` state machine.
 pub(crate) struct Driver {
     pub(crate) formed: Arc<Formed>,
     pub(crate) gates: Arc<Gates>,
@@ -45,14 +47,14 @@ pub(crate) struct Driver {
 /// The I/O that is under way.
 #[derive(Default)]
 struct Work<'a> {
-    /// Each ends with an input. The member bounds their number.
+    /// Pending operations, each of which yields an input for the member. The member bounds their number.
     answers: FuturesUnordered<BoxFuture<'a, Result<Input<'static>, Error>>>,
-    /// The stream to the leader: its messages, and its call.
+    /// The stream of proposals to the leader: the sender for its messages, and the running RPC.
     stream: Option<(mpsc::Sender<proto::ProposeRequest>, BoxFuture<'a, tonic::Status>)>,
 }
 
 impl Driver {
-    /// Runs until the replica stops, or Raft or the log fails.
+    /// Drives the member until the replica stops, or Raft or the log fails.
     pub(crate) async fn run(self) {
         let Formed { shutdown, log, view, .. } = &*self.formed;
         let mut log_failed = log.failed();
@@ -64,7 +66,7 @@ impl Driver {
                 shutdown.fail(error);
             },
         }
-        // Raft's own error for a damaged log does not say what to do.
+        // Report the log's error rather than Raft's, which does not tell the operator what to do.
         if let Some(error) = log.failed().borrow().clone().filter(|_| !shutdown.stopping.is_cancelled()) {
             shutdown.fail(Error::Log(error));
         }
@@ -79,7 +81,7 @@ impl Driver {
         let mut alarm = pin!(tokio::time::sleep_until(tick::instant(tick::now())));
         loop {
             if member.read(Member::check_due) <= tick::now() {
-                // Metrics are sent when they change. This is only a safeguard.
+                // Poll the leadership as a safeguard. Normally a change in Raft's metrics triggers this.
                 self.follow_leadership();
                 leader_log.follow(&self.formed);
                 member.feed(Input::Check(&report::read(&self.formed, &self.gates)?));
@@ -112,7 +114,7 @@ impl Driver {
                 Ok(()) = metrics.changed() => self.follow_leadership(),
                 Some(Ok(_)) = has_room => {}
                 () = member.inlet.wake.notified() => {}
-                // The alarm would wait for the next millisecond.
+                // If work is already due, just yield: the timer would wait for the next millisecond.
                 () = tokio::task::yield_now(), if is_due => {}
                 () = &mut alarm => {}
             }
@@ -152,7 +154,8 @@ impl Driver {
             }
             Output::CloseStream => work.stream = None,
             Output::Send(proposals) => {
-                // The turn was told its room, so this fails only if the call has ended, which starts the stream again.
+                // The member never sends more than the channel's free capacity. So this fails only if the RPC has ended, and then the
+                // stream is reopened.
                 if let Some((requests, _)) = &work.stream {
                     requests.try_send(wire::put_proposals(proposals)).ok();
                 }
@@ -209,7 +212,7 @@ impl Driver {
             ),
             // The state machine stops a node that has diverged.
             Output::Fail(Failure::Diverged(_)) => {}
-            // The handle has performed these under its lock.
+            // `MemberHandle` has already performed these outputs while holding its lock.
             Output::Free(_)
             | Output::Live(_)
             | Output::Serving(_)

@@ -11,33 +11,33 @@ use quartet_replica_core::sites::{Lineage, Predecessor};
 /// The remedy for a damaged checkpoint.
 pub(crate) const REBUILD: &str = "rebuild this node from its peers";
 
-/// Why a node must not run on its disk.
+/// Records that another cluster has replaced this node's cluster, so that the node must not run on its current data.
 #[derive(Clone, Debug)]
 pub struct Fence {
-    /// The cluster that has replaced its own.
+    /// The cluster that has replaced this node's cluster.
     pub by: Lineage,
-    /// Its own cluster, and the entry after which its log has what that one lacks.
+    /// This node's cluster, and the last of its entries that the new cluster has. Later entries exist only in the old log.
     pub cut: Predecessor,
-    /// Whether the disk keeps it. Otherwise the other cluster may still yield.
+    /// Whether the fence is permanent and is stored on disk. If not, the other cluster may still give up in favour of this one.
     pub is_lasting: bool,
 }
 
 impl Fence {
-    /// A fence as 0.5.0 stores and sends it.
+    /// Builds a `Fence` from the last shared entry alone, which is all that release 0.5.0 stores and sends.
     pub(crate) fn at(cut: Predecessor) -> Self {
         Self { by: Lineage { predecessors: vec![cut.clone()], ..Lineage::default() }, cut, is_lasting: true }
     }
 }
 
-/// What went wrong, where, and what to do.
+/// An error of the replica. Its message says what went wrong, where, and what the operator should do.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
     /// The configuration contradicts itself.
     #[error("configuration: {what}; {remedy}")]
     Config {
-        /// What is wrong.
+        /// Which settings are wrong, and how.
         what: String,
-        /// What to change.
+        /// What the operator should change.
         remedy: &'static str,
     },
     /// The Raft log refused an operation or failed.
@@ -54,9 +54,9 @@ pub enum Error {
     Checkpoint {
         /// The file or directory.
         path: PathBuf,
-        /// The reason.
+        /// Why the read or write failed.
         why: String,
-        /// What to do.
+        /// What the operator should do.
         remedy: &'static str,
     },
     /// Entries are missing between the newest checkpoint and the start of the log.
@@ -76,15 +76,15 @@ pub enum Error {
     TooEarly {
         /// The requested entry.
         wanted: LogIndex,
-        /// The first entry whose state can be made.
+        /// The earliest entry whose state can be reconstructed from this disk.
         earliest: LogIndex,
     },
     /// A committed entry cannot be decoded.
     #[error("entry {} cannot be applied: {why}; run the release that its leader runs", .index.0)]
     Entry {
-        /// The entry.
+        /// The index of the entry.
         index: LogIndex,
-        /// What is wrong with it.
+        /// Why the entry cannot be applied.
         why: String,
     },
     /// The replicated state has a cluster version that this release does not know.
@@ -95,16 +95,16 @@ pub enum Error {
     Outdated {
         /// The cluster version in force.
         needed: u16,
-        /// The first release that knows it, if a peer has reported one.
+        /// The release to install: the first that supports the needed cluster version, if a peer has named one.
         release: String,
     },
     /// The boot counter on this disk is lower than the one that the cluster knows for this node.
     #[error("this node begins boot {}, but the cluster knows boot {} of it: its disk was restored from \
         an old copy, or has lost synced writes, and must not vote", .own.0, .known.0)]
     StaleBoot {
-        /// The boot made from this disk.
+        /// The boot number that this disk's counter produced.
         own: Boot,
-        /// The boot that the cluster knows.
+        /// The highest boot number that the cluster has seen from this node.
         known: Boot,
     },
     /// This node is not a member any more.
@@ -122,16 +122,16 @@ pub enum Error {
     /// The node joins another cluster. The process has to [retire](crate::StoppedDisk::retire) its data.
     #[error("this node leaves its cluster for the one that has taken its place")]
     Follows,
-    /// Another process runs on the original of this disk.
+    /// This disk is a copy, and another process is running on the original.
     #[error(
         "this disk is a copy: its node runs at {address}; to use the copy as a cluster of its own, give it its own cluster.seeds and \
              run `quartet cluster recover`"
     )]
     Twin {
-        /// The member's address.
+        /// The address at which the original node is running.
         address: String,
     },
-    /// An operator has promoted this site without the main site. The process has to call [`take_over`](crate::take_over).
+    /// An operator has promoted this node's site to replace the lost main site. The process must now call [`take_over`](crate::take_over).
     #[error("this node takes over from the lost site")]
     TakesOver(String),
     /// Only the leader can do this, and this node does not lead.
@@ -146,9 +146,9 @@ pub enum Error {
     /// A change of the members was refused or is not complete.
     #[error("{what}; {remedy}")]
     Members {
-        /// The reason.
+        /// Why the change was rejected or is incomplete.
         what: String,
-        /// What to do.
+        /// What the operator should do.
         remedy: &'static str,
     },
     /// No node answers at the address of a new member: it has not started yet, or its name does not resolve yet.
@@ -161,31 +161,31 @@ pub enum Error {
         /// The error of the network.
         why: String,
     },
-    /// All seeds are empty, and this file has the state of an import. The cluster has to begin with its restore.
+    /// All seeds are empty, and the file at this path holds an imported state. The cluster must be started by restoring that file.
     #[error("{} has the state of an import, with which this cluster begins", .0.display())]
     FirstStateWaits(PathBuf),
     /// A backup could not be made, read or restored.
     #[error("{what}; {remedy}")]
     Backup {
-        /// The reason.
+        /// What is wrong with the backup or the operation.
         what: String,
-        /// What to do.
+        /// What the operator should do.
         remedy: &'static str,
     },
     /// An ACL could not be put in force.
     #[error("{what}; {remedy}")]
     Access {
-        /// The reason.
+        /// Why the ACL could not be activated.
         what: String,
-        /// What to do.
+        /// What the operator should do.
         remedy: &'static str,
     },
     /// A session or retained messages could not be removed.
     #[error("{what}; {remedy}")]
     Removal {
-        /// The reason.
+        /// Why the removal failed.
         what: String,
-        /// What to do.
+        /// What the operator should do.
         remedy: &'static str,
     },
     /// The data directory and the peers belong to different clusters.
@@ -204,7 +204,7 @@ pub enum Error {
     Foreign {
         /// The data directory.
         dir: PathBuf,
-        /// The first foreign name, in sorted order.
+        /// The first unknown file name, in sorted order.
         found: String,
     },
     /// This node's state differs from the majority's.

@@ -55,11 +55,11 @@ pub(crate) struct Formed {
     pub(crate) peers: Arc<Peers>,
     pub(crate) qos0: QoS0Sender,
     pub(crate) qos0_receiver: Arc<QoS0Receiver>,
-    /// What the last sweep has found alive.
+    /// The amount of live backlog data on disk, as measured by the last garbage-collection sweep.
     pub(crate) backlog_measure: Mutex<Option<BacklogMeasure>>,
     /// The date of the state with which this process has started.
     pub(crate) date_at_start: Timestamp,
-    /// This node has met a cluster that replaces its own, and is about to join that.
+    /// Set once this node has found a cluster that replaces its own, and is about to join it.
     pub(crate) has_met_successor: AtomicBool,
     /// Allows one change of the members at a time.
     pub(crate) changes: tokio::sync::Mutex<()>,
@@ -92,20 +92,21 @@ impl Leadership {
     }
 }
 
-/// What the calls of a leader have shown.
+/// What this node knows about its contact with the leader.
 #[derive(Default)]
 pub(crate) struct LeaderContact {
     /// When this node last accepted a message from a leader.
     pub(crate) heard: Mutex<Option<Moment>>,
-    /// The highest commit index that a leader has sent. Raft's own ends where this node's log ends.
+    /// The highest commit index that a leader has sent. Raft's local commit index can be lower, because it stops at the end of this node's
+    /// log.
     pub(crate) committed: AtomicU64,
     /// Notified when a stream from or to the leader broke.
     pub(crate) suspected: Notify,
     /// When a leader last answered the stream of proposals.
     pub(crate) answered: Mutex<Moment>,
-    /// This node takes neither entries nor snapshots: its disk is nearly full, and the cluster can spare it.
+    /// Set while this node rejects entries and snapshots, because its disk is nearly full and the cluster can do without it.
     pub(crate) is_full: AtomicBool,
-    /// Other nodes hear a leader, and this one does not.
+    /// Set while other nodes hear from a leader but this node does not.
     pub(crate) are_others_led: AtomicBool,
 }
 
@@ -127,7 +128,7 @@ impl Formed {
         NodeId(self.identity.node_id)
     }
 
-    /// Whether this cluster must not serve, even with a leader.
+    /// Whether another cluster is replacing this one. If so, it must not serve clients, even if it has a leader.
     pub(crate) fn is_replaced(&self) -> bool {
         self.has_met_successor.load(Ordering::Acquire)
             || self.view.roster.read().standing().decision == ForkDecision::Yielded
@@ -137,7 +138,7 @@ impl Formed {
         self.view.roster.read().stands_by(self.node()).unwrap_or(self.config.placement.is_standby)
     }
 
-    /// How long ago a leader was heard, or this leader heard a majority.
+    /// The time since this node last heard from a leader or, if it leads, from a majority. `None` if it never has.
     pub(crate) fn led(&self) -> Option<Duration> {
         let (own, heard) =
             (self.leadership.borrow().own, self.contact.heard.lock().map(|heard| tick::now() - heard));
@@ -168,7 +169,7 @@ impl Formed {
     /// Proposes a command of the cluster again and again until the state here shows that it is in force.
     ///
     /// # Errors
-    /// [`Error::Stopped`].
+    /// [`Error::Stopped`] if the replica stops first.
     pub(crate) async fn propose_until(
         &self,
         command: &ClusterCommand,

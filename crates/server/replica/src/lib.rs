@@ -76,7 +76,7 @@ pub use state::connection_event::{ConnectionAction, ConnectionEvent};
 pub use status::{BacklogFiles, MemberStatus, ReplicaSizes, ReplicaTimes, Role, Status};
 pub use tick::{tick, wall_clock};
 
-// Clippy makes no program, and lints all features at once.
+// The check is skipped under Clippy, which enables all features at once but builds no binary.
 #[cfg(not(clippy))]
 const _: () = assert!(
     !quartet_broker::HAS_MUTANTS,

@@ -8,19 +8,20 @@ use bytes::Bytes;
 use quartet_codec::batch::BatchReader;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
-/// The most deliveries of short work: some tens of milliseconds, far below the interval of heartbeats.
+/// Work with more deliveries than this counts as long. This many take some tens of milliseconds, far below the heartbeat interval.
 const DELIVERIES: u64 = 100_000;
 
-/// The most bytes of short work. It takes about as long to read an ACL of this size.
+/// Work on more bytes than this counts as long. Parsing an ACL of this size takes some tens of milliseconds.
 const BYTES: u64 = 256 << 10;
 
-/// The most bytes of payloads in short work. They are copied and hashed, which takes some milliseconds.
+/// The byte limit for short work if a batch has only PUBLISH handshakes. Payloads are only copied and hashed, which takes some milliseconds
+/// at this size.
 const PAYLOAD_BYTES: u64 = 4 << 20;
 
 /// A task that has had the thread for this long lets the others run.
 const TURN: Duration = Duration::from_millis(5);
 
-/// The subscriptions of the state.
+/// Subscription counts from the broker's state, used to estimate how long a command may take.
 #[derive(Clone, Copy)]
 pub(crate) struct SubscriptionCounts {
     pub(crate) all: u64,
@@ -28,16 +29,18 @@ pub(crate) struct SubscriptionCounts {
     pub(crate) reach: u64,
 }
 
-/// Whether so many commands or messages may take long. In a very large state any command may: a table may have to grow.
+/// Whether processing this many commands or messages, of `bytes` in total, may take long. In a very large state any command may, because a
+/// table may have to grow.
 pub(crate) fn may_be_long(messages: u64, bytes: u64, subscriptions: SubscriptionCounts) -> bool {
     bytes > BYTES || messages.saturating_mul(subscriptions.reach).max(subscriptions.all) > DELIVERIES
 }
 
-/// Whether the batch of an entry may take long. One that is malformed is reported when it is applied.
+/// Whether applying an entry's batch may take long. A malformed batch is reported later, when it is applied.
 pub(crate) fn batch_may_be_long(batch: &Bytes, subscriptions: SubscriptionCounts) -> bool {
     let reader = || BatchReader::new(batch.clone());
     let (commands, bytes) = (reader().map_or(1, BatchReader::commands), batch.len() as u64);
-    // Handshakes grow no large table, and their payloads are not parsed. They are nearly all entries of a large fleet.
+    // Batches of only PUBLISH handshakes get higher limits: they grow no large table, and their payloads are not parsed. With many clients,
+    // nearly all entries are of this kind.
     let is_light = || {
         bytes <= PAYLOAD_BYTES
             && commands.saturating_mul(subscriptions.reach) <= DELIVERIES
@@ -57,7 +60,7 @@ pub(crate) fn run<T>(is_long: bool, work: impl FnOnce() -> T) -> T {
     work()
 }
 
-/// The time that a task has worked since it let the others run. Much short work in a row is long too.
+/// How long a task has worked since it last yielded. Many short steps in a row delay other tasks as much as one long step.
 #[derive(Default)]
 pub(crate) struct Turn(Duration);
 
@@ -89,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn ordinary_entries_are_short() {
+    fn many_small_commands_count_as_short_work_but_one_huge_command_as_long() {
         let fleet = SubscriptionCounts { all: 50_000, reach: 3 };
         assert!(!may_be_long(4000, 100_000, fleet));
         assert!(may_be_long(1, 1 << 20, fleet));

@@ -1,11 +1,11 @@
-//! The work in the background on a running node's disk: giving space back, finding damage, and repairing it.
+//! Background maintenance of a running node's disk: freeing space, finding damage, and repairing it.
 //!
 //! ```text
 //!   a new checkpoint ─► sweep: dead pieces and files go ─► compaction, if much was deleted
 //!   a start, and once a day ─► scrub: every file is read ─► damage ─► repair
 //! ```
 //!
-//! One thread at a time does the first two lines, and rests nine times as long as it has worked.
+//! Sweeps, compactions and scrubs run on one thread at a time, which then pauses nine times as long as it has worked.
 
 pub(crate) mod purged_log;
 pub(crate) mod repair;
@@ -26,35 +26,37 @@ use crate::tick::tick;
 use scrub::Scrub;
 use sweep::Swept;
 
-/// The interval of the look for work.
+/// How often to check whether maintenance is due.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The rest after work, as a multiple of it: when queues have shrunk since the last sweep, and when they have not.
+/// The pause after a maintenance round, as a multiple of the round's duration. `REST` applies if queues have shrunk since the last sweep,
+/// and `LONG_REST` otherwise.
 const REST: u32 = 9;
 const LONG_REST: u32 = 30;
 
-/// The longest rest when queues have shrunk: their disk is to be back within a minute.
+/// The maximum pause between rounds when queues have shrunk, so that their disk space is freed within a minute.
 const LONGEST_REST: Duration = Duration::from_secs(30);
 
-/// The rest after a failure. A full disk may have room again by then.
+/// The pause after maintenance has failed. A full disk may have free space again by then.
 const AFTER_FAILURE: Duration = Duration::from_secs(10);
 
-/// The work on one database.
+/// The progress of background maintenance on one checkpoint database.
 struct Maintenance {
     database: Weak<Database>,
-    /// The checkpoint of the last round, and the number of damaged files that no peer had then.
+    /// The checkpoint index at the last round, and the number of damaged files that no peer could supply then. A change in either calls for
+    /// a new round.
     seen: Option<(Option<u64>, usize)>,
     /// When the last round ended, and how long it took.
     last: (Instant, Duration),
     /// Whether the last round has left work undone.
     is_unfinished: bool,
-    /// The most messages and bytes that have waited since then, and the most bytes of streams.
+    /// The peaks since the last round, used to detect shrinking: queued messages, queued and retained bytes, and bytes in streams.
     highest: (u64, u64, u64),
     swept: Option<Swept>,
     scrub: Scrub,
 }
 
-/// Runs until the replica stops.
+/// Runs disk maintenance periodically until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>) {
     let mut maintenance = Maintenance::of(Weak::new());
     while formed.shutdown.stopping.run_until_cancelled(tick(INTERVAL)).await.is_some() {
@@ -80,7 +82,7 @@ pub(crate) async fn run(formed: Arc<Formed>) {
         let is_current = formed.checkpoints.database().is_some_and(|now| Arc::ptr_eq(&now, &database));
         drop(database);
         match worked {
-            // A snapshot has replaced the database, and removed its files.
+            // Ignore the error if the node is stopping, or if a snapshot has replaced the database and removed its files.
             Err(_) if !is_current || formed.shutdown.is_over() => {}
             Err(error @ Error::Checkpoint { remedy: crate::error::REBUILD, .. }) => {
                 formed.shutdown.fail(error)
@@ -117,14 +119,15 @@ impl Maintenance {
         Some((formed.checkpoints.index(), database.files.damage.unsupplied().len()))
     }
 
-    /// Whether a round is due.
+    /// Whether it is time for another round of sweeping and compacting.
     fn is_due(&mut self, formed: &Formed, database: &Database) -> bool {
         if self.seen == Self::news(formed, database) && !self.is_unfinished {
             return false;
         }
         let (now, collected) = sizes(formed);
         let (messages, bytes) = (now.waiting, now.queued_bytes + now.retained_bytes);
-        // A full stream shrinks a little all the time, and each sweep reads all of its items.
+        // Streams count as shrunk only after losing an eighth: a full stream shrinks a little all the time, and each sweep reads all of its
+        // items.
         let has_shrunk = messages < self.highest.0
             || bytes < self.highest.1
             || messages + collected == 0
@@ -137,7 +140,7 @@ impl Maintenance {
         ended.elapsed() >= rest
     }
 
-    /// Blocks.
+    /// Cleans up abandoned snapshot transfers, sweeps and compacts if `is_due`, and advances the scrub. Blocks the thread.
     fn work(&mut self, formed: &Formed, database: &Database, is_due: bool) -> Result<(), Error> {
         formed.checkpoints.tidy_reception()?;
         if is_due {

@@ -1,7 +1,8 @@
-//! Finds the messages in a log that the cluster after a fork does not have.
+//! Finds the messages that were lost in a *fork* (a recovery or promotion that starts a new cluster): those in the old cluster's log that
+//! the new cluster lacks.
 //!
-//! The state at the fork may be gone, so this reads commands and does not apply them. In doubt a message counts: the result may have
-//! some that a limit refused, or whose acknowledgement never left.
+//! The state at the fork may be gone, so commands are only read, not applied. Doubtful messages are included: the result may contain some
+//! that a limit rejected, or whose acknowledgement was never sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
@@ -16,11 +17,11 @@ use quartet_raft_log::Predecessor;
 
 use super::inspect::{ClientTracker, CommandOutcome, DiskInspector, LoggedContent};
 
-/// What a log has after a fork.
+/// An item in an old cluster's log that the cluster which replaced it lacks.
 pub enum TailItem {
-    /// A message.
+    /// A published message that the new cluster lacks.
     Message(Box<TailMessage>),
-    /// A command that an operator may have given, with its date.
+    /// A configuration change, possibly made by an operator, with its date in milliseconds since 1970.
     Change(u64, Box<ClusterCommand>),
     /// These entries are purged or damaged.
     Missing(RangeInclusive<u64>),
@@ -28,23 +29,24 @@ pub enum TailItem {
 
 /// A message that the new cluster lacks.
 pub struct TailMessage {
-    /// The message's cluster, term, entry and position. Every node of the old cluster gives it the same key. One that was saved before
-    /// keeps the hash of its first key.
+    /// A unique key made of the message's cluster, term, log index and position, and so the same on every node of the old cluster. A
+    /// message that was already saved from an earlier cluster keeps the hash of its original key.
     pub key: String,
     /// The message's date, in milliseconds since 1970.
     pub date: u64,
     /// The message's publisher, if the disk still shows it.
     pub client_id: Option<Utf8String>,
-    /// The user of that client, or of the request over HTTP. The log does not show whether the ACL has allowed the message.
+    /// The user who published the message, over MQTT or HTTP. The log does not show whether the ACL allowed the message.
     pub user: Option<Utf8String>,
-    /// The idempotency key that its publisher gave it, which may have repeated it in the new cluster since.
+    /// The publisher's idempotency key. The publisher may since have resent the message to the new cluster under this key.
     pub original_key: Option<(PublishKey, KeyScope)>,
     /// The message, with its id.
     pub message: Message,
 }
 
 impl TailMessage {
-    /// An operator's deletion of a retained value, as an empty value that has expired. It reaches no subscriber.
+    /// Represents an operator's deletion of a retained message as an empty retained message that has already expired, and so reaches no
+    /// subscriber.
     fn deletion(key: String, date: u64, topic: Topic) -> Self {
         let message = Message {
             topic,
@@ -76,7 +78,7 @@ impl From<SavedMessage> for TailMessage {
     }
 }
 
-/// Tells new messages from repeated ones. It has an item for each open handshake, and for each request over HTTP in the log.
+/// Distinguishes new messages in the log from retransmissions. It remembers each open QoS 2 handshake and the key of each HTTP request.
 #[derive(Default)]
 struct Repeats {
     open: BTreeMap<(SessionSlot, PacketId), u64>,
@@ -118,7 +120,7 @@ impl Repeats {
 }
 
 impl DiskInspector {
-    /// Passes on what this log has after the fork, in order. Blocks.
+    /// Calls `each`, in log order, for everything in this log after `fork`, the last entry that the new cluster has. Blocks the thread.
     ///
     /// # Errors
     /// The first error of `each`.
@@ -149,7 +151,8 @@ impl DiskInspector {
             if !is_lost {
                 time_of_fork = Some(time);
             }
-            // Replicated time is the date, unless a clock was corrected.
+            // Derive the date from the time elapsed since the fork, because an entry's timestamp differs from the date if a clock was
+            // corrected.
             let date = time_of_fork.map_or(time.max(fork.date), |then| fork.date + time.saturating_sub(then));
             for logged in commands {
                 let (client_id, outcome) = tracker.follow(&logged);
@@ -157,7 +160,8 @@ impl DiskInspector {
                     logged.command.ok().filter(|_| outcome == CommandOutcome::Counted && !logged.poisoned);
                 let place = || format!("{:032x}-{term}-{index}-{}", fork.cluster_id, logged.position);
                 let publishes = match counted {
-                    // Before cluster version 6, which has no era, subscribers would get such a line as a message.
+                    // Report retained deletions only from cluster version 6 on (when `era` is set). Before that, subscribers would receive
+                    // them as messages.
                     Some(Command::Cluster(ClusterCommand::RemoveRetained(removed)))
                         if is_lost && era.is_some() =>
                     {
@@ -224,7 +228,7 @@ impl DiskInspector {
         Ok(())
     }
 
-    /// The era of the ids in this log. It changes only with the cluster.
+    /// Finds the era (the first part of every message id) used in this log. It changes only when a new cluster is created.
     fn era(&self) -> Option<Era> {
         let mut replay = self.replay(self.replay_start(LogIndex(u64::MAX)).ok()?).ok()?;
         while replay.broker().era().is_none() && replay.step().ok()?.is_some() {}

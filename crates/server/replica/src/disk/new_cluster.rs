@@ -5,9 +5,9 @@
 //!   <data_dir>/before-recovery/      the old log and checkpoints, if there were any
 //! ```
 //!
-//! The new cluster has a new cluster id, so no disk of the old one can join it. All old node ids are closed, and new ones are higher. The
-//! log starts behind a checkpoint of the state, in a higher term than before. A crash before `complete` is written leaves the data
-//! directory as it was.
+//! The new cluster has a new cluster id, so no disk of the old one can join it. All old node ids are permanently retired, and new ones are
+//! higher. The log starts after a checkpoint of the state, in a higher term than before. A crash before `complete` is written leaves the
+//! data directory as it was.
 
 use std::fs::{self, File};
 use std::io;
@@ -71,7 +71,8 @@ pub(crate) async fn create_log(config: &Config, identity: &Identity, vote: &Vote
         .map_err(|error| Error::Raft { why: format!("the new log does not take a vote: {error}") })
 }
 
-/// Puts the new data in place. The old data goes into the directory with this name, or without one into `before-recovery`. Blocks.
+/// Puts the new cluster's data in place. The old data moves to the directory named `aside`, or to `before-recovery` if `aside` is empty.
+/// Blocks the thread.
 pub(super) fn swap(config: &Config, aside: &str) -> Result<(), Error> {
     let dir = data_directory::recovering_dir(config);
     mark(&dir, aside).map_err(|error| failed(&dir, "completing it", &error))?;
@@ -80,7 +81,8 @@ pub(super) fn swap(config: &Config, aside: &str) -> Result<(), Error> {
 
 /// Marks the new data as complete.
 fn mark(dir: &Path, aside: &str) -> io::Result<()> {
-    // A node that was started in the meantime has removed the checkpoints. A log without its state would start an empty cluster.
+    // Check that the checkpoints still exist: a node started in the meantime would have removed them, and a log without its state would
+    // start an empty cluster.
     fs::metadata(data_directory::checkpoints_below(dir))?;
     let unfinished = dir.join(data_directory::COMPLETE).with_extension("part");
     fs::write(&unfinished, aside)?;
@@ -99,7 +101,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_without_its_state_is_never_complete() {
+    fn recovery_cannot_be_marked_complete_without_its_checkpoints() {
         let dir = tempfile::tempdir().expect("a directory");
         fs::create_dir(data_directory::log_below(dir.path())).expect("made");
         assert!(mark(dir.path(), "").is_err(), "it has no checkpoints");

@@ -38,19 +38,19 @@ use crate::{DiskInspector, Error, LostMessages};
 pub struct DiskSummary {
     /// The node that the disk belongs to.
     pub identity: Identity,
-    /// Term and index of its last entry. The disk with the highest pair has the most data.
+    /// The term and index of the disk's last log entry. The disk with the highest pair has the most data.
     pub last: (u64, LogIndex),
     /// The age of the last entry's time stamp, by this machine's clock.
     pub age: Duration,
-    /// The members in its last membership, ordered by id.
+    /// The members in the disk's latest membership, ordered by id.
     pub members: Vec<(NodeId, String)>,
     /// The number of sessions in the disk's state.
     pub sessions: u64,
-    /// Messages queued in these sessions.
+    /// The number of queued messages in the disk's state.
     pub queued_messages: u64,
     /// Whether the node is one of its configured seeds: [`recover`] refuses other nodes.
     pub is_seed: bool,
-    /// The queued messages that it has lost.
+    /// The queued messages that can no longer be read from this disk.
     pub lost: LostMessages,
 }
 
@@ -59,7 +59,7 @@ pub struct DiskSummary {
 pub struct RecoveredCluster {
     /// The identity of this node in the new cluster.
     pub identity: Identity,
-    /// The disk that it was made from.
+    /// A summary of the disk that the new cluster was made from.
     pub disk: DiskSummary,
     /// Where the old files are now.
     pub aside: PathBuf,
@@ -75,7 +75,8 @@ pub async fn summarise_disk(config: &Config) -> Result<DiskSummary, Error> {
     blocking(move || look(&config)).await?
 }
 
-/// Opening a database for writing would rewrite its files, on a disk that may be failing. Blocks.
+/// Summarises the disk using read-only access: opening a database for writing would rewrite its files, on a disk that may be failing.
+/// Blocks the thread.
 fn look(config: &Config) -> Result<DiskSummary, Error> {
     if !data_directory::log_below(&config.data_dir).exists() {
         return Err(nothing(config));
@@ -89,12 +90,12 @@ fn look(config: &Config) -> Result<DiskSummary, Error> {
     Ok(DiskSummary { lost, ..describe(config, disk.identity().clone(), &replay.applier, last) })
 }
 
-/// Turns the disk into that of a new cluster with this node as its only member, with all data on it. Durable when this returns. A crash
+/// Converts the disk into a new cluster that has all the disk's data, and this node as its only member. Durable when this returns. A crash
 /// before that leaves the old disk as it was.
 ///
 /// # Errors
-/// Those of [`summarise_disk`]; [`Error::Members`] for a node that is not one of its seeds; [`Error::Checkpoint`] if the disk cannot be
-/// written.
+/// The errors of [`summarise_disk`]; [`Error::Members`] if the node is not among its configured seeds; [`Error::Checkpoint`] if the disk
+/// cannot be written.
 pub async fn recover(config: &Config) -> Result<RecoveredCluster, Error> {
     if !is_seed(config) {
         return Err(Error::Members {
@@ -111,7 +112,7 @@ pub async fn recover(config: &Config) -> Result<RecoveredCluster, Error> {
 /// Like [`recover`], for the promotion of a site. All other members stay, under new ids.
 ///
 /// # Errors
-/// Those of [`summarise_disk`]; [`Error::Checkpoint`] if the disk cannot be written.
+/// The errors of [`summarise_disk`]; [`Error::Checkpoint`] if the disk cannot be written.
 pub async fn take_over(config: &Config, site: &str) -> Result<RecoveredCluster, Error> {
     fork(config, Some(site)).await
 }
@@ -121,7 +122,7 @@ async fn fork(config: &Config, promoted_site: Option<&str>) -> Result<RecoveredC
     let ReadDisk { disk_summary, mut applier, checkpoints, term, last, fenced_by } = read(config).await?;
     let aside = data_directory::aside_dir(config);
     if aside.exists() && promoted_site.is_some() {
-        // Nobody is at the machine to move it.
+        // Move the files of an earlier recovery away automatically, because no operator is at this machine during a promotion.
         let earlier = fenced::retired_dir(&config.data_dir, rand::random());
         std::fs::rename(&aside, earlier)
             .map_err(|error| new_cluster::failed(&aside, "moving it away", &error))?;
@@ -161,7 +162,7 @@ async fn hold(config: &Config) -> Result<File, Error> {
     }
 }
 
-/// The data of a disk.
+/// Everything that a recovery reads from the old disk.
 struct ReadDisk {
     disk_summary: DiskSummary,
     applier: Applier,
@@ -169,7 +170,7 @@ struct ReadDisk {
     checkpoints: Checkpoints,
     /// The highest term on the disk.
     term: u64,
-    /// The rank of the cluster that has fenced it, or 0.
+    /// The rank (precedence among related clusters) of the cluster that has replaced this disk's cluster; 0 if none has.
     fenced_by: u64,
     last: LogId,
 }

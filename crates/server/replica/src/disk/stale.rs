@@ -1,7 +1,8 @@
-//! Keeps a node from running on a disk that has forgotten its boots: an old copy, or one that lost what it had synced.
+//! Keeps a node from running on a stale disk: an old copy, or a disk that has lost synced writes.
 //!
-//! Such a disk is known by its boot, which the cluster has seen before. But each start takes the next boot. So a service manager that
-//! starts the node again and again would soon reach a new one, and the node would vote. The first refusal is therefore noted on the disk.
+//! A stale disk is recognised by its boot number, which the cluster has already seen. But each start increments that number, so a service
+//! manager that keeps restarting the node would soon reach an unseen one, and the node would vote. The first rejection is therefore
+//! recorded on the disk.
 
 use quartet_broker::Boot;
 use quartet_raft_log::RaftLog;
@@ -9,10 +10,10 @@ use quartet_raft_log::RaftLog;
 use crate::Error;
 use crate::disk::data_directory::STALE_SLOT;
 
-/// The format of the note. The two boots follow.
+/// The format version of the stale-disk marker. It is followed by this disk's boot number and the one that the cluster knows.
 const VERSION: u8 = 1;
 
-/// Notes a failure, if it is that of a stale disk.
+/// Marks the disk as stale if `failure` is `Error::StaleBoot`.
 pub(crate) async fn note(log: &RaftLog, failure: &Error) {
     let Error::StaleBoot { own, known } = failure else { return };
     let note = [&[VERSION][..], &own.0.to_be_bytes(), &known.0.to_be_bytes()].concat();
@@ -21,10 +22,10 @@ pub(crate) async fn note(log: &RaftLog, failure: &Error) {
     }
 }
 
-/// Refuses a disk that has the note.
+/// Fails if the disk is marked as stale.
 ///
 /// # Errors
-/// [`Error::StaleBoot`], as it was noted; [`Error::Log`].
+/// [`Error::StaleBoot`] with the recorded boot numbers; [`Error::Log`] if the marker cannot be read.
 pub(crate) fn check(log: &RaftLog) -> Result<(), Error> {
     let Some(note) = log.slot(STALE_SLOT)? else { return Ok(()) };
     let boots = note.strip_prefix(&[VERSION]).map(<[u8]>::as_chunks::<8>);

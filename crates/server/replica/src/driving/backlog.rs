@@ -1,4 +1,4 @@
-//! Reads from backlogs what this leader then proposes.
+//! Reads items from backlogs (the on-disk parts of queues), so that the leader can propose commands that contain them.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ impl From<Malformed> for ReadFailure {
 
 struct Source<'a> {
     applier: &'a StateLock,
-    /// `None` before the first checkpoint.
+    /// The checkpoint database and a reader for its messages; `None` before the first checkpoint.
     disk: Option<(&'a Database, StoredMessages<'a>)>,
 }
 

@@ -1,4 +1,4 @@
-//! The calls to peers that the member asks for.
+//! The RPCs to peers that the `Member` state machine requests.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::tick;
 /// The stream is given up after this time without an answer. The leader answers every second.
 const SILENCE: Duration = Duration::from_secs(4);
 
-/// Streams proposals to the leader, whose answers only show that it is alive. Returns why it has ended.
+/// Streams proposals to the leader, whose answers only show that it is alive. Returns the reason why the stream ended.
 pub(super) async fn propose(
     formed: &Formed,
     leader: NodeId,
@@ -38,7 +38,7 @@ pub(super) async fn propose(
     call.await.unwrap_or_else(|status| status)
 }
 
-/// Asks the node of `owner` to read that connection to its end.
+/// Before a session takeover, asks the node of the old connection `owner` to read and propose everything that the client has sent there.
 pub(super) async fn finish(formed: &Formed, owner: ConnectionId) -> PeerAnswer {
     let peers = &formed.peers;
     let answer = async {

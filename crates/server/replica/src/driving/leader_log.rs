@@ -2,13 +2,13 @@
 
 use crate::formed::{Formed, Leadership};
 
-/// The term of the last line. A term has at most one leader.
+/// Remembers the term whose leader was logged last. A term has at most one leader.
 #[derive(Default)]
 pub(super) struct LeaderLog(Option<u64>);
 
 impl LeaderLog {
     pub(super) fn follow(&mut self, formed: &Formed) {
-        // After a restart Raft names the leader of its stored vote, which may be long gone. So a leader must have been heard.
+        // Log a leader only after hearing from it. After a restart, Raft names the leader of its stored vote, which may be long gone.
         if self.0 == Some(formed.leadership.borrow().term) || formed.led().is_none() {
             return;
         }

@@ -1,4 +1,4 @@
-//! Reads what the member needs to know of Raft, the disk and the peers.
+//! Collects the status of Raft, the disk and the peers into a `Report` for the `Member` state machine.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Gives back the disk of purged log entries when the load has ended. A node that refuses messages for lack of disk writes too little for
-//! RocksDB to do so.
+//! Frees the disk space of purged log entries once the write load has ended. A node that rejects messages for lack of disk space writes too
+//! little for RocksDB to do so by itself.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,11 +10,11 @@ use crate::disk::blocking;
 use crate::formed::Formed;
 use crate::tick::tick;
 
-/// A period of this length with fewer bytes of entries is quiet.
+/// The log counts as quiet if fewer than `QUIET_BYTES` are written within this period.
 const PERIOD: Duration = Duration::from_secs(4);
 const QUIET_BYTES: u64 = 1 << 20;
 
-/// Runs until the replica stops.
+/// Compacts purged entries away whenever little is being written, until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>) {
     let (mut written, mut freed) = (0, None);
     while formed.shutdown.stopping.run_until_cancelled(tick(PERIOD)).await.is_some() {

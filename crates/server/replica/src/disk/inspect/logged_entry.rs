@@ -18,20 +18,20 @@ pub struct LoggedEntry {
     pub index: LogIndex,
     /// The term of the leader that wrote it; 0 for a damaged range.
     pub term: u64,
-    /// The contents.
+    /// What the entry contains, decoded.
     pub content: LoggedContent,
 }
 
 /// The contents of an entry.
 #[derive(Debug)]
 pub enum LoggedContent {
-    /// Nothing: the first entry of a leader.
+    /// An empty entry, which each new leader appends first.
     Blank,
     /// A new membership.
     Members {
         /// All members.
         members: Vec<MemberStatus>,
-        /// There are two sets of voters (Raft §6): another entry completes the change.
+        /// Whether this is a joint configuration with two sets of voters (Raft §6). A later entry completes the change.
         changing: bool,
     },
     /// Commands of clients and of the cluster.
@@ -41,11 +41,11 @@ pub enum LoggedContent {
         /// The commands in order.
         commands: LoggedCommands,
     },
-    /// Entries that cannot be read, from this one on.
+    /// A range of unreadable entries that starts at this entry's index.
     Damaged {
-        /// The last of these entries.
+        /// The index of the last unreadable entry.
         last: LogIndex,
-        /// The reason.
+        /// Why the entries cannot be read.
         why: String,
     },
 }
@@ -55,7 +55,7 @@ pub enum LoggedContent {
 pub struct LoggedCommand {
     /// The command's position in the entry, from 0.
     pub position: u32,
-    /// The stream that it belongs to, and its number; `None` for a command of the cluster.
+    /// The node and boot that sent the command, and the command's sequence number; `None` for a cluster command.
     pub from: Option<(Origin, CommandNumber)>,
     /// The decoded command. After a damaged command of the cluster, the rest of the entry cannot be read.
     pub command: Result<Command, Malformed>,

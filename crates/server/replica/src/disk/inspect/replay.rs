@@ -31,7 +31,7 @@ pub struct ReplayStart {
 }
 
 impl ReplayStart {
-    /// The last entry in it; `None` for the empty state.
+    /// The index of the last entry that this state includes; `None` for the empty state.
     #[must_use]
     pub fn index(&self) -> Option<LogIndex> {
         self.applier.last_applied.map(|last| LogIndex(last.index))
@@ -50,7 +50,7 @@ pub struct Replay<'a> {
 /// An entry and its effects.
 #[derive(Debug)]
 pub struct ReplayedEntry {
-    /// The entry.
+    /// The log entry that was applied.
     pub entry: LoggedEntry,
     /// The effects on connections, in order.
     pub events: Vec<ConnectionEvent>,
@@ -61,7 +61,8 @@ impl DiskInspector {
     /// complete. Blocks.
     ///
     /// # Errors
-    /// [`Error::TooEarly`]; [`Error::Checkpoint`] for a damaged checkpoint.
+    /// [`Error::TooEarly`] if the checkpoint is newer than `until` and the earlier log is purged; [`Error::Checkpoint`] for a damaged
+    /// checkpoint.
     pub fn replay_start(&self, until: LogIndex) -> Result<ReplayStart, Error> {
         let cluster_id = self.identity().cluster_id;
         let whole = self.log.reach().is_none_or(|(first, _)| first == 0) && self.log.purged().is_none();
@@ -88,7 +89,7 @@ impl DiskInspector {
     /// Starts a replay from a state.
     ///
     /// # Errors
-    /// [`Error::Hole`] if the log starts later.
+    /// [`Error::Hole`] if entries are missing between that state and the start of the log.
     pub fn replay(&self, beginning: ReplayStart) -> Result<Replay<'_>, Error> {
         let ReplayStart { mut applier, stored } = beginning;
         let next = applier.last_applied.map_or(0, |last| last.index + 1);
@@ -108,7 +109,7 @@ impl Replay<'_> {
         &self.applier.broker
     }
 
-    /// Term and index of the last entry in it; `None` before the first.
+    /// The term and index of the last entry applied; `None` before the first.
     #[must_use]
     pub fn last(&self) -> Option<(u64, LogIndex)> {
         self.applier.last_applied.map(|last| (last.leader_id.term, LogIndex(last.index)))
@@ -123,7 +124,7 @@ impl Replay<'_> {
     /// Applies all entries up to `upto`.
     ///
     /// # Errors
-    /// As [`step`](Self::step).
+    /// The same errors as [`step`](Self::step).
     pub fn pass(&mut self, upto: LogIndex) -> Result<(), Error> {
         while self.applier.last_applied.map_or(0, |last| last.index + 1) <= upto.0 {
             if self.apply(false)?.is_none() {
