@@ -42,10 +42,10 @@ pub struct MembershipChange {
     pub warnings: Vec<String>,
 }
 
-/// How a removal judges whether the other voters stay a majority.
+/// Options for the check that a majority of voters is still reachable after a member is removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MajorityRule {
-    /// Members that still answer and are about to stop. They do not count.
+    /// Members that still answer but are about to stop. They do not count towards the majority.
     pub stopping: Vec<NodeId>,
     /// The member is removed even if no majority stays.
     pub force: bool,

@@ -1,7 +1,7 @@
-//! Repairs damaged message files from a peer, and supplies a peer's.
+//! Repairs damaged message files with data from a peer, and supplies data for a peer's repairs.
 //!
-//! The peer's checkpoint may be earlier or later than this node's. Either way it has every message of the range that a queue still
-//! needs. What this node can read of its own files is kept, since its checkpoint may need more until the next one.
+//! The peer's checkpoint may be earlier or later than this node's. Either way the peer has every message of the range that a queue still
+//! needs. The readable local messages are kept too, because this node's current checkpoint may refer to some that the peer has deleted.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -21,13 +21,13 @@ use crate::formed::Formed;
 use crate::peers::proto;
 use crate::tick::tick;
 
-/// The interval of the look for damage, and of the attempts to repair it. A reader waits for several.
+/// How often to check for damage and try to repair it. A reader of a damaged message waits for several attempts.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// A peer that sends nothing for this long is given up. It may have to write a checkpoint first.
+/// A fetch is abandoned if the peer sends nothing for this long. The peer may have to write a checkpoint first.
 const SILENCE: Duration = Duration::from_secs(20);
 
-/// Blocks that wait between the connection and the disk.
+/// How many message blocks are buffered between the network and the disk.
 const WAITING: usize = 16;
 
 /// Repairs all damage that is found, until the replica stops.
@@ -40,7 +40,7 @@ pub(crate) async fn run(formed: Arc<Formed>) {
                 continue;
             };
             for damage in files.damage.all() {
-                // An earlier one may have covered it.
+                // An earlier repair in this loop may already have covered this range.
                 if files.damage.within(&damage.numbers).is_some() {
                     repair(&formed, &files, &damage).await;
                 }
@@ -65,7 +65,7 @@ async fn repair(formed: &Formed, files: &Arc<MessageFiles>, damage: &Damage) {
                         "the messages {first} to {last} of {} were repaired from {member}",
                         damage.path.display()
                     );
-                    // The peer may have swept what only the checkpoint here still refers to.
+                    // Write a new checkpoint, because the current one may refer to messages that the peer had already deleted.
                     formed.raft.trigger().snapshot().await.ok();
                 }
                 return;
@@ -112,12 +112,12 @@ async fn fetch(
             if !numbers.contains(block.numbers().start()) || !numbers.contains(block.numbers().end()) {
                 return Err(Status::data_loss("it sends other messages than those asked for"));
             }
-            // If the writer has failed, it says why.
+            // Sending fails only if the writer has failed, and its error is reported below.
             blocks.send(block).await.ok();
         }
     };
     let (written, received) = tokio::join!(written, receive);
-    // Dropping the writer removes its files.
+    // On an error the writer is dropped, which removes its new files.
     received?;
     let finished = async {
         let writer = written??;
@@ -126,7 +126,7 @@ async fn fetch(
     finished.await.map_err(|error: Error| Status::internal(error.to_string()))
 }
 
-/// Writes the messages of both in order, each once. Blocks.
+/// Merges the readable messages of the `own` files with those `supplied` by a peer, writing each once and in order. Blocks the thread.
 fn merge(
     mut writer: FilesWriter,
     own: &[Arc<MessageFile>],
@@ -149,7 +149,7 @@ fn merge(
     Ok(writer)
 }
 
-/// The blocks with these messages, for a peer.
+/// Streams the blocks with the messages in `numbers` to a peer that is repairing its files.
 pub(crate) async fn supply(
     formed: &Formed,
     numbers: RangeInclusive<u64>,

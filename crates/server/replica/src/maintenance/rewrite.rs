@@ -8,19 +8,19 @@ use crate::Error;
 use crate::disk::backlog::block::FRONT;
 use crate::disk::backlog::{FILE_BYTES, FilesWriter, MessageFile, MessageFiles};
 
-/// The most bytes that a message has in a file, beside its topic, properties and payload.
+/// The maximum bytes that a message takes in a file in addition to its topic, properties and payload.
 const OVERHEAD: u64 = FRONT as u64 + 17;
 
-/// Less than a block of the file system is not worth a rewrite.
+/// A rewrite is worthwhile only if it frees more than this many bytes: one file system block.
 const LEAST_GAIN: u64 = 4096;
 
 /// A file below this size is merged with its neighbours.
 const SMALL: u64 = FILE_BYTES / 4;
 
-/// Small files are merged once so many are side by side. With fewer, each new one would rewrite all before it.
+/// Small files are merged once this many are adjacent. With a lower number, each new file would cause all earlier ones to be rewritten.
 const NEIGHBOURS: usize = 8;
 
-/// A file, and what is needed of it.
+/// A message file, with the count and size of its messages that are still needed.
 pub(super) struct LiveFile {
     pub(super) file: Arc<MessageFile>,
     pub(super) live: LiveMessages,
@@ -32,13 +32,14 @@ impl LiveFile {
         self.file.bytes.min(self.live.bytes + self.live.count * OVERHEAD)
     }
 
-    /// Whether over a quarter of it is dead. Then a rewrite writes at most three bytes for each that it frees.
+    /// Whether over a quarter of the file is no longer needed. Then a rewrite writes at most three bytes for each that it frees.
     fn is_wasteful(&self) -> bool {
         self.file.bytes - self.needed() > LEAST_GAIN.max(self.file.bytes / 4)
     }
 }
 
-/// Divides the files, which are in order, into groups that become one file each. Those that stay as they are, are left out.
+/// Groups adjacent files so that each group can be rewritten as one file. `alive` must be in order. Files that need no rewrite are left
+/// out.
 pub(super) fn plan(alive: Vec<LiveFile>, files: &MessageFiles) -> Vec<Vec<LiveFile>> {
     let (mut groups, mut group, mut bytes) = (Vec::new(), Vec::<LiveFile>::new(), 0);
     let mut end = |group: &mut Vec<LiveFile>, is_wanted: bool| {
@@ -51,7 +52,7 @@ pub(super) fn plan(alive: Vec<LiveFile>, files: &MessageFiles) -> Vec<Vec<LiveFi
     for next in alive {
         let is_damaged = files.damage.within(&next.file.numbers()).is_some();
         let is_candidate = !is_damaged && (next.is_wasteful() || next.file.bytes < SMALL);
-        // A file must not cover the place of one that is missing.
+        // Do not merge across a missing file: the merged file's range would cover the missing messages.
         let spans_damage = group
             .last()
             .is_some_and(|last| files.damage.within(&(last.file.name.last..=next.file.name.first)).is_some());
@@ -63,7 +64,8 @@ pub(super) fn plan(alive: Vec<LiveFile>, files: &MessageFiles) -> Vec<Vec<LiveFi
             bytes += next.needed();
             group.push(next);
         } else if unsupplied.iter().any(|damage| damage.numbers == next.file.numbers()) {
-            // The damage may be among dead messages only, or it was a passing error.
+            // No peer can repair this file, so try rewriting it: the damage may affect only unneeded messages, or may have been a transient
+            // error.
             end(&mut vec![next], true);
         }
     }
@@ -73,7 +75,7 @@ pub(super) fn plan(alive: Vec<LiveFile>, files: &MessageFiles) -> Vec<Vec<LiveFi
 
 /// Replaces a group by one file, if all its needed messages can be read. Blocks.
 pub(super) fn run(files: &Arc<MessageFiles>, group: Vec<LiveFile>, sweep: &Sweep) -> Result<(), Error> {
-    // One file: after a crash, it replaces all that it overlaps.
+    // Write a single file without a size limit: after a crash, a newer file replaces all older files that it overlaps.
     let mut writer = FilesWriter::new(files, u64::MAX);
     for LiveFile { file, live } in &group {
         let (mut found, mut damaged) = (0, None);

@@ -6,10 +6,11 @@ use super::sweep::Swept;
 use crate::disk::backlog::MessageFiles;
 use crate::disk::checkpoint::check_file;
 
-/// From the end of one pass to the next. The first begins with the node.
+/// The pause between two complete passes over the files. The first pass begins when the node starts.
 const BETWEEN: Duration = Duration::from_secs(24 * 3600);
 
-/// A step ends with the file that takes it beyond these, about a tenth of the time between two steps. So a terabyte takes a night.
+/// A scrub step ends once it exceeds this time or `STEP_BYTES`. That is about a tenth of the time between two steps, so a terabyte takes a
+/// night.
 const STEP: Duration = Duration::from_millis(50);
 const STEP_BYTES: u64 = 32 << 20;
 
@@ -28,7 +29,7 @@ impl Scrub {
         self.due <= Instant::now()
     }
 
-    /// Reads the next files of the last sweep, if that is due. Blocks.
+    /// If a step is due, reads and checks the next few of the files that the last sweep listed. Blocks the thread.
     pub(super) fn step(&mut self, files: &MessageFiles, swept: Option<&Swept>) {
         if !self.is_due() {
             return;
@@ -42,7 +43,7 @@ impl Scrub {
                     return;
                 }
                 self.below = last + 1;
-                // One that is gone was read for its rewrite, or not needed.
+                // Skip a file that no longer exists: it was either read when it was rewritten, or not needed.
                 let Some(file) = file.upgrade() else { continue };
                 bytes += file.bytes;
                 if let Err(damage) = check_file(&file, &swept.sweep, live.count) {

@@ -1,4 +1,4 @@
-//! Deletes the pieces and the message files that the newest checkpoint does not need.
+//! Garbage collection for backlogs: deletes the pieces (rows of queue items) and message files that the newest checkpoint does not need.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -11,22 +11,23 @@ use crate::Error;
 use crate::disk::backlog::{MessageFile, MessageFiles};
 use crate::disk::checkpoint::Database;
 
-/// Dead pieces in one write, about 2 MiB of keys.
+/// How many unneeded pieces (rows of backlog items) are deleted in one write: about 2 MiB of keys.
 const PIECES: u64 = 100_000;
 
-/// After this time of rewriting, the rest waits for the next sweep. That one knows better what is still needed.
+/// The time limit for rewriting files in one sweep. Remaining files wait for the next sweep, which has fresher data on what is still
+/// needed.
 const REWRITING: Duration = Duration::from_secs(3);
 
-/// What a sweep has found.
+/// The result of a garbage-collection sweep: which messages are still needed, and in which files.
 pub(super) struct Swept {
     pub(super) sweep: Sweep,
-    /// The files that it has seen, in order, with their last numbers.
+    /// The files that the sweep examined, in order, each with its last message number.
     pub(super) files: Vec<(u64, Weak<MessageFile>)>,
     /// Whether the sweep has rewritten all files that are worth rewriting.
     pub(super) is_complete: bool,
 }
 
-/// Sweeps the newest checkpoint. `measured` gets the size of what is alive. Blocks.
+/// Deletes the backlog data that the newest checkpoint does not need. Calls `measured` with the size of the live data. Blocks the thread.
 pub(super) fn run(
     database: &Database,
     stopped: &dyn Fn() -> bool,
@@ -58,7 +59,7 @@ pub(super) fn run(
     let seen = held.iter().map(|file| (file.name.last, Arc::downgrade(file))).collect();
     let all = held.into_iter().zip(sweep.files()).map(|(file, live)| LiveFile { file, live: *live });
     let (dead, alive): (Vec<_>, Vec<_>) = all.partition(|file| file.live.count == 0);
-    // First what needs no room on the disk.
+    // Delete wholly unneeded files first, because that works even on a full disk.
     for LiveFile { file, .. } in dead {
         files.replace(&[file], Vec::new());
     }
@@ -77,7 +78,8 @@ pub(super) fn run(
     Ok(Swept { sweep, files: seen, is_complete: true })
 }
 
-/// Notes the files that are missing, and forgets damage among messages that nobody needs. All have numbers below `next`.
+/// Records missing files as damage, and forgets damage to messages that nobody needs. `next` is the checkpoint's next unused message
+/// number.
 fn judge_damage(files: &MessageFiles, sweep: &Sweep, next: u64) {
     let mut noted_below = 0;
     for number in sweep.without_file() {

@@ -17,7 +17,7 @@ use crate::members::formation::{ask, release_of};
 use crate::peers::proto::{HelloResponse, hello_response::State};
 use crate::peers::wire;
 
-/// A change needs one or two entries. If they are not committed by then, too few voters answer.
+/// The time-out for committing a membership change, which needs one or two entries. If it expires, too few voters are answering.
 const COMMIT: Duration = Duration::from_secs(10);
 
 /// Adds `name`, which must be waiting with an empty disk at `address`. It becomes a voter once it has caught up, unless it is to stay a
@@ -45,7 +45,7 @@ pub(crate) async fn add(
             view.free_id()
         }
         Some((node, member)) => {
-            // A voter may have voted before the log has a boot of it, so its id must not be given to another disk.
+            // A voter may have voted before the log recorded its first start, so its id must not be given to another disk.
             let voter = view.voters.contains(&node);
             let began = voter || formed.view.roster.read().highest_boot(NodeId(node)).is_some();
             let there = hello.state() != State::Pristine && hello.node_id == node;
@@ -224,17 +224,17 @@ pub(crate) async fn update_addresses(
     commit(formed, ChangeMembers::SetNodes(BTreeMap::from([(node.0, wish)])), view.base).await
 }
 
-/// The addresses that a member reports. Empty if it does not know one.
+/// The addresses and placement that a member reports for itself. An address is empty if the member does not know it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MemberAddresses {
     pub(crate) peer_address: String,
     pub(crate) client_address: String,
-    /// `None` before sites are in force.
+    /// The member's site and role; `None` until the cluster version supports sites.
     pub(crate) placement: Option<Placement>,
 }
 
 impl MemberAddresses {
-    /// Whether the membership has the same address for peers, site and role.
+    /// Whether `member` already has the peer address, site and role that are reported here.
     pub(crate) fn is_where(&self, member: &MemberRecord) -> bool {
         let is_placed = |own: &Placement| {
             own.site == member.placement.site && own.is_witness == member.placement.is_witness
@@ -364,7 +364,7 @@ fn disk(hello: &HelloResponse) -> String {
     }
 }
 
-/// A member in the place that its answer names.
+/// Returns `member` with the site and role that the node reported in `hello`.
 pub(super) fn placed(
     formed: &Formed,
     view: &MembershipView,
@@ -376,7 +376,7 @@ pub(super) fn placed(
     match switch_over::check_cluster_version(formed) {
         Ok(()) => Ok(layout::with_placement(member, wish, is_voter, &view.members)),
         Err(too_early) if wish.is_standby && !member.stays_learner => Err(too_early),
-        // The node announces its site when the cluster version is in force.
+        // The cluster version does not support sites yet. The node announces its site once it does.
         Err(_) => Ok(member),
     }
 }

@@ -36,7 +36,7 @@ const NEAR: u64 = 256;
 /// A learner must have caught up for this time before it is promoted. A voter that falls behind again would delay commits.
 const NEAR_FOR: Duration = Duration::from_secs(1);
 
-/// Checks while this node leads, until the replica stops.
+/// Periodically completes unfinished membership changes while this node leads, until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>) {
     let mut leadership = formed.leadership.subscribe();
     let mut near = BTreeMap::new();
@@ -47,7 +47,7 @@ pub(crate) async fn run(formed: Arc<Formed>) {
         }
         take_back(&formed).await;
         let mut is_switching = true;
-        // An operator's change is in progress otherwise.
+        // Skip this round if the lock is taken: an operator's change is then in progress.
         if let Ok(_alone) = formed.changes.try_lock()
             && let Ok(mut view) = MembershipView::read(&formed)
         {
@@ -74,7 +74,7 @@ async fn take_back(formed: &Formed) {
     }
 }
 
-/// Performs the first task that is due.
+/// Takes the next due step: finishing a joint change, advancing a site switch-over, or formatting and promoting learners.
 async fn look(formed: &Formed, view: &mut MembershipView, near: &mut BTreeMap<u64, Instant>) {
     if view.joint {
         let nothing = ChangeMembers::AddVoterIds(BTreeSet::new());
@@ -99,7 +99,7 @@ async fn look(formed: &Formed, view: &mut MembershipView, near: &mut BTreeMap<u6
         let learns = |(node, _): &(&u64, &MemberRecord)| !view.voters.contains(node);
         view.members.iter().filter(learns).map(|(node, member)| (*node, member.clone())).collect()
     };
-    // All at once: the nodes of a lost site would each cost a time-out.
+    // Contact the new learners concurrently: one by one, each node of a lost site would cost a time-out.
     let empty =
         learners.iter().filter(|(node, _)| formed.view.roster.read().highest_boot(NodeId(*node)).is_none());
     join_all(Vec::from_iter(empty.map(|(node, member)| welcome(formed, view, *node, member)))).await;
@@ -124,7 +124,7 @@ async fn look(formed: &Formed, view: &mut MembershipView, near: &mut BTreeMap<u6
     }
 }
 
-/// Whether a member lives, and is close behind the leader.
+/// Whether a member is up, answers, and is at most `NEAR` entries behind the leader.
 pub(super) fn has_caught_up(formed: &Formed, view: &MembershipView, node: u64) -> bool {
     let is_live = formed.view.roster.read().highest_boot(NodeId(node)).is_some_and(|(_, is_live)| is_live);
     is_live
@@ -132,7 +132,8 @@ pub(super) fn has_caught_up(formed: &Formed, view: &MembershipView, node: u64) -
         && view.last_log.0.saturating_sub(view.matched.get(&node).map_or(0, |at| at.0)) <= NEAR
 }
 
-/// Formats a learner without a boot. A restore knows only its address, so its site comes first: a standby must not get a vote.
+/// Formats the disk of a learner that has never run. After a restore only its address is known, so its site is recorded first: a standby
+/// must not get a vote.
 async fn welcome(formed: &Formed, view: &MembershipView, node: u64, member: &MemberRecord) {
     let steps = async {
         let hello = ask(&formed.config, &member.name, &member.peer_address).await?;
@@ -165,10 +166,10 @@ async fn promote(formed: &Formed, view: &MembershipView, node: u64, member: &Mem
     }
 }
 
-/// Formats the disk of a learner that never had a boot.
+/// Formats the empty disk of a learner that has never run in this cluster.
 ///
-/// If its disk is lost before the first boot, another disk may get the same id. That is safe: the acknowledgements of a learner do not
-/// count for a commit, and it has never voted. It becomes a voter only after the log has a boot of it.
+/// If the disk is lost before the learner first runs, another disk may get the same id. That is safe: a learner's acknowledgements do not
+/// count for a commit, and it has never voted. It becomes a voter only after the log has recorded its start.
 pub(super) async fn format(formed: &Formed, node: NodeId, member: &MemberRecord) -> Result<(), String> {
     let hello = ask(&formed.config, &member.name, &member.peer_address).await?;
     let ours = hello.cluster_id[..] == formed.identity.cluster_id.to_be_bytes();

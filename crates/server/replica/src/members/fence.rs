@@ -1,10 +1,11 @@
-//! Meets the nodes of related clusters, and does what `replica-core/sites/fence.rs` decides (invariant 34).
+//! Detects related clusters (those that split from a common ancestor), and carries out the decision of `replica-core/sites/fence.rs` on
+//! which one continues (invariant 34).
 //!
 //! ```text
 //!   the node starts, or meets another cluster ─► Hello to each member and seed ─► a verdict for each answer
 //!        ─► if it is replaced, the other members are told ─► it follows (follow.rs), or fails and notes that (disk/fenced.rs)
 //! ```
-//! Only an answer from the address of a member or a seed counts. So a copy of a disk that is recovered elsewhere fences nobody.
+//! Only answers from the address of a member or a seed are considered. So a disk copy that is recovered elsewhere cannot stop any node.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -27,16 +28,18 @@ use crate::formed::Formed;
 use crate::peers::{proto, wire};
 use crate::proposing::gates::Gates;
 
-/// The pause between two rounds of questions. A node of another cluster may call ten times a second.
+/// The minimum pause between two rounds of Hello calls. Calls from another cluster trigger a round, and may come ten times a second.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// How often a recovered cluster asks the seeds that are not its members. Nothing else calls them, and one may be recovered too.
+/// How often a recovered cluster sends Hello to seeds that are not its members. Nothing else contacts them, and one may have been recovered
+/// into a rival cluster.
 const SEEDS_AGAIN: Duration = Duration::from_secs(10);
 
-/// How long the other members are told. One that misses it meets the new cluster by itself.
+/// The time-out for notifying the other members that their cluster is replaced. A member that misses the notice finds the new cluster by
+/// itself.
 const TELLING: Duration = Duration::from_millis(500);
 
-/// Asks whenever that is needed, until the replica stops.
+/// Polls members and seeds for a rival cluster, at startup and whenever there is a sign of one, until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>, gates: Arc<Gates>) {
     let watch = async {
         let mut first_met = None;
@@ -60,7 +63,7 @@ pub(crate) async fn run(formed: Arc<Formed>, gates: Arc<Gates>) {
     formed.shutdown.stopping.run_until_cancelled(watch).await;
 }
 
-/// What this node says of itself.
+/// Builds the description of this node and its cluster that is compared with a related cluster's.
 pub(crate) fn greeting(formed: &Formed, gates: &Gates) -> Greeting {
     let is_led = others_led::is_led(formed);
     Greeting {
@@ -72,7 +75,7 @@ pub(crate) fn greeting(formed: &Formed, gates: &Gates) -> Greeting {
     }
 }
 
-/// Another member has met the cluster that replaces theirs.
+/// Handles another member's notice that this cluster has been replaced.
 pub(crate) fn heard(formed: &Formed, fence: Fence) {
     let [own, other] =
         [lineage(formed), fence.by.clone()].map(|lineage| Greeting { lineage, ..Greeting::default() });
@@ -86,7 +89,7 @@ pub(crate) fn heard(formed: &Formed, fence: Fence) {
     }
 }
 
-/// One round. Returns whether a relative has answered.
+/// Sends Hello to all `nodes`, and acts on each answer from a related cluster. Returns whether there was such an answer.
 async fn ask_all(formed: &Formed, gates: &Gates, nodes: Vec<MemberRecord>, has_waited: bool) -> bool {
     let mut answers = FuturesUnordered::from_iter(nodes.into_iter().map(|node| async move {
         let hello = ask(&formed.config, &node.name, &node.peer_address)
@@ -149,7 +152,7 @@ fn meeting(formed: &Formed, has_waited: bool) -> Meeting<'_> {
     Meeting { site: &formed.config.placement.site, has_waited, mutants: Mutants::default() }
 }
 
-/// Raft's metrics are still empty right after its start, so Raft itself is asked.
+/// Returns the other members. Reads Raft's state directly, because its metrics are still empty right after startup.
 async fn others(formed: &Formed) -> Vec<(NodeId, MemberRecord)> {
     let all = formed
         .raft
@@ -181,7 +184,7 @@ fn other_seeds(formed: &Formed, members: &[MemberRecord]) -> Vec<MemberRecord> {
         .collect()
 }
 
-/// Tells the other members once that their cluster is replaced, if it is.
+/// Notifies the other members, at most once, if their cluster is permanently replaced.
 async fn tell_others(formed: &Formed, fence: &Fence) {
     if !fence.is_lasting || formed.has_met_successor.swap(true, Ordering::AcqRel) {
         return;

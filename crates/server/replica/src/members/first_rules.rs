@@ -6,8 +6,8 @@
 //!                            a restart finds the note ─► its boot is live ───────┘
 //! ```
 //!
-//! The first seed serves clients only when both are in force. So they are in force once all nodes serve clients, and they are not lost if
-//! the process ends early.
+//! The first seed serves clients only once the settings and the cluster version are in force. So both apply by the time all nodes serve
+//! clients, and they are not lost if the process ends early.
 
 use std::sync::atomic::Ordering;
 
@@ -20,26 +20,27 @@ use crate::formed::Formed;
 use crate::members::upgrade;
 use crate::proposing::gates::Gates;
 
-/// The format of the note. The cluster version follows this byte. The note is empty when nothing is left to do.
+/// The format version of the on-disk note that the first settings are pending. The cluster version follows this byte. The note is emptied
+/// when they are in force.
 const VERSION: u8 = 1;
 
 /// The cluster version that still has to be put in force together with the first settings.
 ///
 /// # Errors
-/// [`Error::Log`].
+/// [`Error::Log`] if the note cannot be read.
 pub(crate) fn noted(log: &RaftLog) -> Result<Option<u16>, Error> {
     let note = log.slot(FIRST_RULES_SLOT)?.unwrap_or_default();
     Ok(match note[..] {
         [VERSION, high, low] => Some(u16::from_be_bytes([high, low])),
-        // Written by a later release, which will read it again.
+        // The note is empty, or was written by a later release, which will read it again.
         _ => None,
     })
 }
 
-/// Writes the note to disk; durable when this returns.
+/// Durably records that the first settings and `cluster_version` still have to be put in force.
 ///
 /// # Errors
-/// [`Error::Log`].
+/// [`Error::Log`] if the note cannot be written.
 pub(crate) async fn note(formed: &Formed, gates: &Gates, cluster_version: u16) -> Result<(), Error> {
     gates.first_rules.store(true, Ordering::Release);
     let [high, low] = cluster_version.to_be_bytes();
@@ -49,16 +50,17 @@ pub(crate) async fn note(formed: &Formed, gates: &Gates, cluster_version: u16) -
 /// Puts the settings and the cluster version in force, and removes the note.
 ///
 /// # Errors
-/// [`Error::Stopped`], [`Error::Log`].
+/// [`Error::Stopped`] if the replica stops first; [`Error::Log`] if the note cannot be removed.
 pub(crate) async fn put_in_force(formed: &Formed, gates: &Gates, cluster_version: u16) -> Result<(), Error> {
-    // In this order: a setting counts only once its cluster version is in force.
+    // Upgrade first, because a setting applies only once its cluster version is in force.
     upgrade::propose(formed, cluster_version).await?;
     propose_settings(formed, cluster_version).await?;
     gates.first_rules.store(false, Ordering::Release);
     Ok(formed.log.save_slot(FIRST_RULES_SLOT, &[]).await?)
 }
 
-/// Proposes the settings until settings are in force: these, or those that an operator has set since, which must not be overwritten.
+/// Proposes the configured settings until any non-default settings are in force. An operator may have set others since, and those must not
+/// be overwritten.
 async fn propose_settings(formed: &Formed, cluster_version: u16) -> Result<(), Error> {
     let (settings, none) =
         (formed.config.settings.clone().for_formation(cluster_version), Settings::default());

@@ -21,10 +21,11 @@ use crate::formed::Formed;
 use crate::peers::channels::bulk_client;
 use crate::peers::{proto, rebuild};
 
-/// The pause after a copy has failed. The next one begins from the start.
+/// The pause after a failed attempt to copy the other cluster's state. The next attempt starts from scratch.
 const AGAIN: Duration = Duration::from_secs(2);
 
-/// Makes the replica fail with [`Error::Follows`] once all is prepared. `free_id` is this node's Raft id in the cluster of `source`, or 0.
+/// Prepares to join the cluster of `source`, then stops the replica with [`Error::Follows`]. `free_id` is this node's Raft id in that
+/// cluster, or 0 if none is available.
 pub(super) async fn follow(formed: &Formed, source: &MemberRecord, other: &Greeting, free_id: u64) {
     let Some(way) = join_method(other, free_id > 0, Mutants::default()) else { return };
     let steps = async {
@@ -51,7 +52,7 @@ pub(super) async fn follow(formed: &Formed, source: &MemberRecord, other: &Greet
             tracing::warn!(
                 "this node keeps its data, and tries again to join the cluster of {source}: {error}"
             );
-            // Half a copy may fill the disk.
+            // Delete the partial copy, which may be filling the disk.
             let config = Arc::clone(&formed.config);
             blocking(move || data_directory::finish_recovery(&config)).await.ok();
             tokio::time::sleep(AGAIN).await;
@@ -84,7 +85,7 @@ async fn copy(
         blocking(move || Checkpoints::open(&dir, identity.cluster_id, Arc::default(), false, memory))
             .await??;
     let (meta, _) = rebuild::receive(parts, &Arc::new(checkpoints)).await?.map_err(failed)?;
-    // No node has the id 0, so every leader of that term is accepted.
+    // Store a vote for node 0, which does not exist, so that any leader of that term is accepted.
     new_cluster::create_log(
         config,
         &identity,

@@ -47,7 +47,7 @@ const ANSWER: Duration = Duration::from_secs(2);
 /// The Raft id of the first seed.
 const FIRST: u64 = 1;
 
-/// Interval between log lines about the wait.
+/// The interval between log lines that say what cluster formation is waiting for.
 const SAY: Duration = Duration::from_secs(5);
 
 /// This node's part in forming a cluster.
@@ -60,12 +60,12 @@ pub(crate) struct Formation {
     identity: watch::Sender<Option<Identity>>,
     /// The disk belonged to a running cluster before this process started. Known before Raft starts.
     lived: bool,
-    /// The lineage in this node's checkpoint, for the time before Raft runs.
+    /// The cluster's `Lineage` (id and ancestry) from this node's checkpoint. It is used to answer Hello until Raft runs.
     lineage: Option<Lineage>,
     /// The data directory has the data of an earlier cluster.
     has_left_a_cluster: bool,
     pub(crate) incarnation: u64,
-    /// The callers while this node's disk is empty.
+    /// Tracks calls that arrive while this node's disk is empty, a sign that a cluster already exists.
     strangers: Strangers,
     /// Allows one Format at a time.
     formatting: tokio::sync::Mutex<()>,
@@ -82,7 +82,7 @@ pub(crate) struct InitialCluster {
 /// The combined state of the seeds.
 #[derive(Debug, PartialEq, Eq)]
 enum SeedsState {
-    /// All are ready for this cluster id; `None` if there is no id yet.
+    /// All seeds are empty or formatted with this cluster id; `None` if none has an id yet.
     Ready(Option<u128>),
     /// A cluster exists already.
     Living(u128),
@@ -91,7 +91,7 @@ enum SeedsState {
 }
 
 impl Formation {
-    /// `disk` is the formatted disk of this node, if there is one.
+    /// Creates the formation state. `disk` is this node's formatted disk, or `None` if the disk is empty.
     pub(crate) fn new(
         config: Arc<Config>,
         shutdown: Shutdown,
@@ -174,9 +174,9 @@ impl Formation {
         }
     }
 
-    /// Accepts an identity if this node has none, or has the same one. Durable when this returns. It completes even if the caller gives
-    /// up: otherwise the disk could have an identity that this process does not know. `access_list`: a seed names an ACL, and no
-    /// client is served until it is in force.
+    /// Formats this node's disk with `identity`, or succeeds if it already has that identity. Durable when this returns. It completes even
+    /// if the caller gives up: otherwise the disk could have an identity that this process does not know. If `access_list` is true, a seed
+    /// names an ACL, and no client is served until that is in force.
     pub(crate) async fn format(
         self: &Arc<Self>,
         identity: Identity,
@@ -220,9 +220,10 @@ impl Formation {
     pub(crate) async fn formatted(self: &Arc<Self>) -> Identity {
         let mut identity = self.identity.subscribe();
         let lead = async {
-            // The nodes of an old site may be all the seeds that they know, and all be empty.
+            // A node that has left a cluster must not form a new one: all its seeds may be nodes of the replaced site, and so all be empty.
             if is_first(&self.config) && !self.has_left_a_cluster {
-                // A standby that is no seed may have the last copy of a cluster. It calls its members.
+                // With sites, first wait for incoming calls: a standby that is not a seed may hold the last copy of a cluster, and would
+                // call this node.
                 if !self.config.placement.site.is_empty() {
                     tokio::time::sleep(CALLS_WITHIN).await;
                 }
@@ -309,7 +310,8 @@ SeedsState::Ready(None) if !self.config.placement.site.is_empty() && self.strang
         }
     }
 
-    /// Makes the replica fail if the cluster has to begin with a restore. A node that is rebuilt from its peers does not get here.
+    /// Fails the replica and returns true if an imported state is waiting to be restored. A node that is rebuilt from its peers does not
+    /// get here.
     async fn fails_for_first_state(&self) -> bool {
         let config = self.config.clone();
         let checked = blocking(move || backup::check_none_waits(&config)).await;
@@ -439,7 +441,7 @@ pub(crate) fn release_of(answer: &proto::HelloResponse) -> Release {
 
 /// Gives the node at an address its identity, which is durable when this returns.
 ///
-/// `access_list`: see [`Formation::format`].
+/// If `access_list` is true, the node serves no clients until an ACL is in force; see [`Formation::format`].
 pub(crate) async fn send_format(
     config: &Config,
     address: &str,
@@ -499,9 +501,10 @@ mod tests {
     use super::*;
     use crate::view::View;
 
-    /// Otherwise a first seed with an empty disk that asks at this moment would form a new cluster.
+    /// A node must report its existing cluster even before Raft runs. Otherwise a first seed with an empty disk that asks then would form a
+    /// new cluster.
     #[tokio::test]
-    async fn a_disk_of_an_existing_cluster_is_reported_before_raft_starts() {
+    async fn hello_reports_an_existing_cluster_before_raft_starts() {
         let dir = tempfile::tempdir().expect("a directory");
         let config = Config::new("a", dir.path(), Vec::new());
         let identity = Identity { cluster_id: 7, node_id: 4, name: "a".to_owned() };

@@ -42,17 +42,18 @@ use tonic::Status;
 use crate::formed::Formed;
 use crate::peers::{proto, wire};
 
-/// A refusal arrives within a round trip. No answer within this time is not a refusal.
+/// The time-out for probing the leader's address. A refused connection shows within a round trip, and a time-out does not count as a
+/// refusal.
 const PROBE: Duration = Duration::from_millis(100);
 
-/// Time for a peer to check the address too, and to answer.
+/// The time-out for asking another voter, which must probe the leader's address itself before it answers.
 const ASK: Duration = Duration::from_millis(250);
 
 /// Interval between two attempts: a process that dies closes its connections one after another.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Maximum attempts for one suspicion, about a quarter of a second in total if the addresses answer at once. If they are slow, the
-/// election time-out may come first, and a new vote ends the attempts.
+/// The maximum number of checks after a stream to the leader breaks: about a quarter of a second in total if the addresses answer at once.
+/// If they are slow, the election time-out may come first, and a new vote ends the checks.
 const LOOKS: u32 = 12;
 
 /// The leader that may be gone.
@@ -63,7 +64,7 @@ struct SuspectedLeader {
     membership: Arc<StoredMembership>,
 }
 
-/// Waits for broken streams until the replica stops.
+/// Checks whether the leader's process is gone each time a stream to or from it breaks, until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>) {
     loop {
         tokio::select! {
@@ -104,7 +105,7 @@ pub(crate) fn last_log_id(formed: &Formed) -> Option<LogId> {
     formed.raft.data_metrics().borrow_watched().last_log
 }
 
-/// The current leader, if this node is a voter.
+/// Returns the current leader to be probed. `None` if there is no leader, or if this node leads or is not a voter.
 fn suspect(formed: &Formed) -> Option<SuspectedLeader> {
     let metrics = formed.raft.server_metrics();
     let metrics = metrics.borrow_watched();
@@ -186,8 +187,8 @@ fn is_quorum(membership: &StoredMembership, found: &BTreeMap<u64, Option<LogId>>
     })
 }
 
-/// Whether this node starts the election: nobody votes for a log that is behind its own, and two candidates in one term would split the
-/// votes.
+/// Whether `node` should start the election: it has the most complete log, and the lowest id among equals. Nobody votes for a log behind
+/// their own, and two candidates in one term would split the votes.
 fn stands(node: u64, ends: &BTreeMap<u64, Option<LogId>>) -> bool {
     let best = ends.iter().max_by_key(|(other, end)| (**end, Reverse(**other)));
     best.is_some_and(|(best, _)| *best == node)
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_those_that_agree_stands() {
+    fn only_the_voter_with_the_best_log_and_lowest_id_starts_the_election() {
         let ends = [end(3, 9), end(3, 10), end(2, 20), None, end(3, 10)];
         let ends: BTreeMap<_, _> = (1_u64..).zip(ends).collect();
         let standing: Vec<u64> = ends.keys().copied().filter(|node| stands(*node, &ends)).collect();
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_a_refused_connection_counts() {
+    async fn leader_counts_as_gone_only_if_its_address_refuses_connections() {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = listener.local_addr().expect("its address").to_string();
         assert!(!refuses(&address).await, "somebody listens");
