@@ -8,9 +8,9 @@
 //!   proposals ──── this node's numbered commands to the leader; QoS 0 messages
 //! ```
 //!
-//! Each is a separate TCP connection. In every call both sides identify themselves ([`peer_identity`]). A node of another cluster, or
-//! with a disk that was restored from an old copy, is refused before any Raft message is read. Only [`wire`] and the modules for calls
-//! use the generated types ([`proto`]).
+//! Each line above is a separate TCP connection. In every call both sides identify themselves ([`peer_identity`]). A node of another
+//! cluster, or with a disk that was restored from an old copy, is rejected before any Raft message is read. Only [`wire`] and the modules
+//! for calls use the generated types ([`proto`]).
 
 pub(crate) mod channels;
 pub(crate) mod client;

@@ -16,7 +16,7 @@ use crate::formed::Formed;
 use crate::members::formation::ask;
 use quartet_replica_core::sites::layout;
 
-/// A member answers if it was heard within this time: several heartbeats.
+/// A member counts as reachable if it was heard from within this time, which spans several heartbeats.
 pub(crate) const LATELY: Duration = Duration::from_secs(1);
 
 /// A new leader commits its first entry within this time, or cannot commit at all.
@@ -24,7 +24,7 @@ const SETTLES: Duration = Duration::from_secs(5);
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The leader's knowledge about the members. All earlier entries are applied.
+/// The leader's view of the members, taken after it has applied all entries of earlier leaders.
 pub(crate) struct MembershipView {
     pub(crate) own: u64,
     /// The entry with this membership: a change is valid only on top of it.

@@ -1,4 +1,5 @@
-//! A node that hears no leader asks the others whether they do. If so, its clients are better off there, and should not wait.
+//! Lets a node that hears no leader ask its peers whether they hear one. If they do, this node's clients should reconnect to them instead
+//! of waiting.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -10,7 +11,7 @@ use crate::formed::{Formed, LIVENESS};
 use crate::peers::proto;
 use crate::tick::tick;
 
-/// Asks whenever that is needed, until the replica stops.
+/// Periodically asks the peers whether they have a leader while this node has none, until the replica stops.
 pub(crate) async fn run(formed: Arc<Formed>) {
     while formed.shutdown.stopping.run_until_cancelled(tick(LIVENESS)).await.is_some() {
         let are_others_led = !is_led(&formed) && is_any_led(&formed).await;

@@ -24,7 +24,7 @@ impl Quorum {
         self.answering >= self.majority()
     }
 
-    /// The reason why they cannot commit.
+    /// Explains, for the operator, that too few voters would answer to commit.
     pub(super) fn lack(&self) -> String {
         let (answering, voters, majority) = (self.answering, self.voters, self.majority());
         format!(
@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn a_majority_must_answer() {
+    fn quorum_holds_only_if_a_majority_of_voters_answers() {
         assert!(quorum([1], &[1]).holds());
         assert!(quorum([1, 2], &[1, 2]).holds());
         assert!(!quorum([1, 2], &[1]).holds());
@@ -73,7 +73,7 @@ mod tests {
     }
 
     #[test]
-    fn even_numbers_are_warned_of() {
+    fn single_voter_or_even_number_of_voters_gives_a_warning() {
         assert_eq!(quorum([1, 2, 3], &[]).warnings(), Vec::<String>::new());
         assert!(quorum([1], &[]).warnings()[0].contains("none"));
         assert!(

@@ -1,9 +1,11 @@
-//! A switch-over: a standby site becomes the main site while both live. It is an ordinary change of Raft's members, so nothing is lost.
+//! A switch-over: a standby site becomes the main site while both are running. It is an ordinary Raft membership change, so nothing is
+//! lost.
 //!
 //! ```text
 //!   the marks change places ─► the new site gets votes ─► it leads ─► the old site loses its votes, and stands by
 //! ```
-//! Only the first step is the operator's. Each leader takes the next one from the membership (`replica-core/sites/layout.rs`).
+//! The operator triggers only the first step, which swaps the standby flags. Whichever node leads derives each later step from the
+//! membership (`replica-core/sites/layout.rs`).
 
 use openraft::ChangeMembers;
 use quartet_broker::{Capability, Mutants};
@@ -16,7 +18,8 @@ use super::membership_view::MembershipView;
 use crate::Error;
 use crate::formed::Formed;
 
-/// Begins a switch-over. A site that has votes only becomes the preferred one. The nodes `without` get their votes when they return.
+/// Begins a switch-over to `site`. If that site already votes, it merely becomes the preferred site for the leader. The nodes named in
+/// `without` may be absent; they get their votes when they return.
 pub(crate) async fn begin(formed: &Formed, site: &str, without: &[String]) -> Result<(), Error> {
     let _alone = formed.changes.lock().await;
     let mut view = MembershipView::settled(formed).await?;
@@ -39,7 +42,7 @@ pub(crate) async fn begin(formed: &Formed, site: &str, without: &[String]) -> Re
     set_members(formed, &view, members).await
 }
 
-/// Names the site in which the leader should be, or none.
+/// Sets the site in which the leader should be. `None` clears the preference.
 pub(crate) async fn prefer(formed: &Formed, site: Option<&str>) -> Result<(), Error> {
     let _alone = formed.changes.lock().await;
     let view = MembershipView::settled(formed).await?;
@@ -85,7 +88,7 @@ pub(crate) fn check_cluster_version(formed: &Formed) -> Result<(), Error> {
     })
 }
 
-/// `None` if no switch-over is under way.
+/// Returns the next step of the switch-over between sites; `None` if none is under way.
 pub(super) fn next_step(formed: &Formed, view: &MembershipView) -> Option<SwitchStep> {
     layout::next_step(&view.members, &view.voters, view.own, |node| has_caught_up(formed, view, node))
 }

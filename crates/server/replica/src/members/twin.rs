@@ -1,6 +1,6 @@
 //! Keeps a copy of a disk from taking the place of its running original.
 //!
-//! The copy would begin a later boot. The cluster would then take the original for an old disk, and stop it.
+//! The copy would start with a higher boot number. The cluster would then take the original for a stale disk, and stop it.
 
 use quartet_broker::NodeId;
 use quartet_raft_log::{Identity, MemberRecord};
@@ -10,8 +10,8 @@ use crate::Error;
 use crate::config::Config;
 use crate::view::View;
 
-/// Asks this node's address in the membership, before it calls any peer. That may take two seconds, so a node that has no site and has not
-/// moved leaves it out.
+/// Fails if another process with this node's identity answers at this node's address in the membership. Call it before contacting any peer.
+/// The check may take two seconds, so it is skipped for a node that has no site and has not moved.
 pub(crate) async fn check(
     config: &Config,
     view: &View,

@@ -1,4 +1,4 @@
-//! Puts a newer cluster version of the replicated state in force, when the member says that it is time, or an operator asks.
+//! Activates a newer cluster version of the replicated state, either automatically when it is due or at an operator's request.
 //!
 //! After the upgrade, peers refuse a node with an older release (`peers/peer_identity.rs`).
 
@@ -22,11 +22,11 @@ const COMMIT: Duration = Duration::from_secs(10);
 pub struct UpgradeOutcome {
     /// The cluster version in force.
     pub cluster_version: u16,
-    /// Whether the call has changed it.
+    /// Whether this call raised the cluster version.
     pub changed: bool,
 }
 
-/// A member and its release; `None` if it does not answer.
+/// A member's name and release. The release is `None` if the member does not answer.
 type MemberRelease = (String, Option<Release>);
 
 /// The next cluster version after the one in force that some member knows, and the members that do not know it.
@@ -53,7 +53,7 @@ pub(crate) async fn when_due(formed: &Formed) -> bool {
 /// Asks each member now, and puts the newest cluster version that all know in force. Only the leader can do this.
 ///
 /// # Errors
-/// [`Error::NotLeader`]; [`Error::Members`] with the members that prevent it, or if it is not committed.
+/// [`Error::NotLeader`]; [`Error::Members`] if some members prevent the upgrade, or if it is not committed in time.
 pub(crate) async fn at_once(formed: &Formed) -> Result<UpgradeOutcome, Error> {
     // No member may be added in the meantime.
     let _alone = formed.changes.lock().await;
@@ -99,7 +99,7 @@ fn hindered(cluster_version: u16, hindering: &[&MemberRelease]) -> Error {
 /// Proposes the cluster version until it is in force here.
 ///
 /// # Errors
-/// [`Error::Stopped`].
+/// [`Error::Stopped`] if the replica stops first.
 pub(crate) async fn propose(formed: &Formed, cluster_version: u16) -> Result<(), Error> {
     let upgrade = ClusterCommand::Upgrade(Upgrade { cluster_version });
     formed.propose_until(&upgrade, |broker| broker.cluster_version() >= cluster_version).await
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn the_next_cluster_version_is_known_to_all_members() {
+    fn upgrade_takes_the_next_version_and_lists_old_or_silent_members_as_blocking() {
         let hindered = |members: &[MemberRelease]| {
             let next = next(1, members);
             next.map(|(next, who)| (next, who.iter().map(|(name, _)| name.clone()).collect::<Vec<_>>()))

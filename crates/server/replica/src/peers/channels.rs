@@ -22,13 +22,14 @@ use crate::dial::{CertifiedNodes, Dial};
 use crate::peers::peer_identity::{OTHER_CLUSTER_KEY, PeerRefusal};
 use crate::state::roster::Roster;
 
-/// A peer answers within a few round trips, even over the longest distance.
+/// The time-out for connecting to a peer. It allows a few round trips, even over the longest distance.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Interval between keep-alive probes on an idle connection. They detect a frozen peer or a broken network.
 const KEEP_ALIVE: Duration = Duration::from_secs(1);
 
-/// The same for a connection that carries much. It outlasts two lost pulses (`pulse.rs`).
+/// The keep-alive interval for connections that carry bulk data. It is long enough that two missed pulses (the receiver's liveness
+/// messages, see `pulse.rs`) cause no probe.
 const BULK_KEEP_ALIVE: Duration = Duration::from_secs(3);
 
 /// A connection is closed if a probe is not answered within this time.
@@ -104,7 +105,7 @@ impl Peers {
         self.roster.read().member(node).cloned()
     }
 
-    /// The entry with the current membership.
+    /// The log id of the entry that set the current membership.
     pub(crate) fn membership_at(&self) -> Option<LogId> {
         self.roster.read().membership_at()
     }
@@ -156,7 +157,8 @@ impl Peers {
         metadata: &MetadataMap,
         certified: Option<&CertifiedNodes>,
     ) -> Result<PeerIdentity, Status> {
-        // Use the copy, not the state: a heartbeat would wait for the entry that is being applied.
+        // Read the roster, a copy of the membership data, rather than the state: locking the state would make a heartbeat wait for the
+        // entry being applied.
         let replicated = |node| self.roster.read().highest_boot(node).map(|(boot, _)| boot);
         // A node without a membership accepts any name: the caller may be the one that tells it the membership.
         let name = |node: NodeId| self.roster.read().member(node).map(|member| member.name.clone());
@@ -245,7 +247,7 @@ pub(crate) fn client(
     connect(dial, name, address, grpc_message, KEEP_ALIVE)
 }
 
-/// The same for entries, commands or a state.
+/// Like `client`, but with a longer keep-alive interval, for bulk data: entries, commands or snapshots.
 pub(crate) fn bulk_client(
     dial: &dyn Dial,
     name: &str,

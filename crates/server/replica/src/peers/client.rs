@@ -65,12 +65,13 @@ pub(crate) struct PeerNetwork {
     node: NodeId,
     /// The member as it was when Raft created this client.
     member: MemberRecord,
-    /// The entry with the membership that was applied at that time.
+    /// The log id of the applied membership when this client was created. If that changes, the peer's address is looked up again.
     since: Option<LogId>,
     purpose: Purpose,
-    /// The peer is new, or has not accepted the last stream. Entries that it refuses would fill a slow line in vain.
+    /// Set if the peer is new or rejected the last stream. It is then probed with an empty stream first, so that rejected entries do not
+    /// waste a slow link.
     may_refuse: bool,
-    /// Raft creates a client for each request for a vote or a pre-vote, so this is current.
+    /// When this node last synced its vote. The value is up to date, because Raft creates a new client for each vote or pre-vote request.
     last_vote_sync: Option<Range<Instant>>,
     open_votes: Arc<Mutex<OpenVotes>>,
 }
@@ -160,7 +161,7 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
                 };
                 if self.may_refuse && self.purpose == Purpose::Replicate {
                     let probe = self.peers.request(futures::stream::empty());
-                    // Reading to the end spares the peer a reset.
+                    // Read the response to its end, so that the peer does not get an HTTP/2 stream reset.
                     self.peers.answer(self.node, client.append(probe).await)?.message().await?;
                 }
                 let mut request = self.peers.request(without_overtaken_notices(input).map(wire::put_append));
@@ -258,14 +259,14 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     }
 }
 
-/// Leaves out a request without entries if the next one is ready as soon as the other tasks have run. That one has the same previous
-/// entry and the same commit position, or a later one. A busy leader proposes its next entry right after each commit.
+/// Drops an empty AppendEntries (a commit notice) if the next request is ready right after yielding. The next request has the same previous
+/// entry, and the same or a later commit position. This is common, because a busy leader proposes a new entry right after each commit.
 fn without_overtaken_notices(
     requests: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin,
 ) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> {
     futures::stream::unfold(requests.enumerate().fuse(), |mut requests| async {
         let (number, mut request) = requests.next().await?;
-        // The first request may be a heartbeat or a probe.
+        // Never drop the first request, which may be a heartbeat or a probe.
         if number > 0 && request.entries.is_empty() {
             tokio::task::yield_now().await;
             if let Some(Some((_, next))) = requests.next().now_or_never() {
@@ -283,7 +284,7 @@ pub(super) async fn within<T>(call: impl Future<Output = Result<T, Status>>) -> 
     }
 }
 
-/// After `Unreachable` Raft waits before it tries again. After other errors it tries at once.
+/// Converts a gRPC status into Raft's error. After `Unreachable`, Raft backs off before retrying; after other errors it retries at once.
 fn rpc_error(status: Status) -> RPCError<TypeConfig> {
     match status.code() {
         Code::Unavailable | Code::PermissionDenied | Code::DeadlineExceeded => {
@@ -300,7 +301,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_a_commit_notice_with_a_request_right_behind_it_is_left_out() {
+    async fn empty_append_is_dropped_only_if_another_request_follows_at_once() {
         let id = |index| LogId::new_term_index(1, index);
         let request = |(commit, entries)| AppendEntriesRequest::<TypeConfig> {
             vote: Vote::new(1, 1),

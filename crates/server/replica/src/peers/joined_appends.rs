@@ -1,7 +1,7 @@
-//! Joins the requests to append that wait at a follower.
+//! Merges AppendEntries requests that are waiting at a follower.
 //!
-//! openraft takes 64 requests of a stream ahead of their sync, however few entries they have. A follower with slow syncs would fall
-//! behind without end. One answer is enough for the leader, since it names the last entry.
+//! openraft accepts only 64 unsynced requests from a stream, however few entries they have. Without merging, a follower with slow syncs
+//! would fall ever further behind. One answer to a merged request is enough for the leader, since it names the last entry.
 
 use futures::{FutureExt, Stream, StreamExt};
 use openraft::raft::AppendEntriesRequest;
@@ -9,7 +9,8 @@ use quartet_raft_log::TypeConfig;
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
-/// Each request with all that follow it without a wait. The window of the stream bounds their bytes.
+/// Merges each request with the consecutive requests that have already arrived after it. The stream's flow-control window bounds the merged
+/// size.
 pub(crate) fn joined(requests: impl Stream<Item = Request> + Unpin) -> impl Stream<Item = Request> {
     futures::stream::unfold((requests.fuse(), None), |(mut requests, first): (_, Option<Request>)| async {
         let mut request = match first {

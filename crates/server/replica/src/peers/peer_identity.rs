@@ -10,9 +10,9 @@
 //!   quartet-behaviour    the newest cluster version of the replicated state that it knows; missing in 0.1.0, which knows 1
 //! ```
 //!
-//! A node with a boot below its highest known one runs on a disk that was restored from an old copy. So does a node with a known boot but
-//! another incarnation than before. It has forgotten votes and entries, so it must neither vote nor count for a commit. It is refused,
-//! with the reason. The same holds for a node that answers.
+//! A node whose boot number is below the highest one known for it runs on a disk that was restored from an old copy. So does a node that
+//! reuses a known boot number with another incarnation. It has forgotten votes and entries, so it must neither vote nor count for a commit.
+//! Its calls and its answers are rejected, with the reason.
 //!
 //! A node that does not know the cluster version in force would apply the same log differently. It is refused too, whether it calls or answers,
 //! with the release to install.
@@ -42,11 +42,11 @@ const BOOT_KEY: &str = "quartet-boot";
 const INCARNATION_KEY: &str = "quartet-incarnation";
 const RELEASE_KEY: &str = "quartet-release";
 const CLUSTER_VERSION_KEY: &str = "quartet-behaviour";
-/// In a refusal: the highest known boot of the refused node.
+/// The metadata key in a rejection that carries the highest boot number known for the rejected node.
 const KNOWN_BOOT_KEY: &str = "quartet-known-boot";
-/// In a refusal: the cluster of the node that refuses.
+/// The metadata key in a rejection that carries the rejecting node's cluster id.
 pub(super) const OTHER_CLUSTER_KEY: &str = "quartet-other-cluster";
-/// In a refusal: the cluster version in force, and the first release that knows it.
+/// The metadata keys in a rejection that carry the cluster version in force, and the first release that supports it.
 const NEEDED_CLUSTER_VERSION_KEY: &str = "quartet-needed-behaviour";
 const NEEDED_RELEASE_KEY: &str = "quartet-needed-release";
 
@@ -65,11 +65,11 @@ pub(crate) struct PeerIdentity {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PeerRefusal {
-    /// A part is missing or cannot be read.
+    /// Part of the peer's identity metadata is missing or cannot be parsed.
     Unreadable,
-    /// Another version of the protocol.
+    /// The peer speaks another version of the protocol.
     Protocol(u64),
-    /// Another cluster than this node's.
+    /// The peer belongs to another cluster.
     Cluster { theirs: u128, ours: u128 },
     /// The peer reports the id of this node.
     Self_,
@@ -171,7 +171,7 @@ impl PeerIdentity {
     }
 }
 
-/// The process that a node was last accepted as.
+/// Identifies the process from which a node's calls or answers were last accepted.
 #[derive(Clone, Debug)]
 struct AcceptedProcess {
     boot: Boot,
@@ -210,7 +210,7 @@ impl PeerCheck {
         Boot(self.boot.load(Ordering::Acquire))
     }
 
-    /// Changes this node's boot, which must be durable.
+    /// Sets the boot number that this node presents to peers. The number must already be on disk.
     pub(crate) fn set_boot(&self, boot: Boot) {
         self.boot.store(boot.0, Ordering::Release);
     }
@@ -226,7 +226,8 @@ impl PeerCheck {
         self.other_cluster(u128::from_str_radix(theirs, 16).ok()?)
     }
 
-    /// The error for this node if it refuses a caller of another cluster. Its callers count as its peers if it has no others.
+    /// Returns an error that stops this node if it rejected a caller from another cluster and has met no peer of its own: its disk is then
+    /// probably the wrong one.
     pub(crate) fn called_by_other_cluster(&self, refusal: &PeerRefusal) -> Option<Error> {
         match refusal {
             PeerRefusal::Cluster { theirs, .. } => self.other_cluster(*theirs),
@@ -240,7 +241,7 @@ impl PeerCheck {
         }
     }
 
-    /// The error is returned only if no peer of this node's cluster was accepted yet.
+    /// Returns `Error::OtherCluster` if this node has run for at least `ALONE` without accepting any peer of its own cluster.
     fn other_cluster(&self, theirs: u128) -> Option<Error> {
         let alone = self.began.elapsed() >= ALONE && self.known.lock().is_empty();
         alone.then_some(Error::OtherCluster { own: self.cluster_id, theirs })
@@ -287,18 +288,18 @@ impl PeerCheck {
         if shown.node == self.node {
             return Err(PeerRefusal::Self_);
         }
-        // Check this before anything is recorded for the reported node.
+        // Check the certificate before anything is recorded for the node that the peer claims to be.
         if let Some(name) = is_other(shown.node) {
             return Err(PeerRefusal::Certificate { node: shown.node, name });
         }
         let replicated = replicated(shown.node).unwrap_or(Boot(0));
         if replicated == Boot::REMOVED {
-            // This also refuses a process that was accepted earlier.
+            // A removed node is rejected even if its process was accepted earlier.
             return Err(PeerRefusal::StaleBoot { node: shown.node, shown: shown.boot, known: replicated });
         }
         let mut known = self.known.lock();
         let boot = match known.get_mut(&shown.node) {
-            // The same process as before. It may have a later boot, and calls may overtake each other.
+            // Accept a known process whatever its boot number: it may have moved on to a later boot, and its calls may overtake each other.
             Some(process) if process.incarnation == shown.incarnation => {
                 process.boot = process.boot.max(shown.boot);
                 return Ok(shown);
@@ -307,8 +308,8 @@ impl PeerCheck {
             None => Boot(0),
         };
         let highest = boot.max(replicated);
-        // If the log has a boot that was never reported here, it may belong to this caller: followers first learn of each other's boots
-        // from the log, and only call each other when the leader is gone.
+        // Also accept a boot number that is in the log but that no process has presented here yet. Followers first learn of each other's
+        // boots from the log, and only call each other when the leader is gone.
         let fresh = shown.boot > highest || (boot < replicated && shown.boot == replicated);
         if !fresh {
             return Err(PeerRefusal::StaleBoot { node: shown.node, shown: shown.boot, known: highest });
@@ -370,7 +371,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_with_the_certificate_of_another_node_changes_nothing_for_that_node() {
+    fn impostor_with_a_wrong_certificate_is_rejected_and_the_real_node_still_accepted() {
         let control = PeerCheck::new(7, NodeId(1), Boot(1), 1);
         let none = |_| None;
         assert!(control.check(&shown(7, 2, 5, 50), none, itself).is_ok());
@@ -407,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restarted_node_may_be_in_the_log_before_it_calls() {
+    fn boot_number_known_only_from_the_log_is_accepted_from_one_process_only() {
         let control = PeerCheck::new(7, NodeId(1), Boot(1), 1);
         assert!(control.check(&shown(7, 2, 1, 50), |_| Some(Boot(1)), itself).is_ok());
         let log = |_| Some(Boot(2));
@@ -436,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn boots_in_the_log_are_known_after_a_restart() {
+    fn peer_with_a_lower_boot_number_than_in_the_log_is_rejected() {
         let control = PeerCheck::new(7, NodeId(1), Boot(1), 1);
         let log = |_| Some(Boot(9));
         assert_eq!(control.check(&shown(7, 2, 8, 50), log, itself), Err(stale(8, 9)));
@@ -465,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn a_release_before_0_5_is_refused_but_not_told_to_stop() {
+    fn peer_older_than_release_0_5_is_rejected_but_not_told_to_stop() {
         let peer = |version, knows| PeerIdentity {
             release: Release::reported(Some(version), Some(knows)),
             ..read(&shown(7, 2, 1, 50)).unwrap()
@@ -478,7 +479,7 @@ mod tests {
         }
     }
 
-    /// The refusal that the next release will send.
+    /// Imitates the rejection that a peer with the next release will send.
     #[test]
     fn a_node_recognises_that_its_release_is_too_old() {
         let mut status = Status::permission_denied("");

@@ -11,22 +11,22 @@ use std::time::{Duration, Instant};
 
 use quartet_broker::NodeId;
 
-/// A disk that has stalled once must not keep its node out of elections for long.
+/// The maximum time for which pre-votes are held back, so that one disk stall does not keep a node out of elections for long.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
-/// Whether the other nodes may still be syncing the vote that this node has synced `during` that time. Their disks are taken to be as
-/// slow, and a sync may wait for an earlier one.
+/// Whether other nodes may still be syncing the vote that this node synced in the time span `during`. Assumes that their disks are equally
+/// slow, and that a sync may have to wait for an earlier one.
 pub(super) fn others_may_be_syncing(during: &Range<Instant>, now: Instant) -> bool {
     now < during.end + ((during.end - during.start) * 2).min(LONGEST_PAUSE)
 }
 
-/// The requests for a vote that have no answer yet. A voter answers the pre-votes behind such a request at the same moment, and they
-/// could overtake its vote.
+/// Tracks unanswered vote requests, so that no pre-vote is sent to those voters. A voter would answer both at the same moment, and the
+/// pre-vote's answer could overtake the vote.
 #[derive(Default)]
 pub(crate) struct OpenVotes(Vec<(NodeId, Weak<()>)>);
 
 impl OpenVotes {
-    /// The request is open until the result is dropped.
+    /// Registers a vote request to `voter`. It counts as unanswered until the returned guard is dropped.
     pub(super) fn open(&mut self, voter: NodeId) -> Arc<()> {
         let open = Arc::new(());
         self.0.retain(|(_, open)| open.strong_count() > 0);
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pause_grows_with_the_sync_up_to_a_limit() {
+    fn pre_votes_pause_for_twice_the_sync_time_up_to_a_limit() {
         let start = Instant::now();
         let at = |milliseconds| start + Duration::from_millis(milliseconds);
         for (synced, free) in [(1, 3), (1_000, 3_000), (60_000, 70_000)] {

@@ -1,4 +1,4 @@
-//! Keeps the connection of a long upload alive: slow is not dead (invariant 13).
+//! Keeps a connection alive during a long upload, so that a slow peer is not taken for a dead one (invariant 13).
 //!
 //! A connection that hears nothing is probed with a PING of HTTP/2. On a slow network that PING waits behind the upload, and comes too late.
 //! So the receiver sends a *pulse* each second, in the direction that is free, and the connection needs no probe.
@@ -13,12 +13,12 @@ use super::channels::Peers;
 use super::proto::{self, peer_client::PeerClient};
 use crate::tick::tick;
 
-/// In the metadata of Append: the caller understands empty answers.
+/// The metadata key with which the caller of Append says that it accepts pulses (empty answers that show liveness).
 pub(crate) const PULSE_KEY: &str = "quartet-pulse";
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The answers, and an empty one each second until they end.
+/// Passes `answers` through, and inserts an empty answer each second until the stream ends.
 pub(crate) fn with_pulses<T: Default>(
     answers: impl Stream<Item = Result<T, Status>> + Unpin,
 ) -> impl Stream<Item = Result<T, Status>> {
@@ -32,7 +32,8 @@ pub(crate) fn with_pulses<T: Default>(
     })
 }
 
-/// Runs a call that has only one answer, and reads pulses on its connection meanwhile. A node of 0.5.0 sends none.
+/// Runs `call`, an RPC with a single answer, while reading pulses (liveness messages) on its connection. A node of release 0.5.0 sends no
+/// pulses.
 pub(super) async fn beside<T>(
     peers: &Peers,
     mut client: PeerClient<Channel>,

@@ -26,13 +26,13 @@ use super::channels::{PeerChannels, Peers};
 use super::proto;
 use crate::ChosenConsumer;
 
-/// Maximum cost of the messages in one batch. A single message may cost more.
+/// The target size of a batch in bytes, including per-message overhead. A single message may be larger.
 const BATCH_BYTES: usize = 256 << 10;
 
 /// The cost of a queued message besides its bytes: its place in the queue and the overhead of the allocator.
 const MESSAGE_COST: usize = size_of::<proto::QoS0Message>() + 64;
 
-/// Wait after a broken call.
+/// How long to wait before reopening a broken stream to a peer.
 const BACKOFF: Duration = Duration::from_millis(200);
 
 /// The connection that has published a QoS 0 message.
@@ -40,14 +40,14 @@ const BACKOFF: Duration = Duration::from_millis(200);
 pub struct QoS0Publisher {
     /// The connection's serial number.
     pub serial: u64,
-    /// The last entry with an effect for it. A peer delivers the message after that entry.
+    /// The last log entry with an effect on this connection. A peer delivers the message only after that entry, to preserve order.
     pub after: LogIndex,
 }
 
-/// The queues for all peers.
+/// Forwards QoS 0 messages to peers, through one bounded queue for each.
 pub(crate) struct QoS0Sender {
     peers: Arc<Peers>,
-    /// The entry after which sent messages must be delivered.
+    /// The log index that a peer must have applied before it delivers messages sent from now on.
     after: Arc<AtomicU64>,
     limit: usize,
     stopping: CancellationToken,
@@ -102,7 +102,7 @@ impl QoS0Sender {
         let message = proto::QoS0Message {
             message: encoded.freeze(),
             chosen: chosen.collect(),
-            // Read now: later it could name an entry with a later message of this publisher.
+            // Read the index now, not when sending: by then it could name an entry with a later message of this publisher.
             after: publisher.after.0.max(self.after.load(Ordering::Acquire)),
             publisher: Some(publisher.serial),
         };
@@ -119,7 +119,7 @@ impl QoS0Sender {
         queue.filled.notify_one();
     }
 
-    /// `None` if the node is not a member.
+    /// Returns the queue for `node`, creating it and its sending task on first use. `None` if the node is not a member.
     fn queue(&self, node: NodeId) -> Option<Arc<PeerQueue>> {
         let mut queues = self.queues.lock();
         if let Some(queue) = queues.get(&node) {
@@ -186,7 +186,7 @@ async fn deliver(peers: &Peers, node: NodeId, queue: &PeerQueue) {
     }
 }
 
-/// Runs one call until it breaks.
+/// Sends batches from `queue` over one streaming RPC, until the RPC breaks.
 async fn call(peers: &Peers, channels: &PeerChannels, queue: &PeerQueue) {
     let (batches, outbound) = mpsc::channel(2);
     let feed = async {

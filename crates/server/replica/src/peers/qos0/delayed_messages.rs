@@ -1,7 +1,7 @@
 //! Delays QoS 0 messages from a peer until this node has applied the log entry before them.
 //!
-//! They are released in the order of these entries. The messages of one publisher name entries in ascending order, so they keep their
-//! order. Messages of other publishers are not delayed by them.
+//! Messages are released in the order of the entries that they wait for. One publisher's messages name entries in ascending order, so they
+//! keep their order. They do not delay the messages of other publishers.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -39,7 +39,7 @@ impl<T> DelayedMessages<T> {
         true
     }
 
-    /// The entry that releases the next messages.
+    /// The lowest log index that a delayed message is waiting for.
     pub(super) fn next(&self) -> Option<LogIndex> {
         self.by_entry.keys().next().copied().map(LogIndex)
     }
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn the_buffer_is_bounded_in_bytes_and_in_time() {
+    fn buffer_rejects_messages_when_full_and_expires_old_ones() {
         let (mut kept, now) = (DelayedMessages::new(10), Instant::now());
         let later = now + Duration::from_secs(1);
         assert!(kept.keep(LogIndex(1), 6, now, 1) && !kept.keep(LogIndex(1), 6, now, 2));

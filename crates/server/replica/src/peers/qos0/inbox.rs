@@ -1,6 +1,6 @@
 //! Puts the QoS 0 messages that come directly from peers in order with those that come through the log.
 //!
-//! A publisher's messages change between the two ways, and either way can be the faster one:
+//! A publisher's messages may alternate between the direct path and the log, and either path can be the faster one:
 //!
 //! - A direct message that is early waits for the entry that it names.
 //! - Before an entry with QoS 0 messages of a peer is performed, the direct messages that waited for earlier entries are delivered.
@@ -15,7 +15,8 @@ use quartet_broker::{LogIndex, NodeId};
 
 use super::delayed_messages::DelayedMessages;
 
-/// At least so many flows are remembered, and at most twice as many, 2 MiB. A direct message is late by far fewer.
+/// The minimum number of flows (pairs of connection and topic) that are remembered. At most twice as many are, which takes 2 MiB. Far fewer
+/// flows are logged while a direct message is in transit.
 const REMEMBERED_FLOWS: usize = 28_000;
 
 /// The messages of one connection on one topic.
@@ -26,16 +27,17 @@ pub(crate) struct Flow<'a> {
     pub(crate) topic: &'a [u8],
 }
 
-/// One call of a peer.
+/// Identifies one streaming RPC on which a peer sends QoS 0 messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Call(u64);
 
-/// The delayed messages of all calls, and what the log has delivered.
+/// Orders QoS 0 messages from peers. Holds those that arrived early, and remembers log deliveries to detect those that arrive late.
 #[derive(Debug)]
 pub(crate) struct Inbox<T> {
     delayed: BTreeMap<Call, DelayedMessages<T>>,
     calls: u64,
-    /// For the hash of a flow, the last entry with one of its messages. When the first table is full, it replaces the second.
+    /// Maps the hash of a flow (connection and topic) to the last log entry with one of its messages. When the first table is full, it
+    /// replaces the second.
     logged: [HashMap<u64, LogIndex>; 2],
     hasher: RandomState,
 }
@@ -47,7 +49,7 @@ impl<T> Default for Inbox<T> {
 }
 
 impl<T> Inbox<T> {
-    /// Begins a call, whose delayed messages may cost `limit` bytes.
+    /// Registers a peer's new stream, which may have up to `limit` bytes of delayed messages.
     pub(super) fn open(&mut self, limit: usize) -> Call {
         self.calls += 1;
         self.delayed.insert(Call(self.calls), DelayedMessages::new(limit));
@@ -59,7 +61,7 @@ impl<T> Inbox<T> {
         self.delayed.remove(&call).map_or(0, |delayed| delayed.len())
     }
 
-    /// Delays a message until `after` is performed. Returns false if there is no room; the message is then dropped.
+    /// Delays a message until the effects of log entry `after` are performed. Returns false, dropping the message, if the buffer is full.
     pub(super) fn delay(
         &mut self,
         call: Call,
@@ -71,12 +73,12 @@ impl<T> Inbox<T> {
         self.delayed.get_mut(&call).is_some_and(|delayed| delayed.keep(after, cost, now, message))
     }
 
-    /// The entry that releases the next messages of a call.
+    /// The lowest log index that a delayed message of `call` is waiting for.
     pub(super) fn next(&self, call: Call) -> Option<LogIndex> {
         self.delayed.get(&call)?.next()
     }
 
-    /// Takes the messages whose entry is performed.
+    /// Takes the delayed messages that were waiting for entries up to `performed`.
     pub(super) fn release(&mut self, performed: LogIndex) -> Vec<T> {
         self.delayed.values_mut().flat_map(|delayed| delayed.release(performed)).collect()
     }
@@ -86,7 +88,7 @@ impl<T> Inbox<T> {
         self.delayed.get_mut(&call).map_or(0, |delayed| delayed.expire(since))
     }
 
-    /// Notes that an entry has a message of this flow.
+    /// Records that log entry `entry` contains a message from this connection and topic.
     pub(super) fn logged(&mut self, flow: Flow<'_>, entry: LogIndex) {
         if self.logged[0].len() >= REMEMBERED_FLOWS {
             self.logged.swap(0, 1);
@@ -95,7 +97,8 @@ impl<T> Inbox<T> {
         self.logged[0].insert(self.hasher.hash_one(flow), entry);
     }
 
-    /// Whether the log has delivered a later message than the direct one that names `after`. All earlier ones are in entries up to that.
+    /// Whether a direct message is too late, because the log has already delivered a later message of the same flow. All of the flow's
+    /// earlier logged messages are in entries up to `after`.
     pub(super) fn is_overtaken(&self, flow: Flow<'_>, after: LogIndex) -> bool {
         if self.logged[0].is_empty() {
             return false;
@@ -112,7 +115,7 @@ mod tests {
     const FLOW: Flow<'_> = Flow { node: NodeId(1), serial: 7, topic: b"t" };
 
     #[test]
-    fn only_a_later_message_of_the_same_connection_and_topic_overtakes() {
+    fn message_is_overtaken_only_by_a_later_one_from_the_same_connection_and_topic() {
         let mut inbox = Inbox::<()>::default();
         inbox.logged(FLOW, LogIndex(5));
         assert!(inbox.is_overtaken(FLOW, LogIndex(4)));
@@ -125,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_flows_are_forgotten() {
+    fn inbox_forgets_the_oldest_connection_and_topic_pairs_when_full() {
         let mut inbox = Inbox::<()>::default();
         inbox.logged(FLOW, LogIndex(5));
         for (serials, remembered) in
@@ -137,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn the_messages_of_all_calls_are_released_and_end_with_their_call() {
+    fn closing_a_peer_stream_drops_only_its_own_delayed_messages() {
         let (mut inbox, now) = (Inbox::default(), Instant::now());
         let (one, other) = (inbox.open(10), inbox.open(10));
         for (call, after, message) in [(one, 3, "a1"), (other, 3, "b1"), (one, 4, "a2"), (other, 4, "b2")] {

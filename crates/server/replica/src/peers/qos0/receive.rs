@@ -41,7 +41,7 @@ pub(crate) struct QoS0Receiver {
     pub(crate) stopping: CancellationToken,
 }
 
-/// One call of a peer.
+/// The receiving side of one peer's stream of QoS 0 messages.
 struct IncomingMessages<'a> {
     receiver: &'a QoS0Receiver,
     node: NodeId,
@@ -70,13 +70,14 @@ pub(crate) async fn receive(
                 None => return Ok(()),
             },
             () = receiver.view.wait_until_performed(next.unwrap_or_default()), if next.is_some() => incoming.release(),
-            // The runtime and its timers may have ended during long work.
+            // Do not poll the timer once the node is stopping: the runtime and its timers may have shut down during a long delivery.
             _ = clock.tick(), if next.is_some() && !receiver.stopping.is_cancelled() => incoming.expire(),
         }
     }
 }
 
-/// Call this before an entry with `logged` is performed.
+/// Call before performing an entry with QoS 0 messages from peers. Delivers the delayed messages that precede it, and records the entry's
+/// publishers and topics, given in `logged`.
 pub(crate) fn before_entry(receiver: &QoS0Receiver, entry: LogIndex, logged: &[(ConnectionId, Topic)]) {
     let mut inbox = lock(receiver);
     deliver(receiver, inbox.release(receiver.view.performed()));
@@ -129,18 +130,19 @@ impl Drop for IncomingMessages<'_> {
     }
 }
 
-/// Whoever holds the inbox beside this task does long work, so waiting for it is long work too.
+/// Locks the inbox. Any other holder is in a long delivery, so before waiting, this thread's other tasks are moved to another thread.
 fn lock(receiver: &QoS0Receiver) -> MutexGuard<'_, Inbox<QoS0Message>> {
     receiver.inbox.try_lock().unwrap_or_else(|| long_work::run(true, || receiver.inbox.lock()))
 }
 
-/// The caller holds the inbox, so that no entry is performed between taking the messages and delivering them.
+/// Delivers messages to local connections. The caller must hold the inbox lock, so that no entry is performed between taking the messages
+/// and delivering them.
 fn deliver(receiver: &QoS0Receiver, messages: Vec<QoS0Message>) {
     if messages.is_empty() {
         return;
     }
     let subscriptions = receiver.view.subscriptions();
-    // Payloads are shared, so their size does not count.
+    // Payloads are shared, not copied, so their size does not affect how long delivery takes.
     let is_long = long_work::may_be_long(messages.len() as u64, 0, subscriptions);
     long_work::run(is_long, || receiver.sink.qos0(messages));
 }
