@@ -28,7 +28,7 @@ const WITHHELD: u8 = 5;
 
 /// Written where a job's stage tag is expected, to say that a [`Handling`] comes first and the real stage tag follows it.
 const HANDLING: u8 = 6;
-/// An open job that [is resumed](OpenJob::is_resumed).
+/// Stage tag of an open job whose handshake [is resumed](OpenJob::is_resumed) on a later connection of the worker.
 const RESUMED: u8 = 7;
 
 /// The tag bytes of the optional fields at the end of a work queue's row. Each field is omitted while it is empty.
