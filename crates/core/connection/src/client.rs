@@ -1,4 +1,4 @@
-//! The client as its CONNECT describes it.
+//! What a connection remembers from its client's CONNECT packet, and the CONNACK that is built from it.
 
 use alloc::boxed::Box;
 
@@ -13,45 +13,45 @@ use crate::{Config, Connection, Error};
 #[derive(Debug)]
 pub(crate) struct Client {
     pub(crate) version: Version,
-    /// Whether the client is a bridge of Mosquitto before 5.0.
+    /// Whether the client is a Mosquitto bridge that uses MQTT 3.x.
     pub(crate) bridge: bool,
-    /// The client identifier: from the client, assigned, or its user's name.
+    /// The client identifier in use: chosen by the client, assigned by the server, or taken from the user name.
     pub(crate) client_id: Utf8String,
     /// Whether [`client_id`](Self::client_id) was assigned, so that CONNACK must contain it [MQTT-3.1.3-7].
     assigned: bool,
-    /// User Name.
+    /// The User Name from CONNECT, not yet verified.
     pub(crate) user_name: Option<Utf8String>,
     /// Largest packet that the client accepts, in bytes, fixed header included.
     pub(crate) maximum_packet_size: usize,
     /// Requested Session Expiry Interval in seconds.
     pub(crate) session_expiry: u32,
-    /// Most QoS 1 and 2 messages in flight to the client.
+    /// The client's Receive Maximum: the limit on QoS 1 and 2 messages in flight to it.
     pub(crate) receive_maximum: u16,
     /// Keep alive in seconds; 0 turns it off.
     pub(crate) keep_alive: u16,
     /// Whether the server has set the keep alive [MQTT-3.2.2-21].
     server_keep_alive: bool,
-    /// Most topic aliases that the server may set [MQTT-3.1.2-26]; 0 allows none [MQTT-3.1.2-27].
+    /// The client's Topic Alias Maximum, which limits the aliases that the server may set [MQTT-3.1.2-26]. 0 allows none [MQTT-3.1.2-27].
     pub(crate) topic_alias_maximum: u16,
     /// Whether acknowledgements may have reason strings [MQTT-3.1.2-29].
     pub(crate) problem_information: bool,
     /// The authenticated user; empty without authentication.
     pub(crate) principal: Principal,
-    /// The tenant that its credentials name.
+    /// The tenant that the client's credentials name, if any.
     pub(crate) claimed_tenant: Option<Box<str>>,
-    /// The mechanism's last data, for CONNACK.
+    /// The final Authentication Data from the mechanism, to be sent in CONNACK.
     authentication_data: Option<Bytes>,
     /// Whether the client asks for Response Information [MQTT-3.1.2-28].
     response_information: bool,
     asks_for_message_ids: bool,
-    /// Whether CONNACK should say that the cluster has idempotency keys.
+    /// Whether CONNECT asked if the cluster supports idempotency keys. If it does, CONNACK confirms this in a user property.
     asks_for_keys: bool,
-    /// Set by CONNACK if the client has asked for ids, and the cluster has them.
+    /// Produces the `message-id` property of delivered messages. Set at CONNACK if the client asked for ids and the cluster supports them.
     pub(crate) message_ids: Option<MessageIds>,
 }
 
 impl Client {
-    /// Also called for a client that is refused, because its CONNACK depends on these values.
+    /// Takes the client's settings from its CONNECT. Also called for a client that is rejected, because its CONNACK depends on them.
     pub(crate) fn new(config: &Config, connect: &Connect, assigned: &Utf8String) -> Self {
         let is_v5 = connect.version.is_v5();
         let asks = |wanted: &str| connect.user_properties.is_true(wanted);
@@ -93,7 +93,7 @@ impl Client {
         }
     }
 
-    /// Takes the era from CONNACK.
+    /// Enables message ids if the client asked for them. `era` is the first part of each id, or `None` if the cluster has no ids.
     pub(crate) fn set_era(&mut self, era: Option<Era>) {
         self.message_ids = era.filter(|_| self.asks_for_message_ids).map(MessageIds::new);
     }
@@ -104,8 +104,8 @@ impl Client {
         self.authentication_data = data;
     }
 
-    /// Makes the user's name the client identifier, if the configuration says so. A certificate or a token may name another user than
-    /// CONNECT does; only where nobody is authenticated does the name in CONNECT count.
+    /// Replaces the client identifier with the user name, if `user_as_client_id` is set. The authenticated name takes precedence, because a
+    /// certificate or token may name another user than CONNECT does. The name in CONNECT is used only for an unauthenticated client.
     pub(crate) fn take_user_as_id(&mut self, config: &Config) -> Result<(), Error> {
         if config.user_as_client_id {
             let name = [Some(&self.principal.0), self.user_name.as_ref()]
@@ -117,7 +117,7 @@ impl Client {
         Ok(())
     }
 
-    /// The CONNACK of an accepted client, without its authentication method.
+    /// Builds the CONNACK for an accepted client. The caller adds the Authentication Method.
     pub(crate) fn connack(
         &self,
         config: &Config,
@@ -146,7 +146,7 @@ impl Client {
     }
 }
 
-/// User properties with these names, each `true`.
+/// Builds User Properties in which each of these names has the value `true`.
 pub(crate) fn yes<'a>(names: impl IntoIterator<Item = &'a str>) -> UserProperties {
     let pairs = names
         .into_iter()
@@ -155,7 +155,7 @@ pub(crate) fn yes<'a>(names: impl IntoIterator<Item = &'a str>) -> UserPropertie
 }
 
 impl Connection {
-    /// The client identifier as the state has it, once CONNECT is read.
+    /// Returns the client identifier as the replicated state stores it, with any tenant prefix. `None` before CONNECT is read.
     #[must_use]
     pub fn client_id(&self) -> Option<&Utf8String> {
         let in_tenant = self.tenant.as_ref().map(|client| &client.stored_id);
@@ -167,7 +167,7 @@ impl Connection {
         self.client.as_ref().map(|client| client.version)
     }
 
-    /// The user name in CONNECT, which may be wrong.
+    /// Returns the User Name from CONNECT. It is only the client's claim, and may differ from the authenticated user.
     pub fn user_name(&self) -> Option<&Utf8String> {
         self.client.as_ref()?.user_name.as_ref()
     }

@@ -1,4 +1,4 @@
-//! A connection's part in streams, work queues and delayed messages: the ways to ask for them.
+//! Parses the special topic filters, topics and User Properties with which clients use streams, work queues and delayed messages.
 
 use alloc::format;
 use alloc::string::String;
@@ -10,7 +10,8 @@ use quartet_packet::{ReasonCode, Topic, TopicFilter, UserProperties, Utf8String}
 
 use crate::Connection;
 
-/// A filter in the form that the core reads, and the topics that it asks for if those differ from it.
+/// A normalized subscription request. `filter` is in the form that the broker expects. For a stream or work queue, `topics` is the ordinary
+/// topic filter inside it.
 pub(crate) struct Wish {
     pub(crate) filter: TopicFilter,
     topics: Option<TopicFilter>,
@@ -23,12 +24,13 @@ impl Wish {
 }
 
 impl Connection {
-    /// Says whether the cluster has streams, work queues and delayed messages. An upgrade brings them while clients are connected.
+    /// Sets whether the cluster supports streams, work queues and delayed messages. An upgrade can enable them while clients are connected.
     pub fn set_collects(&mut self, collects: bool) {
         self.collects = collects;
     }
 
-    /// What a filter asks for, together with the User Properties of its SUBSCRIBE.
+    /// Normalizes a filter of a SUBSCRIBE, merging in stream options from the packet's User Properties. Returns a reason code if the
+    /// request is invalid.
     pub(crate) fn wish(&self, filter: TopicFilter, properties: &UserProperties) -> Result<Wish, ReasonCode> {
         if !self.collects {
             return Ok(Wish { filter, topics: None });
@@ -39,7 +41,8 @@ impl Connection {
         let (respelled, named) = (respelled(filter.as_str()), property("stream-name"));
         let text = respelled.as_deref().unwrap_or(filter.as_str());
         if let Some(rest) = text.strip_prefix(QUEUE_PREFIX) {
-            // Only the core knows the filter of a queue. It refuses another one than this.
+            // Use the topic filter after the queue's name, or else `#`. Only the broker knows the queue's real filter, and it rejects a
+            // subscription that names a different one.
             let topics =
                 rest.split_once('/').map_or("#", |(_, topics)| topics).try_into().map_err(|_| invalid)?;
             return Ok(Wish { topics: Some(topics), filter });
@@ -60,7 +63,7 @@ impl Connection {
         Ok(Wish { filter: read(&request.text())?, topics: Some(read(request.filter)?) })
     }
 
-    /// A filter of UNSUBSCRIBE as the core knows it.
+    /// Converts a filter of an UNSUBSCRIBE to the form in which the broker has stored the subscription.
     pub(crate) fn unwished(&self, filter: &Utf8String) -> Utf8String {
         let respelled = respelled(filter.as_str()).filter(|_| self.collects);
         let text: Utf8String =
@@ -70,7 +73,7 @@ impl Connection {
         stored.map_or(text, |stored| stored.as_utf8().clone())
     }
 
-    /// The topic on which a delayed message comes in the end.
+    /// Returns the topic on which a message to `$delayed/…` is eventually published. `None` if the message is not delayed.
     pub(crate) fn delayed_topic(&self, topic: &Topic) -> Option<Topic> {
         (self.collects && topic.is_dollar()).then(|| Delay::of(topic)).flatten().map(|delay| delay.topic)
     }
@@ -80,7 +83,7 @@ fn respelled(filter: &str) -> Option<String> {
     filter.strip_prefix(SHARED_STREAM_PREFIX).map(|rest| format!("{STREAM_PREFIX}{rest}"))
 }
 
-/// A start as the core reads it, or a time in RFC 3339.
+/// Parses where a subscriber starts reading a stream: any form that `Start::parse` accepts, or an RFC 3339 timestamp.
 #[must_use]
 pub fn read_start(text: &str) -> Option<Start> {
     let time = || u64::try_from(text.parse::<jiff::Timestamp>().ok()?.as_millisecond()).ok();

@@ -9,25 +9,26 @@ use quartet_packet::Utf8String;
 
 use crate::{AdmissionPolicy, PublishRate, ResponseInformation};
 
-/// Most topic aliases that a server sets on one connection. Their hashes are searched one by one for each message. More busy topics than
-/// this on one connection are rare, and the busiest get an alias.
+/// The maximum number of topic aliases that the server sets on one connection. It is small because each message searches them linearly. A
+/// connection rarely has more busy topics than this, and then the busiest get an alias.
 pub const MAX_OUTBOUND_ALIASES: u16 = 256;
 
-/// Configuration of a connection, which keeps it to its end. Connections with the same terms share it.
+/// The configuration of a connection, fixed for its lifetime. Connections with equal settings share one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Time limit for CONNECT, and again for each authentication exchange. An idle socket uses a file descriptor and is not identified.
+    /// The time allowed for CONNECT to arrive, and again for each authentication exchange. It stops unidentified idle sockets from holding
+    /// file descriptors.
     pub connect_timeout: Duration,
     /// Largest packet that is read, in bytes, fixed header included. A larger one is refused by its header, before memory is allocated. It
     /// bounds the cost of an incomplete packet, and must fit one batch of the log.
     pub maximum_packet_size: u32,
-    /// Most QoS 1 and 2 messages in flight from one client. It bounds the packet identifiers in the session, and for every version the
-    /// commands of one connection that wait for their commit.
+    /// The server's Receive Maximum: the limit on QoS 1 and 2 messages in flight from one client. It bounds the packet identifiers held in
+    /// the session and, for all MQTT versions, the uncommitted commands of one connection.
     pub receive_maximum: NonZeroU16,
-    /// Most topic aliases that a client may set; 0 turns them off. Each keeps a topic name of up to 64 KiB.
+    /// The maximum number of topic aliases that a client may set; 0 disables them. Each alias stores a topic name of up to 64 KiB.
     pub topic_alias_maximum: u16,
-    /// Most topic aliases that the server sets, if the client allows as many; 0 turns them off, and the maximum is
-    /// [`MAX_OUTBOUND_ALIASES`]. Each keeps a topic name of up to [1 KiB](crate::LONGEST_ALIASED).
+    /// The maximum number of topic aliases that the server sets, further capped by the client's limit and by [`MAX_OUTBOUND_ALIASES`]. 0
+    /// disables them. Each alias stores a topic name of up to [1 KiB](crate::LONGEST_ALIASED).
     pub outbound_alias_maximum: u16,
     /// Whether a payload must be UTF-8 if its Payload Format Indicator says so, and is refused with 0x99 otherwise (optional in section
     /// 3.3.2.3.2). If this is off, payloads are not read and receivers check them.
@@ -38,26 +39,26 @@ pub struct Config {
     pub authentication_methods: Vec<Utf8String>,
     /// How clients without an authentication method are admitted.
     pub admission: AdmissionPolicy,
-    /// Whether the user's name replaces the client identifier. Clients without one are refused.
+    /// Whether the user name replaces the client identifier. Clients without a user name are then rejected.
     pub user_as_client_id: bool,
     /// Whether a will to a reserved topic is dropped. Otherwise its client is refused.
     pub drops_reserved_wills: bool,
     /// How fast the client may publish.
     pub publish_rate: PublishRate,
-    /// Most bytes of a message's properties, User Properties included; more are refused with 0x97. They are stored and sent with the
-    /// message.
+    /// The maximum size of a message's properties in bytes, including User Properties. Larger ones are rejected with 0x97, because
+    /// properties are stored and sent with the message.
     pub maximum_properties_size: u32,
     /// Whether the strings in a message's properties may have [disallowed characters](quartet_packet::Utf8String::disallowed). Topics may
     /// not.
     pub control_characters_in_properties: bool,
     /// Whether the client may subscribe to topics under `$SYS` and receive what is published there.
     pub system_topics: bool,
-    /// Whether the cluster publishes events. Filters under `$events` are then refused like those under `$SYS`.
+    /// Whether the cluster publishes events under `$events`. If so, subscribing to them requires `system_topics`, as for `$SYS`.
     pub events: bool,
-    /// Longest keep alive in seconds; 0 leaves it to the client. It bounds the time until a dead 5.0 client is detected. Earlier versions
-    /// cannot be told and keep their own value.
+    /// The maximum Keep Alive in seconds; 0 leaves it to the client. It bounds the time until a dead MQTT 5.0 client is detected. MQTT 3.x
+    /// has no Server Keep Alive, so those clients keep their own value.
     pub maximum_keep_alive: u16,
-    /// Guards that a test has removed.
+    /// Deliberate bugs that a test has switched on, to check that the tests detect them.
     pub mutants: Mutants,
 }
 

@@ -1,7 +1,7 @@
 //! CONNECT: the checks before it is proposed, and the CONNACK after it is applied.
 //!
-//! An authentication method that the node does not support is refused here. A client without a method is anonymous, refused, or identified
-//! first (`identity.rs`).
+//! A CONNECT with an unsupported Authentication Method is rejected here. Without a method, the client is accepted as anonymous, rejected,
+//! or has its credentials checked first (`identity.rs`).
 //!
 //! A client identifier may have any length and any characters, and is used unchanged. 3.1 allows only 23 characters, but its clients send
 //! longer ones.
@@ -22,7 +22,7 @@ use crate::reserved_topics::{is_bridge_state, is_reserved};
 use crate::{Config, Connection, DisconnectReason, DropReason, Error, MonotonicTime, Output, StopReason};
 
 impl Connection {
-    /// Handles the first packet of a client.
+    /// Handles the client's CONNECT: validates it, and then starts authentication or proposes it to the log.
     pub(crate) fn connect(
         &mut self,
         now: MonotonicTime,
@@ -113,7 +113,7 @@ impl Connection {
     }
 }
 
-/// Converts the will for the log.
+/// Converts the will of a CONNECT packet to the broker's `Will`, which goes into the log.
 pub(crate) fn will(will: &quartet_packet::Will) -> Will {
     Will {
         message: Message {

@@ -36,15 +36,15 @@ use crate::{
     CONNECT_PATIENCE, Config, DisconnectReason, Error, Input, MonotonicTime, Output, Reading, StopReason,
 };
 
-/// How long a socket without CONNECT stays open when the node stops. A client that has just connected has sent its CONNECT by then, and a
-/// silent one (a health check) delays the stop no longer.
+/// How long a socket without CONNECT stays open once the node begins to stop. That is enough for a new client to send its CONNECT, and
+/// keeps a silent socket (such as a health check) from delaying the shutdown.
 const LAST_CONNECT: Duration = Duration::from_millis(500);
 
-/// Each byte before the end of CONNECT extends the time limit by this much. So a large will on a slow link is not cut off, and a client
-/// that wastes time has to send a kilobyte each second, up to the largest packet.
+/// Each byte received before CONNECT is complete extends the connect timeout by this much. So a large will on a slow network is not cut
+/// off, while a stalling client must send a kilobyte per second and is bounded by the maximum packet size.
 const SLOWEST_BYTE: Duration = Duration::from_millis(1);
 
-/// One network connection of a client, without its socket: see the documentation of the crate.
+/// The protocol state machine of one client connection. It does no I/O; the crate's documentation shows how to drive it.
 #[derive(Debug)]
 pub struct Connection {
     pub(crate) id: ConnectionId,
@@ -54,31 +54,31 @@ pub struct Connection {
     /// Why the socket is closed.
     pub(crate) disconnect_reason: Option<DisconnectReason>,
     had_connack: bool,
-    /// A snapshot was installed, whose entries may have had the CONNACK.
+    /// Whether the node has installed a Raft snapshot. The log entries that it skipped may have included this connection's CONNACK.
     has_skipped_effects: bool,
     is_awaited: bool,
     pub(crate) decoder: Decoder,
-    /// The identifier for a client that sends none.
+    /// The client identifier to assign if CONNECT has an empty one.
     pub(crate) assigned_client_id: Utf8String,
-    /// Set by CONNECT.
+    /// The client's settings from its CONNECT. `None` until that packet is read.
     pub(crate) client: Option<Box<Client>>,
     pub(crate) tenant: Option<Box<TenantClient>>,
     /// The authentication exchange, if CONNECT names a method or the client is being identified.
     pub(crate) exchange: Option<Box<AuthenticationExchange>>,
-    /// The limits of the client's credentials; anonymous clients have none.
+    /// The expiry time and topic permissions of the client's credentials. Anonymous clients have neither.
     pub(crate) grants: CredentialLimits,
-    /// How long a client whose CONNECT is proposed waits for a leader, once there is none.
+    /// When to give up waiting for CONNACK. Set only if the node loses its leader after the CONNECT was proposed.
     connack_deadline: Option<MonotonicTime>,
     /// The session expiry that the client's DISCONNECT set.
     pub(crate) new_expiry: Option<u32>,
     pub(crate) keep_alive: KeepAlive,
     pub(crate) inbound_aliases: InboundAliases,
-    /// Set by CONNACK, if the client allows topic aliases.
+    /// The topic aliases for messages to the client. Created at CONNACK, if the client allows aliases.
     pub(crate) outbound_aliases: Option<Box<OutboundAliases>>,
     pub(crate) in_flight: InFlight,
-    /// Whether the core waits to hear how many QoS 2 handshakes the client may have open.
+    /// Whether the broker expects this connection to measure and report how many outbound QoS 2 handshakes the client may have open.
     pub(crate) follows_reader: bool,
-    /// Measures that, from the first QoS 2 message on.
+    /// Adapts the limit on open outbound QoS 2 handshakes to the client's speed. Created with the first QoS 2 message.
     pub(crate) reader_window: Option<Box<ReaderWindow>>,
     pub(crate) freed_ids: FreedIds,
     pub(crate) pause: ReadPause,
@@ -92,26 +92,27 @@ pub struct Connection {
     pub(crate) faults: Faults,
     /// Whether the refusal of a filter under `$SYS` has been reported.
     pub(crate) system_denied: bool,
-    /// See [`set_collects`](Self::set_collects).
+    /// Whether the cluster supports streams, work queues and delayed messages. Set by [`set_collects`](Self::set_collects).
     pub(crate) collects: bool,
-    /// See [`set_replicates_grants`](Self::set_replicates_grants).
+    /// Whether the cluster can replicate the topic permissions of a client's credentials. Set by
+    /// [`set_replicates_grants`](Self::set_replicates_grants).
     pub(crate) replicates_grants: bool,
-    /// See [`set_uses_keys`](Self::set_uses_keys).
+    /// Whether idempotency keys are enabled in the cluster. Set by [`set_uses_keys`](Self::set_uses_keys).
     pub(crate) uses_keys: bool,
-    /// Explains the next PUBACK or PUBREC.
+    /// Why the broker did not publish a message with an idempotency key. The next PUBACK or PUBREC reports it to the client.
     pub(crate) key_note: Option<quartet_broker::KeyRefusal>,
     pub(crate) refusals: Refusals,
     /// Whether the caller's buffer may hold complete packets.
     pub(crate) may_hold_packets: bool,
-    /// Bytes left in the caller's buffer by the last call; all others are new.
+    /// The number of unprocessed bytes that the last call left in the caller's buffer. Any bytes beyond that have newly arrived.
     left_in_buffer: usize,
-    /// The time of the last `WakeAt`, until it comes.
+    /// The time of the pending timer, as last requested with `Output::WakeAt`. `None` once it has fired.
     alarm: Option<MonotonicTime>,
 }
 
 impl Connection {
-    /// A connection whose socket was just accepted. `assigned_client_id` is for a client without an identifier: random, and unique in the
-    /// cluster. The first output sets the alarm for CONNECT.
+    /// Creates a connection for a newly accepted socket, and outputs the timer for the CONNECT timeout. `assigned_client_id` is used if the
+    /// client sends no identifier; it must be random and unique in the cluster.
     pub fn new(
         id: ConnectionId,
         assigned_client_id: Utf8String,
@@ -204,7 +205,7 @@ impl Connection {
         self.flush(outputs);
     }
 
-    /// Outputs what [`deliver`](Self::deliver) has collected.
+    /// Outputs the packets and acknowledgements that [`deliver`](Self::deliver) has buffered, and updates the timer.
     pub fn flush(&mut self, outputs: &mut Vec<Output>) {
         if let Phase::Connected { session } = self.phase {
             self.flush_acknowledgements(session, outputs);
@@ -213,7 +214,7 @@ impl Connection {
         self.set_alarm(outputs);
     }
 
-    /// How to treat the socket and the buffer now.
+    /// Returns whether the driver should now read the socket, pass in buffered bytes, or pause.
     #[must_use]
     pub fn reading(&self) -> Reading {
         match self.phase {
@@ -221,7 +222,8 @@ impl Connection {
             Phase::AwaitAuth { .. } => match &self.exchange {
                 Some(exchange) if exchange.awaits_mechanism() => Reading::Ahead,
                 Some(exchange) if exchange.awaits_client() && !self.may_hold_packets => Reading::Open,
-                // The buffer holds complete packets, or the CONNECT itself can be proposed, which needs a permit.
+                // Either the buffer holds complete packets, or the authenticated CONNECT is ready to be proposed. In both cases the driver
+                // must get a permit to propose, and call again.
                 Some(_) | None => Reading::Buffered,
             },
             Phase::Deferred | Phase::AwaitConnAck => Reading::Ahead,
@@ -238,13 +240,13 @@ impl Connection {
         }
     }
 
-    /// Whether another connection of this client waits until all data in this socket is proposed.
+    /// Whether a newer connection of the same client is waiting until all input on this socket has been proposed.
     #[must_use]
     pub fn is_awaited(&self) -> bool {
         self.is_awaited
     }
 
-    /// Begins or ends that wait.
+    /// Sets whether a newer connection of the same client is waiting until all input on this socket has been proposed.
     pub fn set_awaited(&mut self, is_awaited: bool) {
         self.is_awaited = is_awaited;
     }
@@ -274,18 +276,19 @@ impl Connection {
         self.disconnect_reason
     }
 
-    /// Whether a snapshot may have skipped the CONNACK. Only the state knows then whether this connection owns a session.
+    /// Whether installing a Raft snapshot may have skipped this connection's CONNACK. The caller must then look up in the replicated state
+    /// whether the connection owns a session.
     #[must_use]
     pub fn may_have_missed_connack(&self) -> bool {
         self.has_skipped_effects && !self.is_over()
     }
 
-    /// The traffic since the last call.
+    /// Returns the traffic counters accumulated since the last call, and resets them.
     pub fn take_traffic(&mut self) -> ConnectionTraffic {
         core::mem::take(&mut self.traffic)
     }
 
-    /// Errors of this server since the last [`take_faults`](Self::take_faults).
+    /// Returns the internal errors counted since the last [`take_faults`](Self::take_faults).
     #[must_use]
     pub fn faults(&self) -> &Faults {
         &self.faults
@@ -296,8 +299,8 @@ impl Connection {
         self.faults.take()
     }
 
-    /// Changes the connection's id, before its CONNECT is proposed. The node may have had no boot, or another one, when it accepted the
-    /// socket.
+    /// Replaces the connection's id, before its CONNECT is proposed. The id contains the node's boot number, which may have been unknown or
+    /// different when the socket was accepted.
     pub fn set_id(&mut self, id: ConnectionId) {
         self.id = id;
     }
@@ -309,13 +312,14 @@ impl Connection {
         self.in_flight.has_qos0_in_log()
     }
 
-    /// Whether this PUBLISH has the identifier of a handshake that was open before it.
+    /// Whether this PUBLISH reused the packet identifier of a QoS 2 handshake that was still open.
     #[must_use]
     pub fn was_open(&self, publish: &Publish) -> bool {
         publish.packet_id.is_some_and(|packet_id| self.in_flight.was_open(packet_id))
     }
 
-    /// The command for a QoS 0 message that was to be routed directly and has to go through the log. The permit of the read covers it.
+    /// Builds the log command for a QoS 0 message that turns out not to be routable directly. It needs no new permit to propose, because
+    /// the one taken for the socket read covers it.
     pub fn through_log(&mut self, session: SessionSlot, message: Message) -> ConnectionCommand {
         self.in_flight.publish_qos0();
         let (connection, packet_id, verdict) = (self.id, None, PublishVerdict::Admit);
@@ -330,13 +334,14 @@ impl Connection {
         })
     }
 
-    /// Most packets that the core can owe one connection, without the PUBLISH packets of its window: acknowledgements, the QoS 0 messages
-    /// of one read if they go through the log, CONNACK, the end of a QoS 0 step, and the close.
+    /// Returns the maximum number of packets that the broker can have pending for one connection, apart from outbound PUBLISH packets. It
+    /// counts acknowledgements, confirmations for one read's QoS 0 messages that go through the log, CONNACK, the end of a QoS 0 replay
+    /// step, and the close.
     #[must_use]
     pub fn maximum_answers(config: &Config) -> usize {
         let answers = in_flight::answers_owed(config.receive_maximum.get());
         let turn = READ_BUDGET / COMMAND_COST + 1;
-        // An answer may have a note about its key.
+        // Count each acknowledgement twice, because a note about the message's idempotency key may precede it.
         usize::try_from(answers)
             .unwrap_or(usize::MAX)
             .saturating_mul(2)
@@ -344,7 +349,7 @@ impl Connection {
             .saturating_add(3)
     }
 
-    /// New bytes show that the client is alive, however long its packet takes.
+    /// Extends the connect timeout and restarts the keep alive when bytes arrive. Even part of a packet shows that the client is alive.
     fn note_arrival(&mut self, now: MonotonicTime, bytes: usize) {
         if bytes == 0 {
             return;
@@ -392,7 +397,8 @@ impl Connection {
             match (&self.phase, packet) {
                 (Phase::Connected { session }, packet) => {
                     let session = *session;
-                    // If the packet's answer is one too many, reading pauses and complete packets stay in the buffer.
+                    // This packet may reach the limit of pending responses. Reading then pauses while complete packets are still in the
+                    // buffer.
                     self.may_hold_packets = true;
                     if let Err(error) = self.limit_rate(now, size, &packet, outputs) {
                         return self.end(DisconnectReason::Broken(error), outputs);
@@ -406,7 +412,7 @@ impl Connection {
                     self.may_hold_packets = true;
                     self.packet_before_connack(now, packet, applied, outputs);
                 }
-                // The decoder accepts only CONNECT as the first packet.
+                // Unreachable: the decoder accepts only CONNECT as the first packet, and the other phases decode nothing.
                 (
                     Phase::AwaitConnect { .. }
                     | Phase::Deferred
@@ -465,9 +471,10 @@ impl Connection {
                 let packet = self.hide_full_queue(now, packet);
                 self.send(now, packet, message.as_ref(), outputs);
             }
-            // Late packets of a connection that has ended. An orphaned one may have missed its CONNACK.
+            // Ignore late packets for a connection that has ended. An orphaned connection (closed while awaiting CONNACK) can get them if
+            // it missed that CONNACK.
             (Phase::Orphaned | Phase::Closed, _) => {}
-            // The core sends nothing before CONNACK.
+            // The broker never sends another packet before CONNACK, so this is an internal error.
             (
                 Phase::AwaitConnect { .. } | Phase::AwaitAuth { .. } | Phase::Deferred | Phase::AwaitConnAck,
                 _,
@@ -475,7 +482,7 @@ impl Connection {
         }
     }
 
-    /// The node holds the CONNECT back.
+    /// Records that the node postpones proposing the CONNECT, or postpones the credential check and so extends its deadline.
     fn defer_connect(&mut self, now: MonotonicTime) {
         if let Phase::AwaitConnAck = self.phase {
             self.phase = Phase::Deferred;
@@ -515,7 +522,7 @@ impl Connection {
                 let error = if is_silent { Error::KeepAliveTimeout } else { Error::AuthenticationTimeout };
                 self.end(DisconnectReason::Broken(error), outputs);
             }
-            // The client's packets are unread because the node did not read them.
+            // Do not time out: the client may have sent packets that the node has not read yet.
             Phase::Connected { .. } => {
                 self.keep_alive.restart(now);
                 if let Some(exchange) = &mut self.exchange {
@@ -527,7 +534,8 @@ impl Connection {
         }
     }
 
-    /// The node ends the connection. If the process stops and names another server, a client that waits for CONNACK is told too.
+    /// Handles the node's request to end the connection. A client that has no CONNACK yet may wait if the cause is temporary. If the
+    /// process stops and names another server, that client is redirected too.
     fn stop(&mut self, now: MonotonicTime, stop: StopReason, outputs: &mut Vec<Output>) {
         self.has_skipped_effects |= stop == StopReason::SnapshotInstalled;
         let passes =
@@ -537,9 +545,9 @@ impl Connection {
                 *deadline = now.plus(LAST_CONNECT).min(*deadline);
                 *stopping = true;
             }
-            // Nothing is proposed yet, so the client can wait.
+            // The CONNECT is not proposed yet, so the client can wait until the temporary problem is over.
             Phase::AwaitAuth { .. } | Phase::Deferred if passes => {}
-            // The CONNECT is applied if there is a leader in time.
+            // Keep waiting: the proposed CONNECT is still applied if a leader is elected before this deadline.
             Phase::AwaitConnAck if stop == StopReason::NotServing => {
                 self.connack_deadline = Some(now.plus(CONNECT_PATIENCE))
             }
@@ -553,14 +561,14 @@ impl Connection {
         }
     }
 
-    /// Counts an error of this server, for which the connection ends.
+    /// Counts an internal error, and returns the `Error` with which the caller ends the connection.
     #[track_caller]
     pub(crate) fn fault(&mut self) -> Error {
         self.faults.count(FaultKind::Packet);
         Error::Internal
     }
 
-    /// The time of the next event that needs no input.
+    /// Returns the earliest time at which one of the connection's timeouts or timers expires.
     fn deadline(&self) -> Option<MonotonicTime> {
         match self.phase {
             Phase::AwaitConnect { deadline, .. } => Some(deadline),
@@ -585,7 +593,7 @@ impl Connection {
         }
     }
 
-    /// Sets the alarm, unless an earlier one is set: the deadline is checked again then.
+    /// Requests a timer for the next deadline, unless an earlier timer is pending. The deadline is checked again when that one fires.
     fn set_alarm(&mut self, outputs: &mut Vec<Output>) {
         let Some(deadline) = self.deadline() else { return };
         if self.alarm.is_none_or(|alarm| alarm > deadline) {

@@ -1,12 +1,13 @@
-//! Messages of a client before 5.0 that a full queue does not take now. The client gets no answer until they are accepted.
+//! Holds and retries the messages of an MQTT 3.x publisher that a full queue cannot take yet. MQTT 3.x has no way to reject a message, so
+//! its acknowledgement is withheld until it is accepted.
 //!
 //! ```text
 //!   the core gives one back ─► wait ─► propose the first again ─┬─ given back ─► wait …
 //!   (and all later ones)                                        └─ answered ───► propose all others
 //! ```
 //!
-//! The client is still read, since its acknowledgements may be what makes room. Only during a try its next PUBLISH stays unread: it could
-//! overtake the others.
+//! The client's socket is still read, because its acknowledgements may be what frees space in the queue. While a retry is under way, its
+//! next PUBLISH stays unread, because that could overtake the waiting messages.
 
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
@@ -17,38 +18,41 @@ use quartet_packet::PacketId;
 
 use crate::{MonotonicTime, Output};
 
-/// Each try is a command in the log, so a thousand waiting publishers make five thousand a second.
+/// The interval between retries of a deferred message. Each retry is a log command, so a thousand waiting publishers cause five thousand
+/// commands per second.
 const AGAIN: Duration = Duration::from_millis(200);
 
-/// No further PUBLISH is read while this many bytes wait here.
+/// No further PUBLISH is read from a client while its deferred messages total this many bytes.
 const BYTES: u64 = 1 << 20;
 
-/// The deferred messages of one connection. They count as in flight, which bounds their number.
+/// A connection's messages that wait for space in a full queue. They count as in flight, which bounds their number.
 #[derive(Debug, Default)]
 pub(crate) struct DeferredMessages {
     waiting: VecDeque<Publish>,
     bytes: u64,
-    /// The next packet is a PUBLISH that has to stay unread.
+    /// Whether the next packet in the read buffer is a PUBLISH that has to stay unread.
     has_met_publish: bool,
-    /// The deferred message that is being tried.
+    /// The packet identifier of the deferred message whose retry is under way.
     tried: Option<PacketId>,
     /// When the next try is due.
     pub(crate) due: Option<MonotonicTime>,
 }
 
 impl DeferredMessages {
-    /// The next packet is a PUBLISH at QoS 1 or 2. Returns whether it has to stay unread.
+    /// Called when the next buffered packet is a PUBLISH at QoS 1 or 2. Returns whether it must stay unread, because a retry is under way
+    /// or too many bytes are deferred.
     pub(crate) fn stops_publish(&mut self) -> bool {
         self.has_met_publish = self.tried.is_some() || self.bytes >= BYTES;
         self.has_met_publish
     }
 
-    /// Whether reading still waits for that.
+    /// Whether reading is still paused at a PUBLISH that `stops_publish` left unread.
     pub(crate) fn pauses_reading(&self) -> bool {
         self.has_met_publish && (self.tried.is_some() || self.bytes >= BYTES)
     }
 
-    /// Takes a message back from the core. The others wait for the one that `is_first`.
+    /// Stores a message that the broker has deferred, and schedules a retry. With `is_first` it goes to the front, because the other
+    /// messages wait for it.
     pub(crate) fn add(&mut self, now: MonotonicTime, publish: Publish, is_first: bool) {
         self.tried.take_if(|tried| Some(*tried) == publish.packet_id);
         if self.tried.is_none() {
@@ -61,7 +65,7 @@ impl DeferredMessages {
         }
     }
 
-    /// Proposes the first one again, if that is due.
+    /// Proposes the oldest deferred message again, if its retry is due.
     pub(crate) fn wake(&mut self, now: MonotonicTime, outputs: &mut Vec<Output>) {
         if self.due.take_if(|due| *due <= now).is_some()
             && let Some(first) = self.waiting.pop_front()
@@ -72,7 +76,7 @@ impl DeferredMessages {
         }
     }
 
-    /// Proposes all others, if this packet answers the first.
+    /// If `packet` acknowledges the retried message, proposes all other deferred messages.
     pub(crate) fn follow(&mut self, packet: &ServerPacket, outputs: &mut Vec<Output>) {
         if let ServerPacket::PubAck(packet_id, _) | ServerPacket::PubRec(packet_id, _) = packet
             && self.tried.take_if(|tried| tried == packet_id).is_some()

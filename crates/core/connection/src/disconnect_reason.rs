@@ -5,9 +5,9 @@
 //!   before CONNACK        CONNACK with a code       CONNACK with a return code
 //!   after CONNACK         DISCONNECT with a code    nothing
 //! ```
-//! If the standard has no code for the reason, the socket is closed without a packet, which is always allowed. The same holds before
-//! CONNACK for problems that pass within seconds or minutes: many clients (MQTT.js, `mosquitto_sub`) do not connect again after a CONNACK
-//! with an error, but they do after a close.
+//! If the standard has no code for the reason, the socket is closed without a packet, which is always allowed. Temporary problems before
+//! CONNACK are handled in the same way, because many clients (MQTT.js, `mosquitto_sub`) reconnect after a plain close, but not after a
+//! CONNACK with an error.
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -28,7 +28,7 @@ pub enum DisconnectReason {
     PeerClosed,
     /// The client broke a rule or asked for something unsupported.
     Broken(Error),
-    /// The core ended the connection.
+    /// The replicated broker state ended the connection, for example because of a session takeover.
     Closed(CloseReason),
     /// The node refused the CONNECT.
     Refused(ConnectRefusal),
@@ -45,10 +45,10 @@ impl DisconnectReason {
             Self::Broken(Error::Authentication(reason)) if !reason.allowed_in(PacketType::ConnAck) => {
                 ReasonCode::NotAuthorized
             }
-            // If the mechanism is slow, that is a problem of the server, and passes.
+            // A slow authentication mechanism is a temporary problem of the server, so close without CONNACK and let the client retry.
             Self::Broken(Error::AuthenticationTimeout) => return None,
             Self::Broken(error) => error.reason(),
-            // It passes when there is room again.
+            // A shortage of disk space is temporary, so close without CONNACK and let the client retry.
             Self::Closed(CloseReason::QuotaExceeded(Limit::DiskReserve)) => return None,
             Self::Closed(CloseReason::Revoked(Revocation::Banned)) => ReasonCode::Banned,
             Self::Closed(CloseReason::Revoked(Revocation::Removed | Revocation::SecretEnded)) => {
@@ -56,9 +56,9 @@ impl DisconnectReason {
             }
             Self::Stopped(StopReason::Revoked) => ReasonCode::NotAuthorized,
             Self::Closed(reason) => code_of_close(reason)?,
-            // Unlike the others, this refusal may last.
+            // Unlike the node's other refusals, the connection limit per address may persist, so the client gets a reason code.
             Self::Refused(ConnectRefusal::AddressFull) => ReasonCode::QuotaExceeded,
-            // These problems pass.
+            // These problems are temporary, so close without CONNACK and let the client retry.
             Self::Stopped(_) | Self::Refused(_) => return None,
         };
         (reason.allowed_in(PacketType::ConnAck) && !passes(reason)).then_some(reason)
@@ -73,7 +73,7 @@ impl DisconnectReason {
             | Self::Stopped(StopReason::SlowPeer | StopReason::HalfOpen) => {
                 return None;
             }
-            // These problems pass. Clients on libmosquitto do not connect again after a DISCONNECT, but they do after a close.
+            // These problems are temporary, so send no DISCONNECT: clients built on libmosquitto reconnect only after a plain close.
             Self::Stopped(
                 StopReason::NotServing
                 | StopReason::Sick
@@ -96,7 +96,7 @@ impl DisconnectReason {
         reason.allowed_in(PacketType::Disconnect).then_some(reason)
     }
 
-    /// The reason in events.
+    /// Returns the name under which this reason appears in client events.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -126,7 +126,7 @@ impl DisconnectReason {
 }
 
 impl Connection {
-    /// Ends the connection in any phase. Only the first call counts.
+    /// Ends the connection, in any phase. If it is called several times, the first reason applies.
     pub(crate) fn end(&mut self, disconnect_reason: DisconnectReason, outputs: &mut Vec<Output>) {
         match core::mem::replace(&mut self.phase, Phase::Closed) {
             Phase::Closed => return,
@@ -146,7 +146,7 @@ impl Connection {
                 }
             }
             Phase::Connected { session } => {
-                // Acknowledgements that were read before the end come first.
+                // Propose the acknowledgements that were already read before proposing the disconnect.
                 self.flush_acknowledgements(session, outputs);
                 if !disconnect_reason.is_known_to_the_state() {
                     let disconnect = if let DisconnectReason::Disconnected(reason) = disconnect_reason {
@@ -162,7 +162,7 @@ impl Connection {
         self.close(disconnect_reason, outputs);
     }
 
-    /// Has the socket closed, behind the last packets.
+    /// Outputs the remaining packets, and then asks the driver to close the socket.
     pub(crate) fn close(&mut self, disconnect_reason: DisconnectReason, outputs: &mut Vec<Output>) {
         self.outbox.flush(outputs);
         self.disconnect_reason = Some(disconnect_reason);
@@ -213,7 +213,7 @@ impl Connection {
         let whole = self.outbox.packet(&Packet::ConnAck(connack.clone().into()), version, limit);
         let said = whole.is_ok() || {
             connack.server_reference = None;
-            // If it does not fit either, the socket is closed without a CONNACK.
+            // Retry without the Server Reference. If the CONNACK still exceeds the client's Maximum Packet Size, close without it.
             self.outbox.packet(&Packet::ConnAck(connack.into()), version, limit).is_ok()
         };
         if said {
@@ -246,7 +246,7 @@ impl Connection {
     }
 }
 
-/// The reason in events for a code that refuses a request or ends a connection.
+/// Maps an MQTT reason code that rejects a request or ends a connection to the name used in client events.
 #[must_use]
 #[expect(clippy::wildcard_enum_match_arm, reason = "all other codes say that the client broke a rule")]
 pub fn reason_name(reason: ReasonCode) -> &'static str {
@@ -265,8 +265,8 @@ pub fn reason_name(reason: ReasonCode) -> &'static str {
     }
 }
 
-/// The reason code for an end by the core; CONNACK may not carry all of them. `None`: the client should just try again, and
-/// a CONNACK would make it give up.
+/// Returns the MQTT reason code for a connection that the broker has closed. Not all of these codes are valid in CONNACK. `None` means that
+/// the client should simply retry, and a CONNACK would make it give up.
 fn code_of_close(reason: CloseReason) -> Option<ReasonCode> {
     Some(match reason {
         CloseReason::Superseded => return None,

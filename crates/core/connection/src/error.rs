@@ -6,13 +6,13 @@ use quartet_packet::{
 
 use crate::Config;
 
-/// A broken rule. The text is the Reason String of 5.0 and appears in the node's log.
+/// An error that ends a connection. Its text is sent as the MQTT 5.0 Reason String, and appears in the node's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The bytes are no valid packet, or one that is not allowed here [MQTT-4.13.1-1].
     #[error(transparent)]
     Packet(#[from] DecodeError),
-    /// No CONNECT in time.
+    /// The client did not send CONNECT within the timeout.
     #[error("no connect within the time-out")]
     ConnectTimeout,
     /// No bytes within one and a half times the keep alive [MQTT-3.1.2-22].
@@ -21,19 +21,19 @@ pub enum Error {
     /// An empty client identifier where the client must choose one [MQTT3-3.1.3-8].
     #[error("a client id is required; without clean session it names the session to resume")]
     NoClientId,
-    /// A client identifier that leaves no room for the name of its tenant.
+    /// The client identifier would be too long once the tenant's name is prefixed.
     #[error("the client id is too long")]
     ClientIdTooLong,
-    /// A topic that leaves no room for the name of its tenant.
+    /// The topic would be too long, or have too many levels, once the tenant's name is prefixed.
     #[error("the topic is too long, or has too many levels")]
     TopicTooLong,
     /// An authentication method that the node does not support [MQTT-4.12.0-1].
     #[error("this authentication method is not available; connect with another, or without one")]
     AuthenticationMethod,
-    /// An anonymous client, where they are not allowed.
+    /// The client sent no credentials, and the listener does not allow anonymous clients.
     #[error("this listener refuses anonymous clients; connect with a user name and a password")]
     NoCredentials,
-    /// A client without a user, where that is the client identifier.
+    /// The client has no user name, but the listener uses the user name as the client identifier.
     #[error("this listener takes the user name as the client id; connect with one")]
     NoUser,
     /// The client is refused with this reason: by the authentication mechanism [MQTT-4.12.0-4] [MQTT-4.12.1-2], or because of its user name
@@ -76,14 +76,14 @@ pub enum Error {
     /// A will or a PUBLISH to a reserved topic. Before 5.0 a single PUBLISH cannot be refused [MQTT3-3.3.5-2].
     #[error("clients may not publish to topics that begin with {RESERVED_LEVELS}")]
     DollarTopic,
-    /// A topic with a character at which subscribers may close their connection
+    /// The topic contains a character that may make subscribers close their connection
     /// ([`Utf8String::disallowed`](quartet_packet::Utf8String::disallowed)).
     #[error(
         "the topic has U+{:04X}; control characters and non-characters are refused, because many clients \
          close their connection at them", u32::from(*.0)
     )]
     TopicCharacter(char),
-    /// A disallowed character in another string that subscribers receive: response topic, content type, user property.
+    /// A Response Topic, Content Type or User Property contains a control character or non-character.
     #[error(
         "a property has U+{:04X}; control characters and non-characters are refused, because many clients \
          close their connection at them", u32::from(*.0)
@@ -95,21 +95,21 @@ pub enum Error {
     /// A will whose payload is not UTF-8 although its indicator says so, if that is checked (section 3.1.3.2.3).
     #[error("the will's payload is not utf-8, though its payload format indicator says so")]
     PayloadFormat,
-    /// The core refused a PUBLISH of a client before 5.0 [MQTT3-3.3.5-2].
+    /// The broker rejected a PUBLISH of an MQTT 3.x client, which can only be signalled by closing the connection [MQTT3-3.3.5-2].
     #[error("a message was refused with {:#04x}; this protocol version can only be told by closing", .0.value())]
     Refused(ReasonCode),
     /// More QoS 1 and 2 messages in flight than CONNACK allows [MQTT-3.3.4-7].
     #[error("over {0} unfinished messages, the receive maximum of this server")]
     ReceiveMaximum(u16),
-    /// Faster than [`PublishRate`](crate::PublishRate) allows, if such clients are disconnected.
+    /// The client publishes faster than [`PublishRate`](crate::PublishRate) allows, and the configured action is to disconnect it.
     #[error("the client publishes faster than this server allows")]
     PublishRate,
     /// An alias above the maximum of CONNACK [MQTT-3.3.2-9].
     #[error("topic alias {alias} is above the maximum of {maximum}")]
     TopicAliasTooHigh {
-        /// The alias.
+        /// The Topic Alias that the client used.
         alias: u16,
-        /// The maximum in CONNACK.
+        /// The Topic Alias Maximum that CONNACK announced.
         maximum: u16,
     },
     /// An alias that the client has not set on this connection [MQTT-3.3.2-7].
@@ -118,7 +118,7 @@ pub enum Error {
     /// An answer that must be sent does not fit the client's Maximum Packet Size [MQTT-3.1.2-24].
     #[error("an answer of {size} bytes does not fit the client's maximum packet size of {limit}")]
     AnswerTooLarge {
-        /// The answer's size in bytes.
+        /// The size of the response packet, in bytes.
         size: usize,
         /// The client's limit in bytes.
         limit: usize,
@@ -128,7 +128,7 @@ pub enum Error {
     Internal,
 }
 
-/// Credentials that were not checked are not called wrong.
+/// Returns the error text for a failed login. If the credentials could not be checked, the text says so instead of blaming them.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all other codes are a verdict on the credentials")]
 fn of_authentication(reason: ReasonCode) -> &'static str {
     match reason {
@@ -145,7 +145,7 @@ fn of_authentication(reason: ReasonCode) -> &'static str {
 }
 
 impl Error {
-    /// Checks the strings that subscribers receive, the topic first.
+    /// Returns an error if the topic, or else a property that subscribers receive, contains a disallowed character.
     pub(crate) fn of_characters(
         topic: &Topic,
         properties: &PublishProperties,

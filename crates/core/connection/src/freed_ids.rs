@@ -1,4 +1,5 @@
-//! Tells the core when a client leaves the PUBRELs unanswered that free its identifiers after a fork.
+//! Reports to the broker when a client does not answer clean-up PUBRELs. The broker sends these after a fork (the cluster continued from an
+//! older copy of its state), to free packet identifiers that the client may still hold.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -8,10 +9,12 @@ use quartet_packet::PacketId;
 
 use crate::MonotonicTime;
 
-/// The first wait for an answer: many round trips of a slow network. It doubles each time, since each report is a log entry.
+/// The initial wait for a PUBCOMP before it is reported as overdue: many round trips of a slow network. The wait doubles after each report,
+/// because each report costs a log entry.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// The open PUBRELs of this kind. The window bounds them, and nearly all connections have none.
+/// The unanswered PUBRELs that were sent only to free packet identifiers at the client. The send window bounds their number, and nearly all
+/// connections have none.
 #[derive(Debug, Default)]
 pub(crate) struct FreedIds(Option<Box<Awaited>>);
 
@@ -41,7 +44,7 @@ impl FreedIds {
         self.0.as_ref().map(|awaited| awaited.since.plus(awaited.patience))
     }
 
-    /// Whether a report is due.
+    /// Returns whether a PUBCOMP is overdue and should be reported now. If so, restarts the wait with twice its length.
     pub(crate) fn take_overdue(&mut self, now: MonotonicTime) -> bool {
         let late = self.0.as_mut().filter(|awaited| awaited.since.plus(awaited.patience) <= now);
         late.map(|awaited| (awaited.since, awaited.patience) = (now, awaited.patience.saturating_mul(2)))

@@ -1,7 +1,7 @@
 //! The limits of a client's credentials: how long they are valid, and which topics they allow.
 //!
-//! A PUBLISH, a will or a filter that they do not allow is refused here. What the client receives is judged by the core, which gets the
-//! grants with CONNECT, and by the gate out.
+//! This module rejects a PUBLISH, will or filter that the credentials do not allow. Outgoing messages are checked by the broker, which
+//! receives the allowed topics (the *grants*) with CONNECT, and again just before delivery.
 
 use alloc::vec::Vec;
 
@@ -12,13 +12,14 @@ use quartet_packet::{Topic, TopicFilter};
 use crate::phase::Phase;
 use crate::{ClientIdentity, Connection, MonotonicTime, Output};
 
-/// The limits of a client's credentials.
+/// The expiry time and the topic permissions that come with a client's credentials.
 #[derive(Debug, Default)]
 pub(crate) struct CredentialLimits {
     /// When the credentials expire.
     pub(crate) until: Option<MonotonicTime>,
     list: AccessList,
-    /// Whether the core surely has this list. The CONNECT does not count: before cluster version 6 it loses its grants on the way.
+    /// Whether `list` was proposed in a `SetGrants` command, so that the broker surely gets it. CONNECT is not enough, because before
+    /// cluster version 6 its grants are stripped.
     is_proposed: bool,
 }
 
@@ -30,18 +31,19 @@ impl CredentialLimits {
 }
 
 impl Connection {
-    /// Says whether the core can take grants. An upgrade brings that while clients are connected.
+    /// Sets whether the cluster can replicate grants (the topics that credentials allow). An upgrade can enable this while clients are
+    /// connected.
     pub fn set_replicates_grants(&mut self, replicates: bool) {
         self.replicates_grants = replicates;
     }
 
-    /// The topics that the credentials allow; no list if they allow all.
+    /// Returns the ACL that comes with the client's credentials. It is unloaded if they allow all topics.
     #[must_use]
     pub fn grants(&self) -> &AccessList {
         &self.grants.list
     }
 
-    /// Takes the limits of a client that has authenticated again.
+    /// Adopts the expiry and topic permissions of a re-authenticated client, and proposes the permissions if they have changed.
     pub(crate) fn renew_grants(
         &mut self,
         now: MonotonicTime,
@@ -55,12 +57,14 @@ impl Connection {
         }
     }
 
-    /// Drops a message that the gate out has denied. One of a shared subscription goes back to the other members.
+    /// Drops a message that failed the permission check just before delivery. A message of a shared subscription goes back to the other
+    /// members.
     pub(crate) fn withhold_denied(&mut self, packet: &ServerPacket, by: DeniedBy, outputs: &mut Vec<Output>) {
         if by == DeniedBy::Grants {
             self.propose_grants(outputs);
         }
-        // A core without the grants would give a returned message to this client again, without an end.
+        // If the broker does not know this client's grants, it would assign a returned message to the same client again and again. So
+        // discard the message in that case.
         let may_return = by == DeniedBy::Acl || self.grants.is_proposed;
         self.withhold(packet, if may_return { AckKind::Withheld } else { AckKind::Discard }, outputs);
     }
@@ -87,7 +91,8 @@ impl Connection {
         !grants.is_loaded() || grants.decide_filter(self.subject(), filter).allowed
     }
 
-    /// Whether the credentials allow the client to receive all topics of a stored filter, as a worker must.
+    /// Whether the credentials allow receiving all topics of `filter`, as a work queue requires of its workers. `filter` is in stored form,
+    /// with any tenant prefix.
     #[must_use]
     pub fn is_whole_filter_granted(&self, filter: &TopicFilter) -> bool {
         let seen =

@@ -1,4 +1,4 @@
-//! Identifies clients that use no authentication method.
+//! The credential check (such as user name and password) for clients whose CONNECT has no Authentication Method.
 //!
 //! ```text
 //!  client                 connection                                    driver
@@ -6,8 +6,8 @@
 //!    │                      │◄──────────────── Success(identity) ───────│
 //!    │◄──────── CONNACK 0x00│  once its CONNECT, proposed only now, comes back from the log
 //! ```
-//! [`AdmissionPolicy`] decides which clients are checked. State, limits and time-out are those of an exchange with a method
-//! (`authentication.rs`), with a single step.
+//! [`AdmissionPolicy`] decides which clients are checked. The check runs as a single-step authentication exchange, and shares its state,
+//! limits and timeout with enhanced authentication (`authentication.rs`).
 
 use alloc::boxed::Box;
 use core::fmt;
@@ -21,19 +21,19 @@ use quartet_packet::{Connect, Utf8String};
 /// How clients without an authentication method are admitted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum AdmissionPolicy {
-    /// All are accepted at once as anonymous. Passwords cannot be checked here, so user name and password are ignored.
+    /// Every client is accepted at once as anonymous. No passwords can be checked, so user name and password are ignored.
     #[default]
     Everyone,
     /// Clients with a user name or a password are checked.
     Credentials {
-        /// Whether the others are accepted as anonymous; otherwise they are refused with 0x87.
+        /// Whether clients without a user name or password are accepted as anonymous. Otherwise they are rejected with 0x87.
         anonymous: bool,
     },
-    /// All are checked: the node may know more than CONNECT says, such as the client's certificate.
+    /// Every client is checked, even without credentials in CONNECT, because the node may know more, such as the client's certificate.
     Identified,
 }
 
-/// The decision about one CONNECT.
+/// Whether a CONNECT is accepted at once, rejected, or accepted only after a credential check.
 pub(crate) enum Admitted {
     AtOnce,
     Never,
@@ -58,9 +58,9 @@ impl AdmissionPolicy {
 pub struct ClientCredentials {
     /// The client identifier, from the client or assigned.
     pub client_id: Utf8String,
-    /// User Name.
+    /// The User Name field of CONNECT.
     pub user_name: Option<Utf8String>,
-    /// Password: any bytes.
+    /// The Password field of CONNECT, which may hold arbitrary bytes.
     pub password: Option<Bytes>,
 }
 
@@ -89,9 +89,9 @@ impl fmt::Debug for ClientCredentials {
 /// The identity of an authenticated client, and its limits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClientIdentity {
-    /// The user's name. Sessions belong to it.
+    /// The authenticated user name, which owns the client's session.
     pub principal: Principal,
-    /// The secret of the cluster's user that has proved it, if one has.
+    /// Identifies the password that the client logged in with, if the user is stored in the cluster.
     pub secret: Option<SecretId>,
     /// How long the credentials are valid. Then the connection ends with 0xA0, and the session stays. `None`: as long as the connection.
     pub lifetime: Option<Duration>,

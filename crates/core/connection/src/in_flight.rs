@@ -1,59 +1,64 @@
-//! Messages in flight from the client, limited by our Receive Maximum [MQTT-3.3.4-7], and answers that the core owes.
+//! Counts a client's inbound in-flight messages, which our Receive Maximum limits [MQTT-3.3.4-7], and the responses that the broker still
+//! owes that client.
 //!
 //! ```text
 //!   QoS 1   PUBLISH ─────────────► PUBACK delivered
 //!   QoS 2   PUBLISH ─► PUBREC ─► PUBREL read            (an error in PUBREC ends it at once)
 //! ```
-//! The client counts a QoS 2 message until PUBCOMP, which is later, so a client that counts correctly never exceeds the limit here.
-//! Identifiers that the session held before this connection count too; CONNACK lists them. Publishing one of them again, with DUP or
-//! without, does not count twice.
+//! The client counts a QoS 2 message until PUBCOMP, which is later than here, so a correct client never exceeds the limit. The broker's
+//! `ConnAck` lists the identifiers that the session held before this connection. Such an identifier counts only when it is published again,
+//! with or without DUP, and no identifier counts twice.
 //!
-//! For every version the number of answers owed is limited too. At the limit reading pauses until some are given. This bounds the commands
-//! of one connection that wait for their commit, and the size of its mailbox.
+//! For all MQTT versions, the number of pending responses is limited too. At the limit, reading pauses until some are delivered. This
+//! bounds a connection's uncommitted commands, and the size of its mailbox.
 //!
-//! Every answer of the core was requested, so one too many is an error of this server ([`Faults`]). Only the PUBRELs that a resumed session
-//! is owed come unrequested; CONNACK says how many.
+//! Every response of the broker answers a request, so a surplus response is an internal error ([`Faults`]). The exception is the PUBRELs
+//! that are resent to a resumed session, whose number the broker's `ConnAck` announces.
 //!
-//! A QoS 0 message goes through the log if an earlier command is unanswered, because it would overtake that command on the direct way.
-//! After [`BEHIND`] such messages reading pauses briefly, so that a busy client can use the direct way again.
+//! QoS 0 messages normally bypass the log. While an earlier command is unanswered they go through the log, because they would otherwise
+//! overtake it. After [`BEHIND`] such messages reading pauses briefly, so that a busy client can return to the direct path.
 
 use alloc::vec::Vec;
 
 use quartet_broker::{FaultKind, Faults, PagedMap};
 use quartet_packet::PacketId;
 
-/// Answers owed beyond the Receive Maximum before reading pauses: SUBACK, UNSUBACK, PUBREL, PUBCOMP, repeated PUBREC, and QoS 0 messages
-/// that went through the log. It is large enough not to slow a client that uses its whole window in both directions.
+/// How many responses may be pending beyond the Receive Maximum before reading pauses. This covers SUBACK, UNSUBACK, PUBREL, PUBCOMP,
+/// repeated PUBREC, and QoS 0 messages in the log. It is large enough not to slow a client that uses its whole window in both directions.
 pub(crate) const ANSWERS_BESIDE: u32 = 1024;
 
-/// Most QoS 0 messages that go through the log only because of earlier commands, before reading pauses. One commit carries all of them, so
-/// a busy publisher loses little.
+/// How many QoS 0 messages may go through the log just to stay in order with earlier commands, before reading pauses. One commit carries
+/// all of them, so the pause costs a busy publisher little.
 const BEHIND: u32 = 256;
 
-/// The counters of one connection.
+/// Counts one connection's inbound in-flight messages and pending responses.
 #[derive(Debug)]
 pub(crate) struct InFlight {
     /// The Receive Maximum in CONNACK.
     receive_maximum: u16,
-    /// QoS 1 messages without their PUBACK.
+    /// The number of QoS 1 messages from the client that await their PUBACK.
     qos1: u32,
-    /// Identifiers of QoS 2 messages that are published but not released, and whether they were open before their last PUBLISH.
+    /// The packet identifiers of inbound QoS 2 messages that await PUBREL. The value says whether the identifier was already in use when
+    /// its latest PUBLISH arrived.
     qos2: PagedMap<PacketId, bool>,
-    /// QoS 2 identifiers that earlier connections have left unreleased, until this one names them. They do not count towards the Receive
-    /// Maximum, which begins anew with each connection (MQTT 5.0, 4.9): a program that has started again will never release them.
+    /// The QoS 2 packet identifiers that earlier connections left unreleased, until this connection uses them in a PUBLISH or PUBREL. They
+    /// do not count towards the Receive Maximum, which starts anew with each connection (MQTT 5.0, 4.9), because a restarted client will
+    /// never release them.
     inherited: PagedMap<PacketId, ()>,
-    /// QoS 0 messages on their way through the log.
+    /// The number of QoS 0 messages that were proposed to the log and are not routed yet.
     qos0: u32,
-    /// The number of QoS 0 messages that go through the log only because of earlier commands, counted until none is left.
+    /// The number of QoS 0 messages sent through the log just to stay in order with earlier commands. Reset when no QoS 0 message is
+    /// pending.
     behind: u32,
-    /// PUBLISH at QoS 1 and 2, SUBSCRIBE and UNSUBSCRIBE that are not answered yet.
+    /// The number of SUBSCRIBE, UNSUBSCRIBE and QoS 1 or 2 PUBLISH packets that are not answered yet.
     commands: u32,
-    /// Answers of any kind that the core owes.
+    /// The total number of responses that the broker still owes this connection.
     owed: u32,
-    /// PUBRELs for messages of earlier connections, which follow CONNACK. Each takes the place of a PUBLISH in the window.
+    /// The number of PUBRELs still expected after CONNACK for handshakes of earlier connections. Each occupies a slot of the send window,
+    /// like a PUBLISH.
     resumed: u32,
-    /// Packets with filters that were not proposed, and the number of those filters. The answer needs a code for each. There are no more
-    /// entries than answers owed.
+    /// For each pending SUBSCRIBE or UNSUBSCRIBE with too many filters: its packet identifier, and the number of excess filters that were
+    /// not proposed. The response needs a reason code for those too. Bounded by the number of pending responses.
     beyond: Vec<(PacketId, usize)>,
 }
 
@@ -74,19 +79,20 @@ impl InFlight {
         }
     }
 
-    /// Takes from CONNACK the identifiers held before, and the number of PUBRELs that follow it.
+    /// Initializes a resumed session at CONNACK. `held` are its unreleased inbound QoS 2 identifiers, and `releases` is the number of
+    /// PUBRELs that the broker will resend.
     pub(crate) fn resume(&mut self, held: &[PacketId], releases: u32) {
         self.inherited = held.iter().map(|packet_id| (*packet_id, ())).collect();
         self.resumed = releases;
     }
 
-    /// A QoS 0 PUBLISH goes through the log.
+    /// Records that a QoS 0 PUBLISH is proposed to the log.
     pub(crate) fn publish_qos0(&mut self) {
         self.qos0 = self.qos0.saturating_add(1);
         self.owe();
     }
 
-    /// A QoS 0 PUBLISH that went through the log is routed.
+    /// Records that the broker has routed a QoS 0 PUBLISH that went through the log.
     pub(crate) fn routed(&mut self, faults: &mut Faults) {
         faults.decrease(&mut self.qos0, FaultKind::Answer);
         if self.qos0 == 0 {
@@ -100,7 +106,8 @@ impl InFlight {
         self.qos0 > 0
     }
 
-    /// Whether the next QoS 0 message has to follow an earlier command through the log. If so, it is counted.
+    /// Returns whether the next QoS 0 message must go through the log so as not to overtake an earlier command. If so, counts it in
+    /// `behind`.
     pub(crate) fn follows_qos0(&mut self) -> bool {
         let follows = self.qos0 > 0 || self.commands > 0;
         self.behind += u32::from(follows);
@@ -117,7 +124,7 @@ impl InFlight {
         self.answered(faults);
     }
 
-    /// A QoS 1 PUBLISH was read.
+    /// Records a QoS 1 PUBLISH from the client.
     pub(crate) fn publish_qos1(&mut self) {
         self.qos1 = self.qos1.saturating_add(1);
         self.command();
@@ -133,27 +140,27 @@ impl InFlight {
         self.qos2.get(&packet_id) == Some(&true)
     }
 
-    /// A QoS 2 PUBLISH was read.
+    /// Records a QoS 2 PUBLISH from the client.
     pub(crate) fn publish_qos2(&mut self, packet_id: PacketId) {
         self.command();
         self.qos2.insert(packet_id, self.is_open(packet_id));
         self.inherited.remove(&packet_id);
     }
 
-    /// A PUBREL was read.
+    /// Records a PUBREL from the client, which frees its identifier and awaits a PUBCOMP.
     pub(crate) fn release(&mut self, packet_id: PacketId) {
         self.qos2.remove(&packet_id);
         self.inherited.remove(&packet_id);
         self.owe();
     }
 
-    /// PUBACK is delivered.
+    /// Records that a PUBACK is sent to the client.
     pub(crate) fn acknowledged(&mut self, faults: &mut Faults) {
         faults.decrease(&mut self.qos1, FaultKind::Answer);
         self.command_answered(faults);
     }
 
-    /// PUBREC is delivered. An error in it ends the handshake [MQTT-4.3.3-9].
+    /// Records that a PUBREC is sent to the client. An error code in it ends the handshake [MQTT-4.3.3-9].
     pub(crate) fn received(&mut self, packet_id: PacketId, is_error: bool, faults: &mut Faults) {
         if is_error {
             self.qos2.remove(&packet_id);
@@ -161,7 +168,8 @@ impl InFlight {
         self.command_answered(faults);
     }
 
-    /// PUBREL is delivered. It answers a PUBREC, except those that follow CONNACK. Returns whether it is one of those.
+    /// Records that a PUBREL is sent to the client. Returns `true` if it is resent for a resumed session, and `false` if it answers a
+    /// PUBREC on this connection.
     pub(crate) fn released(&mut self, faults: &mut Faults) -> bool {
         let is_resumed = self.resumed > 0;
         match is_resumed {
@@ -171,12 +179,13 @@ impl InFlight {
         is_resumed
     }
 
-    /// The core owes one more answer.
+    /// Counts one more response that the broker owes this connection.
     pub(crate) fn owe(&mut self) {
         self.owed = self.owed.saturating_add(1);
     }
 
-    /// The core owes an answer with a code for each filter; `beyond` more filters were not proposed.
+    /// Records a pending SUBSCRIBE or UNSUBSCRIBE. `beyond` is the number of its excess filters, which were not proposed but need a reason
+    /// code too.
     pub(crate) fn owe_beyond(&mut self, packet_id: PacketId, beyond: usize) {
         self.command();
         if beyond > 0 {
@@ -184,15 +193,14 @@ impl InFlight {
         }
     }
 
-    /// Notes that the answer to a list of filters is delivered. Returns the number of reason codes to add for filters that were not
-    /// proposed.
+    /// Records that a SUBACK or UNSUBACK is sent. Returns the number of reason codes to add for excess filters that were not proposed.
     pub(crate) fn answered_filters(&mut self, packet_id: PacketId, faults: &mut Faults) -> usize {
         self.command_answered(faults);
         let place = self.beyond.iter().position(|(id, _)| *id == packet_id);
         place.map_or(0, |place| self.beyond.remove(place).1)
     }
 
-    /// An answer is delivered.
+    /// Records that one pending response has arrived from the broker.
     pub(crate) fn answered(&mut self, faults: &mut Faults) {
         faults.decrease(&mut self.owed, FaultKind::Answer);
     }
@@ -209,7 +217,7 @@ impl InFlight {
     }
 }
 
-/// Most answers that the core can owe one connection.
+/// Returns the maximum number of pending responses per connection, at which reading pauses.
 pub(crate) fn answers_owed(receive_maximum: u16) -> u32 {
     u32::from(receive_maximum).saturating_add(ANSWERS_BESIDE)
 }
