@@ -1,6 +1,6 @@
 //! Topic aliases that a client sets: numbers that replace topic names on this connection [MQTT-3.3.2-7].
 //!
-//! They are resolved before a message is proposed or routed. The log, sessions and other nodes only see topics.
+//! Aliases are resolved before a message is proposed or routed. The log, sessions and other nodes see only full topics.
 
 use alloc::vec::Vec;
 use core::num::NonZeroU16;
@@ -9,12 +9,12 @@ use quartet_packet::Topic;
 
 use crate::Error;
 
-/// The topic of each alias.
+/// Maps the topic aliases that a client has set to their topics.
 #[derive(Debug)]
 pub(crate) struct InboundAliases {
     /// The Topic Alias Maximum in CONNACK; 0 allows none.
     maximum: u16,
-    /// Indexed by alias - 1; grows to the highest alias set. At most `maximum` names of up to 64 KiB each.
+    /// The topics, indexed by alias minus 1. Grows up to the highest alias set, so it holds at most `maximum` names of up to 64 KiB each.
     topics: Vec<Option<Topic>>,
 }
 
@@ -23,7 +23,8 @@ impl InboundAliases {
         Self { maximum, topics: Vec::new() }
     }
 
-    /// The topic of a PUBLISH with an alias. A PUBLISH with both sets the alias, even if the message is refused.
+    /// Returns the topic of a PUBLISH that has a Topic Alias. If the packet also has a topic, that defines the alias, even if the message
+    /// is later rejected.
     pub(crate) fn resolve(&mut self, topic: Option<Topic>, alias: NonZeroU16) -> Result<Topic, Error> {
         let alias = alias.get();
         if alias > self.maximum {
@@ -35,7 +36,7 @@ impl InboundAliases {
                 if self.topics.len() <= place {
                     self.topics.resize(place + 1, None);
                 }
-                // Copied, because a slice would keep the whole read buffer in memory.
+                // Store a copy of the topic, because a slice would keep the whole read buffer in memory.
                 self.topics.splice(place..=place, [Some(topic.detach())]);
                 Ok(topic)
             }

@@ -17,36 +17,37 @@ pub enum Input<'a> {
     Bytes {
         /// All bytes that were read and not processed.
         buffer: &'a mut BytesMut,
-        /// The last index that this node had applied **before** it read the newest of these bytes. CONNECT contains it.
+        /// The last log index that this node had applied **before** it read the newest of these bytes. A proposed CONNECT carries this
+        /// index, so that the broker can detect a stale CONNECT.
         applied: LogIndex,
     },
     /// Bytes have come that cannot be passed on yet: part of a WebSocket message. They show that the client is alive.
     Arriving {
-        /// The number of bytes.
+        /// The number of bytes that have arrived.
         bytes: usize,
     },
-    /// The core sends this packet to the client.
+    /// The broker has a packet for this client.
     Delivered {
-        /// The packet.
+        /// The packet to send to the client.
         packet: ServerPacket,
         /// The message of a PUBLISH; `None` for other packets.
         message: Option<Cleared>,
     },
-    /// The core sends this PUBLISH, but the client may no longer receive it.
+    /// The broker has a PUBLISH for this client, but the client is no longer authorized to receive it.
     Withheld(ServerPacket, DeniedBy),
     /// The answer to the last [`Authenticate`](crate::Output::Authenticate) or [`Identify`](crate::Output::Identify). If it is late, it has
     /// no effect.
     AuthenticationResult(AuthenticationResult),
-    /// The core has ended this connection, which no longer owns a session.
+    /// The broker has ended this connection, which no longer owns a session.
     Closed(CloseReason),
-    /// The node holds back the CONNECT that was just output, or the check of its client, for at most
+    /// The node postpones proposing the CONNECT that was just output, or checking its credentials, for at most
     /// [`CONNECT_PATIENCE`](crate::CONNECT_PATIENCE). [`ConnectProposed`](Self::ConnectProposed) or
     /// [`ConnectRefused`](Self::ConnectRefused) follows. If the client leaves before that, nothing has to be undone.
     ConnectDeferred,
     /// The CONNECT that was held back is proposed now.
     ConnectProposed,
-    /// The CONNECT is *not* proposed, or its client not checked. Only allowed as the next input after that output, or after
-    /// [`ConnectDeferred`](Self::ConnectDeferred).
+    /// The node declines to propose the CONNECT or to check its credentials. This input must directly follow the output that requested
+    /// either, or follow [`ConnectDeferred`](Self::ConnectDeferred).
     ConnectRefused(ConnectRefusal),
     /// The CONNECT that was just output is *not* proposed, because it breaks this rule.
     ConnectInvalid(crate::Error),
@@ -65,7 +66,7 @@ pub enum Input<'a> {
     },
 }
 
-/// Why a node does not propose a CONNECT. The client is not told about problems that pass (see `disconnect_reason.rs`).
+/// Why a node declines to propose a CONNECT. For temporary problems the socket is closed without CONNACK (see `disconnect_reason.rs`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum ConnectRefusal {
     /// The node has had no leader for some seconds, or is far behind in applying, so it could not acknowledge anything.
@@ -78,7 +79,7 @@ pub enum ConnectRefusal {
     AddressRateExceeded,
     /// Too many CONNECTs to this node.
     NodeRateExceeded,
-    /// The client's address has reached its limit of connections: 0x97. Connections of clients that lost their network count for a while.
+    /// The client's IP address has reached its connection limit (reason code 0x97). Dead connections still count until they are detected.
     AddressFull,
     /// The node uses more memory than its limit.
     Memory,
@@ -87,19 +88,19 @@ pub enum ConnectRefusal {
 /// Why a node ends a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum StopReason {
-    /// The process stops: 0x8B. A client that has not sent its CONNECT has a moment to do so, and gets the code in CONNACK.
+    /// The process is shutting down (reason code 0x8B). A client that has not sent its CONNECT yet gets a moment to do so.
     ServerStopping,
     /// The node has had no leader for some seconds and cannot acknowledge anything. This and the next two reasons close the socket without
     /// a packet. A client whose CONNECT is proposed waits for another [`CONNECT_PATIENCE`](crate::CONNECT_PATIENCE).
     NotServing,
-    /// The boot of this connection is over, and the replicated state has ended the connection.
+    /// The cluster has declared this run of the node (its boot) dead, so the replicated state has already ended the connection.
     BootEnded,
     /// A snapshot was installed, so packets to this connection were skipped. A connection that awaits CONNACK may have missed it; the node
     /// looks its session up and delivers the CONNACK again.
     SnapshotInstalled,
-    /// The node is sick, and others can serve at once. So every socket is closed, without a packet.
+    /// The node is unhealthy, and other nodes can serve its clients at once. So every socket is closed, without a packet.
     Sick,
-    /// The client has not read for too long. It would not read a packet about that either.
+    /// The client has not read from its socket for too long. No DISCONNECT is sent, because the client would not read that either.
     SlowPeer,
     /// Too many sockets wait for a CONNECT, and this one has waited longest. It is closed without a packet.
     HalfOpen,
@@ -112,7 +113,7 @@ pub enum StopReason {
 }
 
 impl Input<'_> {
-    /// A packet of the core, after the gate out has judged its message for this client.
+    /// Builds the input for a packet from the broker: `Delivered`, or `Withheld` if the ACL or the client's credentials deny its message.
     #[must_use]
     pub fn judged(
         access: &AccessState,

@@ -1,7 +1,7 @@
 //! Keep alive: a client that sends nothing for one and a half times the interval is disconnected [MQTT-3.1.2-22].
 //!
-//! Every received byte counts, because a large packet on a slow link may take longer than that. Sent bytes do not count. The alarm is not
-//! moved for every packet: when it comes, it is set again to the present deadline.
+//! Every received byte restarts the timeout, because one large packet on a slow network may take longer than the interval. Sent bytes do
+//! not restart it. The timer is not rescheduled for every packet: when it fires, it is set again to the current deadline.
 
 use core::time::Duration;
 
@@ -16,18 +16,18 @@ pub(crate) struct KeepAlive {
 }
 
 impl KeepAlive {
-    /// Starts with CONNACK.
+    /// Starts tracking a Keep Alive of `seconds` at CONNACK. 0 disables it.
     pub(crate) fn new(seconds: u16, now: MonotonicTime) -> Self {
         let silence = (seconds != 0).then(|| Duration::from_millis(u64::from(seconds).saturating_mul(1500)));
         Self { silence, last: now }
     }
 
-    /// Bytes have come.
+    /// Restarts the keep-alive timeout, because bytes have arrived from the client.
     pub(crate) fn restart(&mut self, now: MonotonicTime) {
         self.last = now;
     }
 
-    /// When the client counts as dead.
+    /// Returns the time at which a silent client is considered dead. `None` if keep alive is off.
     pub(crate) fn deadline(&self) -> Option<MonotonicTime> {
         self.silence.map(|silence| self.last.plus(silence))
     }

@@ -1,6 +1,7 @@
-//! The two ways to give a message an idempotency key, and what its publisher is told of it.
+//! Reads a message's idempotency key from a user property or a `$once/KEY/` topic prefix, and reports the outcome in PUBACK or PUBREC.
 //!
-//! Only a client's PUBLISH is read for a key. A dead letter or a link's message may carry the property, which is passed on like any other.
+//! Only a client's PUBLISH is checked for an idempotency key. On a dead letter or a message from a link (a bridge), the property is
+//! forwarded like any other.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -11,19 +12,20 @@ use quartet_packet::{Connect, PublishProperties, Topic, UserProperties, Utf8Stri
 use crate::client::yes;
 use crate::{Connection, RefusalOf, reason_string, why_key_is_refused};
 
-/// `$once/KEY/TOPIC` is for clients without user properties.
+/// Clients without user properties attach an idempotency key by publishing to `$once/KEY/TOPIC`.
 pub const ONCE_PREFIX: &str = "$once/";
 
 /// A topic under `$once/` that lacks its key or the real topic, or has two keys.
 pub(crate) struct MalformedOnce;
 
-/// The real topic of one that has `$once/KEY/`.
+/// Returns the topic with its `$once/KEY/` prefix removed. `None` if it has no valid prefix of this form.
 #[must_use]
 pub fn without_key(topic: &Topic) -> Option<Topic> {
     Some(split_once(topic).ok()??.1)
 }
 
-/// The key in a topic, and the topic without it. A delay may stand before the key, or behind it.
+/// Splits `$once/KEY/TOPIC` into the idempotency key and the remaining topic. A `$delayed/…` prefix may come before or after the key, and
+/// is kept.
 fn split_once(topic: &Topic) -> Result<Option<(Utf8String, Topic)>, MalformedOnce> {
     let delayed = topic.is_dollar().then(|| Delay::of(topic)).flatten();
     let own = delayed.as_ref().map_or(topic, |delay| &delay.topic).as_str();
@@ -37,12 +39,13 @@ fn split_once(topic: &Topic) -> Result<Option<(Utf8String, Topic)>, MalformedOnc
 }
 
 impl Connection {
-    /// Says whether the cluster has the setting `idempotency_keys`.
+    /// Sets whether the cluster setting `idempotency_keys` is enabled.
     pub fn set_uses_keys(&mut self, uses_keys: bool) {
         self.uses_keys = uses_keys;
     }
 
-    /// Returns the key of a message, and takes it out of the topic. An empty property is no key: all such messages would be repeats.
+    /// Returns a message's idempotency key, and strips a `$once/KEY/` prefix from `topic`. An empty key property is ignored, because all
+    /// such messages would count as duplicates.
     #[inline]
     pub(crate) fn take_key(
         &self,
@@ -63,14 +66,15 @@ impl Connection {
         }
     }
 
-    /// The same CONNECT with the real topic of its will, if that has a key. The key does not count: a will is published once anyway.
+    /// Returns a copy of the CONNECT with `$once/KEY/` stripped from the will's topic, or `None` if there is no such prefix. The key is
+    /// ignored, because a will is published only once anyway.
     pub(crate) fn without_key_of_will(&self, connect: &Connect) -> Option<Connect> {
         let will = connect.will.as_ref().filter(|_| self.uses_keys)?;
         let topic = without_key(&will.topic)?;
         Some(Connect { will: Some(Will { topic, ..will.clone() }), ..connect.clone() })
     }
 
-    /// What the state has said about the key of the message whose answer comes next.
+    /// Returns why the next message to be acknowledged was not published, if its idempotency key was the reason.
     #[must_use]
     pub fn key_note(&self) -> Option<KeyRefusal> {
         self.key_note

@@ -9,14 +9,14 @@ use quartet_packet::PublishProperties;
 const POSITION: &str = "stream-position";
 const TIME: &str = "ts";
 
-/// Room for the text of an id, so that it does not grow while it is written.
+/// The capacity in bytes reserved for the text of a message id, so that formatting does not reallocate.
 const ID_BYTES: usize = 48;
 
-/// Gives the ids of messages to a client that has asked for them.
+/// Produces the `message-id` user property for a client that has asked for it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MessageIds {
     era: Era,
-    /// The QoS 0 messages so far that came beside the log.
+    /// The number of QoS 0 messages delivered so far that bypassed the log. Their ids are made from this counter.
     unstored: u64,
 }
 
@@ -25,8 +25,8 @@ impl MessageIds {
         Self { era, unstored: 0 }
     }
 
-    /// A message that comes beside the log has no id, and never comes again. It gets one of this connection, or else its publisher's own
-    /// property would pass for ours.
+    /// Returns the text of a message's id. A QoS 0 message that bypassed the log has no stored id and is never redelivered, so it gets an
+    /// id local to this connection. Without one, the client could mistake a publisher's `message-id` property for the broker's.
     pub(crate) fn of(
         &mut self,
         message: &Message,
@@ -46,7 +46,8 @@ impl MessageIds {
     }
 }
 
-/// The properties of a message with its label and its id; `None` if it has neither.
+/// Returns the message's properties plus user properties for `label` (a stream position or a job's attempt) and `id`. `None` if there is
+/// nothing to add.
 pub(crate) fn labelled(
     properties: &PublishProperties,
     label: Label,
@@ -66,12 +67,13 @@ pub(crate) fn labelled(
     Some(labelled.as_ref().unwrap_or(properties).with_user_properties(&[(MESSAGE_ID, &id)]))
 }
 
-/// A program may have forwarded the message from another stream. A reader that saved that position would skip messages.
+/// Removes an existing `stream-position` property, which a message forwarded from another stream may carry. A subscriber that resumed from
+/// that position would skip messages.
 fn without_position(properties: &PublishProperties) -> PublishProperties {
     if properties.last_user_property(POSITION).is_none() {
         return properties.clone();
     }
-    // Only the `ts` directly behind a position is ours.
+    // Remove a `ts` property only if it directly follows `stream-position`. Any other `ts` is the publisher's own.
     let mut follows_position = false;
     properties.without_user_properties(|name| {
         core::mem::replace(&mut follows_position, name == POSITION) && name == TIME || name == POSITION

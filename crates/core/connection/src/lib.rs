@@ -1,4 +1,5 @@
-//! One network connection of an MQTT client, without I/O: it turns bytes, time and effects into bytes, commands and alarms.
+//! One MQTT client connection as a state machine without I/O. It takes received bytes, the time and the broker's packets, and outputs bytes
+//! to write, log commands and timers.
 //!
 //! [`Connection`] has no socket, no clock and no task (`no_std` enforces that). The task that drives it is mostly this loop:
 //!
@@ -17,8 +18,9 @@
 //! CONNECT, keep alive, sizes, receive maximum, aliases and unsupported features. Sessions, the server's packet identifiers, routing and
 //! takeover belong to the core.
 //!
-//! Sockets, TLS and WebSocket are in the node, and so are the checks of credentials. Here is only which clients are checked
-//! ([`AdmissionPolicy`], [`ClientCredentials`]) and the sequence of the exchange ([`AuthenticationStep`], [`AuthenticationResult`]).
+//! Sockets, TLS, WebSocket and the actual credential checks are in the node. This crate decides only which clients are checked
+//! ([`AdmissionPolicy`], [`ClientCredentials`]) and in what sequence authentication runs ([`AuthenticationStep`],
+//! [`AuthenticationResult`]).
 
 #![no_std]
 #![deny(clippy::wildcard_enum_match_arm, clippy::iter_over_hash_type, clippy::as_conversions)]

@@ -1,6 +1,6 @@
 //! The monotonic time of a node, passed to a connection by its driver.
 //!
-//! It is used for keep alive and time-outs, never for replicated state, which has its own type: `Timestamp` in `broker`.
+//! Monotonic time is used for keep alive and timeouts. The replicated state never uses it, and has its own type: `Timestamp` in `broker`.
 
 use core::time::Duration;
 

@@ -6,8 +6,8 @@
 //!   new topic, no alias is free     the topic takes the least recently used alias if that was not used since the topic
 //!                                   was last seen; otherwise the PUBLISH has its topic, and nothing changes
 //! ```
-//! So a frequent topic replaces a rarer one, and a cycle over more topics than aliases replaces nothing. Plain "least recently used" would
-//! define an alias with each message of such a cycle and never use one.
+//! With this policy a frequent topic takes the alias of a rarer one, and cycling through more topics than there are aliases replaces
+//! nothing. Plain LRU would redefine an alias with each message of such a cycle, and never use one.
 //!
 //! An alias is defined once its PUBLISH is among the bytes to write. Bytes are written in order, so the client knows the alias before it is
 //! used alone, and a dropped message defines none. Aliases end with the connection [MQTT-3.3.2-7].
@@ -26,34 +26,35 @@ pub const LONGEST_ALIASED: usize = 1024;
 /// Shortest topic that gets an alias: the alias itself takes three bytes.
 const SHORTEST_ALIASED: usize = 4;
 
-/// Topics without an alias that are remembered, for each alias. With very many rare topics they replace each other, so that none gets an
-/// alias.
+/// How many recently seen topics without an alias are tracked, per available alias. If there are very many rare topics, they overwrite each
+/// other in that table, so none of them gets an alias.
 const SIGHTS_PER_ALIAS: usize = 4;
 
 /// How a PUBLISH names its topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TopicForm {
-    /// With the topic.
+    /// The PUBLISH carries the full topic and no alias.
     Topic,
-    /// With topic and alias, which defines the alias. Call [`defined`](OutboundAliases::defined) if the packet is written.
+    /// The PUBLISH carries the topic and this alias, which defines the alias. Call [`defined`](OutboundAliases::defined) if the packet is
+    /// written.
     Definition(NonZeroU16),
-    /// With the alias alone.
+    /// The PUBLISH carries only this alias, and an empty topic.
     Alias(NonZeroU16),
 }
 
-/// The aliases of one connection.
+/// The topic aliases that the server has defined on one connection.
 #[derive(Debug)]
 pub(crate) struct OutboundAliases {
     /// The client's Topic Alias Maximum or ours, whichever is lower.
     maximum: usize,
-    /// Hashes of the topics, which are searched first. This and the next two are indexed by alias - 1.
+    /// The hash of each aliased topic, compared before the topic itself. `hashes`, `topics` and `used` are indexed by alias minus 1.
     hashes: Vec<u32>,
     topics: Vec<Topic>,
     /// When each alias was last used.
     used: Vec<u64>,
-    /// Topics without an alias, by hash; filled once all aliases are in use.
+    /// Recently seen topics that have no alias, indexed by hash. Allocated once all aliases are in use.
     sights: Box<[Sighting]>,
-    /// The number of messages, used as time.
+    /// A logical clock that advances with each message whose topic could have an alias.
     clock: u64,
 }
 
@@ -65,7 +66,7 @@ struct Sighting {
 }
 
 impl OutboundAliases {
-    /// `None` if the client or this server allows no aliases.
+    /// Creates the alias table from the client's limit and ours. Returns `None` if either side allows no aliases.
     pub(crate) fn new(of_client: u16, ours: u16) -> Option<Box<Self>> {
         let maximum = usize::from(of_client.min(ours).min(MAX_OUTBOUND_ALIASES));
         (maximum > 0).then(|| {
@@ -80,7 +81,7 @@ impl OutboundAliases {
         })
     }
 
-    /// How the next message to this topic names it.
+    /// Decides whether the next PUBLISH to `topic` carries the full topic, defines an alias, or uses an existing alias.
     pub(crate) fn choose(&mut self, topic: &Topic) -> TopicForm {
         if !(SHORTEST_ALIASED..=LONGEST_ALIASED).contains(&topic.as_bytes().len()) {
             return TopicForm::Topic;
@@ -96,17 +97,17 @@ impl OutboundAliases {
         self.place_for(hash).and_then(alias).map_or(TopicForm::Topic, TopicForm::Definition)
     }
 
-    /// The PUBLISH that defines the alias is being written.
+    /// Records that `alias` now stands for `topic`. Call it when the defining PUBLISH is written.
     pub(crate) fn defined(&mut self, alias: NonZeroU16, topic: &Topic) {
         let place = usize::from(alias.get()) - 1;
         let hash = hash(topic.as_bytes());
-        // Copied, because a slice would keep the message's buffer in memory.
+        // Store a copy of the topic, because a slice would keep the message's buffer in memory.
         let topic = topic.detach();
         match (self.hashes.get_mut(place), self.topics.get_mut(place), self.used.get_mut(place)) {
             (Some(of_hash), Some(of_topic), Some(used)) => {
                 (*of_hash, *of_topic, *used) = (hash, topic, self.clock);
             }
-            // A new alias is always the next one: `place_for` returns no other.
+            // The alias is new. Appending is correct, because `place_for` hands out unused aliases in order.
             _ => {
                 self.hashes.push(hash);
                 self.topics.push(topic);
@@ -120,7 +121,8 @@ impl OutboundAliases {
         places.position(|(of_hash, of_topic)| *of_hash == hash && of_topic == topic)
     }
 
-    /// The place for a topic without an alias, if it may have one.
+    /// Picks the table index for a topic that has no alias: a free one, or the least recently used if that was idle since this topic was
+    /// last seen.
     fn place_for(&mut self, hash: u32) -> Option<usize> {
         if self.topics.len() < self.maximum {
             return Some(self.topics.len());

@@ -7,8 +7,8 @@ use quartet_packet::{EncodeError, Packet, PublishHeader, Version, encode_publish
 
 use crate::Output;
 
-/// Payloads from this size on are shared. For smaller ones a copy is cheaper than another slice in the vectored write, and does not keep
-/// the whole message in memory for a slow client.
+/// Payloads of at least this many bytes are written by reference instead of being copied. For smaller ones a copy is cheaper than another
+/// slice in the vectored write, and does not keep the whole message in memory for a slow client.
 const SHARED_FROM: usize = 1024;
 
 /// Encoded packets that are not output yet.
@@ -28,7 +28,7 @@ impl Outbox {
         encode_within(packet, version, limit, &mut self.bytes)
     }
 
-    /// Adds a PUBLISH.
+    /// Encodes a PUBLISH. A small payload is copied into the buffer, and a large one is output separately without a copy.
     pub(crate) fn publish(
         &mut self,
         header: &PublishHeader<'_>,
@@ -54,7 +54,7 @@ impl Outbox {
     /// Outputs the collected bytes.
     pub(crate) fn flush(&mut self, outputs: &mut Vec<Output>) {
         if !self.bytes.is_empty() {
-            // The memory leaves with the bytes: an idle connection keeps none.
+            // Hand over the whole allocation, so that an idle connection holds no write buffer.
             outputs.push(Output::Write(core::mem::take(&mut self.bytes).freeze()));
         }
     }

@@ -5,20 +5,21 @@ use quartet_broker::{ConnectionCommand, Message, SessionSlot};
 
 use crate::{AuthenticationStep, ClientCredentials, DisconnectReason, MonotonicTime};
 
-/// An action, to be carried out in order.
+/// An action that the connection asks its driver to perform. Outputs must be performed in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output {
-    /// Put this command into the numbered stream. That cannot fail: a permit was taken before the bytes were read
-    /// ([`Connection::permit_size`](crate::Connection::permit_size)), and a [`Disconnect`](quartet_broker::Disconnect) has its own.
+    /// Propose this command to the Raft log. This cannot fail, because capacity (a permit) was reserved before the bytes were read
+    /// ([`Connection::permit_size`](crate::Connection::permit_size)), and a [`Disconnect`](quartet_broker::Disconnect) has its own
+    /// reservation.
     Propose(ConnectionCommand),
-    /// Route this QoS 0 message directly, by the published subscriptions. (Retained messages, and messages after a command that is not
-    /// answered yet, are proposed instead.) If a subscriber can only be reached through the log, or
-    /// [`has_qos0_in_log`](crate::Connection::has_qos0_in_log) is true, propose the command of
-    /// [`through_log`](crate::Connection::through_log) instead.
+    /// Route this QoS 0 message directly to its subscribers, bypassing the log. If a subscriber can only be reached through the log, or
+    /// [`has_qos0_in_log`](crate::Connection::has_qos0_in_log) is true, propose the command from
+    /// [`through_log`](crate::Connection::through_log) instead. Retained messages, and messages that follow an unanswered command, are
+    /// normally output as proposals to begin with.
     Route {
         /// The publisher's session, for No Local [MQTT-3.8.3-3].
         session: SessionSlot,
-        /// The message.
+        /// The QoS 0 message to route.
         message: Message,
     },
     /// Ask the authentication mechanism and return its [`AuthenticationResult`](crate::Input::AuthenticationResult). Only for
@@ -31,14 +32,15 @@ pub enum Output {
     Write(Bytes),
     /// Send [`Timer`](crate::Input::Timer) at this time. Replaces the previous alarm.
     WakeAt(MonotonicTime),
-    /// A message was dropped: count it.
+    /// A message was dropped. The driver counts this in its metrics.
     Dropped(DropReason),
     /// A filter under `$SYS` was refused because of [`Config::system_topics`](crate::Config::system_topics). Reported once for each
     /// connection, for the operator.
     SystemDenied,
-    /// A SUBSCRIBE or UNSUBSCRIBE had more than [`MAX_FILTERS`](quartet_packet::MAX_FILTERS) filters, and the rest is refused: count it.
+    /// A SUBSCRIBE or UNSUBSCRIBE had more than [`MAX_FILTERS`](quartet_packet::MAX_FILTERS) filters, and the excess ones are rejected. The
+    /// driver counts this in its metrics.
     FiltersUnread,
-    /// The client publishes too fast, and is not read for a while: count it.
+    /// Reading is paused because the client publishes too fast. The driver counts this in its metrics.
     Slowed,
     /// Write all pending bytes, then close the socket. This is the last output that concerns the socket.
     Close(DisconnectReason),
@@ -59,11 +61,12 @@ pub enum DropReason {
     /// The client's credentials do not allow it to publish to the topic (QoS 0) or to receive its messages, or the ACL no longer
     /// does.
     NotAuthorized,
-    /// The topic or a property has a character at which many clients close their connection; an older release or another node accepted it.
-    /// At QoS 1 and 2 its place in the window is released through the log.
+    /// An outgoing message has a character in its topic or properties that makes many clients disconnect; an older release or another node
+    /// had accepted it. At QoS 1 and 2 its slot in the send window is freed through the log.
     DisallowedCharacter,
-    /// A recovery could not read the message.
+    /// The stored message was lost: a recovery of damaged data could not read it.
     Damaged,
-    /// Larger than the client's Maximum Packet Size [MQTT-3.1.2-25]. At QoS 1 and 2 its place in the window is released through the log.
+    /// The message exceeds the client's Maximum Packet Size [MQTT-3.1.2-25]. At QoS 1 and 2 its slot in the send window is freed through
+    /// the log.
     TooLargeForClient,
 }

@@ -25,8 +25,8 @@
 //! Between Propose(Connect) and AwaitConnAck the node may hold the CONNECT back (`Deferred`). Nothing is proposed then, so the client may
 //! leave without consequences. `authentication.rs` draws the exchange of AUTH packets and how a connected client authenticates again.
 //!
-//! A CONNECT that was proposed will be applied even if the socket closes meanwhile. Such a connection is kept until its session is known,
-//! and ends it then. So exactly one Disconnect follows each CONNECT that the state accepted and did not end itself.
+//! A proposed CONNECT is applied even if the socket closes meanwhile. The connection then stays in `Orphaned` until it learns its session,
+//! and proposes a Disconnect. So exactly one Disconnect follows each accepted CONNECT, unless the broker ended the connection itself.
 
 use alloc::boxed::Box;
 
@@ -38,17 +38,17 @@ use crate::MonotonicTime;
 #[derive(Debug)]
 pub(crate) enum Phase {
     AwaitConnect {
-        /// When the connection is closed without a CONNECT.
+        /// The time at which the connection is closed if no CONNECT has arrived.
         deadline: MonotonicTime,
-        /// The process stops: a CONNECT is answered with that reason.
+        /// Whether the process is shutting down. A CONNECT that still arrives is then rejected.
         stopping: bool,
     },
     /// The client is not authenticated or identified yet.
     AwaitAuth {
-        /// Proposed after authentication.
+        /// The `Connect` command, which is proposed once authentication succeeds.
         connect: Box<Connect>,
     },
-    /// The node holds the CONNECT back.
+    /// The CONNECT is valid, but the node postpones proposing it, for example until there is a leader.
     Deferred,
     AwaitConnAck,
     Connected {

@@ -1,9 +1,10 @@
-//! When a CONNECT may take over a session: only if its client was surely there after the last one.
+//! Guards against stale CONNECTs: a CONNECT may take over a session only if its client was certainly still connected after the session's
+//! previous CONNECT.
 //!
-//! A CONNECT that is stuck on a slow node must not take over a session that has long continued elsewhere, and bring an old PUBLISH with it.
-//! So it carries the index of an entry that was applied here while the client was surely connected ([`Connect::read_at`]), and is refused
-//! if another CONNECT of the client was applied after that index. For an open socket this is the index at the last read. For a client that
-//! has closed already it is the last entry before it connected.
+//! A CONNECT that was stuck on a slow node must not take over a session that has long continued elsewhere, and bring an old PUBLISH with
+//! it. So it carries a log index that this node had applied while the client was certainly connected ([`Connect::read_at`]). It is rejected
+//! if another CONNECT of the client was applied after that index. For an open socket, the index is taken at the last read. For a socket
+//! that the client has already closed, it is the last index applied before the client connected.
 
 use alloc::vec::Vec;
 
@@ -12,45 +13,47 @@ use quartet_broker::{Connect, ConnectionCommand, LogIndex, mutant};
 use crate::phase::Phase;
 use crate::{Connection, DisconnectReason, Output};
 
-/// How often a superseded CONNECT is proposed again. Two clients with the same id supersede each other for ever, and each attempt is a log
-/// entry.
+/// The maximum number of retries of a CONNECT that another CONNECT has superseded. Two clients with the same id could otherwise supersede
+/// each other for ever, and each attempt costs a log entry.
 const TRIES: u8 = 3;
 
-/// What is known of a client before its CONNACK.
+/// Tracks when a client connected and whether it is still there, to decide whether its CONNECT is stale.
 #[derive(Debug, Default)]
 pub(crate) struct Presence {
-    /// An entry that was applied here before the client connected.
+    /// A log index that this node had applied before the client connected.
     arrived_after: LogIndex,
-    /// The client has closed. What it had sent is in the buffer.
+    /// Whether the client closed its socket before CONNACK. The bytes that it had sent are still in the buffer.
     has_left: bool,
     tries: u8,
 }
 
 impl Connection {
-    /// Notes an entry that this node had applied before the client connected.
+    /// Records a log index that this node had applied before the client connected.
     pub fn set_arrived_after(&mut self, entry: LogIndex) {
         self.presence.arrived_after = entry;
     }
 
-    /// Notes that the client has closed before its CONNACK, behind bytes that are still to be handled. They count after CONNACK.
+    /// Records that the client has closed its socket before CONNACK. The bytes that it sent earlier are still processed after CONNACK.
     pub fn set_left(&mut self) {
         self.presence.has_left = true;
     }
 
-    /// Whether the client closed the connection before its CONNACK. It may have done so long ago, so its QoS 0 messages take the log, which
-    /// decides whether they still count.
+    /// Whether the client closed the connection before its CONNACK. That may have been long ago, so its QoS 0 messages must go through the
+    /// log, where the broker decides whether they are stale.
     #[must_use]
     pub fn has_left(&self) -> bool {
         self.presence.has_left
     }
 
-    /// The index for a CONNECT whose socket was seen after the entry `applied`.
+    /// Returns the log index for a CONNECT's staleness check: `applied` while the socket is open, or the index from before the client
+    /// connected if it has left.
     pub(crate) fn read_at(&self, applied: LogIndex) -> LogIndex {
         let has_left = self.presence.has_left && !mutant!(self.config.mutants, PeerCloseIgnored);
         if has_left { self.presence.arrived_after } else { applied }
     }
 
-    /// Takes back the CONNECT of a client that has closed and sent nothing else: nobody needs an answer.
+    /// Withdraws the CONNECT proposal from `outputs` if the client has already closed and sent nothing else, because nobody needs the
+    /// CONNACK.
     pub(crate) fn drop_lone_connect(&mut self, outputs: &mut Vec<Output>) {
         let is_connect =
             |output: &mut Output| matches!(output, Output::Propose(ConnectionCommand::Connect(_)));
@@ -60,10 +63,11 @@ impl Connection {
         }
     }
 
-    /// Another CONNECT of this client id was applied after this one was read: an earlier one of the same client, or a later one on another
-    /// node. Returns whether this one is held back for another try, as after [`ConnectDeferred`](crate::Input::ConnectDeferred).
+    /// Decides whether to retry a CONNECT that was superseded: another CONNECT with the same client id, on any node, was applied after this
+    /// one was read. If `true`, the connection waits as after [`ConnectDeferred`](crate::Input::ConnectDeferred).
     ///
-    /// That must be harmless even for a client that is gone: nothing was sent behind CONNECT, and it ends no lasting session.
+    /// A retry must be harmless even if the client is gone. So the client must have sent nothing after CONNECT, and the CONNECT must not
+    /// discard a persistent session (`renew_connect` checks that).
     pub fn tries_connect_again(&mut self, has_sent_more: bool) -> bool {
         let is_harmless =
             !self.presence.has_left && !has_sent_more || mutant!(self.config.mutants, AlwaysTriedAgain);
@@ -76,8 +80,8 @@ impl Connection {
         tries_again
     }
 
-    /// Brings a CONNECT up to date that was held back. The socket was last seen after the entry `applied`. Returns false if it counts as
-    /// superseded, and must not be proposed.
+    /// Refreshes `read_at` of a postponed CONNECT; `applied` is the log index at which its socket was last checked. Returns `false` if it
+    /// must not be proposed, because it is a retry whose Clean Start would discard a persistent session.
     pub fn renew_connect(
         &self,
         connect: &mut Connect,

@@ -4,7 +4,7 @@
 //!   QoS 0     objection? ─ yes ─► dropped          no ─► directly to the subscribers, or through the log
 //!   QoS 1, 2  always through the log, with a verdict: only the state knows whether its handshake is open already (invariant 5)
 //! ```
-//! If a client cannot be told of an objection, and would take silence for success, its connection is closed.
+//! If a message is rejected and the protocol offers no way to tell the client, which would then assume success, its connection is closed.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -19,11 +19,11 @@ use crate::refusals::RefusalOf;
 use crate::reserved_topics::{is_bridge_state, is_reserved, why_reserved};
 use crate::{Connection, DropReason, Error, Output};
 
-/// Smaller QoS 0 payloads are copied out of the read buffer before routing. A slice would keep the whole buffer in memory until the slowest
-/// subscriber has it.
+/// QoS 0 payloads below this many bytes are copied out of the read buffer before routing. A slice would keep the whole buffer in memory
+/// until the slowest subscriber has the message.
 const COPIED_BELOW: usize = 4096;
 
-/// A rule of this node that a message breaks. The first one counts.
+/// A reason for which this node rejects a PUBLISH. If several apply, only the first one found is reported.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Objection {
     ReservedTopic,
@@ -46,7 +46,7 @@ impl Objection {
         }
     }
 
-    /// Tells apart the objections that share a code.
+    /// Returns a specific explanation for those rejections whose reason code has several possible causes.
     fn cause(self, topic: &Topic) -> Option<&'static str> {
         match self {
             Self::ReservedTopic => why_reserved(topic),
@@ -57,7 +57,8 @@ impl Objection {
         }
     }
 
-    /// The reason under which a dropped QoS 0 message is counted. Large properties are counted at every QoS, when they are found.
+    /// Returns the reason under which a rejected QoS 0 message is counted. `None` for oversized properties, because `check` already counts
+    /// those at every QoS.
     fn drop_reason(self) -> Option<DropReason> {
         match self {
             Self::ReservedTopic => Some(DropReason::DollarTopic),
@@ -71,12 +72,12 @@ impl Objection {
     }
 }
 
-/// A message after the checks.
+/// A message from a PUBLISH, with its idempotency key and the result of this node's checks.
 struct Checked {
     message: Message,
     key: Option<Box<Utf8String>>,
     objection: Option<Objection>,
-    /// Ends the connection of a client that cannot be told of the objection.
+    /// The error that closes the connection if no reason code can report the rejection (at QoS 0, or in MQTT 3.x).
     fatal: Option<Error>,
 }
 
@@ -89,7 +90,8 @@ impl Connection {
     ) -> Result<(), Error> {
         let (qos, packet_id, dup) = (publish.qos, publish.packet_id, publish.dup);
         let checked = self.check(publish, outputs)?;
-        // At QoS 0 the node reports only these two objections with their topic. Nobody would take the others out again.
+        // Remember the rejected topic for diagnostics. At QoS 0 the node collects only these two kinds of rejection, so any other would
+        // stay in `refusals` for ever.
         if let Some(objection) = checked.objection
             && (packet_id.is_some()
                 || matches!(objection, Objection::ReservedTopic | Objection::PayloadFormat))
@@ -158,8 +160,8 @@ impl Connection {
         })
     }
 
-    /// Handles a QoS 0 PUBLISH, which has no acknowledgement that could carry a reason code. Its key does not count: the message may
-    /// be lost, and must not keep its repetition out.
+    /// Handles a QoS 0 PUBLISH, which has no acknowledgement that could carry a reason code. Its idempotency key is ignored: the message
+    /// may be lost, and a retry must not then be rejected as a duplicate.
     fn publish_at_most_once(
         &mut self,
         session: SessionSlot,
@@ -174,12 +176,13 @@ impl Connection {
             outputs.extend(objection.drop_reason().map(Output::Dropped));
             return Ok(());
         }
-        // While disk is short, a new value takes the log only if it outdates one. The node knows that, so it gets the message to route.
+        // While disk space is short, a retained message goes through the log only if it makes an existing one obsolete. Only the node can
+        // look that up, so the message is handed to it for routing.
         let (verdict, retains) = (
             PublishVerdict::Admit,
             message.retain && (!self.pause.short_of_disk || message.payload.is_empty()),
         );
-        // A retained or delayed message changes the state. One behind an unanswered command would overtake it on the direct way.
+        // Use the log if the message changes the state (retained or delayed), or if direct routing would overtake an unanswered command.
         if retains || self.delayed_topic(&message.topic).is_some() || self.in_flight.follows_qos0() {
             self.in_flight.publish_qos0();
             let publish =
@@ -209,8 +212,8 @@ impl Connection {
         if self.is_v5() && self.in_flight.exceeds_receive_maximum() {
             return Err(Error::ReceiveMaximum(self.config.receive_maximum.get()));
         }
-        // Before 5.0 an acknowledgement means success, so the only way to refuse is to close [MQTT3-3.3.5-2]. A message of an open
-        // handshake gets its earlier answer.
+        // In MQTT 3.x an acknowledgement means success, so the only way to reject a message is to close [MQTT3-3.3.5-2]. A resent message
+        // whose handshake is already open gets the same acknowledgement as before.
         if !self.is_v5() {
             let reserved = (objection == Some(Objection::ReservedTopic)).then_some(Error::DollarTopic);
             if let Some(error) = fatal.filter(|_| !is_open).or(reserved) {

@@ -28,7 +28,7 @@ use crate::{Connection, Error, MonotonicTime, Output};
 /// What happens to a client that publishes too fast.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ExcessAction {
-    /// Reading pauses as long as necessary.
+    /// Reading pauses until the client is within its rate limit again.
     #[default]
     Slow,
     /// The connection is closed with 0x96.
@@ -42,28 +42,30 @@ pub struct PublishRate {
     pub messages: u32,
     /// Bytes of PUBLISH packets per second; 0 means no limit.
     pub bytes: u32,
-    /// What happens to a client that is faster.
+    /// What happens to a client that exceeds either rate.
     pub excess: ExcessAction,
 }
 
-/// The longest burst, in nanoseconds.
+/// The burst allowance: how far a client may get ahead of its rate limit, in nanoseconds.
 const AHEAD: u64 = 1_000_000_000;
 
 /// Nanoseconds in a millisecond.
 const MILLISECOND: u64 = 1_000_000;
 
-/// How often a client that cannot be told to wait is tried again.
+/// How long the PUBLISH of an MQTT 3.x client stays unread before the next check, when the disk or a queue is full.
 pub(crate) const RETRY: Duration = Duration::from_secs(1);
 
-/// The pause after each message while a node is short of memory: a hundredth of a busy publisher's rate, and none for a device.
+/// The pause after each QoS 1 or 2 message while a node is short of memory. It cuts a busy publisher to about a hundredth of its rate, and
+/// does not affect a device that publishes rarely.
 const SLOWED: Duration = Duration::from_millis(10);
 
-/// Measures one rate: the time at which a client at exactly that rate would be done, in nanoseconds.
+/// A rate limiter. It stores the time, in nanoseconds, at which the traffic so far would be finished if sent at exactly the allowed rate.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct RateMeter(pub(crate) u64);
 
 impl RateMeter {
-    /// Adds an amount. If the client is now too far ahead, returns the time when it no longer is.
+    /// Charges `amount` against a rate of `per_second` (0 means unlimited). If that exceeds the burst allowance, returns the time until
+    /// which the client must pause.
     pub(crate) fn more(
         &mut self,
         amount: usize,
@@ -87,17 +89,17 @@ impl RateMeter {
 pub(crate) struct ReadPause {
     messages: RateMeter,
     bytes: RateMeter,
-    /// When reading continues.
+    /// The time at which reading resumes. `None` if it is not paused.
     pub(crate) until: Option<MonotonicTime>,
     /// Whether the cluster is short of disk space, so that messages that would be stored are refused.
     pub(crate) short_of_disk: bool,
     is_slowed: bool,
-    /// A message met a full queue: until this time no other at QoS 1 or 2 is read.
+    /// After a message of an MQTT 3.x client hit a full queue, no further QoS 1 or 2 PUBLISH is read until this time.
     crowded_until: Option<MonotonicTime>,
 }
 
 impl ReadPause {
-    /// Whether the pause has just ended.
+    /// Ends the pause if its time is up, and returns whether it did.
     pub(crate) fn goes_on(&mut self, now: MonotonicTime) -> bool {
         self.until.take_if(|until| *until <= now).is_some()
     }
@@ -147,7 +149,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Whether the next packet must stay unread.
+    /// Whether the next packet in `buffer` must stay unread, for lack of storage or because of the tenant's rate limit.
     pub(crate) fn leaves_unread(&mut self, now: MonotonicTime, buffer: &[u8]) -> bool {
         if self.waits_for_room(now, buffer) {
             return true;
@@ -158,7 +160,8 @@ impl Connection {
         until.is_some()
     }
 
-    /// Whether the next packet is a PUBLISH at QoS 1 or 2 that has no room, and this client's version has no code for a refusal.
+    /// Whether the next packet is a QoS 1 or 2 PUBLISH that must wait for disk or queue space. This applies only to MQTT 3.x, which has no
+    /// reason code to reject it.
     fn waits_for_room(&mut self, now: MonotonicTime, buffer: &[u8]) -> bool {
         self.pause.crowded_until = self.pause.crowded_until.filter(|until| now < *until);
         let short = self.pause.short_of_disk.then(|| now.plus(RETRY));
@@ -170,7 +173,8 @@ impl Connection {
         true
     }
 
-    /// Before 5.0 "queue full" is answered with success, because the message was accepted. The next message stays unread for a while.
+    /// For an MQTT 3.x client, turns a "queue full" acknowledgement into success, because the message was accepted anyway. The client's
+    /// next message then stays unread for a while.
     pub(crate) fn hide_full_queue(&mut self, now: MonotonicTime, answer: ServerPacket) -> ServerPacket {
         if self.is_v5() {
             return answer;
@@ -186,9 +190,9 @@ impl Connection {
         told
     }
 
-    /// The verdict at QoS 1 or 2 while disk space is short. A refused message is proposed all the same, but empty: only the state knows
-    /// whether its identifier is in use.
-    /// The state needs the content of a message whose identifier `is_open`, to tell whether it is new.
+    /// Decides whether a QoS 1 or 2 message is rejected for lack of disk space. A rejected message is still proposed, with its content
+    /// removed, because only the broker knows whether its packet identifier is in use. If the handshake `is_open`, the content is kept so
+    /// that the broker can tell a resend from a new message.
     pub(crate) fn refuse_while_disk_is_short(&self, message: &mut Message, is_open: bool) -> PublishVerdict {
         let deletes = message.retain && message.payload.is_empty();
         if !self.pause.short_of_disk || deletes || !self.is_v5() {
@@ -209,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_burst_of_one_second_is_allowed() {
+    fn rate_limit_allows_a_burst_of_one_second_and_then_delays() {
         let mut used = RateMeter::default();
         let mut now = MonotonicTime(5_000);
         for _ in 0..10 {

@@ -1,7 +1,7 @@
-//! The QoS 2 window that follows its reader.
+//! Adapts the number of outbound QoS 2 messages in flight to the speed at which the subscriber (the *reader*) handles them.
 //!
-//! Many libraries send PUBREC at once, and keep the message only in memory until PUBREL. A program that restarts loses all of those. So a
-//! client gets no more messages at once than it has just shown that it handles:
+//! Many client libraries send PUBREC at once, and keep the message only in memory until PUBREL. A client that restarts loses all such
+//! messages. So a client is sent no more messages at a time than it has recently shown that it can handle:
 //!
 //! 1. The window has 20 handshakes, or as many as have left it in the last *period*. That is 0.1 s, or twice the quickest handshake.
 //!    The two commits of a handshake are added: while a busy log holds it up, the reader is not to blame.
@@ -10,7 +10,8 @@
 //! 3. Readers that acknowledge in batches must not stall. While all handshakes wait for PUBCOMP, one more PUBLISH goes out. While all wait
 //!    for PUBREC, the window doubles with each period of silence.
 //!
-//! This file only measures. The core enforces the [`limit`](ReaderWindow::limit), so the other messages wait in their queue or group.
+//! This module only computes the [`limit`](ReaderWindow::limit). The broker enforces it, so further messages wait in the queue of their
+//! session or shared subscription.
 
 use alloc::collections::VecDeque;
 use core::num::NonZeroU16;
@@ -20,16 +21,17 @@ use quartet_packet::PacketId;
 
 use crate::MonotonicTime;
 
-/// Milliseconds.
+/// The minimum length of the period over which a subscriber's throughput is measured, in milliseconds.
 const SHORTEST_PERIOD: u64 = 100;
 
-/// Most milliseconds that count for one commit. A failover must not open the window.
+/// The cap on the measured commit latency, in milliseconds, so that a slow commit during a failover does not inflate the window.
 const LONGEST_COMMIT: u64 = 250;
 
-/// Handshakes that leave within this part of a period are counted together. So a few counts cover it.
+/// The number of time buckets per measurement period. Finished handshakes are counted per bucket, so a few counters cover the period.
 const PARTS: u64 = 16;
 
-/// The core is told of a change only if it exceeds this part of the window above its smallest size. Each costs a command or its bytes.
+/// A new limit is proposed only if it differs by more than 1/`TOLERANCE` of the window's size above its minimum, because each update costs
+/// a log command or extra bytes in one.
 const TOLERANCE: u32 = 8;
 
 /// What a handshake waits for.
@@ -37,43 +39,44 @@ const TOLERANCE: u32 = 8;
 enum Awaits {
     PubAck,
     PubRec,
-    /// Our PUBREL is on its way through the log, since this time.
+    /// The PUBREC arrived at this time, and our PUBREL waits for its commit in the log.
     PubRel(MonotonicTime),
     PubComp,
-    /// It has left the window, and still waits for PUBCOMP.
+    /// The client has evidently read the PUBREL, so the handshake no longer counts in the window, although PUBCOMP is still missing.
     Nothing,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Handshake {
     awaits: Awaits,
-    /// `None` if its PUBLISH was not sent on this connection.
+    /// When the PUBLISH was written. `None` if it was not sent on this connection.
     began: Option<MonotonicTime>,
-    /// The number of its last packet among those that the client has to answer.
+    /// The sequence number of this handshake's latest PUBLISH or PUBREL, among the tracked packets sent to the client.
     packet: u64,
 }
 
-/// The measurements of one connection. The core's window bounds its tables.
+/// Measures how fast one client completes QoS 2 handshakes. The broker's in-flight limit bounds the size of its tables.
 #[derive(Debug)]
 pub(crate) struct ReaderWindow {
-    /// A QoS 1 message is here only if its PUBACK can show that the client has read a PUBREL.
+    /// The open outbound handshakes. A QoS 1 message is tracked only if its PUBACK would prove that the client has read an earlier PUBREL.
     handshakes: PagedMap<PacketId, Handshake>,
     /// The number of handshakes for each value of [`Awaits`].
     counts: [u32; 5],
-    /// The PUBRELs after which the client has answered nothing yet, with their numbers, in order.
+    /// The PUBRELs that the client is not yet known to have read, as (sequence number, packet identifier), in sending order.
     releases: VecDeque<(u64, PacketId)>,
     packets: u64,
-    /// How many handshakes have left from each time on, the oldest first.
+    /// The handshakes that recently left the window, in time buckets of (start time, count), the oldest first.
     left: VecDeque<(MonotonicTime, u32)>,
-    /// Milliseconds of the quickest handshake.
+    /// The duration of the quickest handshake so far, in milliseconds.
     quickest: Option<u64>,
-    /// Milliseconds from the last PUBREC to its PUBREL.
+    /// The latest commit latency: the milliseconds from reading a PUBREC to writing its PUBREL.
     commit: u64,
-    /// The last answer or doubling, or the PUBLISH that ended an idle time.
+    /// When the client's current silence began: at its last acknowledgement, the last doubling of the window, or the first PUBLISH after an
+    /// idle time.
     silent_since: MonotonicTime,
-    /// The size that silence has brought; 0 after an answer.
+    /// The window size reached by doubling while the client is silent. Reset to 0 by a PUBREC or PUBCOMP.
     doubled: u32,
-    /// The limit that the core has, or will have.
+    /// The window limit that was last proposed to the broker.
     proposed: u32,
     now: MonotonicTime,
 }
@@ -96,7 +99,7 @@ impl ReaderWindow {
         }
     }
 
-    /// A PUBLISH at QoS 1 or 2 was written.
+    /// Records that a PUBLISH at QoS 1 or 2 was written to the client.
     pub(crate) fn published(&mut self, now: MonotonicTime, packet_id: PacketId, is_qos2: bool) {
         self.now = now;
         if self.in_window() == 0 {
@@ -109,7 +112,7 @@ impl ReaderWindow {
         }
     }
 
-    /// A PUBREL was written for a handshake that the core counts.
+    /// Records that a PUBREL was written, for a handshake that counts towards the broker's QoS 2 limit.
     pub(crate) fn released(&mut self, now: MonotonicTime, packet_id: PacketId) {
         let before = self.handshakes.get(&packet_id).copied();
         if let Some(Handshake { awaits: Awaits::PubRel(since), .. }) = before {
@@ -123,7 +126,8 @@ impl ReaderWindow {
         }
     }
 
-    /// A PUBACK, PUBREC or PUBCOMP was read. Only a PUBREC without an error does not end its handshake.
+    /// Records a PUBACK, PUBREC or PUBCOMP from the client. `is_end` is `false` only for a successful PUBREC, which keeps the handshake
+    /// open.
     pub(crate) fn answered(&mut self, now: MonotonicTime, packet_id: PacketId, is_end: bool) {
         self.now = now;
         let Some(handshake) = self.handshakes.get(&packet_id).copied() else { return };
@@ -144,7 +148,7 @@ impl ReaderWindow {
         self.pass_releases(handshake.packet);
     }
 
-    /// The client has read all packets up to this one.
+    /// Takes out of the window all handshakes whose PUBREL has a sequence number up to `answered`, because the client has read that far.
     fn pass_releases(&mut self, answered: u64) {
         while let Some((packet, packet_id)) = self.releases.pop_front_if(|(packet, _)| *packet <= answered) {
             if let Some(handshake) =
@@ -160,7 +164,8 @@ impl ReaderWindow {
         }
     }
 
-    /// The time has come. `is_heard` is false if an answer could not have been read, or the client may not have got the messages yet.
+    /// Handles the timer: doubles the window if the client has been silent for a period. `is_heard` is `false` if the silence proves
+    /// nothing, because the node was not reading or the messages may not have arrived yet.
     pub(crate) fn wake(&mut self, now: MonotonicTime, is_heard: bool) {
         self.now = now;
         if self.doubling_at().is_some_and(|at| at <= now) {
@@ -171,13 +176,13 @@ impl ReaderWindow {
         }
     }
 
-    /// When the limit may change without a packet.
+    /// Returns the next time at which the window may grow or shrink without any packet arriving.
     pub(crate) fn deadline(&self) -> Option<MonotonicTime> {
         let shrinks_at = self.left.back().map(|(since, _)| self.after_period(*since));
         self.doubling_at().into_iter().chain(shrinks_at.filter(|_| self.proposed > smallest())).min()
     }
 
-    /// The limit that the core needs to hear, if any.
+    /// Returns the new window limit to propose to the broker, or `None` if it has not changed enough.
     pub(crate) fn take_change(&mut self) -> Option<NonZeroU16> {
         while self.left.front().is_some_and(|(since, _)| self.after_period(*since) <= self.now) {
             self.left.pop_front();
@@ -192,7 +197,7 @@ impl ReaderWindow {
         u16::try_from(limit).ok().and_then(NonZeroU16::new)
     }
 
-    /// The most open handshakes, with those that have left the window.
+    /// Returns the maximum number of open QoS 2 handshakes, including those that have left the window but still lack their PUBCOMP.
     fn limit(&self) -> u32 {
         let in_window = self.in_window();
         let with_one_more = if in_window == self.count(Awaits::PubComp) { in_window + 1 } else { 0 };

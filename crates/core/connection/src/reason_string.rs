@@ -1,7 +1,7 @@
 //! Reason strings of acknowledgements, which explain a refusal to a person.
 //!
-//! They are sent only with a refusal, and only if the client wants problem information [MQTT-3.1.2-29]. The encoder leaves them out if they
-//! exceed the client's Maximum Packet Size [MQTT-3.4.2-2]. Those of CONNACK and DISCONNECT come from
+//! A Reason String is sent only with a rejection, and only if the client wants problem information [MQTT-3.1.2-29]. The encoder omits it if
+//! the packet would exceed the client's Maximum Packet Size [MQTT-3.4.2-2]. The Reason Strings of CONNACK and DISCONNECT come from
 //! [`DisconnectReason`](crate::DisconnectReason).
 
 use alloc::format;
@@ -9,7 +9,7 @@ use alloc::format;
 use quartet_broker::KeyRefusal;
 use quartet_packet::{ReasonCode, Utf8String};
 
-/// Texts for PUBACK and PUBREC.
+/// The Reason String for each error code in PUBACK and PUBREC.
 const OF_PUBLISH: [(ReasonCode, &str); 5] = [
     (
         ReasonCode::TopicNameInvalid,
@@ -45,7 +45,7 @@ pub fn why_key_is_refused(refusal: KeyRefusal) -> &'static str {
     }
 }
 
-/// Texts for SUBACK and UNSUBACK.
+/// The Reason String for each error code in SUBACK and UNSUBACK.
 const OF_FILTER: [(ReasonCode, &str); 4] = [
     (
         ReasonCode::TopicFilterInvalid,
@@ -64,13 +64,13 @@ const OF_FILTER: [(ReasonCode, &str); 4] = [
     (ReasonCode::NotAuthorized, "not authorized for this filter"),
 ];
 
-/// For PUBACK and PUBREC.
+/// Returns the Reason String for a PUBACK or PUBREC: `cause` if given, or else the code's general text. `None` on success.
 pub(crate) fn of_publish(reason: ReasonCode, cause: Option<&'static str>) -> Option<Utf8String> {
     let text = cause.or_else(|| words(&OF_PUBLISH, reason)).unwrap_or("the message was refused");
     reason.is_error().then(|| Utf8String::try_from(text).ok()).flatten()
 }
 
-/// For SUBACK and UNSUBACK: explains the first filter that was refused.
+/// Returns the Reason String for a SUBACK or UNSUBACK, which explains the first rejected filter. `None` if none was rejected.
 pub(crate) fn of_filters(reasons: &[ReasonCode]) -> Option<Utf8String> {
     let at = reasons.iter().position(|reason| reason.is_error())?;
     let text = words(&OF_FILTER, *reasons.get(at)?).unwrap_or("refused");
@@ -81,13 +81,13 @@ fn words(table: &[(ReasonCode, &'static str)], reason: ReasonCode) -> Option<&'s
     table.iter().find(|(code, _)| *code == reason).map(|(_, text)| *text)
 }
 
-/// What this code means for a PUBLISH.
+/// Returns a human-readable explanation of a reason code that rejects a PUBLISH.
 #[must_use]
 pub fn why_message_is_refused(reason: ReasonCode) -> Option<&'static str> {
     words(&OF_PUBLISH, reason)
 }
 
-/// What this code means for a filter.
+/// Returns a human-readable explanation of a reason code that rejects a topic filter.
 #[must_use]
 pub fn why_filter_is_refused(reason: ReasonCode) -> Option<&'static str> {
     words(&OF_FILTER, reason)

@@ -1,8 +1,8 @@
 //! Turns packets of a connected client into commands.
 //!
-//! Only PINGREQ is answered here; every other answer comes back through the log (invariants 1 and 4). A packet that breaks a rule of this
-//! node is proposed with a verdict if the standard has an answer for it, because only the state knows whether its identifier is in use.
-//! Otherwise the connection ends.
+//! Only PINGREQ is answered here; every other response comes back through the log (invariants 1 and 4). A packet that this node rejects is
+//! still proposed, marked as rejected, because only the replicated state knows whether its packet identifier is in use. If MQTT has no
+//! response for the rejection, the connection ends instead.
 
 use alloc::vec::Vec;
 use core::num::NonZeroU32;
@@ -51,7 +51,7 @@ impl Connection {
                 Ok(())
             }
             Packet::PubRec(ack) => {
-                // An error ends the handshake and is not answered [MQTT-4.3.3-4].
+                // A PUBREC with an error code ends the handshake, so no PUBREL follows [MQTT-4.3.3-4].
                 if !ack.reason.is_error() {
                     self.in_flight.owe();
                 }
@@ -127,15 +127,15 @@ impl Connection {
         self.propose(session, ConnectionCommand::Subscribe(command), outputs);
     }
 
-    /// Refuses a single filter: an invalid one with 0x8F ([MQTT-4.8.2-1], [MQTT-4.8.2-2] for shared ones), one that this client may not use
-    /// with 0x87. Before 5.0 both are 0x80.
+    /// Checks one filter of a SUBSCRIBE. An invalid filter is rejected with 0x8F ([MQTT-4.8.2-1], [MQTT-4.8.2-2] for shared ones), and an
+    /// unauthorized one with 0x87. In MQTT 3.x both become 0x80.
     fn filter_request(
         &mut self,
         request: SubscriptionRequest,
         properties: &UserProperties,
         outputs: &mut Vec<Output>,
     ) -> FilterRequest {
-        // No message with a disallowed character in its topic is ever delivered.
+        // Reject a filter with a disallowed character, because no message with such a topic is ever delivered.
         let filter = request
             .filter
             .ok()
@@ -146,7 +146,7 @@ impl Connection {
             Err(reason) => return FilterRequest::Refuse(reason),
         };
         let pattern = wish.topics().pattern().as_bytes();
-        // These topics tell of the whole cluster.
+        // `$SYS` and `$events` describe the whole cluster, so a tenant's clients may not subscribe to them.
         if self.tenant.is_some() && (is_system(pattern) || is_event(pattern)) {
             return FilterRequest::Refuse(ReasonCode::NotAuthorized);
         }
@@ -159,7 +159,7 @@ impl Connection {
         if !self.is_filter_granted(wish.topics()) {
             return FilterRequest::Refuse(ReasonCode::NotAuthorized);
         }
-        // A bridge must not get its own messages back, and passes retained ones on as such. Before 5.0 it cannot ask for that.
+        // A bridge needs No Local and Retain As Published. It cannot request these options in MQTT 3.x, so they are set here.
         let options = match self.client.as_ref().is_some_and(|client| client.bridge) {
             true => SubscriptionOptions {
                 no_local: !wish.filter.is_shared(),

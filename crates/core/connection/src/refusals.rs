@@ -1,4 +1,5 @@
-//! The topics and filters that a connection has refused itself. Their answers come back through the log with only a reason code.
+//! Remembers the topics and filters that a connection has rejected, for diagnostics. The acknowledgement comes back through the log with
+//! only a reason code, so the details must be kept here.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -7,16 +8,17 @@ use quartet_packet::{PacketId, ReasonCode};
 
 use crate::Connection;
 
-/// Most refusals that wait for their answers. Further ones get only the general text of their code.
+/// The maximum number of rejections whose details are kept until they are acknowledged. Further ones get only the general text of their
+/// reason code.
 const MOST: usize = 16;
 
-/// Characters of a topic or filter that are kept: more than a log line or `quartet why` shows.
+/// How many characters of a rejected topic or filter are kept. This is more than a log line or `quartet why` shows.
 const LONGEST: usize = 256;
 
-/// What a refusal is about.
+/// Identifies the PUBLISH or the subscription filter that was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusalOf {
-    /// A PUBLISH; without an identifier at QoS 0.
+    /// A PUBLISH with this packet identifier, which is `None` at QoS 0.
     Message(Option<PacketId>),
     /// The filter at this index of a SUBSCRIBE.
     Filter(PacketId, usize),
@@ -27,13 +29,13 @@ pub enum RefusalOf {
 pub struct Refusal {
     of: RefusalOf,
     code: ReasonCode,
-    /// The start of the topic or filter.
+    /// The rejected topic or filter, truncated to `LONGEST` characters.
     pub topic: String,
     /// The exact cause, if the reason code has several.
     pub cause: Option<&'static str>,
 }
 
-/// The oldest first.
+/// A connection's rejected topics and filters that are not yet reported, the oldest first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Refusals(Vec<Refusal>);
 
@@ -46,7 +48,7 @@ impl Refusals {
 
     pub(crate) fn take(&mut self, of: RefusalOf, code: ReasonCode) -> Option<Refusal> {
         let index = self.0.iter().position(|refusal| refusal.of == of)?;
-        // The state overrules the refusal of a message whose handshake is open already.
+        // The codes can differ, because the broker overrules the rejection of a resent message whose handshake is already open.
         Some(self.0.remove(index)).filter(|refusal| refusal.code == code)
     }
 
@@ -58,7 +60,8 @@ impl Refusals {
 }
 
 impl Connection {
-    /// What this connection has refused with this code. It is known until the answer is delivered.
+    /// Returns the details of a message or filter that this connection rejected with `code`. They are kept until the acknowledgement is
+    /// sent.
     #[must_use]
     pub fn refusal(&self, of: RefusalOf, code: ReasonCode) -> Option<&Refusal> {
         self.refusals.0.iter().find(|refusal| (refusal.of, refusal.code) == (of, code))

@@ -1,8 +1,8 @@
 //! Clients may not publish to the topics that the server reserves, except for the state of a Mosquitto bridge.
 //!
-//! Such a bridge (`notifications true`, its default) publishes 1 to `$SYS/broker/connection/NAME/state` and has a will with 0 there.
-//! Mosquitto accepts this from every client, and a bridge that is refused connects again forever. Here the message is routed to subscribers
-//! but not retained: retained messages under `$SYS` belong to the cluster and count in no limit.
+//! A Mosquitto bridge with `notifications true` (the default) publishes 1 to `$SYS/broker/connection/NAME/state`, and has a will with 0
+//! there. Mosquitto accepts this from every client, and a rejected bridge reconnects for ever. Quartet routes the message to subscribers
+//! but does not retain it, because retained messages under `$SYS` belong to the cluster and count towards no limit.
 
 use quartet_packet::Topic;
 
@@ -11,7 +11,7 @@ pub(crate) fn is_reserved(topic: &Topic) -> bool {
     topic.is_reserved() && !is_bridge_state(topic)
 }
 
-/// What to write instead of a reserved topic, if its first level shows what the client has meant.
+/// Returns advice for a client that published to a reserved topic, if the first level shows which feature it meant to use.
 pub(crate) fn why_reserved(topic: &Topic) -> Option<&'static str> {
     Some(match topic.levels().next()? {
         "$delayed" => {
@@ -28,7 +28,7 @@ pub(crate) fn why_reserved(topic: &Topic) -> Option<&'static str> {
     })
 }
 
-/// Whether this is the topic with the state of a bridge.
+/// Whether the topic is `$SYS/broker/connection/NAME/state`, where a Mosquitto bridge reports its state.
 pub(crate) fn is_bridge_state(topic: &Topic) -> bool {
     let rest = topic.as_bytes().strip_prefix(b"$SYS/broker/connection/");
     let name = rest.and_then(|rest| rest.strip_suffix(b"/state"));
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_may_publish_only_the_state_of_a_bridge() {
+    fn reserved_topics_exclude_the_state_topic_of_a_mosquitto_bridge() {
         let is = |topic: &str| is_reserved(&Topic::try_from(topic).expect("a topic"));
         assert!(!is("$SYS/broker/connection/home.cloud/state") && !is("a/$b") && !is("$aws/x"));
         for topic in [

@@ -1,22 +1,22 @@
-//! Readers of several kinds on virtual time, with a core that sends whatever the limit allows.
+//! Tests the adaptive QoS 2 window with simulated subscribers in virtual time. The simulated broker sends as much as the limit allows.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use super::*;
 
-/// The core's own window.
+/// The broker's fixed limit on in-flight messages, which caps the adaptive window.
 const MAXIMUM_INFLIGHT: usize = 1024;
 
 #[derive(Clone, Copy, Debug)]
 struct Reader {
-    /// Milliseconds of one way.
+    /// The one-way network latency, in milliseconds.
     distance: u64,
-    /// Milliseconds in which it handles a message at its PUBREL, and reads nothing.
+    /// The milliseconds that the subscriber needs to process a message after its PUBREL. It reads nothing meanwhile.
     work: u64,
-    /// It sends PUBRECs and PUBCOMPs only when it has so many.
+    /// How many PUBRECs, and how many PUBCOMPs, the subscriber collects before it sends them.
     batches: [usize; 2],
-    /// Milliseconds of one commit, after the first second.
+    /// The log's commit latency in milliseconds. It applies after the first simulated second.
     commit: u64,
 }
 
@@ -24,9 +24,9 @@ const QUICK: Reader = Reader { distance: 0, work: 0, batches: [1, 1], commit: 2 
 
 #[derive(Clone, Copy, Debug)]
 enum Event {
-    /// A PUBLISH, or a PUBREL, has reached the reader.
+    /// A packet reaches the subscriber: a PUBREL if the flag is `true`, or else a PUBLISH.
     Arrives(PacketId, bool),
-    /// A PUBREC, or a PUBCOMP, has reached the node.
+    /// An acknowledgement reaches the node: a PUBCOMP if the flag is `true`, or else a PUBREC.
     Answer(PacketId, bool),
     Committed(PacketId, bool),
     Limit(usize),
@@ -35,13 +35,13 @@ enum Event {
 #[derive(Debug, Default)]
 struct Outcome {
     handled: usize,
-    /// The most messages that were only in the reader's memory.
+    /// The peak number of messages that the subscriber had received but not processed, and so would lose in a restart.
     most_at_risk: usize,
     commands: usize,
     last_limit: usize,
 }
 
-/// Publishes up to `messages`, for so many milliseconds.
+/// Simulates sending up to `messages` QoS 2 messages to `reader`, for `milliseconds` of virtual time.
 fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
     let (mut window, mut outcome) = (ReaderWindow::new(MonotonicTime(0)), Outcome::default());
     let mut events = BTreeMap::<u64, Vec<Event>>::new();
@@ -96,7 +96,7 @@ fn run(reader: Reader, messages: usize, milliseconds: u64) -> Outcome {
 }
 
 #[test]
-fn a_slow_reader_holds_about_20_messages() {
+fn slow_subscriber_holds_only_about_20_unprocessed_messages() {
     for (work, milliseconds) in [(10, 5_000), (1000, 100_000)] {
         let outcome = run(Reader { work, ..QUICK }, 1000, milliseconds);
         assert!(outcome.most_at_risk <= 22, "{outcome:?}");
@@ -108,7 +108,7 @@ fn a_slow_reader_holds_about_20_messages() {
 }
 
 #[test]
-fn a_quick_reader_gets_the_whole_window_near_and_far() {
+fn fast_subscriber_uses_the_full_window_at_low_and_high_latency() {
     for distance in [0, 25, 150] {
         let cycle = 4 * distance.max(1) + 2 * QUICK.commit;
         let outcome = run(Reader { distance, ..QUICK }, usize::MAX, 100 * cycle);
@@ -118,7 +118,7 @@ fn a_quick_reader_gets_the_whole_window_near_and_far() {
 }
 
 #[test]
-fn a_log_that_becomes_slow_does_not_shrink_the_window() {
+fn slow_log_commits_do_not_shrink_the_window() {
     let outcome = run(Reader { commit: 80, ..QUICK }, usize::MAX, 5_000);
     assert!(outcome.last_limit >= MAXIMUM_INFLIGHT, "{outcome:?}");
 }
@@ -136,13 +136,13 @@ fn readers_that_acknowledge_in_batches_do_not_stall() {
 }
 
 #[test]
-fn the_window_shrinks_when_its_reader_is_idle() {
+fn window_shrinks_to_its_minimum_when_the_subscriber_is_idle() {
     let outcome = run(QUICK, 20_000, 2_000);
     assert_eq!((outcome.handled, outcome.last_limit), (20_000, 20));
 }
 
 #[test]
-fn silence_counts_only_while_the_client_can_be_heard() {
+fn window_doubles_on_silence_only_if_the_node_could_have_read_an_answer() {
     let mut window = ReaderWindow::new(MonotonicTime(0));
     (1..=20).filter_map(PacketId::new).for_each(|id| window.published(MonotonicTime(0), id, true));
     window.wake(MonotonicTime(100), false);
