@@ -16,14 +16,14 @@ use super::scan;
 use super::service::{Service, refused, topic_filter, topic_name};
 use super::viewer::Viewer;
 
-/// Most bytes of a payload in an answer. As JSON they may grow sixfold, and must fit a gRPC message.
+/// The maximum payload bytes in a response. As JSON they may grow sixfold, and must still fit a gRPC message.
 const MAXIMUM_PAYLOAD: usize = 2 << 20;
 
-/// A list shows so many bytes of a payload. It reads no larger message than the second number for that.
+/// The number of payload bytes shown for each message in a list. Retained messages above `LARGEST_LISTED` bytes are not read for a list.
 pub(super) const LISTED_BYTES: usize = 512;
 const LARGEST_LISTED: u32 = 64 << 10;
 
-/// How much a summary has. Each includes those before it. All but the first may read the disk.
+/// How much detail the summary of a retained message has. Each level includes the previous ones. All but `State` may read the disk.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Detail {
     State,
@@ -31,7 +31,7 @@ pub(super) enum Detail {
     Value,
 }
 
-/// The retained message of a topic, for a list.
+/// Summarizes the retained message of `topic` for a list. `None` if the topic has none.
 pub(super) fn summary(viewer: &Viewer, topic: &Topic, detail: Detail) -> Option<RetainedSummary> {
     let (retained, now) =
         viewer.replica.read(|broker| Some((broker.retained(topic)?.clone(), broker.time())))?;
@@ -107,12 +107,12 @@ impl Perform<GetRetained> for Service {
     }
 }
 
-/// The command for the log names the messages one by one, not by a filter, which could match a million of them within one entry. So a
-/// removal is not one moment: messages that are published meanwhile stay.
+/// The log command names each message to remove, because a filter could match a million messages in one entry. So a removal is not atomic:
+/// messages that are published in the meantime stay.
 impl Perform<RemoveRetained> for Service {
     async fn perform(&self, request: RemoveRetained) -> Result<Removed, Status> {
         let RemoveRetained { filter, from, limit } = request;
-        // The cluster makes these messages from its state: a removed one would be missing until its value changes.
+        // The cluster generates `$SYS` messages from its state. A removed one would be missing until its value changes.
         if filter == "$SYS" || filter.starts_with("$SYS/") {
             return Err(refused(
                 "messages under $SYS cannot be removed: the cluster makes them; sys.interval = \"0s\" on every node ends them",

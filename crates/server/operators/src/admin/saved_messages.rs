@@ -1,4 +1,4 @@
-//! Publishes the messages of a lost site.
+//! Publishes the messages that were saved from the log of a lost site, after another site has taken over.
 
 use quartet_admin::Perform;
 use quartet_admin::sites::{self, OriginalKey, PublishSaved, SavedPublished};
@@ -15,7 +15,7 @@ use tonic::Status;
 use super::publish::HttpPublisher;
 use super::service::{Service, refused};
 
-/// Most messages of one command: some milliseconds of `apply`.
+/// The maximum number of messages in one command. Applying that many takes a few milliseconds.
 const AT_ONCE: usize = 512;
 
 impl Perform<PublishSaved> for Service {
@@ -45,7 +45,8 @@ impl Perform<PublishSaved> for Service {
                 count(*outcome, &mut counts)
                     .map_err(|why| failed(&format!("{key} to {:?}", saved.message.topic.as_str()), &why))?;
             }
-            // Broadcasts fill an entry early, and the rest of the command has crossed the log in vain.
+            // Limit the next batch to twice what this one got done. Messages with many receivers use up an entry's capacity early, and the
+            // rest of the command was then replicated in vain.
             (rest, most) = (&rest[outcomes.len()..], AT_ONCE.min(2 * outcomes.len()));
         }
         Ok(counts)
@@ -102,7 +103,7 @@ impl Service {
         }
     }
 
-    /// Before cluster version 6, the log can carry a saved message only as a new one.
+    /// Publishes a saved message as if it were new. Needed before cluster version 6, whose log has no command for saved messages.
     async fn publish_as_new(&self, key: &str, saved: &SavedMessage) -> Result<Option<SavedOutcome>, Status> {
         let user = saved
             .message
@@ -117,7 +118,8 @@ impl Service {
             .map_err(|status| failed(key, status.message()))?;
         Ok(outcome.map(|outcome| match outcome {
             PublishOutcome::Published => SavedOutcome::Published,
-            // A key names a place in a log, so only RETAIN or an edit can differ.
+            // Treat a key conflict as a repeat. The key names a position in the lost site's log, so the content can differ only by RETAIN
+            // or an edit of the file.
             PublishOutcome::Repeated | PublishOutcome::KeyInUse => SavedOutcome::Repeated,
             PublishOutcome::Denied => SavedOutcome::Denied,
             PublishOutcome::Refused(limit) => SavedOutcome::Waits(Some(limit)),
@@ -141,7 +143,8 @@ fn count(outcome: SavedOutcome, counts: &mut SavedPublished) -> Result<(), Strin
     Ok(())
 }
 
-/// Whether this cluster has the entry that a key names. The file was then saved for a promotion that has been taken back.
+/// Whether this cluster's history already contains the log entry that a saved message's `key` names. That happens if the messages were
+/// saved for a site promotion that was later reverted.
 fn is_inherited(key: &str, lineage: &Lineage) -> bool {
     let mut parts = key.split('-');
     let mut place = || {

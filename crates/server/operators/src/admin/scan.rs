@@ -1,4 +1,4 @@
-//! Runs a long look at the state in short steps, so that `apply` goes on between them.
+//! Runs a long scan of the replicated state in short steps, so that log entries can be applied in between.
 
 use std::time::{Duration, Instant};
 
@@ -7,13 +7,14 @@ use quartet_replica::Replica;
 use tokio::sync::Semaphore;
 use tonic::Status;
 
-/// After this time the operator gets what was found, and the place to continue from. It is half of what a command waits.
+/// The time limit of one scan. After it, the operator gets the results so far and a position to continue from. It is half of the CLI's
+/// timeout.
 pub(super) const LONGEST: Duration = Duration::from_secs(1);
 
-/// Long looks take turns, so that together they use at most one core.
+/// Lets only one long scan run at a time, so that scans use at most one core.
 static TURN: Semaphore = Semaphore::const_new(1);
 
-/// Runs `work` in its turn, on a thread that may block.
+/// Waits until no other long scan is running, then runs `work` on a blocking thread.
 pub(super) async fn in_turn<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, Status> {
@@ -22,7 +23,7 @@ pub(super) async fn in_turn<T: Send + 'static>(
     done.map_err(|error| Status::internal(error.to_string()))
 }
 
-/// Calls `step` until it returns `false`, or the time is over.
+/// Calls `step` until it returns `false`, or the time limit `LONGEST` is reached.
 pub(super) async fn run<S: Send + 'static>(
     replica: &Replica,
     mut state: S,
@@ -41,7 +42,8 @@ pub(super) async fn run<S: Send + 'static>(
     .await
 }
 
-/// Joins short pages of the state to one with `most` items. `page` gets the place and the number that is still missing.
+/// Collects up to `most` items by calling `page` repeatedly. `page` gets the position to continue from, and the number of items still
+/// wanted.
 pub(super) async fn fill<T: Send + 'static>(
     replica: &Replica,
     from: String,

@@ -1,4 +1,4 @@
-//! What all handlers share.
+//! The admin `Service`, and the helpers that all its handlers share.
 
 use std::fmt::Display;
 use std::sync::{Arc, LazyLock};
@@ -35,11 +35,11 @@ pub fn services(handle: Handle, reload: Arc<Reload>) -> Services {
     Services { routes: Routes::new(known), admin: Some(service) }
 }
 
-/// Answers operators.
+/// Handles operators' requests, from gRPC and from HTTP.
 pub struct Service {
     pub(crate) handle: Handle,
     pub(super) reload: Arc<Reload>,
-    /// One change of the settings at a time.
+    /// A lock that allows only one change of the cluster settings at a time.
     pub(super) changes: tokio::sync::Mutex<()>,
     pub(super) publish_window: PublishWindow,
     pub(super) publish_groups: PublishGroups,
@@ -50,7 +50,7 @@ impl Service {
         &self.handle.replica
     }
 
-    /// Refuses a change that would start from an old state.
+    /// Fails if this node has no leader or lags behind, because a change would then be based on stale state.
     pub(super) fn check_serving(&self) -> Result<(), Status> {
         self.handle
             .context
@@ -59,13 +59,14 @@ impl Service {
             .ok_or_else(|| refused("this node has no leader or lags behind; see quartet cluster status"))
     }
 
-    /// The cluster's id as people copy it; empty while the cluster forms.
+    /// The cluster's id as 32 hex digits. Empty while the cluster is forming.
     pub(super) fn cluster_id(&self) -> String {
         self.replica().status().cluster_id.map(|id| format!("{id:032x}")).unwrap_or_default()
     }
 }
 
-/// The state of the cluster does not allow a request: FAILED_PRECONDITION with one line that says why and what to do.
+/// Builds the FAILED_PRECONDITION status for a request that the cluster's state does not allow. `error` is one line that says why and what
+/// to do.
 pub(super) fn refused(error: impl Display) -> Status {
     Status::failed_precondition(error.to_string())
 }
@@ -81,12 +82,12 @@ pub(super) fn check_cluster_version(replica: &Replica, since: u16, what: &str) -
     )))
 }
 
-/// The topic of a request.
+/// Parses a topic name from a request. An invalid one gives INVALID_ARGUMENT.
 pub(super) fn topic_name(text: &str) -> Result<Topic, Status> {
     Topic::try_from(text).map_err(|error| Status::invalid_argument(format!("{text:?} is no topic: {error}")))
 }
 
-/// The topic filter of a request.
+/// Parses a topic filter from a request. An invalid one gives INVALID_ARGUMENT.
 pub(super) fn topic_filter(text: &str) -> Result<TopicFilter, Status> {
     TopicFilter::try_from(text)
         .map_err(|error| Status::invalid_argument(format!("{text:?} is no topic filter: {error}")))

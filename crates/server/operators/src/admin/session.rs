@@ -1,4 +1,4 @@
-//! One session in detail.
+//! Builds the detailed description of one session for operators.
 
 use std::collections::BTreeMap;
 
@@ -12,10 +12,11 @@ use quartet_replica::MemberStatus;
 use super::status::node_name;
 use crate::backlog;
 
-/// Most handshakes, and most subscriptions, in one answer: more than anybody reads, and far less than a gRPC message may have.
+/// The maximum number of handshakes, and of subscriptions, listed in one response: more than anybody reads, and far less than fits a gRPC
+/// message.
 const MAXIMUM_LISTED: usize = 10_000;
 
-/// A session for operators. `queue` is its queue with the limits, and `now` the replicated time.
+/// Describes a session for the admin API. `queue` gives its queue's size and limits, and `now` is the cluster's replicated time.
 pub fn session(
     view: &SessionView,
     queue: Option<&Holding>,
@@ -101,7 +102,7 @@ fn by_reason(counts: &UndeliveredCounts) -> BTreeMap<String, u64> {
     counts.counted().map(|(reason, count)| (reason.name().to_owned(), count)).collect()
 }
 
-/// `None` for an anonymous client.
+/// The client's user name. `None` for an anonymous client.
 pub(super) fn user(principal: &Principal) -> Option<String> {
     Some(principal.0.as_str().to_owned()).filter(|name| !name.is_empty())
 }
@@ -122,7 +123,7 @@ fn left_out(count: usize) -> u64 {
     u64::try_from(count.saturating_sub(MAXIMUM_LISTED)).unwrap_or(u64::MAX)
 }
 
-/// What a receiver is that no client owns.
+/// The name of an internal session's kind, such as a link or a stream. `None` for receivers that belong to MQTT clients.
 pub(super) fn kind(kind: ReceiverKind) -> Option<String> {
     (!kind.belongs_to_clients()).then(|| kind.name().to_owned())
 }
@@ -167,7 +168,8 @@ mod tests {
         })
     }
 
-    /// alice publishes to herself: message 7 is unreleased, and of its two copies' handshakes one has had its PUBREC.
+    /// Builds a broker in which alice has published two QoS 2 messages to herself. Both await her PUBREL, and she has sent PUBREC for the
+    /// first delivery.
     fn broker() -> Broker {
         let connect = ConnectionCommand::Connect(Connect {
             connection: ALICE,
@@ -239,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_with_every_kind_of_handshake() {
+    fn session_description_lists_open_handshakes_subscriptions_and_will() {
         let broker = broker();
         let view = broker.inspect().session("alice").expect("there");
         let session = session(&view, None, broker.time(), &members());
@@ -263,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_session_without_its_client_says_how_long_it_has() {
+    fn offline_session_reports_the_time_until_its_expiry_and_its_will() {
         let mut broker = broker();
         broker.begin_entry(LogIndex(4), Timestamp(2000));
         broker.admit(ORIGIN, CommandNumber(6));

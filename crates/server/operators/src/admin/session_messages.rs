@@ -25,7 +25,7 @@ use super::viewer::Viewer;
 /// message.
 const PAGE_BYTES: u32 = 1 << 20;
 
-/// Reads the messages of one page, within its bounds.
+/// Reads the messages of one result page, within the page's limits of bytes and time.
 struct PageReader {
     viewer: Viewer,
     began: Instant,
@@ -42,7 +42,7 @@ impl PageReader {
         self.bytes >= PAGE_BYTES || (self.bytes > 0 && self.began.elapsed() > LONGEST)
     }
 
-    /// This may read the disk.
+    /// Loads a delivery's message, possibly from disk. The error says why it cannot be shown.
     fn read(&mut self, delivery: &Delivery) -> Result<Arc<Message>, Omitted> {
         if delivery.size > PAGE_BYTES {
             return Err(Omitted::TooLarge);
@@ -76,7 +76,8 @@ impl Perform<ListQueued> for Service {
         let in_memory = items.len();
         if let Some(request) = page.on_disk {
             let found = self.replica().read_items(request).await.map_err(refused)?;
-            // A read may be short. It is empty if the messages have left the queue meanwhile.
+            // If the read returned fewer messages than requested, the next page starts after them. It returns none if they have left the
+            // queue in the meantime.
             if (1..request.count).contains(&(found.len() as u64)) {
                 next = Some(request.from + found.len() as u64);
             }
@@ -107,7 +108,8 @@ impl Perform<ListQueued> for Service {
     }
 }
 
-/// A text is cut between two characters, so that it stays a text.
+/// Formats a message as JSON, with the payload shortened unless `whole` is set. A UTF-8 payload is cut at a character boundary, so that it
+/// remains text.
 fn as_json(message: &Message, whole: bool) -> Value {
     let end = message.payload.len().min(if whole { usize::MAX } else { LISTED_BYTES });
     let end = str::from_utf8(&message.payload).map_or(end, |text| text.floor_char_boundary(end));
@@ -142,7 +144,7 @@ impl Perform<ListHandshakes> for Service {
                     break;
                 }
                 let reported = reported.remove(&(direction, packet_id));
-                // A resumed handshake is older than the connection.
+                // A handshake that was resumed from an earlier connection is at least as old as the current connection.
                 let resumed = connection.filter(|_| sent.is_some_and(|sent| sent.is_resumed));
                 let age = reported.as_ref().map(|one| (one.age_milliseconds, one.age_is_minimum));
                 let age = age.or(resumed.map(|connection| (connection.age_milliseconds, true)));
@@ -175,7 +177,7 @@ impl Perform<ListHandshakes> for Service {
 }
 
 impl Service {
-    /// Asks the node of a connection. A node of 0.5.0 gives no report.
+    /// Fetches a connection's timings and open handshakes from the node that holds it. `None` if that fails, as it does with a 0.5.0 node.
     async fn report_of(&self, connection: Option<ConnectionId>) -> Option<ConnectionReport> {
         let ConnectionId { node, boot, serial } = connection?;
         let member = self.replica().status().members.into_iter().find(|member| member.node == node)?;

@@ -20,7 +20,7 @@ use super::session::{kind, session, subscription, user};
 use super::status::node_name;
 use super::{decisions, scan};
 
-/// Longest text of a search, in bytes. Its cost is paid for every session or topic.
+/// The maximum length of a search text, in bytes. The text is compared with every session or topic.
 const MAXIMUM_SEARCH: usize = 256;
 
 pub(super) fn check_search(text: &str) -> Result<(), Status> {
@@ -115,7 +115,7 @@ impl Perform<EndSession> for Service {
     }
 }
 
-/// The command that removes a receiver which belongs to no client.
+/// The CLI command that removes an internal receiver, such as a link or a stream. `None` for clients and shared subscriptions.
 fn removal(Receiver { kind, name }: &Receiver) -> Option<String> {
     match kind {
         ReceiverKind::Client | ReceiverKind::SharedGroup => None,
@@ -150,7 +150,7 @@ impl Perform<ListSubscriptions> for Service {
             subscription: subscription(&one.filter, &one.subscription, one.group.as_ref()),
             access: topic.as_ref().and_then(|topic| may_receive(&replica, one, topic)),
         };
-        // Finding the line of a rule takes long in a long list.
+        // Check access on a blocking thread: finding the line of the deciding rule is slow in a large ACL.
         let subscriptions = scan::in_turn(move || page.items.iter().map(of_client).collect()).await?;
         Ok(Subscriptions { cluster_id: self.cluster_id(), applied: index.0, subscriptions, next: page.next })
     }
@@ -165,7 +165,7 @@ fn may_receive(replica: &Replica, one: &SubscriptionSummary, topic: &Topic) -> O
         decisions::by_acl_and_token(replica, &TestAccess { user, client_id, action, topic: topic.to_owned() })
             .ok()
     };
-    // A member of a group needs the right to its whole filter.
+    // A member of a shared subscription needs permission for the subscription's whole filter.
     let as_member = one.filter.is_shared().then(|| decide(Action::Subscribe, one.filter.as_str())).flatten();
     as_member.filter(|decision| !decision.allowed).or_else(|| decide(Action::Receive, topic.as_str()))
 }

@@ -17,10 +17,10 @@ use super::sparkplug::remove_certificates;
 use crate::backlog::lowering;
 use quartet_configuration::settings;
 
-/// The time after which a change is proposed again: it may be lost with the leader that took it.
+/// The time after which a settings change is proposed again, because a proposal can be lost when the leader changes.
 const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
 
-/// Longest time for a change to be applied: it outlasts some elections.
+/// How long a request waits for a settings change to be applied: enough for several elections.
 const MAXIMUM_WAIT: Duration = Duration::from_secs(10);
 
 /// How often the applied settings are compared with the wanted ones.
@@ -40,9 +40,9 @@ impl Perform<ChangeSettings> for Service {
     }
 }
 
-/// The settings as they are, and as they were before a change.
+/// Lists each setting with its value in `now` and its default, and with its value in `before` if that differs.
 fn listed(now: &Settings, before: &Settings) -> Vec<Setting> {
-    // All three have the same keys in the same order.
+    // The current, previous and default settings have the same keys in the same order, so they can be zipped.
     let (before, default) = (settings::keys(before), settings::keys(&Settings::of_new_clusters()));
     let toml = |value: Option<(String, _)>| value.map(|(toml, _)| toml);
     let settings =
@@ -66,7 +66,7 @@ async fn read(replica: &Replica) -> Settings {
     replica.inspect(|broker| broker.settings().clone()).await
 }
 
-/// Changes settings, and returns the new and the old ones. `alone` is locked meanwhile.
+/// Changes cluster settings, and returns the new and the old settings. Holds the lock `alone`, so that only one change runs at a time.
 ///
 /// # Errors
 /// ABORTED if this node does not lead, FAILED_PRECONDITION with the faults of the request, one a line.
@@ -90,7 +90,8 @@ async fn change(
         }
         tracing::warn!("settings: an operator has accepted that {loss}");
     }
-    // An earlier release or an interrupted change may have left some.
+    // Remove stale Sparkplug certificates (retained copies of birth messages), which an earlier release or an interrupted change may have
+    // left.
     if wanted.sparkplug_aware && !before.sparkplug_aware {
         remove_certificates(replica).await?;
     }

@@ -1,4 +1,4 @@
-//! Switch-over and promotion.
+//! The admin operations that move service to another site: planned switch-over, and promotion of a standby site.
 
 use quartet_admin::Perform;
 use quartet_admin::alarms::AlarmKind;
@@ -22,7 +22,8 @@ impl Perform<PromoteSite> for Service {
 
 impl Perform<PromoteWithout> for Service {
     async fn perform(&self, request: PromoteWithout) -> Result<MembersChanged, Status> {
-        // Raft knows only that a standby answers. With a full disk it would lead, and refuse all publishers.
+        // Check that each standby could serve. Raft only knows that it answers: with a full disk it would become leader, and refuse all
+        // publishers.
         for member in self.replica().status().members {
             if member.placement.site == request.name
                 && member.stands_by()

@@ -1,4 +1,4 @@
-//! Rebirths and certificates of Sparkplug.
+//! Admin operations for Sparkplug B: rebirth requests, and certificates (the retained copies of birth messages under `$sparkplug`).
 
 use quartet_admin::Perform;
 use quartet_admin::links::{AskRebirth, RebirthAsked};
@@ -15,7 +15,7 @@ use super::publish::HttpPublisher;
 use super::scan::in_turn;
 use super::service::{Service, refused, topic_filter};
 
-/// The certificates that one log entry removes.
+/// The maximum number of retained Sparkplug certificates that one log entry removes.
 const PAGE: usize = 1000;
 
 impl Perform<AskRebirth> for Service {
@@ -39,7 +39,8 @@ impl Perform<AskRebirth> for Service {
     }
 }
 
-/// Gives a test message the birth that the link has, or else that of the certificate. This may read the disk.
+/// Attaches the Sparkplug birth that is needed to decode a test message: the one that the link has stored, or else the retained copy. May
+/// read the disk.
 pub(super) fn explain(replica: &Replica, link: &str, record: &mut Record) {
     let notes = |prefix: &str| {
         replica
@@ -65,7 +66,8 @@ pub(super) fn explain(replica: &Replica, link: &str, record: &mut Record) {
     }
 }
 
-/// Removes the certificates that this cluster has made. While it is not Sparkplug Aware, no birth would replace them.
+/// Removes the retained Sparkplug certificates that this cluster has published. While `sparkplug_aware` is off, new births do not replace
+/// them, so they would go stale.
 pub(super) async fn remove_certificates(replica: &Replica) -> Result<(), Status> {
     let mut next = Some(String::new());
     while let Some(from) = next {
@@ -85,7 +87,8 @@ pub(super) async fn remove_certificates(replica: &Replica) -> Result<(), Status>
     Ok(())
 }
 
-/// Clients, bridges and imports may have retained messages there too.
+/// Whether the retained message on `topic` is a Sparkplug certificate that this cluster published. Clients, bridges and imports may have
+/// retained messages under `$sparkplug` too.
 fn is_own(replica: &Replica, topic: &Topic) -> bool {
     let is_certificate = |broker: &Broker| {
         topic.as_str().starts_with(CERTIFICATES)

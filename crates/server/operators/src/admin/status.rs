@@ -1,4 +1,4 @@
-//! The status of this node and of all.
+//! Reports the status of this node, and of all nodes of the cluster.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::handle::Handle;
 use crate::probes::LOADING;
 use crate::rates;
 
-/// The longest queues that a status names. `quartet backlog show` has more.
+/// How many of the longest queues a node's status lists. `quartet backlog show` lists more.
 const QUEUES: usize = 3;
 
 impl Perform<GetNode> for Service {
@@ -178,7 +178,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_is_no_member_has_its_number_for_a_name() {
+    fn node_that_is_not_a_member_is_named_by_its_id() {
         assert_eq!(node_name(&[], 5), "node id 5");
     }
 }

@@ -1,4 +1,4 @@
-//! Streams and work queues as resources.
+//! Streams and work queues as resources of `quartet apply`.
 
 use futures::future::BoxFuture;
 use quartet_admin::carry_out;
@@ -108,7 +108,7 @@ impl ResourceKind for CollectorKind {
     }
 }
 
-/// A change keeps what it leaves out.
+/// Fills omitted fields with their defaults, because `ChangeWorkQueue` would otherwise keep their old values.
 fn complete(mut values: WorkValues) -> WorkValues {
     values.window.get_or_insert_with(|| "default".to_owned());
     values.dead_letters.get_or_insert_default();

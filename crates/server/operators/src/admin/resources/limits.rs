@@ -1,4 +1,4 @@
-//! The limits of single users, sessions, links and work queues as resources.
+//! The queue limits of individual users, sessions, links and work queues, as resources of `quartet apply`.
 
 use futures::future::BoxFuture;
 use quartet_admin::backlog::{ChangeQueueRule, Holder, RemoveQueueRule};
@@ -82,7 +82,7 @@ impl ResourceKind for Holder {
                     carry_out(service, RemoveQueueRule { holder, name }).await?;
                     continue;
                 };
-                // A change keeps what it leaves out.
+                // `ChangeQueueRule` keeps the limits that it omits, so explicitly reset those that the file no longer sets.
                 let reset = before
                     .as_object()
                     .into_iter()

@@ -1,4 +1,5 @@
-//! Links as resources. A link that an operator has paused stays paused, unless its file says otherwise.
+//! Links (bridges to other systems) as resources of `quartet apply`. A link that an operator has paused stays paused, unless the file says
+//! otherwise.
 
 use futures::future::BoxFuture;
 use quartet_admin::carry_out;
@@ -16,7 +17,7 @@ use crate::admin::links::checked_plan;
 
 const PAUSED: &str = "paused";
 
-/// The fields by which a link leaves out messages that wait for it.
+/// The fields of a link's definition that can filter messages. Changing one may drop messages that are already queued.
 const CHOOSING: [&str; 4] = ["where", "each", "body", "decode"];
 
 pub(super) struct Links;

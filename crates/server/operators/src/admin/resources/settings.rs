@@ -1,4 +1,4 @@
-//! Each setting as a resource. Removing one gives it its default.
+//! Each cluster setting as a resource of `quartet apply`. Removing the resource resets the setting to its default.
 
 use futures::future::BoxFuture;
 use quartet_admin::carry_out;
@@ -43,7 +43,7 @@ impl ResourceKind for ClusterSettings {
                 lowering::loss(broker, settings)
                     .or_else(|| lowering::loss_by_limits(broker, settings, broker.receivers().queue_rules()))
             };
-            // An earlier setting of the file may be its cause.
+            // Report a loss only if this setting causes it, and not an earlier setting in the file.
             loss(&wanted).filter(|own| Some(own) != loss(&outlook.settings).as_ref())
         });
         let ends_births = outlook.settings.sparkplug_aware && !wanted.sparkplug_aware;
@@ -56,7 +56,7 @@ impl ResourceKind for ClusterSettings {
         ))
     }
 
-    /// A setting belongs to a file only while it has the value from there.
+    /// The ownership key includes the value, so a file owns a setting only while it has the value that the file gave it.
     fn origin(&self, name: &str, value: &Value) -> Option<AnnotationKey> {
         Some(AnnotationKind::MadeSetting.of(&assignment(name, value)))
     }

@@ -1,6 +1,7 @@
-//! Which stored messages other rights would drop: those that wait for a client, and those that a client has delayed.
+//! Finds the stored messages that a change of the ACL or of a user's groups would drop: those queued for a client, and delayed messages
+//! that a client has published.
 //!
-//! A queue is judged by its subscriptions, since its messages may be on disk.
+//! For a queue, the session's subscriptions are checked instead of the messages, which may be on disk.
 
 use std::collections::BTreeMap;
 
@@ -10,13 +11,13 @@ use quartet_packet::{Topic, TopicFilter, Utf8String};
 use quartet_replica::Replica;
 use quartet_units::words;
 
-/// Sessions that are looked at between two entries: about a millisecond.
+/// How many sessions are read from the state at a time, so that applying the log is held up for only about a millisecond.
 const STEP: usize = 1024;
 
-/// The delayed messages that are read from disk, those that are due first.
+/// The maximum number of delayed messages that are read from disk and checked. Those that are due first are taken.
 const MOST_DELAYED: usize = 10_000;
 
-/// The stakes of each user with their client ids, once they are needed.
+/// The queued and delayed messages that each user could lose, with their client ids. Collected on first use.
 #[derive(Default)]
 pub(super) struct Stakes(Option<BTreeMap<String, Vec<(Utf8String, Stake)>>>);
 
@@ -91,7 +92,7 @@ fn find(replica: &Replica) -> BTreeMap<String, Vec<(Utf8String, Stake)>> {
         )
     };
     for message in replica.read(delayed).into_iter().filter_map(|handle| replica.message(handle)) {
-        // The ACL does not judge an operator's request, which has no client id.
+        // Skip messages that an operator published: they have no client id, and the ACL does not apply to them.
         if let Some(by) = message.published_by.as_ref().filter(|by| !by.client_id.is_empty()) {
             add(&by.user, by.client_id.detach(), Stake::Delayed(message.topic.detach()));
         }

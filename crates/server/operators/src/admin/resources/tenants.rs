@@ -1,4 +1,4 @@
-//! Tenants as resources. A tenant stays disabled unless its file says otherwise.
+//! Tenants as resources of `quartet apply`. A disabled tenant stays disabled unless the file says otherwise.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ use tonic::Status;
 use super::{Outlook, ResourceKind, fields, typed, without_empty};
 use crate::admin::{Service, tenants};
 
-/// Tenants of one page. With the longest notes they still fit into an answer.
+/// The number of tenants per page. They fit in one response even with notes of maximum length.
 const PAGE: usize = 2000;
 
 pub(super) struct Tenants;
@@ -97,7 +97,7 @@ impl ResourceKind for Tenants {
     }
 }
 
-/// The checked edit. It lifts the quotas that the file leaves out.
+/// Validates a tenant's section of the file and converts it to an edit. Quotas that the section omits are removed.
 fn complete(Resource { name, value }: &Resource, before: &Value) -> Result<TenantEdit, Status> {
     let mut given: TenantFields = fields(value)?;
     if !std::mem::replace(&mut given.name, name.clone()).is_empty() {

@@ -1,4 +1,4 @@
-//! Users as resources. A user keeps its secret, and stays disabled, unless its file says otherwise.
+//! Users as resources of `quartet apply`. A user keeps its secret, and a disabled user stays disabled, unless the file says otherwise.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::admin::service::refused;
 use crate::admin::user_fields;
 use crate::admin::users::{heirs, membership, secrets_of};
 
-/// Users of one page. With the most groups and client ids each, they still fit into an answer.
+/// The number of users per page. They fit in one response even if each has the maximum of groups and client ids.
 const PAGE: usize = 400;
 
 pub(super) struct Users;
@@ -146,7 +146,7 @@ impl ResourceKind for Users {
     }
 }
 
-/// The checked fields, with defaults for those that are left out.
+/// Parses and validates a user's section of the file, and fills in defaults for omitted fields.
 fn complete(Resource { name, value }: &Resource) -> Result<UserFields, Status> {
     let mut value = value.clone();
     if let Some(secret) = value.as_object_mut().and_then(|all| all.remove(GENERATED)) {
@@ -181,7 +181,7 @@ fn check_client_ids(
     UserFields { name, client_ids, tenant, .. }: &UserFields,
 ) -> Result<(), Status> {
     let users = broker.registry().users();
-    // A tenant that the same file adds has no users yet.
+    // An unknown tenant may be added by the same file. It has no users yet, so no client id can conflict.
     let Ok(tenant) = membership::tenant_id(broker, tenant.as_deref().unwrap_or_default()) else {
         return Ok(());
     };
