@@ -18,10 +18,10 @@ use quartet_units::words;
 
 const KIND: CollectorKind = CollectorKind::Stream;
 
-/// A week, as in EMQX and Kafka.
+/// How long a stream keeps messages by default, in seconds: a week, as in EMQX and Kafka.
 const USUAL_KEEP: u32 = 7 * 86_400;
 
-/// Most filters. One log entry subscribes to all of them.
+/// The maximum number of topic filters of one stream. A single log entry subscribes to all of them.
 const MAXIMUM_FILTERS: usize = 64;
 
 impl Perform<ListStreams> for Service {
@@ -53,7 +53,7 @@ impl Perform<ChangeStream> for Service {
     }
 }
 
-/// A link that reads one of these streams.
+/// Finds a link (a bridge to another system) that reads from a stream whose name satisfies `is_meant`.
 pub(super) fn reading_link(broker: &Broker, is_meant: impl Fn(&str) -> bool) -> Option<LinkView> {
     let reads_it = |definition: LinkDefinition| definition.from_stream.as_deref().is_some_and(&is_meant);
     broker.inspect().links().find(|view| LinkDefinition::from_json(&view.link.definition).is_ok_and(reads_it))
@@ -92,12 +92,12 @@ pub(super) fn find<'a>(broker: &'a Broker, name: &str) -> Result<&'a MessageStre
     broker.receivers().stream(name).ok_or_else(|| not_found(KIND, name))
 }
 
-/// The rules of a new stream.
+/// Builds a new stream's rules from `values`, with defaults for omitted ones.
 pub(super) fn of_new(values: &StreamValues) -> Result<CollectorRules, Status> {
     changed(StreamRules { filters: Vec::new(), keep: USUAL_KEEP, maximum: u64::MAX }, values)
 }
 
-/// The rules with the values that are written.
+/// Returns `rules` with the values that the request specifies replaced. The others are unchanged.
 fn changed(
     mut rules: StreamRules,
     StreamValues { filters, keep, maximum }: &StreamValues,

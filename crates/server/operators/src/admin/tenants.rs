@@ -25,7 +25,8 @@ use super::scan::in_turn;
 use super::service::{Service, check_cluster_version, refused};
 use super::streams::reading_link;
 
-/// How long a request waits for the end of a removal. Most tenants are gone by then, and the request still ends in its time.
+/// How long a request waits for a tenant's removal to finish. It is enough for most tenants, and short enough that the request does not
+/// time out.
 const REMOVAL_WAIT: Duration = Duration::from_secs(2);
 
 const POLL: Duration = Duration::from_millis(10);
@@ -113,7 +114,7 @@ impl Service {
         Ok(ChangedTenant { tenant: self.tenant(&name)?, warnings })
     }
 
-    /// Makes all edits in one entry, and returns warnings.
+    /// Commits all tenant edits in one log entry, and returns warnings for the operator.
     pub(super) async fn edit_tenants(
         &self,
         action: &str,
@@ -161,13 +162,13 @@ pub(super) fn named(broker: &Broker, name: &str) -> Result<Arc<Tenant>, Status> 
     broker.registry().tenants().named(name).cloned().ok_or_else(|| missing(name))
 }
 
-/// Like [`named`], for a field of something else. There a missing tenant is no missing resource.
+/// Like [`named`], for a tenant that another resource refers to. A missing tenant gives FAILED_PRECONDITION instead of NOT_FOUND.
 pub(super) fn referred_to(broker: &Broker, name: &str) -> Result<Arc<Tenant>, Status> {
     named(broker, name)
         .map_err(|_| refused(format!("there is no tenant {name:?}; add it with quartet tenant add")))
 }
 
-/// What a removal would delete.
+/// Lists what removing the tenant would delete, as texts such as "3 users".
 pub(super) fn contents(broker: &Broker, tenant: &Tenant) -> Vec<String> {
     let used = broker.tenant_use(tenant);
     let tokens = broker.registry().tokens().filter(|token| token.tenant == Some(tenant.id)).count() as u64;
@@ -184,7 +185,7 @@ pub(super) fn contents(broker: &Broker, tenant: &Tenant) -> Vec<String> {
     all.into_iter().filter(|(count, _)| *count > 0).map(|(count, what)| words::count(count, what)).collect()
 }
 
-/// Why a lower quota would cost messages.
+/// Returns a warning if `edit` lowers the tenant's quota of stored bytes below its usage, which would drop messages.
 pub(super) fn loss_by(broker: &Broker, edit: &TenantEdit) -> Option<String> {
     let tenant = broker.registry().tenants().named(&edit.name)?;
     let quota = edit.quotas.iter().find(|(quota, _)| *quota == Quota::StoredBytes)?.1?;

@@ -1,4 +1,4 @@
-//! Makes, lists and removes the cluster's tokens.
+//! Creates, lists and removes the API tokens that are stored in the cluster.
 
 use quartet_admin::Perform;
 use quartet_admin::tokens::{

@@ -1,4 +1,4 @@
-//! The topic tree by name: the retained topics, joined with those that each node has seen published.
+//! Lists the topic tree, sorted by name. It merges the retained topics with the topics that each node has seen published.
 
 mod walk;
 
@@ -45,7 +45,8 @@ impl Perform<ListTopicTree> for Service {
             }
             let mut branches = summed(branches);
             branches.sort_by_cached_key(|branch| sort_key(&branch.path));
-            // The page ends where the first of its sources has stopped.
+            // End the merged page at the earliest path where a source (a node, or the retained topics) stopped, so that no topic is
+            // skipped.
             ends.extend(branches.get(page_size(request.limit)).map(|branch| branch.path.clone()));
             tree.next = ends.into_iter().min_by_key(|end| sort_key(end));
             branches.retain(|branch| {
@@ -57,7 +58,7 @@ impl Perform<ListTopicTree> for Service {
     }
 }
 
-/// A denied topic may be listed for the topics below it. It then has no values.
+/// Builds one entry of the tree. A topic that the viewer may not see can be listed as the parent of visible ones, but without its messages.
 fn entry(branch: Branch, viewer: &Viewer) -> TreeEntry {
     match Topic::try_from(branch.path.as_str()).ok().filter(|_| viewer.may_see(&branch.path)) {
         Some(topic) => TreeEntry { branch, retained: summary(viewer, &topic, Detail::Value) },

@@ -1,4 +1,4 @@
-//! Follows the packets of one client.
+//! Streams the packets of one client to an operator, for `quartet trace`.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::cluster::failed;
 use super::service::{Service, refused};
 use quartet_clients::trace::TraceEvent;
 
-/// Pause before a node is asked again whose trace has ended.
+/// The pause before a trace is requested again from a node whose stream has ended.
 const ASK_AGAIN: Duration = Duration::from_secs(1);
 
 impl Perform<TraceHere> for Service {
@@ -31,10 +31,10 @@ impl Perform<TraceHere> for Service {
 }
 
 impl Service {
-    /// The lines of all members.
+    /// Traces the client on all members, and merges their output into one stream.
     ///
     /// # Errors
-    /// A node refuses another trace.
+    /// Fails if a node declines, because it already runs too many traces.
     pub(crate) async fn trace_everywhere(
         &self,
         client_id: String,
@@ -54,7 +54,7 @@ impl Service {
     }
 }
 
-/// The trace on one node, across its restarts.
+/// The packet trace from one node. It reconnects when the stream ends, as after a restart of the node.
 struct RemoteTrace {
     address: Address,
     request: TraceHere,

@@ -1,4 +1,4 @@
-//! The tree of topics, joined from those of all nodes, and the rates of the last hour.
+//! Reports the traffic per topic branch, merged from all nodes, and the message rates of the last hour.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ use super::scan::in_turn;
 use super::status::milliseconds;
 use super::viewer::Viewer;
 
-/// A busy branch has one of so many messages.
+/// A topic branch counts as busy if it carries more than `1 / BUSY` of all messages.
 const BUSY: f64 = 20.0;
 
 pub(super) fn check_prefix(prefix: &str) -> Result<(), Status> {
@@ -46,7 +46,7 @@ impl Perform<TopicsHere> for Service {
     }
 }
 
-/// The tree of the cluster, from the answer or the name of each node.
+/// Merges the nodes' topic trees into one. An `Err` holds the name of a node that did not answer.
 fn joined(answers: impl Iterator<Item = Result<Topics, String>>) -> Topics {
     let mut all = Topics::default();
     for answer in answers {
@@ -92,7 +92,7 @@ pub(super) fn summed(branches: Vec<Branch>) -> Vec<Branch> {
 impl Perform<GetRates> for Service {
     async fn perform(&self, _: GetRates) -> Result<Rates, Status> {
         let answers = self.ask_all(RatesHere {}).await?.into_iter().filter_map(|(_, answer)| answer);
-        // All have the same rates, and the one that has run longest has most.
+        // All nodes record the same cluster-wide rates, so use the node with the longest history.
         Ok(answers.max_by_key(|rates| rates.samples.len()).unwrap_or_default())
     }
 }
@@ -114,7 +114,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_busiest_branches_are_the_deepest_that_are_busy_in_the_whole_cluster() {
+    fn busiest_list_has_the_deepest_branches_that_are_busy_summed_over_nodes() {
         let node = |total, rates: &[(&str, f64)]| {
             let branch = |&(path, rate): &(&str, f64)| Branch {
                 path: path.to_owned(),

@@ -1,4 +1,5 @@
-//! Checks what an operator says about a user, and makes an edit of it. Commands use the checks too, before they send anything.
+//! Validates the user fields of an operator's request, and converts them to a `UserEdit`. The CLI runs the same checks before it sends a
+//! request.
 
 use quartet_acl::Lookalike;
 use quartet_admin::users::UserFields;
@@ -10,17 +11,17 @@ use quartet_authentication::password_hash::PasswordHash;
 use quartet_authentication::scram_keys::ScramKeys;
 use quartet_authentication::{OPERATOR_PREFIX, secret};
 
-/// Bytes of a name, a group or a client id, and of a note or a secret. Every node keeps them in memory.
+/// The maximum bytes of a user name, group or client id. `LONGEST_TEXT` limits notes and secrets. Every node keeps users in memory.
 const LONGEST_NAME: usize = 256;
 const LONGEST_TEXT: usize = 1024;
 
-/// Most groups and client ids of one user. Each group is looked up for each message.
+/// The maximum number of groups, and of client ids, of one user. Each group is looked up for each message.
 const MOST_NAMES: usize = 64;
 
-/// Checks the fields of a user that may be new.
+/// Validates all fields of a user, including the name.
 ///
 /// # Errors
-/// The first fault. It has no secret.
+/// Describes the first invalid field. The message never contains a secret.
 pub fn check(fields: &UserFields) -> Result<(), String> {
     check_name("the name", &fields.name)?;
     if fields.name.starts_with(OPERATOR_PREFIX) {
@@ -57,7 +58,7 @@ pub(super) fn check_values(fields: &UserFields) -> Result<(), String> {
 }
 
 pub(super) fn check_name(what: &str, name: &str) -> Result<(), String> {
-    // Within a name a typographic quotation mark may be intended.
+    // Allow typographic quotation marks after the first character, where they may be intended, as in O’Neil.
     let mut lookalikes = name.chars().enumerate().filter_map(|(at, found)| Some((at, Lookalike::of(found)?)));
     Err(match lookalikes.find(|(at, found)| *at == 0 || !found.is_quote()) {
         _ if name.is_empty() || name.len() > LONGEST_NAME => {
@@ -77,22 +78,23 @@ pub(super) fn check_note(what: &str, note: &str) -> Result<(), String> {
     if note.len() > LONGEST_TEXT { Err(format!("{what} has more than {LONGEST_TEXT} bytes")) } else { Ok(()) }
 }
 
-/// Control characters, and those that turn the direction of text.
+/// Whether a character is invisible: a control character, or one that changes the direction of text.
 fn is_unseen(character: char) -> bool {
     character.is_control()
         || matches!(character, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Whether hashing the secret in `fields` takes milliseconds.
+/// Whether the secret in `fields` needs an expensive hash, which takes milliseconds.
 #[must_use]
 pub fn is_slow(fields: &UserFields) -> bool {
     fields.password.is_some() || fields.scram && fields.secret.is_some()
 }
 
-/// The hash of a password, as in a password file. `beside` has the keys of a secret that still counts.
+/// Hashes a password in the format of a password file. `beside` holds the SCRAM keys of an older secret that remains valid, if there is
+/// one.
 ///
 /// # Errors
-/// The error of the library.
+/// The error text of the hashing library.
 pub fn hash_password(password: &str, scram: bool, beside: Option<&ScramKeys>) -> Result<String, String> {
     match scram {
         true => Ok(ScramKeys::beside(beside, password.as_bytes()).to_string()),
@@ -111,7 +113,7 @@ pub(super) fn same_secret<'a>(fields: &UserFields, present: &'a [SecretHash]) ->
     })
 }
 
-/// The hash of the secret in checked fields, if they have one.
+/// Hashes the password or secret in `fields`, which must have been validated. `None` if they have none.
 pub(super) fn hash(fields: &UserFields, beside: Option<&ScramKeys>) -> Result<Option<SecretHash>, String> {
     if let Some(secret) = &fields.secret {
         let keys = fields.scram.then(|| ScramKeys::beside(beside, secret.as_bytes()));
@@ -121,7 +123,7 @@ pub(super) fn hash(fields: &UserFields, beside: Option<&ScramKeys>) -> Result<Op
     Ok(of_password.transpose()?.or_else(|| fields.hash.clone()).map(|text| SecretHash::Text(text.into())))
 }
 
-/// The edit for checked fields, with the hash of their secret.
+/// Converts validated `fields`, and the `hash` of their secret, to a `UserEdit`.
 pub(super) fn edit(fields: &UserFields, hash: Option<SecretHash>, clock: Clock) -> Result<UserEdit, String> {
     let secret = hash.map(if fields.keep_secret { SecretEdit::IfNone } else { SecretEdit::Replace });
     Ok(UserEdit {
@@ -137,7 +139,7 @@ pub(super) fn edit(fields: &UserFields, hash: Option<SecretHash>, clock: Clock) 
     })
 }
 
-/// What the fields change, for the audit trail. Of a secret it only says that there is one.
+/// Describes what `fields` change, for the audit trail. A new secret is mentioned, but never shown.
 pub(super) fn in_words(fields: &UserFields) -> String {
     let has_secret = fields.password.is_some() || fields.secret.is_some() || fields.hash.is_some();
     let list = |what: &str, names: &Option<Vec<String>>| {
@@ -168,7 +170,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_could_deceive_are_refused_and_odd_ones_are_not() {
+    fn deceptive_user_names_are_rejected_but_unusual_ones_are_accepted() {
         let named = |name: &str| check(&UserFields { name: name.to_owned(), ..UserFields::default() });
         for good in ["press-7", "a/b+#", "..", "-", "<b>", "=1+1", "Zoë O’Neil", "a:b", "%u"] {
             assert_eq!(named(good), Ok(()), "{good}");
@@ -190,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn no_fault_repeats_a_secret() {
+    fn error_messages_and_audit_texts_never_contain_the_secret() {
         let (name, text) = ("ann".to_owned(), Some("hunter2".to_owned()));
         for fields in [
             UserFields { name: name.clone(), secret: text.clone(), ..UserFields::default() },

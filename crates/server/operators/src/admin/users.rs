@@ -124,7 +124,8 @@ impl Perform<SetSecret> for Service {
     }
 }
 
-/// The edits that put a new secret beside a present one. Of two present ones, only the operator knows which the devices use.
+/// Returns the edits that add a new secret while an existing one stays valid. If the user already has two, `replace` must say which one
+/// ends: only the operator knows which the devices use.
 fn rotation(
     new: SecretHash,
     until: Option<Timestamp>,
@@ -152,7 +153,7 @@ impl Perform<EndSecret> for Service {
 
 impl Perform<RemoveUser> for Service {
     async fn perform(&self, RemoveUser { name }: RemoveUser) -> Result<ChangedUser, Status> {
-        // Whoever removes a user can add it again, enabled.
+        // Check a removal as if it enabled the user, because whoever removes a disabled user can add it again as enabled.
         let change = match self.check_scope(&[UserEdit { is_disabled: Some(false), ..of(&name) }])? {
             Some(scope) => RegistryChange::RemoveUserInScope(scope.tenant, name.as_str().into()),
             None => RegistryChange::RemoveUser(name.as_str().into()),
@@ -167,7 +168,8 @@ impl Perform<RemoveUser> for Service {
 }
 
 impl Service {
-    /// Removes users with one entry and one record, so that a fleet does not push all else out of the audit trail. Returns warnings.
+    /// Removes users with one log entry and one audit record, so that removing a whole fleet does not flood the audit trail. Returns
+    /// warnings.
     pub(super) async fn remove_users(&self, names: Vec<Box<str>>) -> Result<Vec<String>, Status> {
         if names.is_empty() {
             return Ok(Vec::new());
@@ -192,7 +194,7 @@ impl Service {
 
     fn has_other_source(&self, name: &str) -> bool {
         let user = self.user(name);
-        // The cluster itself keeps the name of a tenant's user from getting in without a tenant.
+        // A tenant's user needs no warning: the cluster itself prevents that name from logging in without a tenant.
         if user.as_ref().is_some_and(|user| user.tenant.is_some()) {
             return false;
         }
@@ -291,7 +293,7 @@ impl Service {
         self.change_registry(action, subject, change, reach, explain).await
     }
 
-    /// Until the first user, a listener for anonymous clients ignores user names.
+    /// Returns a warning if the cluster's first user is being added. Until then, listeners that allow anonymous clients ignore user names.
     fn first_user_warning(&self) -> Option<String> {
         let is_first = !self.replica().read(|broker| broker.registry().head().has_had_users);
         (is_first && !self.handle.context.authentication.has_other_sources())
@@ -299,7 +301,7 @@ impl Service {
     }
 }
 
-/// The secrets of a user that count, the newer one first.
+/// The hashes of a user's currently valid secrets, the newer one first.
 pub(super) fn secrets_of(broker: &Broker, name: &str) -> Vec<SecretHash> {
     broker.registry().users().get(name).iter().flat_map(|user| user.secrets(broker.date())).cloned().collect()
 }
@@ -314,7 +316,7 @@ fn of(name: &str) -> UserEdit {
     UserEdit { name: name.into(), ..UserEdit::default() }
 }
 
-/// Puts a new secret into fields that say nothing about one, and returns it.
+/// Generates a secret, stores it in `fields` and returns it. Does nothing if `fields` already has a credential or `no_secret`.
 fn generate(fields: &mut UserFields) -> Option<String> {
     if fields.password.is_some() || fields.secret.is_some() || fields.hash.is_some() || fields.no_secret {
         return None;

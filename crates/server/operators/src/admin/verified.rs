@@ -1,5 +1,5 @@
-//! Tells the other nodes which passwords are verified, so that their clients cost no hash after a failover. A node that has started gets
-//! all that this one knows.
+//! Tells the other nodes which passwords have been verified, so that clients that reconnect after a failover need no expensive hash. A node
+//! that has just started is sent the whole set.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,13 +18,13 @@ use super::actor::Actor;
 use super::service::Service;
 use quartet_authentication::verified_passwords::{Verified, VerifiedPasswords};
 
-/// How often the boots of the others are looked at.
+/// How often this node checks whether another node has restarted.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// New passwords gather for this long.
+/// How long newly verified passwords are collected before they are sent together.
 const GATHER: Duration = Duration::from_millis(100);
 
-/// Passwords in one call: 700 KB.
+/// The maximum number of verified passwords sent in one call, which makes about 700 KB.
 const PART: usize = 8192;
 
 impl Perform<TellVerified> for Service {
@@ -39,10 +39,10 @@ impl Perform<TellVerified> for Service {
     }
 }
 
-/// Runs until dropped.
+/// Keeps sending verified passwords to the other nodes, until the future is dropped.
 pub async fn tell(service: Arc<Service>) {
     let verified = service.handle.context.authentication.verified();
-    // The boot of each node that has everything but the untold ones.
+    // The nodes that are up to date, each with its boot (the run of its process). They only need newly verified passwords.
     let mut in_step = HashMap::new();
     loop {
         tokio::select! {
@@ -75,7 +75,7 @@ pub async fn tell(service: Arc<Service>) {
     }
 }
 
-/// Sends the news, or all.
+/// Sends the newly verified passwords `news` to a node, or all verified passwords if `news` is `None`.
 async fn send(to: &Address, verified: &VerifiedPasswords, news: Option<&Vec<Verified>>) -> Result<(), Error> {
     let request = |part: &[Verified]| TellVerified { body: STANDARD.encode(part.as_flattened()) };
     for part in news.into_iter().flat_map(|news| news.chunks(PART)).map(request).collect::<Vec<_>>() {

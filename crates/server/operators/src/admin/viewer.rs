@@ -1,4 +1,4 @@
-//! Decides which topics an operator may see: those that the console's Watch would deliver.
+//! Decides which topics an operator may see: those that the ACL would deliver to the operator in the web console's Watch view.
 
 use quartet_admin::access::{Action, TestAccess};
 use quartet_admin::traffic::ViewerLogin;
@@ -9,16 +9,16 @@ use quartet_replica::Replica;
 use super::actor::Actor;
 use super::decisions;
 
-/// The operator of a request, as a client under the ACL.
+/// The operator of a request, treated as an MQTT client for ACL checks.
 #[derive(Clone)]
 pub(super) struct Viewer {
     pub(super) replica: Replica,
-    /// `None` on the cluster's port, where an operator may see everything.
+    /// The user name and client id for ACL checks. `None` on the cluster port, where an operator may see everything.
     pub(super) login: Option<ViewerLogin>,
 }
 
 impl Viewer {
-    /// Call this in the task of the request: other threads do not know its operator.
+    /// Creates the viewer of the current request. Call this in the request's own task, because the operator is stored in a task-local.
     pub(super) fn of_request(replica: &Replica) -> Self {
         let login = Actor::now().and_then(|actor| actor.operator).map(|operator| ViewerLogin {
             user: format!("console:{}", operator.name),
@@ -27,13 +27,13 @@ impl Viewer {
         Self { replica: replica.clone(), login }
     }
 
-    /// A delayed message is judged by the topic that it will be published to.
+    /// Whether the operator may see messages on `topic`. For a delayed message, the topic that it will be published to is checked.
     pub(super) fn may_see(&self, topic: &str) -> bool {
         let delay = Topic::try_from(topic).ok().and_then(|topic| Delay::of(&topic));
         self.may_receive(delay.as_ref().map_or(topic, |delay| delay.topic.as_str()))
     }
 
-    /// What the ACL says about this very topic.
+    /// Whether the ACL lets the operator receive `topic`, taken literally.
     pub(super) fn may_receive(&self, topic: &str) -> bool {
         let Some(ViewerLogin { user, client_id }) = self.login.clone() else { return true };
         let (list, action) = (self.replica.access().borrow().list.clone(), Action::Receive);

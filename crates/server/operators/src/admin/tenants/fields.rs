@@ -1,4 +1,4 @@
-//! Checks what an operator says about a tenant, and makes an edit of it.
+//! Validates the tenant fields of an operator's request, and converts them to a `TenantEdit`.
 
 use quartet_admin::tenants::TenantFields;
 use quartet_broker::{Expects, Namespace, Quota, TENANT_NAMES, TenantEdit};
@@ -34,7 +34,7 @@ pub(in crate::admin) fn edit(fields: &TenantFields) -> Result<TenantEdit, Status
     })
 }
 
-/// 0 is refused: for other brokers it means no limit, and here it would drop every message.
+/// Parses a quota, where `None` means unlimited. 0 is rejected: in other brokers it means no limit, but here it would drop every message.
 fn read(quota: Quota, text: &str) -> Result<Option<u64>, Status> {
     let (number, expected) = match quota.is_in_bytes() {
         true => (text.parse().ok().or_else(|| Some(parse_size(text).ok()?.0)), "a size such as 100MiB"),

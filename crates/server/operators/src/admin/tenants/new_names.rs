@@ -1,4 +1,4 @@
-//! Looks at the names of new tenants: what uses them already, and who will reach them.
+//! Checks the names of new tenants: whether a name is already in use as a prefix, and which ACL rules and links could access its topics.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,13 +6,13 @@ use quartet_acl::{AccessList, Rule, Scope};
 use quartet_broker::{NameUse, Namespace};
 use quartet_replica::Replica;
 
-/// Delayed messages that are listed between two entries.
+/// How many delayed messages are read from the state at a time, so that log entries can be applied in between.
 const STEP: usize = 8192;
 
-/// Most lines of the ACL that a warning quotes.
+/// The maximum number of ACL lines that a warning quotes.
 const QUOTED: usize = 5;
 
-/// Those of these names that no new tenant can get, each with the reason. It passes all sessions once, and reads the disk.
+/// Returns the `names` that a new tenant cannot have, each with the reason. Scans all sessions once, and reads the disk.
 pub(in crate::admin) fn obstacles(
     replica: &Replica,
     mut names: BTreeSet<String>,
@@ -81,7 +81,8 @@ fn each_delayed_topic(replica: &Replica, mut visit: impl FnMut(&str)) {
     }
 }
 
-/// The rules and the links that reach these tenants from outside, and the rules that name them already.
+/// Returns warnings about ACL rules and links that can access these new tenants' topics from outside, and about rules that already name the
+/// tenants.
 pub(super) fn warnings(replica: &Replica, names: &[Box<str>]) -> Vec<String> {
     let (acl, links) = replica.read(|broker| {
         (broker.access().list.clone(), Vec::from_iter(broker.inspect().collecting_all_tenants()))

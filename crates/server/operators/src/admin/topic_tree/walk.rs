@@ -1,7 +1,7 @@
 //! Finds one page of the topic tree in a sorted set of topics.
 //!
-//! A level costs one look for each of its branches, since the walk skips all that is below a branch once it has found a topic there. A
-//! search looks at every topic.
+//! Listing one level costs one lookup per branch, because the walk skips the rest of a branch once it has found a topic in it. A search has
+//! to examine every topic.
 
 use std::time::Instant;
 
@@ -9,10 +9,10 @@ use quartet_admin::sessions::page_size;
 use quartet_admin::traffic::ListTopicTree;
 use quartet_packet::{Topic, TopicFilter, matches};
 
-/// The most topics that are fetched at once. `apply` waits while retained topics are copied.
+/// The maximum number of topics fetched at once. Log entries cannot be applied while retained topics are copied.
 const MAX_BATCH: usize = 512;
 
-/// Sorts topics level by level, as the retained messages are sorted.
+/// Returns a key that sorts topics level by level, in the order of the retained messages.
 pub(super) fn sort_key(topic: &str) -> String {
     topic.replace('/', "\0")
 }
@@ -24,7 +24,8 @@ pub(super) struct Found {
     pub(super) next: Option<String>,
 }
 
-/// `topics_from` returns up to a number of topics, from a position on. A branch is found only if `is_visible` accepts one of its topics.
+/// Finds one page of the tree. `topics_from(position, n)` must return up to `n` sorted topics from `position` on. A branch is listed only
+/// if `is_visible` accepts one of its topics.
 pub(super) fn walk(
     request: &ListTopicTree,
     deadline: Instant,
@@ -52,7 +53,7 @@ pub(super) fn walk(
             }
             paths.push((path.to_owned(), level_end.is_some()));
             if level_end.is_some() {
-                // This position follows all topics below the path.
+                // Skip the rest of this branch: the new position sorts after all topics below `path`.
                 (position, batch) = (format!("{path}\u{1}"), 1);
                 break;
             }
@@ -63,7 +64,7 @@ pub(super) fn walk(
     }
 }
 
-/// A search is a topic filter if it has wildcards, and otherwise a part of the topic in any case.
+/// Returns a predicate on topics. `search` is used as a topic filter if it has wildcards, and otherwise as a case-insensitive substring.
 fn matcher(search: &str) -> impl Fn(&str) -> bool {
     let filter = TopicFilter::try_from(search).ok().filter(|_| search.contains(['+', '#']));
     let part = search.to_lowercase();
@@ -83,7 +84,7 @@ mod tests {
     const TOPICS: [&str; 9] = ["/x", "a", "a/", "a/b", "a/b/C", "a/secret/c", "a!", "b/c", "secret/c"];
 
     #[test]
-    fn pages_have_the_same_paths_whatever_their_size_and_deadline() {
+    fn paging_yields_the_same_paths_for_any_page_size_and_deadline() {
         let topics_from = |from: &str, most| {
             let later = TOPICS.into_iter().filter(|topic| sort_key(topic) >= sort_key(from));
             later.take(most).map(str::to_owned).collect()

@@ -1,4 +1,4 @@
-//! A name that is used again must not inherit the queues of a removed user unasked.
+//! Prevents a new user from inheriting the sessions of a removed user with the same name, unless the operator asks for that.
 
 use std::collections::BTreeMap;
 
@@ -9,9 +9,11 @@ use tonic::Status;
 use crate::admin::Service;
 
 impl Service {
-    /// A session that came in by a file or a certificate has no removed user. That is how a fleet moves into the cluster's users.
+    /// Fails if one of `users` would inherit a removed user's session. Sessions that logged in by password file or certificate may be
+    /// inherited, so that devices can be migrated to the cluster's users.
     pub(super) async fn check_heirs(&self, users: &[UserFields]) -> Result<(), Status> {
-        // A tenant's token must not learn another tenant's client id from the refusal. Its scope refuses such a name anyway.
+        // Skip the check for a tenant's token, because the error could reveal another tenant's client id. The token's scope check rejects
+        // such a name anyway.
         if super::scope::Scope::now().is_some_and(|scope| scope.tenant.is_some()) {
             return Ok(());
         }
@@ -22,7 +24,7 @@ impl Service {
     }
 }
 
-/// Those of these names that cannot be added, each with the reason.
+/// Returns the `names` for which a removed user has left a session, each with an error message.
 pub(in crate::admin) fn left_sessions(broker: &Broker, mut names: Vec<String>) -> BTreeMap<String, String> {
     names.retain(|name| broker.registry().users().get(name).is_none());
     let left = broker.inspect().clients_of(&names).filter(|client| client.login.secret.is_some());

@@ -1,4 +1,4 @@
-//! Adds or changes many users in one entry.
+//! Adds or changes many users in one log entry.
 
 use std::collections::HashSet;
 
@@ -15,7 +15,7 @@ use crate::admin::service::Service;
 use crate::admin::user_fields;
 use quartet_authentication::secret;
 
-/// Most secrets of one request that are expensive to hash: two seconds of a core.
+/// The maximum number of secrets in one request that need an expensive hash. That many take about two seconds on one core.
 pub const MAXIMUM_SLOW: usize = 100;
 
 impl Perform<ImportUsers> for Service {
@@ -36,7 +36,7 @@ impl Perform<ImportUsers> for Service {
             let mut names = HashSet::new();
             let edit = |fields: &UserFields, present: &[SecretHash]| {
                 user_fields::check(fields)?;
-                // During a change of secrets, a table with either of them changes nothing.
+                // A user has two secrets during a rotation. Importing either of them leaves both unchanged.
                 let is_new = user_fields::same_secret(fields, present).is_none();
                 user_fields::edit(fields, if is_new { user_fields::hash(fields, None)? } else { None }, clock)
             };
@@ -90,7 +90,8 @@ impl Perform<ImportUsers> for Service {
 }
 
 impl Service {
-    /// Names the users that change. The audit trail has room for some hundred, so the log gets all of them.
+    /// Describes an import for the audit trail, by naming the new and changed users. An audit record holds only a few hundred names, so a
+    /// longer list is also logged in full.
     fn batch_in_words(&self, count: usize, edits: &[UserEdit]) -> String {
         let changes = |broker: &Broker, edit: &UserEdit| {
             broker.registry().users().get(&edit.name).is_none_or(|user| edit.changes(user, broker.date()))
@@ -106,7 +107,7 @@ impl Service {
     }
 }
 
-/// Whether an edit can keep nobody out.
+/// Whether `edit` only grants access, and so cannot disconnect or lock out any client.
 pub(super) fn grants(broker: &Broker, edit: &UserEdit) -> bool {
     let restricts = edit.is_disabled == Some(true)
         || edit.until.flatten().is_some()
@@ -120,7 +121,8 @@ pub(super) fn grants(broker: &Broker, edit: &UserEdit) -> bool {
     !restricts && !takes_a_client_id && broker.registry().users().get(&edit.name).is_none()
 }
 
-/// A request that is made again finds its own secret there, with other keys for SCRAM.
+/// Whether the user kept an existing secret instead of the offered one. The secret itself is compared too, because a retried request offers
+/// the same secret with different SCRAM keys.
 fn has_kept(fields: &UserFields, edit: &UserEdit, user: &User) -> bool {
     let (Some(SecretEdit::IfNone(offered)), Some(present)) = (&edit.secret, &user.secret) else {
         return false;

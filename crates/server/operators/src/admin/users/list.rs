@@ -15,10 +15,10 @@ use crate::admin::service::Service;
 use crate::admin::{scan, tenants};
 use quartet_authentication::secret;
 
-/// Users that are looked at between two entries: about a millisecond.
+/// How many users are read from the state at a time, so that applying the log is held up for only about a millisecond.
 const STEP: usize = 8192;
 
-/// A user, with what the state says about it besides.
+/// A user, with its tenant's name and its numbers of sessions and connections.
 struct Found {
     user: Arc<state::User>,
     tenant: Option<String>,
@@ -95,7 +95,7 @@ fn page<'a>(
 
 fn matches(request: &ListUsers, user: &state::User) -> bool {
     let search = request.search.as_str();
-    // Most texts are in lower case already.
+    // Search without regard to case, but convert a text only if needed: most are in lower case already.
     let has = |text: &str| {
         text.contains(search)
             || text.bytes().any(|byte| byte.is_ascii_uppercase() || !byte.is_ascii())

@@ -1,4 +1,4 @@
-//! Gives users their tenants. A user cannot reach the sessions that it leaves behind, so these end with the change.
+//! Assigns users to tenants. A user who changes tenant can no longer reach its old sessions, so they are ended with the change.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +10,17 @@ use super::scope::Scope;
 use crate::admin::service::refused;
 use crate::admin::{Service, tenants};
 
-/// Users whose sessions end outside these tenants.
+/// The new tenant of each moved user, by user name. The user's sessions outside that tenant are left behind.
 #[must_use]
 pub(super) struct Moves(BTreeMap<String, Option<TenantId>>);
 
-/// The tenant that a field names; the empty text is none.
+/// Looks up a tenant's id by name. An empty name gives `None`, for no tenant.
 pub(in crate::admin) fn tenant_id(broker: &Broker, name: &str) -> Result<Option<TenantId>, Status> {
     (!name.is_empty()).then(|| Ok(tenants::referred_to(broker, name)?.id)).transpose()
 }
 
 impl Service {
-    /// Puts the tenant of each user into its edit.
+    /// Sets the tenant in each user's edit. Returns the users whose old sessions must be ended afterwards.
     pub(super) async fn assign_tenants(
         &self,
         users: &[UserFields],
@@ -34,7 +34,8 @@ impl Service {
                 if let Some(scope) = &scope {
                     scope.check_tenant(broker, fields.tenant.as_deref())?;
                     edit.tenant = scope.tenant.filter(|_| before.is_none()).map(Some);
-                    // Another tenant may add the name meanwhile.
+                    // Require the user to be still absent when the edit is applied, because another tenant may add the same name in the
+                    // meantime.
                     if before.is_none()
                         && edit.expects == Expects::Either
                         && !broker.registry().tenants().is_empty()
@@ -43,7 +44,7 @@ impl Service {
                     }
                 } else if let Some(name) = &fields.tenant {
                     let wanted = tenant_id(broker, name)?;
-                    // Left out without a tenant, since older releases cannot read it.
+                    // Omit the field if the user neither has nor gets a tenant, because older releases cannot decode it.
                     edit.tenant = wanted.or(present).map(|_| wanted);
                     match fields.end_sessions {
                         true => allowed.extend(edit.tenant.map(|wanted| (fields.name.clone(), wanted))),
@@ -61,7 +62,8 @@ impl Service {
         }
     }
 
-    /// Call it after the change, when the clients cannot come back.
+    /// Ends the sessions that moved users have left behind. Call this after the move is committed, when the clients can no longer reconnect
+    /// to them.
     pub(super) async fn end_sessions_after(&self, moves: Moves) -> Result<(), Status> {
         for (_, client_id) in self.left_behind(moves).await {
             self.replica().end_session(&client_id).await.map_err(refused)?;
@@ -69,7 +71,7 @@ impl Service {
         Ok(())
     }
 
-    /// Each user and client id.
+    /// Returns the user name and client id of each session that is outside its user's new tenant.
     async fn left_behind(&self, Moves(moves): Moves) -> Vec<(String, String)> {
         if moves.is_empty() {
             return Vec::new();

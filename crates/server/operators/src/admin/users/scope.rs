@@ -1,4 +1,5 @@
-//! A token for some groups or for a tenant sees and changes only their users, and gains no rights beyond theirs.
+//! Enforces the scope of API tokens. A token limited to some groups or to a tenant sees and changes only their users, and cannot gain
+//! rights beyond theirs.
 
 use std::collections::HashSet;
 
@@ -8,7 +9,7 @@ use tonic::Status;
 use crate::admin::Service;
 use crate::admin::actor::Actor;
 
-/// The limits of the token that asks.
+/// The groups, name prefix and tenant to which the request's API token is limited.
 pub(super) struct Scope {
     groups: Vec<Box<str>>,
     prefix: Box<str>,
@@ -16,7 +17,7 @@ pub(super) struct Scope {
 }
 
 impl Scope {
-    /// `None` if the present operator manages all users.
+    /// The scope of the current request's token. `None` if the operator may manage all users.
     pub(super) fn now() -> Option<Self> {
         let operator = Actor::now()?
             .operator
@@ -28,7 +29,7 @@ impl Scope {
         user.tenant == self.tenant && self.covers(user.groups.names())
     }
 
-    /// The number of users that it manages.
+    /// The number of users within this scope.
     pub(super) fn count(&self, broker: &Broker) -> u64 {
         broker.registry().users().count_where(self.tenant, |groups| self.covers(groups))
     }
@@ -37,7 +38,7 @@ impl Scope {
         self.groups.is_empty() || ApiToken::covers(&self.groups, groups)
     }
 
-    /// Refuses any tenant but its own, without telling whether that exists.
+    /// Fails if the request names a tenant other than the token's own. The error does not reveal whether that tenant exists.
     pub(super) fn check_tenant(&self, broker: &Broker, named: Option<&str>) -> Result<(), Status> {
         let own = broker.registry().tenants().name_of(self.tenant).unwrap_or_default();
         let refusal = || {
@@ -54,10 +55,10 @@ impl Scope {
         }
     }
 
-    /// Why an edit is refused. `is_known` says whether the ACL or a file of the node has a name.
+    /// Checks that `edit` is within this scope. `is_known` returns whether a name appears in the ACL or in the node's password file.
     fn check(&self, broker: &Broker, edit: &UserEdit, is_known: impl Fn(&str) -> bool) -> Result<(), String> {
         let (name, user) = (&*edit.name, broker.registry().users().get(&edit.name));
-        // Whether such a user exists is no business of a tenant's token.
+        // Check the name's prefix first, so that a tenant's token cannot learn whether a user outside its prefix exists.
         if self.tenant.is_some() && user.is_none_or(|user| user.tenant != self.tenant) {
             self.check_claim(broker, UsedName::User(name), user.is_some())?;
         }
@@ -92,7 +93,7 @@ impl Scope {
             let has_another_user = |id: &str| {
                 broker.inspect().session(id).is_some_and(|session| session.principal.0.as_str() != name)
             };
-            // The client ids of a tenant are its own.
+            // Each tenant has its own namespace of client ids, so only conflicts within the tenant matter.
             if let Some(tenant) = broker.registry().tenants().name_of(self.tenant) {
                 let is_free = !id.starts_with('$') && !has_another_user(&format!("{tenant}/{id}"));
                 return is_free
@@ -100,7 +101,7 @@ impl Scope {
                     .ok_or_else(|| format!("cannot get the client id {id:?}: it is that of somebody else"));
             }
             let is_foreign = has_another_user(id);
-            // The cluster gives such ids to links and to requests over HTTP.
+            // Client ids that begin with `$` count as taken: the cluster uses them for links and for HTTP requests.
             self.check_claim(
                 broker,
                 UsedName::ClientId(id),
@@ -128,14 +129,15 @@ impl Scope {
     }
 }
 
-/// Before cluster version 6, nobody knows who has disabled a user.
+/// Whether an operator, rather than a scoped token, disabled the user. Always false before cluster version 6, which does not record that.
 fn is_disabled_by_operator(broker: &Broker, user: &User) -> bool {
     Capability::Annotations.is_in(broker.cluster_version())
         && broker.registry().is_disabled_by_operator(&user.name)
 }
 
 impl Service {
-    /// Refuses edits beyond the present token's scope. Returns the scope, if the cluster can check it again when it applies them.
+    /// Rejects edits outside the scope of the current request's token. Returns the scope if the cluster version can check it again when the
+    /// edits are applied.
     pub(super) fn check_scope(&self, edits: &[UserEdit]) -> Result<Option<Scope>, Status> {
         let Some(scope) = Scope::now() else { return Ok(None) };
         let list = self.replica().access().borrow().list.clone();
