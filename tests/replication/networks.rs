@@ -1,4 +1,4 @@
-//! The network between nodes: partly cut, and long.
+//! Tests the network between nodes, with partial partitions and with high latency.
 //!
 //! ```text
 //!   five voters, node 5 dead:        leader 1 ─── 2 ─── 3        nobody hears 1 but 2, and 2, 3 and 4 are a majority
@@ -23,7 +23,7 @@ use tokio::time::Instant;
 /// The longest time that a majority should need to elect a leader.
 const ELECTED: Duration = Duration::from_secs(15);
 
-/// Messages that are together much larger than HTTP/2's default window.
+/// The number of large messages, and the size of each in bytes. Together they far exceed HTTP/2's default flow-control window.
 const LARGE: (usize, usize) = (12, 1_000_000);
 
 struct Linked {
@@ -42,20 +42,20 @@ impl Linked {
         Ok(linked)
     }
 
-    /// This node's status of the cluster.
+    /// Returns the list of nodes from `quartet cluster status --json`, as reported by `node`.
     async fn status(&self, node: usize) -> Result<Vec<Value>> {
         let address = self.local.grpc()[node].to_string();
         let status = quartet(&["cluster", "status", "--json", "--address", &address]).await?.json()?;
         Ok(status["nodes"].as_array().cloned().unwrap_or_default())
     }
 
-    /// The node's term.
+    /// Returns the current Raft term of `node`.
     async fn term(&self, node: usize) -> Result<u64> {
         let status = self.status(node).await?;
         status[node]["term"].as_u64().with_context(|| format!("no term in {status:?}"))
     }
 
-    /// The leader on which these nodes agree.
+    /// Waits until the nodes in `among` agree on one of them as leader, and returns its index.
     async fn leader(&self, among: &[usize]) -> Result<usize> {
         let begun = Instant::now();
         let leader = eventually("a leader among them", SOON, || async {
@@ -81,7 +81,8 @@ impl Linked {
         Ok(leader)
     }
 
-    /// With windows that are too small, each megabyte would need a round trip, to the leader and back.
+    /// Checks that 12 MB published at a follower are acknowledged within a few round trips. If the HTTP/2 windows were too small, each
+    /// megabyte would need its own round trip to the leader.
     async fn takes_large_messages(&self, round_trip: Duration) -> Result<()> {
         let follower = (self.leader(&[0, 1, 2]).await? + 1) % 3;
         let mut publisher = Publisher::new(Connect::kept(Version::V5, unique("large")));
@@ -108,9 +109,9 @@ impl Linked {
     }
 }
 
-/// If only one voter hears the leader, that voter must not keep the others from a majority.
+/// If only one voter still hears the old leader, that voter must not prevent the others from electing a new one.
 #[test]
-fn a_leader_without_a_majority_makes_room_for_one_that_has_it() -> Result<()> {
+fn leader_that_reaches_only_one_of_four_followers_is_replaced() -> Result<()> {
     story(LIMIT, async {
         let linked = Linked::start(5, "").await?;
         let leader = linked.leader(&[0, 1, 2, 3, 4]).await?;
@@ -140,7 +141,7 @@ fn a_leader_without_a_majority_makes_room_for_one_that_has_it() -> Result<()> {
 /// How long throughput is measured.
 const MEASURED: Duration = Duration::from_secs(6);
 
-/// Distant nodes work with default settings, and a dead one is replaced.
+/// With default settings, a cluster with round trips of 50 ms or 150 ms keeps a stable leader, and fails over when it is killed.
 #[test]
 fn nodes_50_and_150_ms_apart_serve() -> Result<()> {
     story(LIMIT, async {

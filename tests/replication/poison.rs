@@ -1,5 +1,5 @@
-//! One command panics when it is applied: every node meets it, none stays down, one client is disconnected, and nobody
-//! has to act.
+//! Tests a log command that panics when it is applied. Every node hits the panic but recovers without an operator, and only the client that
+//! sent the command is disconnected.
 //!
 //! `QUARTET_TEST_PANIC_ON_TOPIC` makes the nodes panic inside `apply` at a PUBLISH to that topic.
 
@@ -12,7 +12,7 @@ use quartet_tests::{
 const POISON: &str = "poison";
 
 #[test]
-fn a_poisoned_command_harms_one_client() -> Result<()> {
+fn command_that_panics_in_apply_disconnects_its_sender_and_the_cluster_continues() -> Result<()> {
     story(LIMIT, async {
         let environment = vec![("QUARTET_TEST_PANIC_ON_TOPIC".to_owned(), POISON.to_owned())];
         let mut cluster =
@@ -43,7 +43,7 @@ fn a_poisoned_command_harms_one_client() -> Result<()> {
             ensure!(again.session_present(), "the poisoner's session is gone");
             again.publish("harmless", "x", 1, 3).await?;
         }
-        // When the log is replayed, the command is skipped again.
+        // When the log is replayed after a restart, the panicking command must be skipped again.
         cluster.kill_all()?;
         cluster.restart_all().await?;
         traffic.goes_on(50).await?;

@@ -1,5 +1,5 @@
-//! Clients that disconnect and return at once, to the same node or another: everything they sent counts before their
-//! return. And clients that a cluster cannot serve for a moment: they wait, and none gets an error.
+//! Tests clients that disconnect and reconnect at once, to any node: everything that they sent is applied before the new CONNECT. Also
+//! tests clients that connect while there is no leader: they wait, and get no error code.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use quartet_tests::{
     BOTH, Client, Cluster, Connect, Event, LIMIT, Packet, Version, Will, frame, story, unique,
 };
 
-/// Returns to each kind of node: more than enough where every third one failed.
+/// The number of reconnects to the same node, and to another node. That is ample to catch a race that used to hit every third one.
 const TIMES: usize = 60;
 
-/// The node to which a client returns.
+/// Whether a client reconnects to the same node or to another.
 #[derive(Clone, Copy, Debug)]
 enum Back {
     ToTheSame,
@@ -35,7 +35,7 @@ async fn leave(mut client: Client) -> Result<()> {
 
 /// [MQTT-3.14.4-3]: a normal DISCONNECT removes the will, however soon the client returns.
 #[test]
-fn a_disconnect_counts_before_the_next_connect() -> Result<()> {
+fn disconnect_discards_the_will_even_if_the_client_reconnects_at_once() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let topic = unique("goodbye");
@@ -50,7 +50,7 @@ fn a_disconnect_counts_before_the_next_connect() -> Result<()> {
                 let first = Connect { will: Some(will), ..Connect::clean(version, unique("leaves")) };
                 leave(Client::connect(cluster.address(from), &first).await?).await?;
                 let again = Connect { will: None, ..first };
-                // Nobody has to try twice.
+                // The reconnect must succeed at the first attempt.
                 Client::connect_once(cluster.address(to), &again).await?.ping().await?;
             }
         }
@@ -65,7 +65,7 @@ fn a_disconnect_counts_before_the_next_connect() -> Result<()> {
 
 /// An acknowledged message does not come again after the client's return.
 #[test]
-fn an_acknowledgement_comes_before_the_next_connect() -> Result<()> {
+fn acknowledged_message_is_not_resent_after_an_immediate_reconnect() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let mut publisher =
@@ -83,7 +83,7 @@ fn an_acknowledgement_comes_before_the_next_connect() -> Result<()> {
                 leave(client).await?;
                 let mut client = Client::connect_once(cluster.address(to), &connect).await?;
                 ensure!(client.session_present(), "{name}: its session is gone");
-                // What the session is owed comes right behind CONNACK.
+                // Any resent message would directly follow the CONNACK, and so arrive before this PINGRESP.
                 client.ping().await?;
                 let more = client.next(Duration::from_millis(1)).await?;
                 ensure!(more == Event::Quiet, "{name} got again what it had acknowledged: {more:?}");
@@ -93,8 +93,8 @@ fn an_acknowledgement_comes_before_the_next_connect() -> Result<()> {
     })
 }
 
-/// Without a majority a client waits, and is served if the majority returns in time. It never gets an error, after
-/// which many clients would not return.
+/// Without a majority, a connecting client waits, and is accepted if the majority returns in time. It never gets an error code, because
+/// many clients would then stop retrying.
 #[test]
 fn clients_wait_while_there_is_no_leader() -> Result<()> {
     story(LIMIT, async {
@@ -110,7 +110,7 @@ fn clients_wait_while_there_is_no_leader() -> Result<()> {
             ensure!(event == Event::Closed, "{version}: {event:?}");
             Ok(())
         };
-        // The first clients come while the node still hears its leader, the others later.
+        // The first round connects while the node still believes that it has a leader, and the second after it has noticed the loss.
         for _ in 0..2 {
             try_join_all(BOTH.map(&waits)).await?;
         }
@@ -122,7 +122,7 @@ fn clients_wait_while_there_is_no_leader() -> Result<()> {
         }
         match client.next(Duration::from_secs(30)).await? {
             Event::Packet(Packet::ConnAck { code: 0, .. }) => client.ping().await,
-            // The cluster took longer than clients wait.
+            // The majority took longer to return than a CONNECT may wait, so connect again.
             Event::Closed => Client::connect(cluster.address(0), &connect).await?.ping().await,
             other => anyhow::bail!("in place of CONNACK: {other:?}"),
         }

@@ -68,7 +68,7 @@ fn a_node_that_is_told_to_stop_says_goodbye_and_hands_over() -> Result<()> {
             "the handshake was not kept"
         );
 
-        // It is still a member: the status misses it, and it returns under its old identity.
+        // The stopped node is still listed as a member, and rejoins under its old identity.
         let status = cluster.status_from(next).await?;
         ensure!(status.len() == 3, "{} members are left of 3", status.len());
         cluster.restart(leader)?;
@@ -77,9 +77,9 @@ fn a_node_that_is_told_to_stop_says_goodbye_and_hands_over() -> Result<()> {
     })
 }
 
-/// One after another, as for an upgrade: no acknowledged message and no member is lost.
+/// Stops and restarts each node in turn, as for an upgrade. A QoS 2 publisher keeps going, and the cluster ends up healthy.
 #[test]
-fn nodes_are_restarted_one_after_another() -> Result<()> {
+fn cluster_keeps_serving_during_a_rolling_restart() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let publisher = Publisher::new(Connect::kept(Version::V311, unique("load")));
@@ -105,7 +105,7 @@ fn nodes_are_restarted_one_after_another() -> Result<()> {
     })
 }
 
-/// A second signal does not wait for balancers, clients or the disk.
+/// A second SIGTERM ends the node without waiting for load balancers, clients or the disk.
 #[test]
 fn a_second_signal_ends_a_node_at_once() -> Result<()> {
     story(LIMIT, async {
@@ -153,7 +153,7 @@ fn a_drain_loses_nothing_under_load() -> Result<()> {
             Ok(told.status == 503 && told.body.contains("staying: the node is about to stop"))
         })
         .await?;
-        // Balancers that have not noticed still send clients.
+        // The draining node still accepts clients, because a load balancer may not have noticed yet.
         let late = Connect::clean(Version::V5, unique("late"));
         Client::connect_within(cluster.address(leader), &late, Duration::ZERO).await?.ping().await?;
         drain.await??.expect_code(0)?;
@@ -175,9 +175,9 @@ fn a_drain_loses_nothing_under_load() -> Result<()> {
     })
 }
 
-/// Operators set alarms on these words.
+/// A graceful stop must log neither `ERROR` nor `took over the leadership`, because operators set alarms on these words.
 #[test]
-fn an_orderly_stop_logs_no_fault() -> Result<()> {
+fn graceful_stop_logs_no_error() -> Result<()> {
     story(LIMIT, async {
         for nodes in [1, 3] {
             let mut cluster =
@@ -193,9 +193,9 @@ fn an_orderly_stop_logs_no_fault() -> Result<()> {
     })
 }
 
-/// A node that is being stopped still answers, and must not be counted on.
+/// A draining node still responds, but must not be counted towards the majority that would remain.
 #[test]
-fn no_command_takes_the_majority_away_without_force() -> Result<()> {
+fn drain_and_remove_need_force_if_the_cluster_would_lose_its_majority() -> Result<()> {
     story(LIMIT, async {
         const OPERATOR: &str = "Authorization: Bearer a-token-of-this-test-0123";
         let toml = "[http.api]\ntokens = \"../tokens\"\n".to_owned();

@@ -1,4 +1,5 @@
-//! One node is half alive. It closes its clients and says why, the others go on, and it returns by itself.
+//! Tests a node that runs but has a slow or full disk. It closes its clients and logs why, the other nodes continue, and it recovers by
+//! itself once the fault is gone.
 
 use std::fs;
 
@@ -8,7 +9,8 @@ use quartet_tests::{
     until,
 };
 
-/// `switch` has the first value at all nodes, and for a while the second at one.
+/// Injects a fault into one node (the leader if `leads`) by changing the test switch `switch` from `well` to `sick`. Checks that the node
+/// stops serving and logs `reason`, and that it recovers when the value is restored.
 async fn leaves_and_returns(switch: &str, [well, sick]: [&str; 2], leads: bool, reason: &str) -> Result<()> {
     let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
     for node in 0..3 {
@@ -47,7 +49,7 @@ async fn leaves_and_returns(switch: &str, [well, sick]: [&str; 2], leads: bool, 
 }
 
 #[test]
-fn a_follower_with_a_slow_disk() -> Result<()> {
+fn follower_with_a_slow_disk_stops_serving_until_the_disk_recovers() -> Result<()> {
     story(
         LIMIT,
         leaves_and_returns("QUARTET_TEST_SYNC_DELAY", ["0", "8000"], false, "far slower than the leader"),
@@ -55,7 +57,7 @@ fn a_follower_with_a_slow_disk() -> Result<()> {
 }
 
 #[test]
-fn a_leader_with_a_full_disk() -> Result<()> {
+fn leader_with_a_full_disk_steps_down_and_serves_again_when_space_is_freed() -> Result<()> {
     story(
         LIMIT,
         leaves_and_returns(

@@ -1,4 +1,5 @@
-//! Sessions outlive their site: a witness, a switch-over, a promotion, the fence and the way back.
+//! Tests that sessions survive the loss of a site (data centre). Covers a witness node, a planned switch-over, the promotion of a standby
+//! site, and how the old site is fenced and rejoins.
 
 mod mistakes;
 mod saved_messages;
@@ -18,7 +19,7 @@ use crate::restarts::{NEW, REPEATED, asking, id, publish_with};
 pub(crate) const EAST: (&str, &str) = ("east", "broker");
 pub(crate) const WEST: (&str, &str) = ("west", "standby");
 
-/// A cluster with the site and role of each node. Sites talk over other people's lines, so it has certificates.
+/// Starts a cluster with the given (site, role) for each node. It uses certificates, because sites communicate over untrusted networks.
 pub(crate) async fn start(places: &[(&str, &str)]) -> Result<Cluster> {
     let mut cluster = Cluster::prepare(&ClusterOptions {
         nodes: places.len(),
@@ -77,7 +78,7 @@ pub(crate) async fn promote_with_loss(cluster: &Cluster, node: usize) -> Result<
         .says(&["has everything up to", "west is the main site"])
 }
 
-/// The file that `site rejoin` names.
+/// Extracts the path of the file of saved messages from the output of `quartet site rejoin`.
 pub(crate) fn saved_file(said: &Finished) -> Result<&str> {
     said.stdout.split_whitespace().find(|word| word.ends_with(".jsonl")).context("it names the file")
 }
@@ -85,11 +86,11 @@ pub(crate) fn saved_file(said: &Finished) -> Result<&str> {
 /// A publisher and its subscriber, with the topic between them.
 struct Pair(Publisher, String, Subscriber);
 
-/// The packets that the two clients of a message read and write after its PUBLISH.
+/// The number of packets that publisher and subscriber read or write to complete both QoS 2 handshakes, after the publisher's PUBLISH.
 const STEPS: usize = 7;
 
 impl Pair {
-    /// Publishes a message, and takes so many steps of its two handshakes.
+    /// Connects both clients, publishes a QoS 2 message, and performs the first `steps` steps of its two handshakes.
     async fn begin(cluster: &Cluster, node: usize, version: Version, steps: usize) -> Result<Self> {
         let (mut publisher, topic, mut subscriber) = (
             Publisher::new(Connect::kept(version, unique("p"))),
@@ -111,7 +112,8 @@ impl Pair {
         Ok(Self(publisher, topic, subscriber))
     }
 
-    /// Finishes the handshakes, and those of a second message.
+    /// Reconnects both clients to `node`, completes the open handshakes, sends a second message, and checks the deliveries against
+    /// `expected`.
     async fn finish(self, cluster: &Cluster, node: usize, expected: Expected) -> Result<()> {
         let Self(mut publisher, topic, mut subscriber) = self;
         publisher.join_within(cluster.address(node), SOON).await?;
@@ -132,7 +134,7 @@ async fn pairs_at_each_step(cluster: &Cluster, node: usize, version: Version) ->
 }
 
 #[test]
-fn a_switch_over_finishes_handshakes_from_each_step_in_both_directions() -> Result<()> {
+fn qos_2_handshakes_at_any_step_survive_a_site_switch_over_and_the_switch_back() -> Result<()> {
     story(LIMIT, async {
         let cluster = start(&[EAST, EAST, EAST, WEST]).await?;
         status_says(&cluster, 3, &["site west (node-4): standby, 0."]).await?;
@@ -147,7 +149,7 @@ fn a_switch_over_finishes_handshakes_from_each_step_in_both_directions() -> Resu
             .says(&["no member is in the site"])?;
         for (from, site, to, version) in [(0, "west", 3, Version::V5), (3, "east", 1, Version::V311)] {
             let pairs = pairs_at_each_step(&cluster, from, version).await?;
-            // The flag loses nothing while the main site lives.
+            // While the main site is up, `--accept-loss` still performs a lossless switch-over.
             cluster
                 .run(from, &["site", "promote", site, "--accept-loss"])
                 .await?
@@ -165,7 +167,7 @@ fn a_switch_over_finishes_handshakes_from_each_step_in_both_directions() -> Resu
 }
 
 #[test]
-fn a_promotion_takes_the_newest_log_and_finishes_handshakes_from_each_step() -> Result<()> {
+fn standby_promotion_uses_the_newest_log_and_completes_open_qos_2_handshakes() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, WEST, WEST, WEST]).await?;
         cluster.kill(1)?;
@@ -184,10 +186,10 @@ fn a_promotion_takes_the_newest_log_and_finishes_handshakes_from_each_step() -> 
         }
         promote_with_loss(&cluster, 2).await?;
         cluster.run(1, &["site", "promote", "west", "--accept-loss"]).await?.expect_code(0)?;
-        // The other two have the state and their votes.
+        // Kill the node that had the newest log. The site's other two nodes must by now have the state and be voters.
         cluster.kill(2)?;
         for (steps, pair) in pairs.into_iter().enumerate() {
-            // A PUBLISH that is sent again could be a new one.
+            // If the publisher had not read its PUBREC, its resent PUBLISH may count as a new message after the promotion.
             pair.finish(
                 &cluster,
                 1,
@@ -200,7 +202,7 @@ fn a_promotion_takes_the_newest_log_and_finishes_handshakes_from_each_step() -> 
 }
 
 #[test]
-fn the_old_site_is_fenced_and_returns_with_its_messages() -> Result<()> {
+fn old_main_site_is_fenced_and_saves_its_unreplicated_messages_when_it_rejoins() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, EAST, EAST, WEST]).await?;
         let Pair(mut publisher, topic, mut subscriber) = Pair::begin(&cluster, 0, Version::V5, STEPS).await?;
@@ -211,12 +213,12 @@ fn the_old_site_is_fenced_and_returns_with_its_messages() -> Result<()> {
             publisher.publish(&topic, numbered("p", number, 0), 2).await?;
         }
         publisher.finish_down_to(0).await?;
-        // The subscriber holds an identifier of which the standby knows nothing.
+        // Leave the subscriber with an open QoS 2 handshake that was never replicated to the standby.
         let held = subscriber.read().await?;
         subscriber.answer(held).await?;
         status_says(&cluster, 0, &["a standby site is behind"]).await?;
 
-        // Two nodes are only out of reach, and will go on as a majority.
+        // Two nodes of the main site are only paused, so they will still form a majority when they resume.
         cluster.kill(2)?;
         cluster.pause(0).await?;
         cluster.pause(1).await?;
@@ -233,7 +235,7 @@ fn the_old_site_is_fenced_and_returns_with_its_messages() -> Result<()> {
             ensure!(cluster.fails(node).await?.contains("is fenced"));
         }
 
-        // The fence holds without the new site.
+        // The old site stays fenced after a restart, even while the new main site is down.
         cluster.kill(3)?;
         cluster.restart(0)?;
         ensure!(cluster.fails(0).await?.contains("is fenced"));
@@ -261,7 +263,7 @@ fn the_old_site_is_fenced_and_returns_with_its_messages() -> Result<()> {
 }
 
 #[test]
-fn a_promotion_repeats_no_id_and_saved_messages_keep_their_keys() -> Result<()> {
+fn promotion_reuses_no_message_id_and_republished_messages_keep_idempotency_keys() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, WEST]).await?;
         let order = async |shop: &mut Client, key: &str| {
@@ -308,12 +310,12 @@ fn a_promotion_repeats_no_id_and_saved_messages_keep_their_keys() -> Result<()> 
 }
 
 #[test]
-fn a_backup_that_is_restored_for_a_drill_fences_nobody() -> Result<()> {
+fn restoring_a_backup_as_a_drill_does_not_fence_the_live_cluster() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, EAST, EAST, WEST]).await?;
         let backup = cluster.directory().join("backup").display().to_string();
         cluster.run(0, &["backup", "create", &backup]).await?.expect_code(0)?;
-        // The worst place for a drill: the machine of a member, with its configuration.
+        // Rehearse the restore in the riskiest place: on the machine of a cluster member, with that member's configuration.
         cluster.kill(0)?;
         fs::remove_dir_all(cluster.data_directory(0))?;
         cluster.pause(1).await?;
@@ -329,7 +331,7 @@ fn a_backup_that_is_restored_for_a_drill_fences_nobody() -> Result<()> {
 }
 
 #[test]
-fn either_room_may_be_lost_and_the_witness_hands_the_leadership_on() -> Result<()> {
+fn with_a_witness_either_site_may_fail_and_the_witness_passes_leadership_to_a_broker() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[("a", "broker"), ("b", "broker"), ("c", "witness")]).await?;
         status_says(&cluster, 2, &["site a (node-1): may be lost", "site b (node-2): may be lost"]).await?;
@@ -338,7 +340,7 @@ fn either_room_may_be_lost_and_the_witness_hands_the_leadership_on() -> Result<(
         traffic.load(rooms, Publisher::new(Connect::kept(Version::V5, unique("p"))), 2);
         cluster.kill(1)?;
         traffic.goes_on(50).await?;
-        // Only the witness has the newest log now, so it has to win.
+        // After this kill, only the witness has the newest log, so it must win the election and then hand over to the restarted broker.
         cluster.kill(0)?;
         cluster.restart(1)?;
         cluster.metric_becomes(1, "quartet_raft_is_leader", 1).await?;
@@ -352,7 +354,7 @@ fn either_room_may_be_lost_and_the_witness_hands_the_leadership_on() -> Result<(
 }
 
 #[test]
-fn a_standby_with_a_full_disk_holds_up_nobody_and_is_not_switched_to() -> Result<()> {
+fn standby_with_a_full_disk_does_not_block_the_main_site_and_cannot_be_promoted() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, WEST]).await?;
         let room = cluster.directory().join("room");
@@ -371,7 +373,7 @@ fn a_standby_with_a_full_disk_holds_up_nobody_and_is_not_switched_to() -> Result
 }
 
 #[test]
-fn a_running_cluster_gets_sites_and_a_standby() -> Result<()> {
+fn existing_cluster_can_be_given_site_names_and_a_standby_site() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start_with(ClusterOptions {
             nodes: 1,
@@ -399,7 +401,7 @@ fn a_running_cluster_gets_sites_and_a_standby() -> Result<()> {
 }
 
 #[test]
-fn init_writes_both_layouts_and_refuses_those_that_protect_nothing() -> Result<()> {
+fn init_writes_witness_and_standby_layouts_and_rejects_unsafe_ones() -> Result<()> {
     story(LIMIT, async {
         let root = tempfile::tempdir()?;
         let init = async |into: &str, flags: &str| {
@@ -437,7 +439,7 @@ fn init_writes_both_layouts_and_refuses_those_that_protect_nothing() -> Result<(
 }
 
 #[test]
-fn behind_a_balancer_no_message_is_missing_when_a_site_that_was_cut_off_has_returned() -> Result<()> {
+fn clients_of_a_balancer_lose_no_message_once_a_partitioned_site_has_rejoined() -> Result<()> {
     let root = tempfile::tempdir()?;
     let mut command = Command::new("unshare");
     command.args(["--map-root-user", "--net", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"]);

@@ -9,7 +9,8 @@ use quartet_tests::{
 };
 use tokio::time::Instant;
 
-/// A message has two commits, each with a local and a remote sync, and both may just have begun.
+/// The longest allowed gap between acknowledgements. A QoS 2 message needs two commits, each with a local and a remote sync, and each sync
+/// may have to wait for one that has just begun.
 const LONGEST: Duration = Duration::from_secs(15);
 
 async fn term(cluster: &Cluster, node: usize) -> Result<u64> {
@@ -50,7 +51,7 @@ fn disks_that_are_slow_to_sync_serve() -> Result<()> {
 
 /// Each step of an election syncs a vote, which takes longer than the election timeout.
 #[test]
-fn disks_that_are_slow_to_sync_elect_a_leader() -> Result<()> {
+fn leader_is_elected_even_if_a_disk_sync_outlasts_the_election_timeout() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
         let delays = [0, 1, 2].map(|node| cluster.node_directory(node).join("delay"));
@@ -59,7 +60,7 @@ fn disks_that_are_slow_to_sync_elect_a_leader() -> Result<()> {
             cluster.node(node).set_environment(vec![switch]);
             cluster.restart(node)?;
         }
-        // The disks of the two nodes that remain. With equal logs the first is the candidate.
+        // The sync delays of the two nodes that survive the leader. If their logs are equal, the first becomes the candidate.
         for milliseconds in [["1000", "1000"], ["0", "1000"], ["1000", "0"]] {
             cluster.healthy().await?;
             let (leader, before) = (cluster.leader().await?, term(&cluster, 0).await?);
@@ -70,7 +71,7 @@ fn disks_that_are_slow_to_sync_elect_a_leader() -> Result<()> {
             cluster.kill(leader)?;
             cluster.node_serves(others[0]).await?;
             let elections = term(&cluster, others[0]).await? - before;
-            // A busy machine may cost one more.
+            // One election should be enough, but a busy machine may need a second.
             ensure!(elections <= 2, "{elections} elections with syncs of {milliseconds:?} ms");
             delays.iter().try_for_each(|delay| fs::write(delay, "0"))?;
             cluster.restart(leader)?;

@@ -1,4 +1,4 @@
-//! `quartet pub` and `sub` with keys and ids.
+//! Tests `quartet pub` with idempotency keys, and `quartet sub` with message ids.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Finished, LIMIT, quartet, story};
@@ -11,7 +11,7 @@ async fn client(plant: &Plant, words: &str) -> Result<Finished> {
 }
 
 #[test]
-fn pub_repeats_nothing_and_sub_takes_only_what_it_prints() -> Result<()> {
+fn pub_with_a_key_publishes_once_and_sub_consumes_only_the_jobs_that_it_prints() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         plant.run("queue add jobs --filter jobs/# --attempts 1").await?;

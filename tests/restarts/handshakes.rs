@@ -1,4 +1,5 @@
-//! Unchanged programs at QoS 2: they lose little, block nothing, and are named.
+//! Tests ordinary QoS 2 clients that restart and forget their open handshakes. They lose few messages, block no delivery, and are reported
+//! to operators.
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{AckKind, Client, Connect, LIMIT, Packet, Version, frame, story, until};
@@ -11,7 +12,8 @@ async fn backlog(plant: &Plant, topic: &str, count: usize) -> Result<()> {
     publish(plant, (0..count).map(|number| (topic.to_owned(), number.to_string()))).await
 }
 
-/// Answers so many messages with PUBREC, as paho does at once, and reads their PUBRELs. Returns their identifiers.
+/// Answers each PUBLISH with PUBREC at once, as paho does, until `count` PUBRELs have arrived. Sends no PUBCOMP, and returns the packet
+/// identifiers.
 async fn hold(client: &mut Client, count: usize) -> Result<Vec<u16>> {
     let mut released = Vec::new();
     while released.len() < count {
@@ -25,7 +27,7 @@ async fn hold(client: &mut Client, count: usize) -> Result<Vec<u16>> {
 }
 
 #[test]
-fn readers_that_acknowledge_in_batches_get_everything() -> Result<()> {
+fn subscriber_that_batches_its_qos_2_acknowledgements_gets_every_message() -> Result<()> {
     story(LIMIT, async {
         let (plant, connect) = (Plant::start().await?, Connect::kept(Version::V311, "reader"));
         plant.connect(1, &connect).await?.subscribe(1, &[("orders", 2)]).await?;
@@ -39,13 +41,13 @@ fn readers_that_acknowledge_in_batches_get_everything() -> Result<()> {
             batch.extend(frame::pubrec(message.id.context("QoS 0")?));
         }
         reader.send(&batch).await?;
-        // From now on it answers each PUBLISH at once, and no PUBREL.
+        // From now on the subscriber answers each PUBLISH at once, but never sends PUBCOMP.
         hold(&mut reader, 1000).await.map(drop)
     })
 }
 
 #[test]
-fn forgotten_handshakes_block_nothing_and_a_client_that_is_stuck_is_named() -> Result<()> {
+fn unanswered_old_pubrels_block_only_at_receive_maximum_and_the_client_is_reported() -> Result<()> {
     story(2 * LIMIT, async {
         let (plant, connect) = (Plant::start().await?, Connect::kept(Version::V5, "reader"));
         plant.run("settings set maximum_inflight=3").await?;
@@ -81,7 +83,7 @@ fn forgotten_handshakes_block_nothing_and_a_client_that_is_stuck_is_named() -> R
 }
 
 #[test]
-fn jobs_in_doubt_are_listed_and_repeated_only_when_asked_for() -> Result<()> {
+fn jobs_completed_after_a_reconnect_are_listed_as_in_doubt_and_retried_on_request() -> Result<()> {
     story(LIMIT, async {
         let (mut plant, connect) = (Plant::start().await?, Connect::kept(Version::V5, "worker"));
         plant.run("queue add jobs --filter jobs").await?;
@@ -93,7 +95,7 @@ fn jobs_in_doubt_are_listed_and_repeated_only_when_asked_for() -> Result<()> {
         worker.send(&Vec::from_iter(forgotten.into_iter().flat_map(frame::pubcomp))).await?;
         let in_doubt = "quartet_work_queue_jobs_in_doubt{work_queue=\"jobs\"}";
         plant.cluster.metric_becomes(0, in_doubt, 3).await?;
-        // A backup makes a checkpoint, so that the restart reads the list from rows.
+        // A backup forces a checkpoint, so that the restart loads the jobs in doubt from the stored state and not from the log.
         plant.run(&format!("backup create {}", plant.cluster.directory().join("backup").display())).await?;
         plant.cluster.kill_all()?;
         plant.cluster.restart_all().await?;
@@ -126,14 +128,14 @@ fn jobs_in_doubt_are_listed_and_repeated_only_when_asked_for() -> Result<()> {
 }
 
 #[test]
-fn forgotten_handshakes_and_jobs_in_doubt_have_their_bounds() -> Result<()> {
+fn numbers_of_unanswered_old_pubrels_and_of_jobs_in_doubt_are_capped() -> Result<()> {
     story(2 * LIMIT, async {
         let (plant, connect) = (Plant::start().await?, Connect::kept(Version::V311, "worker"));
         plant.run("queue add jobs --filter jobs --window 1024").await?;
         backlog(&plant, "jobs", 10 * 1024).await?;
         let (mut worker, mut forgotten) = (plant.connect(0, &connect).await?, Vec::new());
         worker.subscribe(1, &[("$queue/jobs", 2)]).await?;
-        // 8,192 take no place, and the next ones fill the window.
+        // Up to 8,192 handshakes left open by earlier connections use no in-flight slot. The next 1,024 fill the window.
         for crashes in 1..=9 {
             forgotten = hold(&mut worker, crashes * 1024).await?;
             worker = plant.connect(0, &connect).await?;

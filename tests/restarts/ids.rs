@@ -1,4 +1,4 @@
-//! The ids of messages.
+//! Tests the `message-id` user property that the broker assigns, by which consumers can detect duplicates.
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, frame, quartet, story};
@@ -13,7 +13,7 @@ async fn reader(cluster: &Cluster, client_id: &str, filter: &str) -> Result<Clie
 }
 
 #[test]
-fn a_message_has_one_id_wherever_it_goes_and_its_dead_letter_has_another() -> Result<()> {
+fn message_id_is_the_same_for_all_receivers_and_a_dead_letter_gets_a_new_one() -> Result<()> {
     story(LIMIT, async {
         let mut plant = Plant::start().await?;
         plant.run("stream add history --filter orders/#").await?;
@@ -52,7 +52,7 @@ fn a_message_has_one_id_wherever_it_goes_and_its_dead_letter_has_another() -> Re
 }
 
 #[test]
-fn a_restored_cluster_keeps_the_ids_of_its_backup_and_repeats_no_other() -> Result<()> {
+fn restored_cluster_keeps_the_backups_message_ids_and_never_reuses_an_id() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let mut first = reader(&plant.cluster, "books", "orders/#").await?;
@@ -83,7 +83,7 @@ fn a_restored_cluster_keeps_the_ids_of_its_backup_and_repeats_no_other() -> Resu
 }
 
 #[test]
-fn a_forwarded_message_has_only_the_position_of_its_new_stream() -> Result<()> {
+fn stream_replaces_a_stale_stream_position_property_with_its_own() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         plant.run("stream add copies --filter copies/#").await?;

@@ -12,7 +12,7 @@ async fn keyed(client: &mut Client, topic: &str, payload: &str, key: &str) -> Re
     publish_with(client, topic, payload, &[("idempotency-key", key)]).await
 }
 
-/// The payloads that come before the marker.
+/// Publishes a marker, and returns the messages that `reader` gets before it, each as `topic payload`.
 async fn before_marker(publisher: &mut Client, reader: &mut Client) -> Result<Vec<String>> {
     publisher.publish("orders/marker", "marker", 1, 9).await?;
     let mut payloads = Vec::new();
@@ -26,14 +26,14 @@ async fn before_marker(publisher: &mut Client, reader: &mut Client) -> Result<Ve
 }
 
 #[test]
-fn a_repeat_is_known_at_any_node_after_a_restart_and_after_a_restore() -> Result<()> {
+fn repeated_idempotency_key_is_detected_on_any_node_after_a_restart_or_restore() -> Result<()> {
     story(LIMIT, async {
         let mut plant = Plant::start().await?;
         plant.connect(0, &asking("reader")).await?.subscribe(1, &[("orders/#", 1)]).await?;
         let mut first = plant.connect(0, &asking("first")).await?;
         ensure!(values(first.connack().context("no CONNACK")?.properties(), "idempotency-key") == ["true"]);
         ensure!(keyed(&mut first, "orders/1", "stored", "a").await? == NEW);
-        // A backup makes a checkpoint. So one key is read from rows, and one from the log.
+        // A backup forces a checkpoint. After the restart, key `a` therefore comes from the stored state, and key `b` from the log.
         let file = plant.cluster.directory().join("backup").display().to_string();
         plant.run(&format!("backup create {file}")).await?;
         let mut old = plant.connect(1, &Connect::clean(Version::V311, "old")).await?;
@@ -70,7 +70,7 @@ fn a_repeat_is_known_at_any_node_after_a_restart_and_after_a_restore() -> Result
 }
 
 #[test]
-fn the_acl_judges_the_inner_topic_and_a_refusal_keeps_the_key_free() -> Result<()> {
+fn acl_checks_the_topic_after_the_once_prefix_and_a_denial_leaves_the_key_unused() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let file = plant.cluster.directory().join("acl");
@@ -101,7 +101,7 @@ fn the_acl_judges_the_inner_topic_and_a_refusal_keeps_the_key_free() -> Result<(
 }
 
 #[test]
-fn a_full_table_refuses_and_says_so_until_it_has_room() -> Result<()> {
+fn full_idempotency_key_table_rejects_new_keys_until_its_limit_is_raised() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         plant.run("settings set idempotency_key_memory=1KB").await?;
@@ -136,7 +136,7 @@ fn a_full_table_refuses_and_says_so_until_it_has_room() -> Result<()> {
 }
 
 #[test]
-fn a_link_gives_each_keyed_message_a_key_of_its_own() -> Result<()> {
+fn mqtt_link_forwards_each_keyed_message_with_a_new_unique_idempotency_key() -> Result<()> {
     story(LIMIT, async {
         let (near, far) = (Plant::start().await?, Plant::start().await?);
         let mut reader = far.connect(0, &asking("reader")).await?;
@@ -175,7 +175,7 @@ pub(crate) const POSTED: &str = r#"{"repeated":false}"#;
 pub(crate) const POSTED_BEFORE: &str = r#"{"repeated":true}"#;
 
 #[test]
-fn over_http_only_topic_and_payload_count_and_a_new_user_has_new_keys() -> Result<()> {
+fn http_key_repeat_compares_topic_and_payload_and_a_recreated_user_starts_afresh() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let (cluster, login) = (&plant.cluster, format!("shop:{}", plant.run("user add shop").await?));

@@ -1,4 +1,5 @@
-//! Programs that restart (docs/restarts.md). The rules are in `crates/core/broker/scripts/restarts`, and `load/chaos.rs` kills programs too.
+//! Tests how client programs restart without losing or duplicating messages (docs/restarts.md). The detailed rules are tested in
+//! `crates/core/broker/scripts/restarts`, and `load/chaos.rs` kills such programs too.
 
 mod commands;
 mod handshakes;
@@ -9,7 +10,7 @@ mod shop;
 use anyhow::{Context, Result, bail};
 use quartet_tests::{Client, Connect, Packet, Property, PropertyValue, Publish, Version, frame};
 
-/// A client of MQTT 5.0 that asks for keys and ids.
+/// Returns an MQTT 5.0 CONNECT with a persistent session, which opts in to idempotency keys and message ids.
 pub(crate) fn asking(client_id: &str) -> Connect {
     let more_properties =
         [frame::pair("message-id", "true"), frame::pair("idempotency-key", "true")].concat();
@@ -31,7 +32,8 @@ pub(crate) fn id(message: &Publish) -> Result<String> {
         .to_owned())
 }
 
-/// Publishes at QoS 1 with user properties. Returns the code of PUBACK, 0 for any success, and whether that says `repeated`.
+/// Publishes at QoS 1 with the user properties `pairs`. Returns the PUBACK's reason code (0 for any success), and whether the PUBACK marks
+/// the message as `repeated`.
 pub(crate) async fn publish_with(
     client: &mut Client,
     topic: &str,

@@ -1,16 +1,17 @@
-//! The table "Mistakes and interruptions" of docs/sites.md, and the layout after a switch-over.
+//! Tests the recovery from each case in the table "Mistakes and interruptions" of docs/sites.md, and which nodes vote after a switch-over
+//! between sites.
 
 use super::*;
 
 const ROOMS: [(&str, &str); 4] = [("a", "broker"), ("b", "broker"), ("office", "witness"), WEST];
 
-/// Runs a command that has to succeed.
+/// Runs the `quartet` command `words` with the configuration of `node`, and fails unless it exits with 0.
 pub(super) async fn run(cluster: &Cluster, node: usize, words: &str) -> Result<Finished> {
     on_machine(cluster, node, &Vec::from_iter(words.split(' '))).await?.expect_code(0)
 }
 
 #[test]
-fn an_unused_promotion_yields_and_its_nodes_stand_by_again() -> Result<()> {
+fn promoted_site_that_served_no_client_reverts_to_standby_when_the_main_returns() -> Result<()> {
     story(LIMIT, async {
         let cluster = start(&[EAST, WEST, WEST, WEST]).await?;
         let pair = Pair::begin(&cluster, 0, Version::V5, 1).await?;
@@ -25,7 +26,7 @@ fn an_unused_promotion_yields_and_its_nodes_stand_by_again() -> Result<()> {
 }
 
 #[test]
-fn a_used_promotion_is_taken_back_with_the_messages_of_both_sites() -> Result<()> {
+fn promotion_that_served_clients_can_be_undone_keeping_the_messages_of_both_sites() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, WEST]).await?;
         let Pair(mut publisher, topic, mut subscriber) = Pair::begin(&cluster, 0, Version::V5, STEPS).await?;
@@ -62,7 +63,7 @@ fn a_used_promotion_is_taken_back_with_the_messages_of_both_sites() -> Result<()
 }
 
 #[test]
-fn a_node_that_died_while_it_took_over_joins_the_second_promotion() -> Result<()> {
+fn node_that_died_during_its_promotion_joins_the_node_promoted_after_it() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, WEST, WEST]).await?;
         let pair = Pair::begin(&cluster, 0, Version::V5, 1).await?;
@@ -91,7 +92,7 @@ fn a_node_that_died_while_it_took_over_joins_the_second_promotion() -> Result<()
 }
 
 #[test]
-fn a_promotion_takes_the_log_of_a_witness_and_the_rooms_get_their_votes_back() -> Result<()> {
+fn promotion_uses_the_witness_log_and_switching_back_restores_the_old_voters() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&ROOMS).await?;
         cluster.kill(3)?;
@@ -114,7 +115,7 @@ fn a_promotion_takes_the_log_of_a_witness_and_the_rooms_get_their_votes_back() -
 }
 
 #[test]
-fn a_switch_over_needs_the_secrets_and_goes_on_without_a_dead_node() -> Result<()> {
+fn switch_over_requires_link_secrets_on_the_standby_and_can_exclude_a_dead_node() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, WEST, WEST, WEST]).await?;
         run(
@@ -139,7 +140,7 @@ fn a_switch_over_needs_the_secrets_and_goes_on_without_a_dead_node() -> Result<(
 }
 
 #[test]
-fn the_lag_outlasts_a_restart_and_empty_disks_form_no_cluster_beside_a_standby() -> Result<()> {
+fn standby_lag_is_reported_after_a_restart_and_a_wiped_main_forms_no_new_cluster() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = slow_line::with_joining_standby().await?;
         cluster.add(1).await?;
@@ -171,7 +172,7 @@ fn the_lag_outlasts_a_restart_and_empty_disks_form_no_cluster_beside_a_standby()
 }
 
 #[test]
-fn a_restore_on_the_standby_makes_it_the_main_site_and_a_copy_of_its_disk_does_not_start() -> Result<()> {
+fn restore_on_a_standby_makes_it_the_main_site_and_a_copied_disk_is_rejected() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, WEST]).await?;
         let backup = cluster.directory().join("backup").display().to_string();

@@ -1,11 +1,12 @@
-//! What `site rejoin` saves, and what `site publish` makes of it.
+//! Tests the recovery of data that never reached a promoted standby. `site rejoin` saves it from the old main site to a file, and `site
+//! publish` republishes that file.
 
 use quartet_tests::frame;
 
 use super::mistakes::run;
 use super::*;
 
-/// Publishes each at QoS 1: a topic, a payload, RETAIN, and its properties.
+/// Publishes each message, given as (topic, payload, RETAIN, encoded properties), at QoS 1 through `node`.
 async fn publish(cluster: &Cluster, node: usize, messages: &[(&str, &str, bool, &[u8])]) -> Result<()> {
     let mut client = Client::connect(cluster.address(node), &Connect::clean(Version::V5, "press")).await?;
     for (topic, payload, retain, properties) in messages {
@@ -25,7 +26,7 @@ async fn lose_east(cluster: &mut Cluster) -> Result<Finished> {
 }
 
 #[test]
-fn a_saved_message_keeps_its_age_and_its_publisher_and_replaces_nothing_newer() -> Result<()> {
+fn republished_message_keeps_its_age_and_publisher_and_overwrites_nothing_newer() -> Result<()> {
     story(LIMIT, async {
         const EXPIRES_AT_ONCE: &[u8] = &[2, 0, 0, 0, 0];
         let mut cluster = start(&[EAST, WEST]).await?;
@@ -86,11 +87,11 @@ fn a_saved_message_keeps_its_age_and_its_publisher_and_replaces_nothing_newer() 
 }
 
 #[test]
-fn a_lost_deletion_keeps_its_place_among_saved_values_of_any_size() -> Result<()> {
+fn site_publish_replays_retained_deletions_and_large_values_in_their_order() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, WEST]).await?;
         cluster.kill(1)?;
-        // JSON takes six bytes for each of these.
+        // JSON escapes each NUL as six bytes, so this payload is very large in the file of saved messages.
         let image = "\0".repeat(900_000);
         publish(&cluster, 0, &["r/gone", "r/again"].map(|topic| (topic, "old", true, &[][..]))).await?;
         for topic in ["r/gone", "r/again"] {
@@ -107,7 +108,7 @@ fn a_lost_deletion_keeps_its_place_among_saved_values_of_any_size() -> Result<()
 }
 
 #[test]
-fn the_lost_changes_of_operators_run_as_they_are_listed() -> Result<()> {
+fn site_rejoin_lists_unreplicated_operator_changes_as_runnable_commands() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, WEST]).await?;
         cluster.kill(1)?;
@@ -154,7 +155,7 @@ fn the_lost_changes_of_operators_run_as_they_are_listed() -> Result<()> {
 }
 
 #[test]
-fn each_message_of_a_lost_batch_is_saved_with_its_key() -> Result<()> {
+fn each_message_of_an_unreplicated_http_batch_is_saved_with_its_idempotency_key() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = start(&[EAST, WEST]).await?;
         let token = format!(

@@ -1,4 +1,4 @@
-//! A standby behind a line of 256 kbit/s gets each byte once.
+//! Tests that replication to a standby over a 256 kbit/s line does not time out and send the same data again.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,10 +9,10 @@ use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
 
-/// The line needs ten seconds for it: twice as long as a silent connection lives.
+/// The payload size in bytes. It takes ten seconds to cross the slow line, twice the timeout for a silent connection.
 const PAYLOAD: usize = 320_000;
 
-/// One node in the east, and a standby that is no seed and waits to be added.
+/// Starts one broker in the site `east`, and a standby node in `west` that waits for `cluster add`.
 pub(super) async fn with_joining_standby() -> Result<Cluster> {
     let mut cluster =
         Cluster::prepare(&ClusterOptions { nodes: 1, joining: 1, ..ClusterOptions::default() })?;
@@ -27,7 +27,7 @@ pub(super) async fn with_joining_standby() -> Result<Cluster> {
     Ok(cluster)
 }
 
-/// Passes on 32 kB a second of each connection, and counts the connections that carry much.
+/// A TCP proxy to `to` that throttles each connection to 32 kB per second. Counts in `transfers` the connections that carry bulk data.
 async fn carry(listener: TcpListener, to: String, transfers: Arc<AtomicUsize>) -> Result<()> {
     loop {
         let near = listener.accept().await?.0;
@@ -50,7 +50,7 @@ async fn carry(listener: TcpListener, to: String, transfers: Arc<AtomicUsize>) -
 }
 
 #[test]
-fn a_snapshot_and_a_large_entry_each_cross_once() -> Result<()> {
+fn snapshot_and_large_entry_are_each_sent_only_once_over_a_slow_line() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = with_joining_standby().await?;
         let (listener, transfers) = (TcpListener::bind("127.0.0.1:0").await?, Arc::new(AtomicUsize::new(0)));
@@ -73,7 +73,7 @@ fn a_snapshot_and_a_large_entry_each_cross_once() -> Result<()> {
             client.receive().await
         };
         retain().await?;
-        // A recovered cluster has no log of its state.
+        // After `cluster recover` the log no longer covers the state, so the standby will need a snapshot.
         cluster.kill(0)?;
         on_machine(&cluster, 0, &["cluster", "recover", "--accept-loss"]).await?.expect_code(0)?;
         cluster.restart(0)?;
