@@ -1,4 +1,5 @@
-//! The programs of docs/restarts.md as they stand there. Each is killed twenty times, and the leader five times. They also outlive their site.
+//! Runs the example programs of docs/restarts.md (shop, worker, bookkeeper), copied verbatim. Each is killed twenty times and the leader
+//! five times, and every order must be booked once. Another test loses the whole main site.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -17,7 +18,7 @@ const PROGRAMS: [&str; 3] = ["shop", "worker", "bookkeeper"];
 const ROUNDS: u64 = 20;
 
 #[test]
-fn in_python_no_order_is_lost_or_doubled() -> Result<()> {
+fn python_shop_example_books_each_order_once_although_its_programs_are_killed() -> Result<()> {
     story(3 * LIMIT, async { sell(&installed("python").await?, "py").await })
 }
 
@@ -67,7 +68,7 @@ async fn sell(interpreter: &str, ending: &str) -> Result<()> {
     }
     let orders = ROUNDS * each_round;
     has_booked(orders).await?;
-    // After this nothing is on its way, so no invoice can still come twice.
+    // Wait until no message is in flight or queued, so that no duplicate invoice can arrive after the check.
     until("the outbox is empty", || async {
         Ok(sql(home, "shop", "SELECT count(*) FROM outbox").await? == 0)
     })
@@ -82,7 +83,7 @@ async fn sell(interpreter: &str, ending: &str) -> Result<()> {
 }
 
 #[test]
-fn across_a_lost_site_and_the_way_back_each_order_is_booked_once() -> Result<()> {
+fn each_order_is_booked_once_across_a_site_failover_and_the_switch_back() -> Result<()> {
     story(2 * LIMIT, async {
         const EACH: u64 = 100;
         let (mut cluster, home, python) =
@@ -109,7 +110,8 @@ fn across_a_lost_site_and_the_way_back_each_order_is_booked_once() -> Result<()>
             until("the outbox is empty", is_sent).await
         };
         let _programs = [start("shop")?, start("bookkeeper")?];
-        // The standby has the first orders and not their invoices. It lacks the second ones, which are booked, and the third, which are not.
+        // Set up three batches of orders before the main site is lost. The standby has the first, but not its invoices. It lacks the
+        // second, which is booked, and the third, which is not.
         sell(0).await?;
         sites::has_caught_up(&cluster, 1).await?;
         cluster.kill(1)?;
@@ -181,7 +183,7 @@ async fn sql(home: &Path, database: &str, statement: &str) -> Result<u64> {
     Ok(String::from_utf8(said)?.trim().parse()?)
 }
 
-/// Gives each connection to the next node, and returns its port.
+/// Starts a round-robin TCP load balancer in front of `nodes`, and returns the port on which it listens.
 async fn balance(nodes: Vec<SocketAddr>) -> Result<u16> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let port = listener.local_addr()?.port();

@@ -1,7 +1,7 @@
 //! The ACL over real sockets: it is loaded through one node, and all nodes apply it to every kind of message.
 //!
-//! `crates/core/acl` tests the rules, `crates/core/broker/scripts/access` the state's questions. These tests check that
-//! nothing denied leaves a socket.
+//! `crates/core/acl` tests the rules, and `crates/core/broker/scripts/access` tests where the state machine checks them. These tests check
+//! that no denied message reaches a client.
 
 use std::fs;
 
@@ -11,12 +11,12 @@ use quartet_tests::{
     Will, eventually, frame, story, until,
 };
 
-/// `quartet acl …` against one node.
+/// Runs `quartet acl` with the arguments `words` against `node`.
 async fn acl(cluster: &Cluster, node: usize, words: &[&str]) -> Result<Finished> {
     cluster.run(node, &[&["acl"], words].concat()).await
 }
 
-/// Loads a list through the first node.
+/// Loads `text` as the cluster's ACL, through node 0.
 async fn load(cluster: &Cluster, text: &str) -> Result<Finished> {
     let file = cluster.directory().join("acl");
     fs::write(&file, text)?;
@@ -28,7 +28,7 @@ async fn come(cluster: &Cluster, node: usize, id: &str) -> Result<Client> {
     Client::connect(cluster.address(node), &Connect::clean(Version::V5, id)).await
 }
 
-/// Publishes, and returns the code of the first answer.
+/// Publishes at QoS 1 or 2, and returns the reason code of the PUBACK or PUBREC.
 async fn publish(client: &mut Client, topic: &str, qos: u8, id: u16) -> Result<u8> {
     client.send(&frame::publish(client.version(), topic, topic, qos, Some(id), false)).await?;
     client.receive_ack(if qos == 1 { AckKind::PubAck } else { AckKind::PubRec }, id).await
@@ -41,10 +41,9 @@ async fn gets(client: &mut Client, topic: &str) -> Result<()> {
     Ok(())
 }
 
-/// `#` and `+` over a denial, `$share` before a denied topic, QoS 0, retained messages, wills, and names that contain
-/// wildcards.
+/// Tries to get around the ACL with wildcard filters, `$share`, QoS 0, retained messages, wills, and client ids that contain wildcards.
 #[test]
-fn nothing_denied_leaves_or_enters() -> Result<()> {
+fn messages_denied_by_the_acl_are_neither_accepted_nor_delivered() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let mut before = come(&cluster, 1, "publisher").await?;
@@ -64,7 +63,7 @@ fn nothing_denied_leaves_or_enters() -> Result<()> {
         .await?;
         ensure!(said.stdout.contains("+ deny client reader receive secret/#"), "{said:?}");
 
-        // Each filter is decided by itself; a shared one only if everything that it matches is allowed.
+        // Each filter gets its own decision. A shared subscription is granted only if every topic that it matches is allowed.
         let mut reader = come(&cluster, 1, "reader").await?;
         let filters =
             [("#", 2), ("secret/+", 2), ("$share/g/secret", 2), ("$share/g/#", 2), ("$share/g/open/#", 2)];
@@ -96,12 +95,12 @@ fn nothing_denied_leaves_or_enters() -> Result<()> {
         old.publish("open/x", "", 1, 1).await?;
         old.publish("open/x", "", 2, 2).await?;
         cluster.run(2, &["settings", "set", "when_publish_denied=close"]).await?.expect_code(0)?;
-        // The leader has answered. A CONNACK shows that this node has the setting too.
+        // So far only the leader is known to have the new setting. A CONNACK from node 2 shows that it has applied it too.
         cluster.node_serves(2).await?;
         old.send(&frame::publish(Version::V311, "open/x", "", 1, Some(3), false)).await?;
         old.closed().await?;
 
-        // A name stands for one level only.
+        // A client id substituted for `%c` matches one literal level only, even if it contains `+`, `#` or `/`.
         for name in ["+", "#", "a/b"] {
             let mut client = come(&cluster, 1, name).await?;
             ensure!(publish(&mut client, "own/a/b", 1, 1).await? == 0x87, "{name} publishes");
@@ -122,10 +121,10 @@ fn nothing_denied_leaves_or_enters() -> Result<()> {
     })
 }
 
-/// Rights are removed while messages are live, queued, and in flight at QoS 2; a will was allowed at its CONNECT. When
-/// the rights return, the session still has its subscriptions. The list has Mosquitto's format.
+/// Revokes rights while messages are live, queued and in flight at QoS 2, and after a will was accepted at CONNECT. When the rights are
+/// restored, the session still has its subscriptions. The ACL is in Mosquitto's format.
 #[test]
-fn revoked_while_a_session_lasts() -> Result<()> {
+fn revoked_acl_rights_stop_queued_inflight_and_will_messages_of_existing_sessions() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let all = "pattern readwrite #\n";
@@ -142,7 +141,7 @@ fn revoked_while_a_session_lasts() -> Result<()> {
         let begun = subscriber.receive_publish().await?;
         ensure!(begun.payload == b"under way" && begun.qos == 2, "{begun}");
         subscriber.reset()?;
-        // Until the publisher's node has noticed, messages are in flight too.
+        // Wait until the cluster knows that bob is offline. Otherwise the next messages would be in flight, not queued.
         until("bob is away", || async {
             Ok(cluster
                 .run(1, &["session", "show", "bob"])
@@ -159,7 +158,7 @@ fn revoked_while_a_session_lasts() -> Result<()> {
         ann.reset()?;
         let mut subscriber = Client::connect(cluster.address(0), &bob).await?;
         ensure!(subscriber.session_present(), "the session is gone");
-        // The handshake ends without its message: the client can answer this whether it has the message or not.
+        // The broker sends PUBREL instead of resending the denied message. A client can answer that whether or not it got the message.
         let id = begun.id.unwrap_or_default();
         subscriber.receive_ack(AckKind::PubRel, id).await?;
         subscriber.send(&frame::pubcomp(id)).await?;
@@ -176,10 +175,10 @@ fn revoked_while_a_session_lasts() -> Result<()> {
     })
 }
 
-/// Lists from the command line and from a file: the last change wins, a faulty file changes nothing, a restart is no
-/// change.
+/// The ACL can come from the command line or from a file, and the latest change wins. An invalid file changes nothing, and a restart does
+/// not reapply the file.
 #[test]
-fn the_last_change_wins() -> Result<()> {
+fn latest_acl_change_wins_whether_from_the_file_or_the_command_line() -> Result<()> {
     story(LIMIT, async {
         let toml = "[access]\nfile = \"acl\"\n".to_owned();
         let options = ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() };
@@ -214,7 +213,7 @@ fn the_last_change_wins() -> Result<()> {
     })
 }
 
-/// Waits until `quartet acl show` prints this.
+/// Waits until `quartet acl show` prints exactly `text`.
 async fn in_force(cluster: &Cluster, text: &str) -> Result<()> {
     eventually(&format!("{text:?} is in force"), SOON, || async {
         let shown = acl(cluster, 0, &["show"]).await?.expect_code(0)?;
@@ -223,9 +222,10 @@ async fn in_force(cluster: &Cluster, text: &str) -> Result<()> {
     .await
 }
 
-/// A node with the listener's key and the settings that an import gives it.
+/// Configures a node as an import from Mosquitto does: user names serve as client ids, denied wills are dropped, and denied subscriptions
+/// are granted but filtered.
 #[test]
-fn devices_are_treated_as_at_mosquitto() -> Result<()> {
+fn mosquitto_compatible_settings_drop_denied_wills_and_filter_denied_subscriptions() -> Result<()> {
     story(LIMIT, async {
         let own = Loopback::take()?;
         let named = own.port(1883);
@@ -244,7 +244,7 @@ fn devices_are_treated_as_at_mosquitto() -> Result<()> {
             Client::connect(named, &connect).await
         };
 
-        // Both call themselves `pump`, and the wills of both are denied.
+        // Both devices send the client id `pump`, which their user names replace. The ACL denies both wills.
         let mut pump = device("pump", "$SYS/pump").await?;
         let mut fan = device("fan", "wills/fan").await?;
         cluster.logs(0, &["fan", "will is going to be dropped"]).await?;

@@ -1,5 +1,5 @@
-//! An ACL file protects from the first client on: in a new cluster, also if only one node names it; after a
-//! restart; and on a node that joins. A faulty file stops the start, or leaves the list in force.
+//! Tests that an ACL file is enforced from the very first client: in a new cluster (even if only one node configures it), after a restart,
+//! and on a joining node. An invalid file prevents startup, or on a running node leaves the current ACL in force.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -40,7 +40,7 @@ impl Knocking {
         Self { refused, let_in, task }
     }
 
-    /// Waits until a list has refused it, and checks that no message was accepted before.
+    /// Waits until the ACL has denied one of this client's messages, and checks that none was ever accepted.
     async fn was_never_let_in(self) -> Result<()> {
         until("a list refuses", || async { Ok(self.refused.load(Ordering::Relaxed) > 0) }).await?;
         self.task.abort();
@@ -58,12 +58,12 @@ async fn publish(address: SocketAddr, topic: &str) -> Result<u8> {
 }
 
 #[test]
-fn nobody_is_served_before_the_list_is_in_force() -> Result<()> {
+fn no_client_is_served_before_the_acl_file_is_in_force() -> Result<()> {
     story(LIMIT, async {
         let options = ClusterOptions { nodes: 3, joining: 1, ..ClusterOptions::default() };
         let mut cluster = Cluster::prepare(&options)?;
         let file = |node: usize, cluster: &Cluster| cluster.node_directory(node).join("acl");
-        // Neither the first seed nor the last one names the file.
+        // Only the middle one of the three seed nodes configures the ACL file.
         cluster.configure(1, NAMES_IT)?;
         fs::write(file(1, &cluster), "allow everyone all first/#\n")?;
         let knocking: Vec<Knocking> =
@@ -84,7 +84,7 @@ fn nobody_is_served_before_the_list_is_in_force() -> Result<()> {
         cluster.restart(1)?;
         knocking.was_never_let_in().await?;
 
-        // The file of a node that joins is merely there. Its edit counts.
+        // A joining node's ACL file does not replace the cluster's ACL. Only a later edit of that file does.
         cluster.configure(3, NAMES_IT)?;
         fs::write(file(3, &cluster), "allow everyone all first/#\n")?;
         let knocking = Knocking::at(cluster.address(3), "first/x");
@@ -95,7 +95,7 @@ fn nobody_is_served_before_the_list_is_in_force() -> Result<()> {
         until("the edit is in force", || async { Ok(publish(cluster.address(1), "third/x").await? < 0x80) })
             .await?;
 
-        // A restart is no change, even if another node's file has other rules.
+        // A restart does not reapply the node's unchanged ACL file, although another node's file has since replaced those rules.
         cluster.kill(1)?;
         cluster.restart(1)?;
         cluster.node_serves(1).await?;
@@ -106,7 +106,7 @@ fn nobody_is_served_before_the_list_is_in_force() -> Result<()> {
 }
 
 #[test]
-fn a_file_that_cannot_be_used_stops_a_start_or_keeps_the_list() -> Result<()> {
+fn unusable_acl_file_prevents_startup_and_on_reload_keeps_the_current_acl() -> Result<()> {
     story(LIMIT, async {
         let options = ClusterOptions { nodes: 1, toml: NAMES_IT.to_owned(), ..ClusterOptions::default() };
         let mut cluster = Cluster::prepare(&options)?;
@@ -131,7 +131,7 @@ fn a_file_that_cannot_be_used_stops_a_start_or_keeps_the_list() -> Result<()> {
             ensure!(!cluster.data_directory(0).join("raft-log").exists(), "something was begun");
         }
 
-        // Saved as Windows does it.
+        // A file saved on Windows, with a byte order mark and CRLF line endings, is accepted.
         fs::write(&file, "\u{feff}user ann\r\ntopic\tread\ta/#\r\n")?;
         cluster.restart(0)?;
         cluster.serves().await?;
@@ -151,12 +151,12 @@ fn a_file_that_cannot_be_used_stops_a_start_or_keeps_the_list() -> Result<()> {
             .await?;
         ensure!(publish(cluster.address(0), "a/x").await? >= 0x80, "the list is gone with its file");
 
-        // It does not start again without its file, even if the cluster has a list.
+        // The node does not restart while its ACL file is missing, even though the cluster has an ACL.
         cluster.kill(0)?;
         let ended = quartet(["server", "--config", &config]).await?.expect_code(1)?;
         ensure!(ended.stderr.contains("acl: there is no such file"), "{ended:?}");
 
-        // A list that operators loaded after the file's last change survives a restart.
+        // An operator's ACL change that is newer than the file's last edit survives a restart.
         fs::write(&file, "user ann\ntopic\tread\ta/#\n")?;
         cluster.restart(0)?;
         cluster.serves().await?;
@@ -174,7 +174,7 @@ fn a_file_that_cannot_be_used_stops_a_start_or_keeps_the_list() -> Result<()> {
 }
 
 #[test]
-fn the_first_file_of_a_cluster_replaces_a_loaded_list() -> Result<()> {
+fn first_configured_acl_file_replaces_an_acl_loaded_by_command() -> Result<()> {
     story(LIMIT, async {
         let mut cluster =
             Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;

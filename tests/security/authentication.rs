@@ -40,9 +40,10 @@ async fn come_as(
     .await
 }
 
-/// [MQTT-4.12.0-2], [MQTT-4.12.0-3], [MQTT-4.12.0-4], [MQTT-4.12.0-5], [MQTT-4.12.1-1], [MQTT-4.12.1-2].
+/// Tests SCRAM login, re-authentication, and their rejections: [MQTT-4.12.0-2], [MQTT-4.12.0-3], [MQTT-4.12.0-4], [MQTT-4.12.0-5],
+/// [MQTT-4.12.1-1], [MQTT-4.12.1-2].
 #[test]
-fn challenge_response_and_again_on_every_node() -> Result<()> {
+fn scram_login_and_reauthentication_work_and_bind_the_session_to_its_user() -> Result<()> {
     story(LIMIT, async {
         let (_keys, toml) = scram::users(&["alice", "mallory"]).await?;
         let mut cluster = Cluster::start_with(ClusterOptions { toml, ..ClusterOptions::default() }).await?;
@@ -53,7 +54,7 @@ fn challenge_response_and_again_on_every_node() -> Result<()> {
         ensure!((present, code) == (false, 0), "session present {present}, code 0x{code:02x}");
         client.subscribe(1, &[(&topic, 2)]).await?;
 
-        // A second time, with a PUBLISH and a PINGREQ between the steps.
+        // Re-authenticate twice, with a PUBLISH and a PINGREQ between the AUTH packets.
         for _ in 0..2 {
             let exchange = Exchange::new("alice");
             client.send(&auth(0x19, &exchange.first())).await?;
@@ -71,7 +72,7 @@ fn challenge_response_and_again_on_every_node() -> Result<()> {
             ensure!(client.receive_publish().await?.payload == b"between");
         }
 
-        // Another user gets neither her session nor her identity; a wrong password is refused.
+        // Another user can neither take over alice's session nor re-authenticate on her connection. A wrong password is rejected.
         let (mut mallory, _, code) = come_as(cluster.address(1), &id, "mallory", PASSWORD).await?;
         ensure!(code == 0x87, "mallory was answered 0x{code:02x}");
         mallory.closed().await?;
@@ -86,14 +87,14 @@ fn challenge_response_and_again_on_every_node() -> Result<()> {
         let code = client.closed().await?;
         ensure!(code == Some(0x87), "alice became mallory: {code:02x?}");
 
-        // On the next node, after hers was killed: the same session and the same rules.
+        // After her node is killed, alice logs in on another node and finds her session.
         cluster.kill(0)?;
         let (mut client, present, code) = come_as(cluster.address(2), &id, "alice", PASSWORD).await?;
         ensure!((present, code) == (true, 0), "session present {present}, code 0x{code:02x}");
         client.publish(&topic, "after", 1, 2).await?;
         ensure!(client.receive_publish().await?.payload == b"after");
 
-        // A method that is not offered, an answer that is no proof, and a client that does not answer.
+        // Three logins that must fail: an unsupported method, a malformed response to the challenge, and no response at all.
         let node = cluster.address(1);
         tokio::try_join!(
             refused(node, "OTHER", None, Some(0x8c)),
@@ -104,9 +105,9 @@ fn challenge_response_and_again_on_every_node() -> Result<()> {
     })
 }
 
-/// In 0.3.0 this variable offered a method that accepted everybody.
+/// Regression test: in 0.3.0, `QUARTET_TEST_AUTHENTICATION` enabled an authentication method that accepted everybody.
 #[test]
-fn no_variable_opens_a_login() -> Result<()> {
+fn old_test_environment_variable_enables_no_authentication_method() -> Result<()> {
     story(LIMIT, async {
         let environment = vec![("QUARTET_TEST_AUTHENTICATION".to_owned(), "REHEARSAL".to_owned())];
         let options = ClusterOptions { nodes: 1, environment, ..ClusterOptions::default() };
@@ -115,7 +116,8 @@ fn no_variable_opens_a_login() -> Result<()> {
     })
 }
 
-/// Connects, sends at most this answer to a challenge, and waits for the refusal: a CONNACK with this code, or a close.
+/// Connects with `method`, and sends `answer`, if any, in response to the challenge. Expects a CONNACK with the code `wanted`, or a plain
+/// close if that is `None`.
 async fn refused(address: SocketAddr, method: &str, answer: Option<&str>, wanted: Option<u8>) -> Result<()> {
     let (id, exchange) = (unique("refused"), Exchange::new("alice"));
     let mut refused = Client::open(address, Version::V5, &id).await?;

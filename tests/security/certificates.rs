@@ -1,5 +1,5 @@
-//! Nodes and commands with certificates of `quartet cert`: a cluster works as without them, uses new ones while it
-//! runs, and refuses everybody else.
+//! Tests mutual TLS for nodes and operator commands, with certificates from `quartet cert`. The cluster works as usual, picks up new
+//! certificates while it runs, and rejects anyone without a valid one.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use quartet_tests::{
 };
 use tokio::process::Command;
 
-/// Messages in flight of the publisher.
+/// The number of messages that the background publisher keeps in flight.
 const WINDOW: usize = 20;
 
 fn options() -> ClusterOptions {
@@ -60,7 +60,7 @@ fn a_cluster_loses_nothing_while_nodes_die_and_certificates_change() -> Result<(
         reload(&mut cluster).await?;
         load.acknowledged(load.count() + 100).await?;
 
-        // All connections of this node are new and use the new CA only.
+        // Restart the leader, so that it must open all its connections anew, using only the new CA.
         let leader = cluster.leader().await?;
         cluster.kill(leader)?;
         load.acknowledged(load.count() + 100).await?;
@@ -95,8 +95,8 @@ async fn reload(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Commands without a certificate, with one of another CA, and with one that is not an operator's; and nodes
-/// with the wrong name. The cluster continues, and logs whom it refused.
+/// Tries operator commands with no certificate, a foreign CA's certificate and a non-operator's certificate, and nodes with the wrong name.
+/// The cluster rejects and logs them, and keeps working.
 #[test]
 fn nodes_and_commands_without_a_right_certificate_are_refused() -> Result<()> {
     story(LIMIT, async {
@@ -132,11 +132,11 @@ fn nodes_and_commands_without_a_right_certificate_are_refused() -> Result<()> {
     })
 }
 
-/// The certificate of node-2 has the right authority and name, and has expired.
+/// Checks that the cluster port rejects an expired certificate for node-2, although its CA and name are right.
 async fn expired(cluster: &Cluster, own: &Certificates) -> Result<()> {
     let certificate = own.expired("node-2")?;
     let at = cluster.peer_address(0).to_string();
-    // The log tells of one refusal in a while.
+    // Retry, because the log lines about rejected connections are rate-limited.
     eventually("node-1 says that the certificate has expired", SOON, || async {
         let mut peer = Command::new("openssl");
         peer.args(["s_client", "-connect", &at, "-alpn", "h2", "-ign_eof", "-cert"]).arg(&certificate);
@@ -155,7 +155,7 @@ async fn no_other_node(cluster: &mut Cluster, own: &Certificates, foreign: &Cert
     let good = fs::read_to_string(&file)?;
     let at = cluster.peer_address(3).to_string();
 
-    // A node with another CA waits to be added, and cannot be.
+    // A node with a certificate from another CA cannot be added to the cluster.
     fs::write(&file, good.replace(&own.toml("node-4"), &foreign.toml("node-4")))?;
     cluster.restart(3)?;
     let add = async |cluster: &Cluster| {
@@ -174,11 +174,11 @@ async fn no_other_node(cluster: &mut Cluster, own: &Certificates, foreign: &Cert
     cluster.fails(3).await?;
     cluster.logs(3, &["quartet cert node node-4"]).await?;
 
-    // A node with the right authority but another cluster is no member.
+    // A node with a certificate from the right CA cannot be added if it already belongs to another cluster.
     fs::write(&file, good.replace("join = true", &format!("seeds = [\"node-4={at}\"]")))?;
     cluster.restart(3)?;
     cluster.node_serves(3).await?;
-    // The command waits for one second only.
+    // Retry, because `cluster add` is given only one second to reach the node.
     until("node-4 answers", || async {
         add(cluster).await?.says(&["it belongs to another cluster"]).map(|()| true)
     })

@@ -1,4 +1,4 @@
-//! TLS, certificates and the ACL. `credentials` and `users` have the logins.
+//! End-to-end tests of TLS, certificates and the ACL. Logins are tested in the modules `credentials` and `users`.
 
 mod access;
 mod access_file;

@@ -1,4 +1,4 @@
-//! Behind a balancer, the PROXY header says whose connection it is, if the balancer is trusted.
+//! Tests the PROXY protocol: a node takes the client's address from the header, but only if a trusted load balancer sent it.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -13,11 +13,11 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::timeout;
 
-/// Listeners behind a balancer: plain MQTT, and WebSocket over TLS.
+/// The ports of the listeners that require a PROXY header: plain MQTT, and WebSocket over TLS.
 const PLAIN: u16 = 1983;
 const SECURED: u16 = 8443;
 
-/// Version 2, for 203.0.113.7:4660, with an extension that balancers add.
+/// A binary (version 2) PROXY header for the client 203.0.113.7:4660, with an extension field such as load balancers add.
 const BINARY: [u8; 32] = [
     0x0d, 0x0a, 0x0d, 0x0a, 0, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0x54, 0x0a, 0x21, 0x11, 0, 16, 203, 0, 113, 7,
     10, 0, 0, 1, 0x12, 0x34, 0x07, 0x5b, 0x20, 0, 1, 0,
@@ -47,7 +47,7 @@ impl Balanced {
         Ok(Self { cluster, authority })
     }
 
-    /// The log shows this address for a client.
+    /// Checks that the node's log line about this client's disconnect shows `address`.
     async fn saw(&self, client_id: &str, address: &str) -> Result<()> {
         let line = self.cluster.logs(0, &[client_id, "client gone"]).await?;
         ensure!(line.contains(&format!("client={address}")), "{line}");
@@ -60,7 +60,7 @@ fn at(cluster: &Cluster, port: u16) -> SocketAddr {
 }
 
 #[test]
-fn the_header_has_the_clients_address() -> Result<()> {
+fn client_address_is_taken_from_the_proxy_header() -> Result<()> {
     story(LIMIT, async {
         let balanced = Balanced::start().await?;
         let plain = at(&balanced.cluster, PLAIN);
@@ -73,7 +73,7 @@ fn the_header_has_the_clients_address() -> Result<()> {
         for (header, address) in headers {
             let connect = Connect::clean(Version::V5, unique("balanced"));
             let mut client = Client::open(plain, Version::V5, &connect.client_id).await?;
-            // In one TCP packet, so the node must separate header and CONNECT.
+            // Send the PROXY header and the CONNECT in one write, so that the node must separate them.
             client.send(&[header, &connect.bytes()].concat()).await?;
             let answer = client.receive().await?;
             ensure!(matches!(answer, Packet::ConnAck { code: 0, .. }), "{answer}");
@@ -82,7 +82,7 @@ fn the_header_has_the_clients_address() -> Result<()> {
             balanced.saw(&connect.client_id, address).await?;
         }
 
-        // Header, then TLS, then the upgrade, then MQTT.
+        // On the secure listener, the PROXY header comes first, then TLS, then the WebSocket upgrade, then MQTT.
         let authority = balanced.authority.certificate();
         let header = "PROXY TCP4 203.0.113.8 10.0.0.1 1 8443";
         let options = TunnelOptions { header, ..TunnelOptions::new(&authority) };
@@ -120,7 +120,7 @@ fn connections_without_a_trusted_header_are_closed() -> Result<()> {
             }),
         )
         .await?;
-        // Another address of this machine is not trusted.
+        // A valid header from 127.0.0.2 is rejected, because only 127.0.0.1 is a trusted proxy.
         let stranger = TcpSocket::new_v4()?;
         stranger.bind("127.0.0.2:0".parse()?)?;
         ended(stranger.connect(plain).await?, &good).await.context("a stranger's header")?;
@@ -135,11 +135,11 @@ fn connections_without_a_trusted_header_are_closed() -> Result<()> {
     })
 }
 
-/// The node closes without an answer.
+/// Sends `bytes`, and checks that the node closes the connection without any response.
 async fn ended(mut socket: TcpStream, bytes: &[u8]) -> Result<()> {
     socket.write_all(bytes).await.ok();
     let mut answer = Vec::new();
-    // A reset counts too.
+    // A read error is accepted, because a TCP reset also counts as closed.
     ensure!(timeout(SOON, socket.read_to_end(&mut answer)).await.is_ok(), "it stays open");
     ensure!(answer.is_empty(), "answered with {answer:02x?}");
     Ok(())

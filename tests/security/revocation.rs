@@ -16,14 +16,15 @@ use tokio::time::timeout;
 
 const PORT: u16 = 8893;
 
-/// One node whose third listener requires certificates of a CA of `quartet cert`.
+/// A single node whose third listener requires client certificates, and the CA (from `quartet cert`) that issues them.
 struct Plant {
     cluster: Cluster,
     certificates: Certificates,
 }
 
 impl Plant {
-    /// With these lines at the listener; the node is not started.
+    /// Issues client certificates for `names`, and configures the node without starting it. `listener` has extra keys for the TLS listener,
+    /// and `toml` has further sections.
     fn prepare(names: &[&str], listener: &str, toml: &str) -> Result<Self> {
         let options = ClusterOptions { nodes: 1, ..ClusterOptions::default() };
         let cluster = Cluster::prepare(&options)?;
@@ -53,7 +54,8 @@ impl Plant {
         self.cluster.node_directory(0).join("quartet.toml").display().to_string()
     }
 
-    /// What `mosquitto_pub` prints for this client: nothing if its message is accepted.
+    /// Runs `mosquitto_pub` with the certificate of `name`, if any. Returns `None` if the message is accepted, and otherwise the error
+    /// output.
     async fn publishes(&self, name: Option<&str>, more: &[&str]) -> Result<Option<String>> {
         let mut command = Command::new("mosquitto_pub");
         let ip = self.cluster.address(0).ip().to_string();
@@ -86,7 +88,7 @@ fn a_revoked_certificate_is_refused() -> Result<()> {
         let list = format!("client_revocation_list = {:?}\n", plant.list());
         plant.cluster.configure(0, &list)?;
 
-        // Without a list nobody could be checked, so the node does not start.
+        // The configured revocation list does not exist yet. No certificate could be checked, so the configuration is rejected.
         let check = ["config", "check", "--config", &plant.config()].map(str::to_owned);
         let said = quartet(&check).await?.expect_code(1)?.stderr;
         ensure!(said.contains("listener.2.client_revocation_list"), "{said}");
@@ -99,7 +101,7 @@ fn a_revoked_certificate_is_refused() -> Result<()> {
             ensure!(refused.is_none(), "{name}: {refused:?}");
         }
 
-        // The renewed certificate is revoked too.
+        // Revoking a name must revoke both its old and its renewed certificate.
         let stolen = fs::read(plant.certificates.file("press-7.pem"))?;
         let file = plant.certificates.file("press-7.pem").display().to_string();
         plant.certificates.cert(&["renew", &file])?;
@@ -115,7 +117,7 @@ fn a_revoked_certificate_is_refused() -> Result<()> {
         let refused = plant.publishes(Some("press-8"), &[]).await?;
         ensure!(refused.is_none(), "press-8: {refused:?}");
 
-        // Half a list, and another CA's list: the good one stays in force.
+        // A truncated revocation list, or one from another CA, is rejected, and the previous list stays in force.
         let good = fs::read(plant.list())?;
         let other = Certificates::begin(&plant.cluster.directory().join("other"))?;
         other.cert(&["revoke"])?;
@@ -129,7 +131,7 @@ fn a_revoked_certificate_is_refused() -> Result<()> {
             ensure!(plant.publishes(Some("press-7"), &[]).await?.is_some(), "a bad list lets press-7 in");
         }
 
-        // Without a signal the node notices the change by itself.
+        // The node also notices a changed revocation list without SIGHUP.
         fs::write(plant.list(), &good)?;
         plant.certificates.cert(&["revoke", "press-8"])?;
         eventually("press-8 is refused", SOON, || async {
@@ -139,9 +141,9 @@ fn a_revoked_certificate_is_refused() -> Result<()> {
     })
 }
 
-/// Lists as `openssl ca` makes them, in PEM and DER. An overdue list stays in force, with a warning.
+/// Revocation lists from `openssl ca` work in PEM and in DER. A list that is past its next update stays in force, with a warning.
 #[test]
-fn lists_of_openssl_are_read() -> Result<()> {
+fn revocation_lists_from_openssl_are_enforced_in_pem_and_der() -> Result<()> {
     story(LIMIT, async {
         let mut plant = Plant::prepare(&["press-7"], "", "")?;
         let own = plant.certificates.file("");
@@ -185,19 +187,19 @@ fn lists_of_openssl_are_read() -> Result<()> {
 }
 
 #[test]
-fn a_certificate_and_a_password_are_both_needed() -> Result<()> {
+fn listener_can_require_both_a_client_certificate_and_a_password() -> Result<()> {
     story(LIMIT, async {
         let listener = "identity = \"credentials\"\n";
         let toml = "[authentication.password_file]\npath = \"passwords\"\n[access]\nfile = \"acl.txt\"\n";
         let mut plant = Plant::prepare(&["press-7"], listener, toml)?;
-        // The password decides who the client is.
+        // The ACL sees the user who logged in by password (`ann`), not the name in the certificate.
         let rules = "allow user ann publish #\nallow anonymous all #\n";
         fs::write(plant.cluster.node_directory(0).join("acl.txt"), rules)?;
         let passwords = plant.cluster.node_directory(0).join("passwords");
         let mut command = Command::new(quartet_binary()?);
         command.arg("passwd").arg(&passwords).args(["ann", "--stdin"]).stdin(Stdio::piped());
         let mut child = command.spawn()?;
-        // Its input ends the command.
+        // Dropping stdin after the write closes it, which lets `quartet passwd` finish.
         child.stdin.take().context("no input")?.write_all(b"correct horse\n").await?;
         ensure!(child.wait().await?.success(), "quartet passwd");
         plant.cluster.restart(0)?;

@@ -1,4 +1,4 @@
-//! Files that change under a running node, and a flood of wrong passwords.
+//! Tests a password file that changes while the node runs, and a flood of wrong passwords.
 
 use std::fs;
 use std::path::Path;
@@ -10,23 +10,24 @@ use quartet_tests::{Client, Connect, Version, eventually, story, unique};
 
 use crate::security::credentials::{Known, LIMIT, answer, answer_or_close, passwd};
 
-/// Far longer than it takes to see a file that has changed, on a loaded machine.
+/// How long to wait for the node to notice a changed file. This is ample even on a loaded machine.
 const SOON: Duration = Duration::from_secs(60);
 
 fn login(user: &str, password: &str) -> Connect {
     Connect::clean(Version::V5, unique("c")).with_login(user, password)
 }
 
-/// A new password counts within seconds; a faulty file is told of, by SIGHUP too, and changes nothing.
+/// A changed password takes effect within seconds. An invalid file is reported in the log, also on SIGHUP, and the previous passwords stay
+/// in force.
 #[test]
-fn a_password_file_that_changes() -> Result<()> {
+fn changed_password_file_is_reloaded_and_an_invalid_one_is_ignored() -> Result<()> {
     story(LIMIT, async {
         let mut known = Known::start(1).await?;
         let (address, passwords) = (known.cluster.address(0), known.passwords());
         let mut before = Client::connect(address, &login("ann", "secret")).await?;
         passwd(&[&passwords, Path::new("ann"), Path::new("--stdin")], "changed\n").await?;
         passwd(&[&passwords, Path::new("bob"), Path::new("--delete")], "").await?;
-        // Two changes, which a node may see as one.
+        // The node may pick up the two edits in one reload or in two, so wait for the effect of the second.
         eventually("the new password counts, and who was removed is", SOON, || async {
             let log = known.cluster.log(0)?;
             let is_seen = log.contains("have changed and are read again");
@@ -53,10 +54,10 @@ fn a_password_file_that_changes() -> Result<()> {
     })
 }
 
-/// Somebody guesses as fast as it can. Who is connected notices nothing, who was there before comes back at once, and few of the
-/// guesses are looked at.
+/// Clients guess passwords as fast as they can. Connected clients are unaffected, a user who logged in before gets in again at once, and
+/// few of the guesses are even checked.
 #[test]
-fn a_flood_of_wrong_passwords() -> Result<()> {
+fn flood_of_wrong_passwords_is_throttled_without_locking_out_valid_clients() -> Result<()> {
     const GUESSERS: usize = 16;
     const GUESSES: usize = 40;
     story(LIMIT, async {
@@ -72,7 +73,7 @@ fn a_flood_of_wrong_passwords() -> Result<()> {
                         let user = if guesser % 2 == 0 { "ann" } else { "nobody" };
                         let guess = login(user, &format!("{guesser}-{guess}"));
                         match answer_or_close(address, &guess).await? {
-                            // Too many guesses, or no place to look at this one.
+                            // The node closed without checking this password, because of too many guesses or a lack of capacity.
                             None => {}
                             Some(0x86) => looked_at += 1,
                             Some(code) => bail!("a guess was answered 0x{code:02x}"),

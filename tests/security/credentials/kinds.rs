@@ -1,4 +1,4 @@
-//! User names and passwords: by raw bytes, by mosquitto's clients and paho, through every node.
+//! Tests logins with user name and password, using raw packets on every node, `mosquitto_pub` and paho.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Connect, Version, story, unique};
@@ -7,7 +7,7 @@ use tokio::process::Command;
 use crate::security::credentials::{Known, LIMIT, answer, end, paho, run};
 
 #[test]
-fn passwords_right_and_wrong() -> Result<()> {
+fn correct_passwords_are_accepted_and_wrong_ones_rejected_in_every_mqtt_version() -> Result<()> {
     story(LIMIT, async {
         let known = Known::start(3).await?;
         let cluster = &known.cluster;
@@ -32,7 +32,7 @@ fn passwords_right_and_wrong() -> Result<()> {
             }
         }
 
-        // A session is its user's, on whatever node somebody else comes with the same client id.
+        // A session belongs to its user: another user with the same client id is rejected on every node.
         let id = unique("session");
         let ann = Connect::kept(Version::V5, &id).with_login("ann", "secret");
         let mut client = Client::connect(cluster.address(0), &ann).await?;
@@ -46,7 +46,7 @@ fn passwords_right_and_wrong() -> Result<()> {
 }
 
 #[test]
-fn mosquittos_clients_and_paho() -> Result<()> {
+fn password_login_works_with_mosquitto_pub_and_paho() -> Result<()> {
     story(LIMIT, async {
         let known = Known::start(1).await?;
         let address = known.cluster.address(0);

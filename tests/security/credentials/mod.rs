@@ -1,7 +1,9 @@
-//! Who a client is, over sockets: a cluster that takes no anonymous clients, and each kind of credential, right and wrong.
+//! End-to-end authentication tests. The cluster accepts no anonymous clients, and each kind of credential is tried with right and wrong
+//! values.
 //!
-//! The rules are tested where they are kept (`crates/server/authentication/src`, `crates/core/connection`); here is seen that real clients
-//! come in by them on every node, that a session stays its user's, that files may change, and that guessing harms nobody else.
+//! The rules have unit tests in `crates/server/authentication/src` and `crates/core/connection`. These tests check that real clients can
+//! log in on every node, that a session stays bound to its user, that credential files can change, and that password guessing harms no
+//! other client.
 
 mod guessing;
 mod kinds;
@@ -23,21 +25,21 @@ use tokio::process::Command;
 
 const LIMIT: Duration = Duration::from_secs(240);
 
-/// Longest that one command takes.
+/// The time limit for one external command, or for a CONNACK.
 const COMMAND: Duration = Duration::from_secs(60);
 
 /// The secret that tokens are signed with.
 pub(crate) const SECRET: &str = "a secret of this test, far longer than 32 bytes";
 
-/// A cluster, and the files that its clients are known by.
+/// A cluster that requires authentication, and the directory with its password file and JWT key.
 struct Known {
     cluster: Cluster,
     files: TempDir,
 }
 
 impl Known {
-    /// Users "harness", "ann" (by `quartet passwd`), "bob" (by `mosquitto_passwd`) and "eve" (for SCRAM), all with the password
-    /// "secret"; and whoever has a token.
+    /// Starts a cluster that accepts JWTs and four users with the password "secret": "harness" and "ann" (hashed by `quartet passwd`),
+    /// "bob" (by `mosquitto_passwd`) and "eve" (for SCRAM).
     async fn start(nodes: usize) -> Result<Self> {
         let files = tempfile::Builder::new().prefix("quartet-users-").tempdir()?;
         let passwords = files.path().join("passwords");
@@ -68,7 +70,7 @@ pub(crate) async fn passwd(arguments: &[&Path], input: &str) -> Result<Output> {
     run(Command::new(quartet_binary()?).arg("passwd").args(arguments), input).await
 }
 
-/// Runs a command to its end, whatever that is.
+/// Runs a command with `input` on stdin, and returns its output whatever its exit status.
 async fn end(command: &mut Command, input: &str) -> Result<Output> {
     let shown = format!("{:?}", command.as_std());
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
@@ -81,7 +83,7 @@ async fn end(command: &mut Command, input: &str) -> Result<Output> {
     Ok(output.await.with_context(|| format!("{shown} does not end"))??)
 }
 
-/// Runs a command to its end, which must be a good one.
+/// Runs a command with `input` on stdin, and fails unless it exits successfully.
 async fn run(command: &mut Command, input: &str) -> Result<Output> {
     let output = end(command, input).await?;
     if !output.status.success() {
@@ -91,7 +93,7 @@ async fn run(command: &mut Command, input: &str) -> Result<Output> {
     Ok(output)
 }
 
-/// Runs one of the programs beside this file that use paho.
+/// Runs a Python script from this directory that uses the paho MQTT client.
 async fn paho(program: &str, arguments: &[String]) -> Result<()> {
     let here = quartet_tests::package();
     let setup = run(Command::new(here.join("clients/setup.sh")).arg("python"), "").await?;
@@ -101,19 +103,19 @@ async fn paho(program: &str, arguments: &[String]) -> Result<()> {
     Ok(())
 }
 
-/// What `signing.py` says: Python's own library does the cryptography, so that no mistake of the node's is made twice.
+/// Runs `signing.py` and returns its output. Python's library does the cryptography, so that the test cannot share a mistake with the node.
 async fn signing(arguments: &[&str]) -> Result<String> {
     let program = quartet_tests::package().join("security/credentials/signing.py");
     let output = run(Command::new("python3").arg(program).args(arguments), "").await?;
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
-/// The code of the CONNACK that one CONNECT gets.
+/// Sends `connect` on a new connection, and returns the reason code of the CONNACK.
 pub(crate) async fn answer(address: SocketAddr, connect: &Connect) -> Result<u8> {
     answer_or_close(address, connect).await?.context("closed without a CONNACK")
 }
 
-/// The same; none if the connection is closed without one.
+/// Sends `connect` on a new connection. Returns the reason code of the CONNACK, or `None` if the node closes without one.
 pub(crate) async fn answer_or_close(address: SocketAddr, connect: &Connect) -> Result<Option<u8>> {
     let mut client = Client::open(address, connect.version, &connect.client_id).await?;
     client.send(&connect.bytes()).await?;

@@ -1,4 +1,4 @@
-//! One address is not one client: devices with an old password, and others that come in from the same address.
+//! Tests that devices that keep failing with an old password do not lock out other clients at the same IP address.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,15 +10,15 @@ use tokio::time::Instant;
 
 use crate::security::credentials::{Known, LIMIT, answer, passwd};
 
-/// After a change of passwords hundreds of devices come again and again with what they know. Half of them share their user with
-/// clients that are right. Those come in all the same, and soon.
+/// After a password change, over a hundred devices keep retrying with the old password. Half of them share a user name with a valid client.
+/// All valid clients must still get in quickly.
 #[test]
-fn devices_with_an_old_password_keep_nobody_out() -> Result<()> {
-    // A test needs more devices of one user than the 50 failures after which that user's clients wait.
+fn devices_retrying_an_old_password_do_not_lock_out_valid_clients() -> Result<()> {
+    // More than 50 devices must share one user, because that user's logins are throttled after 50 failures.
     let (devices, good) = speed::load((120_u32, 10), (200, 40));
-    /// "A few seconds" on a small machine.
+    /// The time within which valid clients should get in: a few seconds, with slack for a small machine.
     const SOON: Duration = Duration::from_secs(15);
-    /// A client that is refused for so long is kept out, also on a busy machine.
+    /// A client that is still rejected after this long counts as locked out, even on a busy machine.
     const NEVER: Duration = Duration::from_secs(180);
     story(LIMIT, async {
         let mut known = Known::start(1).await?;
@@ -54,12 +54,13 @@ fn devices_with_an_old_password_keep_nobody_out() -> Result<()> {
                 })
             })
             .collect();
-        // They are all at it.
+        // Start the valid clients while all the devices keep retrying.
         let begun = Instant::now();
         let good: Vec<_> = (0..good)
             .map(|user| {
                 tokio::spawn(async move {
-                    // "ann" is new on this node too, under an id of her own.
+                    // One valid client logs in as "ann", the user that is being throttled. It has its own client id, and this node has not
+                    // seen it before.
                     let (user, password) = if user == 0 {
                         ("ann".to_owned(), "secret")
                     } else {

@@ -1,4 +1,4 @@
-//! A client of SCRAM-SHA-256 written here, by RFC 5802 alone: both sides prove that they know the password.
+//! A SCRAM-SHA-256 test client, written from RFC 5802 and independent of the broker's code. Both sides prove that they know the password.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -14,7 +14,7 @@ pub(crate) const METHOD: &str = "SCRAM-SHA-256";
 /// The password of all [`users`].
 pub(crate) const PASSWORD: &str = "secret";
 
-/// A directory with the keys of these users, and the configuration that names them.
+/// Writes a SCRAM password file for these users. Returns its temporary directory, and the TOML section that points to the file.
 pub(crate) async fn users(names: &[&str]) -> Result<(TempDir, String)> {
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("passwords");
@@ -23,12 +23,12 @@ pub(crate) async fn users(names: &[&str]) -> Result<(TempDir, String)> {
     Ok((directory, format!("[authentication.scram]\npath = {file:?}\n")))
 }
 
-/// Authentication Method and Authentication Data.
+/// Encodes the properties Authentication Method and Authentication Data.
 pub(crate) fn says(method: &str, data: &str) -> Vec<u8> {
     [frame::text(0x15, method), frame::text(0x16, data)].concat()
 }
 
-/// An AUTH packet.
+/// Encodes a SCRAM AUTH packet with this reason code and Authentication Data.
 pub(crate) fn auth(reason: u8, data: &str) -> Vec<u8> {
     frame::packet(0xf0, &[&[reason][..], &frame::properties(&says(METHOD, data))].concat())
 }
@@ -73,7 +73,7 @@ impl Exchange {
     }
 }
 
-/// Connects as a user: the client, Session Present, and the code of CONNACK. With code 0 the server has proved itself too.
+/// Logs in with SCRAM. Returns the client, Session Present, and the CONNACK's reason code. On success, it also verifies the server's proof.
 pub(crate) async fn log_in(
     address: SocketAddr,
     connect: Connect,
@@ -95,11 +95,11 @@ pub(crate) async fn log_in(
 }
 
 #[test]
-fn both_sides_prove_the_password() -> Result<()> {
+fn scram_authenticates_client_and_server_and_rejects_wrong_credentials() -> Result<()> {
     story(LIMIT, async {
         let known = Known::start(1).await?;
         let address = known.cluster.address(0);
-        // "ann" has a hash that no keys can be made of.
+        // "ann" fails even with the right password, because no SCRAM keys can be derived from her stored hash.
         for (user, password, code) in [
             ("eve", "secret", 0),
             ("eve", "guess", 0x86),

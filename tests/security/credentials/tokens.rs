@@ -1,4 +1,4 @@
-//! Tokens as passwords: until they expire, and for the topics that they list.
+//! Tests JWTs used as MQTT passwords. A token is valid until it expires, and only for the topics that its claims list.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::security::credentials::{Known, LIMIT, SECRET, answer, signing};
 
-/// A token of "ann" that expires in so many seconds.
+/// Returns a JWT for the user "ann" that expires `seconds` from now. A negative value gives an expired token.
 pub(super) async fn token(seconds: i64) -> Result<String> {
     token_for(seconds, &["up/%u", "up/%u/#"], &["down/#"]).await
 }
@@ -24,7 +24,7 @@ pub(crate) async fn token_for(seconds: i64, publish: &[&str], subscribe: &[&str]
 }
 
 #[test]
-fn tokens_expire_and_their_topics_hold() -> Result<()> {
+fn jwt_restricts_topics_and_its_expiry_disconnects_the_client() -> Result<()> {
     story(LIMIT, async {
         let known = Known::start(1).await?;
         let address = known.cluster.address(0);
@@ -39,11 +39,11 @@ fn tokens_expire_and_their_topics_hold() -> Result<()> {
         ensure!(code == 0x87, "PUBACK 0x{code:02x} for another's topic");
         drop(client);
 
-        // It is told when the time is over, and its session stays: with a new token it goes on.
+        // When its token expires, the client is disconnected with 0xA0. It can resume its session with a new token.
         let mut seconds = 3;
         let mut client = loop {
             match Client::connect(address, &connect(token(seconds).await?)).await {
-                // On a slow machine the token has expired on its way.
+                // On a slow machine the token may expire before the CONNECT is checked, so retry with a longer lifetime.
                 Err(_) if seconds < 24 => seconds *= 2,
                 connected => break connected?,
             }
@@ -87,7 +87,7 @@ async fn limited(known: &Known, node: usize, client_id: &str, topics: &[&str]) -
 }
 
 #[test]
-fn a_certificate_needs_its_birth_in_the_token() -> Result<()> {
+fn sparkplug_certificate_is_delivered_only_if_the_token_allows_its_birth_topic() -> Result<()> {
     story(LIMIT, async {
         let known = Known::start(1).await?;
         known.cluster.run(0, &["settings", "set", "sparkplug_aware=true"]).await?.expect_code(0)?;
@@ -105,7 +105,7 @@ fn a_certificate_needs_its_birth_in_the_token() -> Result<()> {
 }
 
 #[test]
-fn a_member_with_a_narrower_token_leaves_all_messages_to_the_others() -> Result<()> {
+fn shared_subscription_skips_a_member_whose_new_token_denies_the_topic() -> Result<()> {
     story(LIMIT, async {
         let known = Known::start(3).await?;
         let share = [("$share/billing/orders/#", 1)];
@@ -124,7 +124,7 @@ fn a_member_with_a_narrower_token_leaves_all_messages_to_the_others() -> Result<
 }
 
 #[test]
-fn why_names_the_token_that_denies_a_topic() -> Result<()> {
+fn why_command_reports_whether_the_clients_token_allows_a_topic() -> Result<()> {
     story(LIMIT, async {
         let known = Known::start(1).await?;
         limited(&known, 0, "old", &["orders/#"]).await?.subscribe(1, &[("orders/#", 1)]).await?;
@@ -138,7 +138,7 @@ fn why_names_the_token_that_denies_a_topic() -> Result<()> {
 }
 
 #[test]
-fn why_names_the_token_that_keeps_a_member_from_an_allowed_topic() -> Result<()> {
+fn why_command_reports_a_shared_subscription_that_the_token_denies() -> Result<()> {
     story(LIMIT, async {
         let known = Known::start(1).await?;
         limited(&known, 0, "old", &["orders/#"]).await?.subscribe(1, &[("$share/g/orders/#", 1)]).await?;
@@ -149,7 +149,7 @@ fn why_names_the_token_that_keeps_a_member_from_an_allowed_topic() -> Result<()>
 }
 
 #[test]
-fn a_job_is_kept_if_only_an_absent_client_with_a_token_takes_its_dead_letter() -> Result<()> {
+fn failed_job_is_kept_if_its_only_dead_letter_subscriber_is_an_offline_jwt_client() -> Result<()> {
     story(LIMIT, async {
         let known = Known::start(1).await?;
         let add =

@@ -6,12 +6,12 @@ use quartet_tests::{Authority, story};
 use crate::security::credentials::tokens::token;
 use crate::security::credentials::{Known, LIMIT, paho};
 
-/// Ports of the listeners with TLS; the address is this cluster's own.
+/// The ports of the TLS listeners. They can be fixed, because each test cluster has its own loopback address.
 const TLS: u16 = 8883;
 const WSS: u16 = 8443;
 
 #[test]
-fn each_credential_over_each_transport() -> Result<()> {
+fn each_kind_of_credential_works_over_tcp_tls_and_websocket() -> Result<()> {
     story(LIMIT, async {
         let mut known = Known::start(1).await?;
         let cluster = &mut known.cluster;
