@@ -1,13 +1,13 @@
-//! rumqttc, across the death of the node that holds its subscriber (3.1.1) or its publisher (5.0).
+//! Tests QoS 2 with the rumqttc client while the node serving its subscriber (MQTT 3.1.1) or its publisher (5.0) is killed.
 //!
-//! rumqttc comes back when the program polls on. It keeps a sender's state: what is not completed is sent again, with its
-//! packet identifier, though by identifier and not in the original order, and without DUP. Of a receiver's state it
-//! forgets everything with the connection. Left alone it then takes the PUBREL that the broker still owes for
-//! unsolicited, drops the connection, and does so for ever; and every repeated PUBLISH would be handed over as new.
-//! Both can be mended from outside, as here: the program keeps the identifiers between PUBLISH and PUBREL itself, as the
-//! standard asks of a receiver, and gives `EventLoop::state` back what it forgot before it polls again.
+//! rumqttc reconnects when the program keeps polling. As a sender it resends incomplete messages with their packet identifiers, but ordered
+//! by identifier and without DUP. As a receiver it forgets all state when the connection is lost. It then treats the broker's outstanding
+//! PUBREL as unsolicited and drops every new connection, and it would deliver each repeated PUBLISH as a new message. This test works
+//! around both problems. It tracks the identifiers between PUBLISH and PUBREL itself, as the standard requires of a receiver, and restores
+//! them in `EventLoop::state` before polling again.
 //!
-//! Asserted: the session is present at every return; every message comes exactly once by that state. Order is not.
+//! The test asserts that the session is present at every reconnection, and that with this tracking every message arrives exactly once. It
+//! does not check the order.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,27 +22,27 @@ use tokio::time::{sleep, timeout};
 
 use crate::clients::CLIENT_LIMIT;
 
-/// Messages before the death, and again after a connection was lost.
+/// The number of messages published before the node is killed, and again after a connection is lost.
 const HALF: u64 = 500;
-/// Messages at once: handshakes are always open.
+/// The number of messages published without a pause, so that some handshakes are always open.
 const BURST: u64 = 20;
-/// Between two bursts.
+/// The pause between two bursts of messages.
 const PACE: Duration = Duration::from_millis(20);
-/// Messages, should no connection ever be lost.
+/// The test fails if this many messages are published without a connection being lost.
 const MOST: u64 = 40_000;
-/// Between a lost connection and the next try.
+/// The pause between a lost connection and the next attempt.
 const PAUSE: Duration = Duration::from_millis(300);
-/// Requests that wait for the event loop.
+/// The capacity of the channel for requests to rumqttc's event loop.
 const REQUESTS: usize = 20;
 
-/// What the two clients tell the test.
+/// Counters that the two clients update: lost connections, and the publisher's completed handshakes.
 #[derive(Default)]
 struct Told {
     lost: AtomicU64,
     completed: AtomicU64,
 }
 
-/// The two clients in one version, whose types have the same names and shapes in two modules.
+/// Generates the publisher and the subscriber for one MQTT version. rumqttc has matching types for 3.1.1 and 5.0 in two modules.
 macro_rules! clients {
     ($version:ident, $($module:ident)::+, $qos:path) => {
         mod $version {
@@ -53,12 +53,12 @@ macro_rules! clients {
 
             type Publishes = BTreeMap<u16, rumqttc_publish::$version>;
 
-            /// A subscriber and the receiver's state that the library does not keep.
+            /// A subscriber, with the QoS 2 receiver state that rumqttc loses on a reconnect.
             struct Subscriber {
                 events: EventLoop,
                 connects: u64,
                 subscribed: Option<oneshot::Sender<()>>,
-                /// Identifiers between PUBLISH and PUBREL.
+                /// The packet identifiers of received messages that still await PUBREL.
                 unreleased: BTreeSet<u16>,
                 /// The last PUBLISH under each identifier ever seen.
                 seen: Publishes,
@@ -92,14 +92,14 @@ macro_rules! clients {
                     Ok(())
                 }
 
-                /// Gives the library back every identifier, so that it answers whatever PUBREL is still owed; of the
-                /// released ones too: their PUBCOMP may have been lost.
+                /// Restores every identifier seen so far in rumqttc's state, so that it answers any PUBREL that the broker resends.
+                /// Released identifiers are included, because their PUBCOMP may have been lost.
                 fn give_back(&mut self) -> Result<()> {
                     for event in std::mem::take(&mut self.events.state.events) {
                         self.take(event)?;
                     }
                     for publish in self.seen.values() {
-                        // The PUBREC is not sent: a broker that lacks it sends the PUBLISH again.
+                        // Discard the resulting PUBREC. If the broker still needs one, it resends the PUBLISH.
                         drop(self.events.state.handle_incoming_packet(Incoming::Publish(publish.clone()))?);
                     }
                     self.events.state.events.clear();
@@ -120,7 +120,7 @@ macro_rules! clients {
                 }
             }
 
-            /// Polls a publisher for ever.
+            /// Polls the publisher's event loop forever, counting completed handshakes and lost connections.
             async fn poll(mut events: EventLoop, told: Arc<Told>) -> Result<()> {
                 loop {
                     match events.poll().await {
@@ -136,7 +136,7 @@ macro_rules! clients {
                 }
             }
 
-            /// Publishes until a connection was lost and half as much again was sent; how many messages.
+            /// Publishes until a connection has been lost, and then `HALF` more messages. Returns the total number published.
             async fn publish(client: AsyncClient, topic: String, told: &Told, half: oneshot::Sender<()>) -> Result<u64> {
                 let (mut sent, mut enough, mut half) = (0, None, Some(half));
                 while Some(sent) != enough {
@@ -156,7 +156,8 @@ macro_rules! clients {
                 Ok(sent)
             }
 
-            /// Both clients, and the death of the node that holds `victim`, the publisher (0) or the subscriber (1).
+            /// Runs both clients, kills the node of `victim` (0: the publisher, 1: the subscriber), and checks exactly-once delivery.
+            /// Returns a summary.
             pub(super) async fn across(dev: &Dev, victim: usize) -> Result<String> {
                 let port = dev.address().port();
                 let names = [unique("pub"), unique("sub")];
@@ -222,7 +223,7 @@ macro_rules! clients {
     };
 }
 
-/// PUBLISH in both versions.
+/// rumqttc's PUBLISH type for each MQTT version, named so that the `clients!` macro can select it.
 mod rumqttc_publish {
     #[expect(non_camel_case_types, reason = "the names of the versions' modules")]
     pub(super) type v311 = rumqttc::Publish;

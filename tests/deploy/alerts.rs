@@ -1,4 +1,5 @@
-//! The alerts as they are shipped, in a Prometheus that watches three nodes: they fire when nodes die, and end when these are back.
+//! Tests the shipped alert rules in a real Prometheus that scrapes three nodes. Alerts must fire when nodes are killed, and resolve when
+//! they are back.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -10,10 +11,10 @@ use serde_json::Value;
 
 use crate::deploy::tools::{Running, deploy, start};
 
-/// What has to hold for so many seconds before an alert fires, holds for one here. Nothing else of the rules is changed.
+/// The factor by which the test shortens each alert's `for` duration. The rules are otherwise unchanged.
 const FASTER: u64 = 6;
 
-/// The shipped rules, with less patience.
+/// Returns the shipped alert rules, with each `for` duration divided by `FASTER`.
 fn rules() -> Result<String> {
     let text = fs::read_to_string(deploy("prometheus/quartet.rules.yml"))?;
     let lines = text.lines().map(|line| {
@@ -25,7 +26,7 @@ fn rules() -> Result<String> {
     Ok(lines.collect::<Result<Vec<_>>>()?.join("\n"))
 }
 
-/// A Prometheus with the example's configuration, asked over HTTP.
+/// A Prometheus process with the configuration from `deploy/docker`, which the test queries over HTTP.
 struct Prometheus {
     address: SocketAddr,
     _owner: Loopback,
@@ -51,7 +52,7 @@ impl Prometheus {
         Ok(Self { address, _owner: own, _process: process })
     }
 
-    /// What a query says now; nothing where there is no such series.
+    /// Returns the current value of a PromQL query, or `None` if it matches no series.
     async fn value(&self, query: &str) -> Result<Option<f64>> {
         let query: String = query.bytes().map(|byte| format!("%{byte:02x}")).collect();
         let path = format!("/api/v1/query?query={query}");
@@ -86,13 +87,13 @@ fn alerts_fire_when_nodes_die() -> Result<()> {
         let leader = cluster.leader().await?;
         cluster.kill(leader)?;
         prometheus.until("QuartetMemberMissing", true).await?;
-        // Another leads long before anybody has to look.
+        // A new leader is elected quickly, so the no-leader alert must not have fired.
         let called = "count_over_time(ALERTS{alertname=\"QuartetNoLeader\",alertstate=\"firing\"}[5m])";
         ensure!(prometheus.value(called).await?.is_none(), "a killed leader calls for people");
         cluster.restart(leader)?;
         prometheus.until("QuartetMemberMissing", false).await?;
 
-        // The leader lives, and nobody follows.
+        // Kill both followers, so that the leader is alive but has no majority.
         let leader = cluster.leader().await?;
         let others = cluster.others(leader);
         others.iter().try_for_each(|node| cluster.kill(*node))?;

@@ -1,5 +1,5 @@
-//! HAProxy and NGINX, as `deploy/` configures them, in front of three nodes: clients are spread, none is kept to the node it had,
-//! and a handshake goes on when its node dies in the middle.
+//! Tests HAProxy and NGINX, configured as in `deploy/`, in front of three nodes. Clients are spread over the nodes without stickiness, and
+//! a handshake continues when its node is killed.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -13,11 +13,11 @@ use quartet_tests::{
 
 use crate::deploy::tools::{content, deploy, start};
 
-/// The machines of the examples: three nodes, and the balancer.
+/// The IP addresses that the example configurations use: three nodes, then the balancer.
 const NAMES: [&str; 4] = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.10"];
 const BALANCER: usize = 3;
 
-/// What the guide has nodes listen at for a balancer.
+/// Extracts from `deploy/README.md` the listener configuration for nodes behind a balancer.
 fn listeners() -> Result<String> {
     let guide = fs::read_to_string(deploy("README.md"))?;
     let block = guide.split("```toml\n").find(|block| block.contains("proxy_protocol"));
@@ -25,12 +25,12 @@ fn listeners() -> Result<String> {
     Ok(block.context("deploy/README.md shows no listener with proxy_protocol")?.to_owned())
 }
 
-/// Three nodes of the examples, serving, with the listeners of the guide.
+/// Starts three nodes with the listeners from `deploy/README.md`, and waits until they are ready.
 async fn three_nodes() -> Result<Machines> {
     let mut machines = Machines::new(&NAMES)?;
-    // Whoever connects to a loopback address comes from 127.0.0.1.
+    // Trust 127.0.0.1 as the balancer's address, because connections to any loopback address come from there.
     machines.play("10.0.0.10/32", "127.0.0.1/32");
-    // A machine that tests run on may allow fewer open files than one for a hundred thousand clients.
+    // Lower HAProxy's connection limit, because a test machine may not allow enough open files for 100,000 clients.
     machines.play("maxconn 100000", "maxconn 1000");
     for (node, own) in NAMES.iter().enumerate().take(BALANCER) {
         let name = format!("node-{}", node + 1);
@@ -76,7 +76,7 @@ async fn node_of(machines: &Machines, client: &str) -> Result<usize> {
     .await
 }
 
-/// A client that comes again and again has been to every node soon, and finds its session at each.
+/// Checks that the balancer is not sticky: a client that reconnects repeatedly reaches every node, and finds its session on each.
 async fn nobody_is_kept(machines: &Machines, balancer: SocketAddr) -> Result<()> {
     let connect = Connect::kept(Version::V311, unique("wanderer"));
     let mut seen = BTreeSet::new();
@@ -92,7 +92,7 @@ async fn nobody_is_kept(machines: &Machines, balancer: SocketAddr) -> Result<()>
     anyhow::bail!("after 30 connects it has only been to {seen:?}")
 }
 
-/// A client comes again through the balancer until it is at another node than it was; gives that one.
+/// Reconnects a client through the balancer until it is on a node other than `from`, and returns that node.
 async fn elsewhere(
     machines: &Machines,
     client: &str,
@@ -109,7 +109,8 @@ async fn elsewhere(
     anyhow::bail!("30 connects of {client} all went to {}", NAMES[from])
 }
 
-/// Every step of a handshake, on both sides, through another node than the step before: nothing has to be kept where it was.
+/// Runs each step of the publisher's and the subscriber's QoS 2 handshake through a different node than the previous step. This shows that
+/// no sticky routing is needed.
 async fn each_step_elsewhere(machines: &Machines, balancer: SocketAddr) -> Result<()> {
     let topic = unique("steps");
     let mut subscriber = Subscriber::new(Connect::kept(Version::V5, unique("subscriber")));
@@ -122,7 +123,7 @@ async fn each_step_elsewhere(machines: &Machines, balancer: SocketAddr) -> Resul
     publisher.publish(&topic, "once", 2).await?;
     ensure!(publisher.read().await?.1 == Some(Step::Received), "no PUBREC");
     let node = node_of(machines, &name).await?;
-    // Whoever comes again sends its PUBREL first; the PUBCOMP is read at a third connection.
+    // On reconnecting, the publisher first sends its PUBREL. It reads the PUBCOMP only after moving to another node again.
     let node = elsewhere(machines, &name, node, async || publisher.join(balancer).await).await?;
     elsewhere(machines, &name, node, async || publisher.join(balancer).await).await?;
     publisher.finish_down_to(0).await?;
@@ -131,7 +132,7 @@ async fn each_step_elsewhere(machines: &Machines, balancer: SocketAddr) -> Resul
     subscriber.read().await?;
     let node = node_of(machines, &name).await?;
     let node = elsewhere(machines, &name, node, async || subscriber.join(balancer).await).await?;
-    // The same PUBLISH again, and PUBREC; then its PUBREL, there and at the next node.
+    // The subscriber gets the PUBLISH again and answers with PUBREC. It then gets the PUBREL, on this node and again on the next.
     subscriber.turn().await?;
     subscriber.read().await?;
     elsewhere(machines, &name, node, async || subscriber.join(balancer).await).await?;
@@ -139,7 +140,8 @@ async fn each_step_elsewhere(machines: &Machines, balancer: SocketAddr) -> Resul
     subscriber.client()?.silence().await
 }
 
-/// A node dies after PUBREC, and again in the middle of a delivery: both handshakes are finished through the same address.
+/// Kills the publisher's node after PUBREC, and the subscriber's node during a delivery. Both handshakes must complete through the
+/// balancer.
 async fn handshakes_go_on(machines: &mut Machines, balancer: SocketAddr) -> Result<()> {
     let topic = unique("through");
     let mut subscriber = Subscriber::new(Connect::kept(Version::V5, unique("subscriber")));
@@ -154,7 +156,7 @@ async fn handshakes_go_on(machines: &mut Machines, balancer: SocketAddr) -> Resu
     machines.process(node).kill()?;
     publisher.join_within(balancer, SOON).await?;
     publisher.finish_down_to(0).await?;
-    // Its node may have been the same.
+    // Reconnect the subscriber too, because it may have been on the killed node.
     subscriber.join_within(balancer, SOON).await?;
     machines.process(node).start()?;
     ready(machines, node).await?;
@@ -174,7 +176,7 @@ async fn handshakes_go_on(machines: &mut Machines, balancer: SocketAddr) -> Resu
 }
 
 #[test]
-fn through_haproxy() -> Result<()> {
+fn handshakes_survive_node_changes_and_kills_behind_haproxy() -> Result<()> {
     story(LIMIT, async {
         let mut machines = three_nodes().await?;
         let at = machines.directory(BALANCER);
@@ -187,7 +189,7 @@ fn through_haproxy() -> Result<()> {
         each_step_elsewhere(&machines, balancer).await?;
         handshakes_go_on(&mut machines, balancer).await?;
 
-        // A node that stands still closes nothing: the balancer does it.
+        // A paused node does not close its connections, so the balancer must close them.
         let connect = Connect::kept(Version::V5, unique("held"));
         let mut client = Client::connect(balancer, &connect).await?;
         let node = node_of(&machines, &connect.client_id).await?;
@@ -199,7 +201,7 @@ fn through_haproxy() -> Result<()> {
 }
 
 #[test]
-fn through_nginx() -> Result<()> {
+fn handshakes_survive_node_changes_and_kills_behind_nginx() -> Result<()> {
     story(LIMIT, async {
         let mut machines = three_nodes().await?;
         let at = machines.directory(BALANCER);

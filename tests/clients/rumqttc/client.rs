@@ -1,4 +1,4 @@
-//! One rumqttc client of 5.0: its event loop in a task, what it heard, and waits with a deadline.
+//! A test wrapper for rumqttc's MQTT 5.0 client. It polls the event loop in a task, records what arrives, and offers waits with a timeout.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -14,14 +14,14 @@ use rumqttc::v5::{AsyncClient, ConnectionError, Event, EventLoop, MqttOptions};
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
-/// Between a lost connection and the next try.
+/// The pause between a lost connection and the next attempt.
 const PAUSE: Duration = Duration::from_millis(300);
-/// Requests that wait for the event loop.
+/// The capacity of the channel for requests to rumqttc's event loop.
 const REQUESTS: usize = 20;
-/// Larger than any packet here: rumqttc takes 10 KiB unless told.
+/// The client's maximum packet size in bytes, above any packet that it receives in these tests. rumqttc's default is only 10 KiB.
 const LARGEST: u32 = 2 << 20;
 
-/// What an event loop has told.
+/// The packets and errors that a client's event loop has reported so far.
 #[derive(Default)]
 pub(super) struct Heard {
     pub(super) connacks: Vec<ConnAck>,
@@ -78,12 +78,12 @@ impl Drop for Client {
     }
 }
 
-/// Options of a client with a new id.
+/// Connection options with a new, unique client id.
 pub(super) fn options(port: u16) -> MqttOptions {
     named(&unique("rumqttc"), port)
 }
 
-/// Options of a client with this id.
+/// Connection options with the client id `name`.
 pub(super) fn named(name: &str, port: u16) -> MqttOptions {
     let mut options = MqttOptions::new(name, "127.0.0.1", port);
     options
@@ -93,7 +93,7 @@ pub(super) fn named(name: &str, port: u16) -> MqttOptions {
     options
 }
 
-/// Options of a client whose session is kept.
+/// Connection options for a persistent session with the client id `name`.
 pub(super) fn kept(name: &str, port: u16) -> MqttOptions {
     let mut options = named(name, port);
     options.set_clean_start(false).set_session_expiry_interval(Some(600));
@@ -110,7 +110,7 @@ pub(super) fn will(
     LastWill::new(topic, payload, QoS::ExactlyOnce, retain, properties)
 }
 
-/// A will's properties with its delay, and nothing else.
+/// Will properties that only set the Will Delay Interval.
 pub(super) fn delay(seconds: u32) -> LastWillProperties {
     LastWillProperties {
         delay_interval: Some(seconds),
@@ -142,7 +142,7 @@ fn lock(heard: &Mutex<Heard>) -> MutexGuard<'_, Heard> {
 }
 
 impl Client {
-    /// Begins to connect.
+    /// Starts the client's event loop, without waiting for CONNACK.
     pub(super) fn start(options: MqttOptions) -> Self {
         let (name, port) = (options.client_id(), options.broker_address().1);
         let (requests, events) = AsyncClient::new(options, REQUESTS);
@@ -162,12 +162,12 @@ impl Client {
         Self::connect(options(port)).await
     }
 
-    /// What it has heard so far.
+    /// The packets and errors that the client has received so far.
     pub(super) fn heard(&self) -> MutexGuard<'_, Heard> {
         lock(&self.heard)
     }
 
-    /// Waits until what it has heard is so.
+    /// Waits until `condition` holds for the packets and errors received. `what` describes the wait in the timeout error.
     pub(super) async fn until(&self, what: &str, condition: impl Fn(&Heard) -> bool) -> Result<()> {
         let waiting = until(what, || async { Ok(condition(&self.heard())) });
         waiting.await.with_context(|| {
@@ -176,7 +176,7 @@ impl Client {
         })
     }
 
-    /// It lost its connection while the nodes died, and has its session again.
+    /// Waits until the client has reconnected, and checks that every reconnection found its session present.
     pub(super) async fn back(&self) -> Result<()> {
         self.until("it is back", |heard| heard.connacks.len() > 1).await?;
         let present = self.heard().connacks[1..].iter().all(|connack| connack.session_present);
@@ -184,7 +184,7 @@ impl Client {
         Ok(())
     }
 
-    /// Subscribes: the reason codes.
+    /// Subscribes, and returns the reason codes of the SUBACK.
     pub(super) async fn subscribe_to(
         &self,
         filters: Vec<Filter>,
@@ -209,7 +209,7 @@ impl Client {
         self.subscribe_to(vec![Filter::new(filter, QoS::AtLeastOnce)], None).await.map(drop)
     }
 
-    /// Unsubscribes: the reason code.
+    /// Unsubscribes, and returns the reason code of the UNSUBACK.
     pub(super) async fn unsubscribe(&self, filter: &str) -> Result<UnsubAckReason> {
         let count = self.heard().unsubacks.len();
         self.requests.unsubscribe(filter).await?;
@@ -242,13 +242,13 @@ impl Client {
         self.publish_with((topic, payload), (QoS::ExactlyOnce, true), PublishProperties::default()).await
     }
 
-    /// Waits for so many messages in all: their payloads.
+    /// Waits until at least `count` messages have arrived in total, and returns all their payloads.
     pub(super) async fn payloads(&self, count: usize) -> Result<Vec<String>> {
         self.until(&format!("{count} messages come"), |heard| heard.publishes.len() >= count).await?;
         Ok(self.heard().payloads())
     }
 
-    /// The first message, when it has come.
+    /// Waits for the first message, and returns it with its properties.
     pub(super) async fn first(&self) -> Result<(Publish, PublishProperties)> {
         self.payloads(1).await?;
         let first = self.heard().publishes[0].clone();
@@ -256,7 +256,8 @@ impl Client {
         Ok((first, properties))
     }
 
-    /// Exactly these payloads came, in this order: what is published to `topic` now comes next.
+    /// Checks that exactly the `expected` payloads have arrived, in order. To rule out further messages, it publishes a marker to `topic`,
+    /// which must arrive next.
     pub(super) async fn only(&self, topic: &str, expected: &[&str]) -> Result<()> {
         Self::new(self.port).await?.publish(topic, "fence").await?;
         let came = self.payloads(expected.len() + 1).await?;
@@ -265,14 +266,15 @@ impl Client {
         Ok(())
     }
 
-    /// DISCONNECT, and waits until the broker has closed.
+    /// Sends DISCONNECT, and waits until the broker has closed the connection.
     pub(super) async fn stop(self) -> Result<()> {
         self.requests.disconnect().await?;
         self.until("the connection ends", |heard| !heard.errors.is_empty()).await
     }
 }
 
-/// Waits so many seconds of the broker's clock: until a session of that expiry ends, which publishes its will.
+/// Waits until `seconds` have passed on the broker's clock. It abandons a session with that expiry interval, and waits for the will that
+/// its expiry triggers.
 pub(super) async fn seconds_pass(port: u16, seconds: u32) -> Result<()> {
     let topic = unique("seconds");
     let watcher = Client::new(port).await?;

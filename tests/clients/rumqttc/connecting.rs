@@ -1,4 +1,4 @@
-//! rumqttc: sessions, and how a connection begins and ends.
+//! Feature tests with the rumqttc client: sessions, connecting and disconnecting.
 
 use std::time::Duration;
 
@@ -26,12 +26,12 @@ pub(super) fn all(port: u16) -> Vec<Feature> {
     ]
 }
 
-/// Messages of each QoS, each exactly once and in order.
+/// Checks that the messages of each QoS arrive exactly once and in order.
 async fn every_qos(port: u16) -> Result<()> {
     let topic = unique("qos");
     let (subscriber, publisher) = (Client::new(port).await?, Client::new(port).await?);
     subscriber.subscribe(&format!("{topic}/#")).await?;
-    // QoS 0 goes past the log: by this answer the publisher's node has applied the subscription.
+    // QoS 0 bypasses the Raft log. Completing this QoS 2 publish first ensures that the publisher's node has applied the subscription.
     publisher.publish(&unique("fence"), "").await?;
     let levels = [QoS::AtMostOnce, QoS::AtLeastOnce, QoS::ExactlyOnce];
     for number in 0..20 {
@@ -137,13 +137,14 @@ async fn taken_over(port: u16) -> Result<()> {
         })
     );
     ensure!(expected, "{:?}", first.heard().errors);
-    // It would come back, and take over in its turn.
+    // Drop the first client, which would otherwise reconnect and take the session back.
     drop(first);
     drop(second);
     Ok(())
 }
 
-/// A message that is too large ends the connection; polling on brings it back.
+/// Checks that rumqttc reconnects and resumes its session when polling continues. A topic alias that is too large ends the first
+/// connection.
 async fn returns(port: u16) -> Result<()> {
     let topic = unique("returns");
     let client = Client::connect(kept(&unique("returns"), port)).await?;

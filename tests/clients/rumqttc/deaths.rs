@@ -1,4 +1,5 @@
-//! rumqttc, while every node dies in turn: what a session holds is there on whatever node comes next.
+//! Feature tests with the rumqttc client while every node is killed in turn. The session state must be available on whichever node the
+//! client reconnects to.
 
 use std::future::Future;
 
@@ -14,7 +15,7 @@ use super::{Feature, Middle, across_deaths};
 const ONCE: (QoS, bool) = (QoS::ExactlyOnce, false);
 
 pub(super) fn all(port: u16, middle: &Middle) -> Vec<Feature> {
-    /// Gives a feature its own place in the middle.
+    /// Calls a feature test with its own clone of `middle`, the barrier at which it waits while the nodes are killed.
     fn with<F: Future<Output = Result<()>>>(
         port: u16,
         middle: &Middle,
@@ -38,7 +39,7 @@ pub(super) fn all(port: u16, middle: &Middle) -> Vec<Feature> {
     ]
 }
 
-/// A client that comes back with its session.
+/// Connects a client with a persistent session, which it resumes when it reconnects.
 async fn returning(port: u16) -> Result<Client> {
     Client::connect(kept(&unique("rumqttc"), port)).await
 }
@@ -95,7 +96,7 @@ async fn queued(port: u16, middle: Middle) -> Result<()> {
     let subscriber = Client::connect(holding).await?;
     subscriber.subscribe_at_least_once(&topic).await?;
     let publisher = Client::new(port).await?;
-    // Behind a message that is not acknowledged all others stay queued.
+    // With Receive Maximum 1, this unacknowledged message keeps all later messages in the queue.
     publisher.publish(&topic, "0").await?;
     subscriber.first().await?;
     drop(subscriber);
@@ -157,7 +158,7 @@ async fn window(port: u16, middle: Middle) -> Result<()> {
     middle.reached().await?;
     subscriber.back().await?;
     subscriber.payloads(6).await?;
-    // An answer that comes after all were queued: by then a fourth would have come.
+    // The SUBACK serves as a barrier: if the broker had sent a fourth message, it would have arrived by then.
     subscriber.subscribe_at_least_once(&unique("fence")).await?;
     let mut came = subscriber.heard().payloads();
     came.sort_unstable();
@@ -182,7 +183,7 @@ async fn gone(port: u16, middle: Middle) -> Result<()> {
     let client = Client::connect(mortal).await?;
     middle.reached().await?;
     watcher.back().await?;
-    // It comes back by itself, and may have lost more than one connection, each with its will.
+    // The client reconnects automatically. It may have lost several connections, and each loss may publish the will.
     client.until("it is back", |heard| heard.connacks.len() > 1).await?;
     let (_, came) = watcher.first().await?;
     ensure!(came.content_type.as_deref() == Some("text"), "{came:?}");
@@ -268,7 +269,7 @@ async fn assigned(port: u16, middle: Middle) -> Result<()> {
     let properties = client.heard().connacks[0].properties.clone().context("no properties")?;
     let id = properties.assigned_client_identifier.context("no identifier")?;
     client.subscribe_at_least_once(&id).await?;
-    // It would come back with no id, and get another.
+    // Drop the client, which would otherwise reconnect with an empty client id and be assigned a new one.
     drop(client);
     middle.reached().await?;
     let again = Client::connect(kept(&id, port)).await?;
@@ -300,7 +301,7 @@ async fn request(port: u16, middle: Middle) -> Result<()> {
     Ok(())
 }
 
-/// What is published while there is no connection is sent when there is one again.
+/// Checks that messages published while disconnected are sent after the reconnection.
 async fn offline(port: u16, middle: Middle) -> Result<()> {
     let topic = unique("offline");
     let (subscriber, publisher) = (returning(port).await?, returning(port).await?);

@@ -1,7 +1,8 @@
-//! rumqttc 0.25: every feature it has, as tasks of this process that tell the lines which programs of other libraries tell.
+//! Feature tests for the client library rumqttc 0.25. They run as tasks in this process, and produce the same `ok` and `FAILED` lines as
+//! the test programs of other libraries.
 //!
-//! Its DISCONNECT carries neither a reason nor properties, and what it has received and not released it forgets with
-//! the connection (`../rumqttc_client.rs` gives it back), so that across deaths its subscribers ask for QoS 1.
+//! rumqttc's DISCONNECT carries neither a reason nor properties. It also forgets received, unreleased QoS 2 messages when the connection is
+//! lost (`../rumqttc_client.rs` works around that). So its subscribers use QoS 1 in the tests that kill nodes.
 
 mod client;
 mod connecting;
@@ -19,32 +20,32 @@ use anyhow::{Context, Result};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
-/// Features at once: the machine has other things to do.
+/// How many feature tests run concurrently. The limit leaves capacity for other tests on the machine.
 const AT_ONCE: usize = 8;
 
-/// A name in the table, and what must come true.
+/// A feature test: its name in the table in `features.md`, and the future that checks it.
 struct Feature(&'static str, Pin<Box<dyn Future<Output = Result<()>> + Send>>);
 
-/// A feature under its name.
+/// Creates a feature test with the name that it has in `features.md`.
 fn feature(name: &'static str, work: impl Future<Output = Result<()>> + Send + 'static) -> Feature {
     Feature(name, Box::pin(work))
 }
 
-/// A feature that goes across deaths, under its name.
+/// Creates a named feature test for the run in which nodes are killed.
 fn across_deaths(name: &'static str, work: impl Future<Output = Result<()>> + Send + 'static) -> Feature {
     Feature(name, Box::pin(work))
 }
 
-/// Where all features meet while the nodes die.
+/// A barrier halfway through each feature test, at which all tests wait while the nodes are killed.
 #[derive(Clone)]
 struct Middle {
-    /// Held until the feature has come here, or ended.
+    /// Dropped when the feature test reaches the barrier or ends. The channel closes once all tests have done so.
     arriving: mpsc::Sender<()>,
     over: watch::Receiver<bool>,
 }
 
 impl Middle {
-    /// Says that the feature is here, and waits until every node has died and is back.
+    /// Signals that this test has reached the barrier, and waits until every node has been killed and restarted.
     async fn reached(mut self) -> Result<()> {
         drop(self.arriving);
         self.over.wait_for(|over| *over).await.context("the test ended")?;
@@ -52,7 +53,7 @@ impl Middle {
     }
 }
 
-/// Runs features side by side: a line for each.
+/// Runs the feature tests, up to `at_once` at a time, and returns an `ok` or `FAILED` line for each.
 async fn run(features: Vec<Feature>, at_once: usize) -> Vec<String> {
     let permits = Arc::new(Semaphore::new(at_once));
     let mut running = JoinSet::new();
@@ -69,7 +70,7 @@ async fn run(features: Vec<Feature>, at_once: usize) -> Vec<String> {
     running.join_all().await
 }
 
-/// Every feature, through the balancer at this port.
+/// Runs all feature tests that kill no node against the balancer at `port`, and returns their result lines.
 pub(crate) async fn features(port: u16) -> Vec<String> {
     let mut all = v311::all(port);
     all.extend(connecting::all(port));
@@ -79,7 +80,8 @@ pub(crate) async fn features(port: u16) -> Vec<String> {
     run(all, AT_ONCE).await
 }
 
-/// What a session holds: the lines when all is over, and the two ends of the middle.
+/// Controls the feature tests that run while nodes are killed. It holds the task that yields their result lines, and the channels of their
+/// barrier (`Middle`).
 pub(crate) struct Deaths {
     lines: tokio::task::JoinHandle<Vec<String>>,
     arriving: mpsc::Receiver<()>,
@@ -87,7 +89,7 @@ pub(crate) struct Deaths {
 }
 
 impl Deaths {
-    /// Starts every feature that goes across deaths.
+    /// Starts all feature tests of the run in which nodes are killed.
     pub(crate) fn start(port: u16) -> Self {
         let (arriving, all_arrived) = mpsc::channel(1);
         let (over, is_over) = watch::channel(false);
@@ -96,13 +98,13 @@ impl Deaths {
         Self { lines: tokio::spawn(run(all, count)), arriving: all_arrived, over }
     }
 
-    /// Waits until every feature is in its middle.
+    /// Waits until every feature test has reached the barrier, so that the nodes can be killed.
     pub(crate) async fn ready(&mut self) {
         // Nothing is ever sent: the channel ends when all senders are gone.
         while self.arriving.recv().await.is_some() {}
     }
 
-    /// The nodes have died: the lines of what comes now.
+    /// Lets the feature tests continue after the node kills, and returns their result lines.
     pub(crate) async fn go_on(self) -> Result<Vec<String>> {
         self.over.send_replace(true);
         Ok(self.lines.await?)

@@ -1,4 +1,4 @@
-//! rumqttc: what a PUBLISH carries, what is answered to it, and how much is under way at once.
+//! Feature tests with the rumqttc client: PUBLISH properties, acknowledgements, and limits on size and messages in flight.
 
 use std::collections::BTreeMap;
 
@@ -36,7 +36,7 @@ pub(super) fn all(port: u16) -> Vec<Feature> {
     ]
 }
 
-/// Requests wait until there is a connection.
+/// Checks that messages published before the connection is up are sent once it is.
 async fn offline(port: u16) -> Result<()> {
     let topic = unique("offline");
     let subscriber = Client::new(port).await?;
@@ -49,7 +49,7 @@ async fn offline(port: u16) -> Result<()> {
     subscriber.only(&topic, &["0", "1", "2", "3", "4"]).await
 }
 
-/// Publishes one message: as it came.
+/// Publishes one message, and returns it as a subscriber received it.
 async fn one(
     port: u16,
     payload: &str,
@@ -114,7 +114,7 @@ async fn request(port: u16) -> Result<()> {
     Ok(())
 }
 
-/// A message that expires after so many seconds.
+/// PUBLISH properties with a Message Expiry Interval of `seconds`.
 fn expires(seconds: u32) -> PublishProperties {
     PublishProperties { message_expiry_interval: Some(seconds), ..PublishProperties::default() }
 }
@@ -126,7 +126,7 @@ async fn message_expiry(port: u16) -> Result<()> {
     let subscriber = Client::connect(holding).await?;
     subscriber.subscribe_at_least_once(&topic).await?;
     let publisher = Client::new(port).await?;
-    // Behind a message that is not acknowledged all others stay queued, and have time to expire.
+    // With Receive Maximum 1, this unacknowledged message keeps later messages in the queue, where they can expire.
     publisher.publish(&topic, "first").await?;
     subscriber.first().await?;
     drop(subscriber);
@@ -159,7 +159,7 @@ async fn alias_to_broker(port: u16) -> Result<()> {
     Ok(())
 }
 
-/// rumqttc hands aliases to the program, which keeps what they stand for.
+/// Checks the topic aliases that the broker sends. rumqttc passes aliases on to the application, so the test resolves them itself.
 async fn alias_from_broker(port: u16) -> Result<()> {
     let topic = unique("alias");
     let mut aliased = options(port);
@@ -218,7 +218,7 @@ async fn reasons(port: u16) -> Result<()> {
     Ok(())
 }
 
-/// rumqttc knows the bound from CONNACK, and does not send.
+/// Checks that rumqttc learns the broker's Maximum Packet Size from CONNACK, and refuses to send a larger packet.
 async fn broker_maximum(port: u16) -> Result<()> {
     let client = Client::new(port).await?;
     client.requests.publish(unique("large"), QoS::AtLeastOnce, false, vec![0; 10 << 20]).await?;
@@ -267,7 +267,7 @@ async fn client_window(port: u16) -> Result<()> {
         publisher.publish(&topic, &number.to_string()).await?;
     }
     subscriber.payloads(3).await?;
-    // An answer that comes after all were queued: by then a fourth would have come.
+    // The SUBACK serves as a barrier: if the broker had sent a fourth message, it would have arrived by then.
     subscriber.subscribe(&unique("fence")).await?;
     let came = subscriber.heard().payloads();
     ensure!(came == ["0", "1", "2"], "before anything is acknowledged {came:?} came");
@@ -291,7 +291,7 @@ async fn manual(port: u16) -> Result<()> {
     subscriber.payloads(2).await?;
     let [first, second] = [0, 1].map(|place: usize| subscriber.heard().publishes[place].clone());
     subscriber.requests.ack(&first).await?;
-    // The PUBACK is on its way before this is answered.
+    // Wait for a SUBACK, to be sure that the PUBACK has been sent before the client is dropped.
     subscriber.subscribe(&unique("fence")).await?;
     drop(subscriber);
     let subscriber = Client::connect(kept(&name, port)).await?;

@@ -1,4 +1,4 @@
-//! rumqttc: subscriptions, their options, and retained messages.
+//! Feature tests with the rumqttc client: subscriptions, subscription options and retained messages.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! rumqttc with 3.1.1, and both versions together.
+//! Feature tests with rumqttc's MQTT 3.1.1 client, alone and together with an MQTT 5.0 client.
 
 use std::time::Duration;
 
@@ -11,16 +11,16 @@ use tokio::time::timeout;
 use super::client::{self, Client};
 use super::{Feature, feature};
 
-/// Messages of each QoS.
+/// The number of messages sent at each QoS.
 const TIMES: u32 = 20;
-/// Requests and events that wait.
+/// The capacity of the channels for rumqttc's requests and for received packets.
 const REQUESTS: usize = 100;
 
 pub(super) fn all(port: u16) -> Vec<Feature> {
     vec![feature("MQTT 3.1.1", every_qos(port)), feature("versions mixed", mixed(port))]
 }
 
-/// A client of 3.1.1 and what it hears.
+/// An MQTT 3.1.1 client, with a channel of the packets that it receives.
 struct Old {
     requests: AsyncClient,
     heard: mpsc::Receiver<Incoming>,
@@ -31,7 +31,7 @@ impl Old {
         let (requests, mut events) = AsyncClient::new(options, REQUESTS);
         let (telling, heard) = mpsc::channel(REQUESTS);
         tokio::spawn(async move {
-            // It ends with the connection, or with whoever listens.
+            // This task ends when the connection is lost or the channel's receiver is dropped.
             while let Ok(event) = events.poll().await {
                 if let Event::Incoming(packet) = event
                     && telling.send(packet).await.is_err()
@@ -49,7 +49,7 @@ impl Old {
         Self::connect(options)
     }
 
-    /// The next packet that is wanted.
+    /// Skips packets until `wanted` returns `Some` for one, and returns that value.
     async fn next<T>(&mut self, wanted: impl Fn(Incoming) -> Option<T>) -> Result<T> {
         loop {
             let packet = timeout(SOON, self.heard.recv()).await?;
@@ -77,12 +77,12 @@ impl Old {
     }
 }
 
-/// Messages of each QoS between two clients of 3.1.1, each exactly once and in order.
+/// Checks that messages of each QoS between two MQTT 3.1.1 clients arrive exactly once and in order.
 async fn every_qos(port: u16) -> Result<()> {
     let topic = unique("qos");
     let (mut subscriber, mut publisher) = (Old::new(port), Old::new(port));
     subscriber.subscribe(&format!("{topic}/#")).await?;
-    // QoS 0 goes past the log: by this answer the publisher's node has applied the subscription.
+    // QoS 0 bypasses the Raft log. Waiting for this SUBACK ensures that the publisher's node has applied the subscriber's subscription.
     publisher.subscribe(&unique("fence")).await?;
     let levels = [QoS::AtMostOnce, QoS::AtLeastOnce, QoS::ExactlyOnce];
     for number in 0..TIMES {
@@ -106,7 +106,7 @@ async fn every_qos(port: u16) -> Result<()> {
     Ok(())
 }
 
-/// 3.1.1 to 5.0 and back, and a session that goes from one to the other.
+/// Checks messages in both directions between MQTT 3.1.1 and 5.0 clients, and that a 5.0 client can resume a 3.1.1 session.
 async fn mixed(port: u16) -> Result<()> {
     let (topic, name) = (unique("mixed"), unique("mixed"));
     let mut options = MqttOptions::new(&name, "127.0.0.1", port);
@@ -119,7 +119,7 @@ async fn mixed(port: u16) -> Result<()> {
     ensure!(old.message().await?.1 == "from 5.0", "another message");
     old.requests.publish(format!("{topic}/new"), QoS::ExactlyOnce, false, "from 3.1.1").await?;
     ensure!(new.payloads(1).await? == ["from 3.1.1"], "another message");
-    // The handshakes are complete before the session moves.
+    // Let the handshakes complete before the MQTT 5.0 client resumes this session.
     old.next(|packet| matches!(packet, Incoming::PubComp(_)).then_some(())).await?;
     old.requests.disconnect().await?;
     let resumed = Client::connect(client::kept(&name, port)).await?;

@@ -1,4 +1,4 @@
-//! rumqttc: wills.
+//! Feature tests with the rumqttc client: will messages.
 
 use anyhow::{Result, ensure};
 use quartet_tests::unique;

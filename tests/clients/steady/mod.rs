@@ -1,8 +1,9 @@
-//! Real libraries publish equal payloads at QoS 2 while their nodes are killed, and are killed and started again themselves.
+//! Real client libraries publish identical payloads at QoS 2, while both their nodes and the client programs themselves are killed and
+//! restarted.
 //!
-//! Each has a program, `PROGRAM PORT NAME`, with a lasting session. After the line `flow` it keeps twenty messages open on the topic
-//! `NAME`. After `pause` it finishes them, and says `complete` with the number of all its messages. The queue of an absent subscriber
-//! must have grown by that number.
+//! Each library has a program, `PROGRAM PORT NAME`, with a persistent session. After the input line `flow`, it keeps twenty messages in
+//! flight on the topic `NAME`. After `pause`, it completes them and prints `complete` with its total message count. The queue of an offline
+//! subscriber must have grown by that count.
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{Client, Connect, Dev, LIMIT, Version, eventually, size, story, tell};
@@ -14,7 +15,8 @@ use crate::clients::CLIENT_LIMIT;
 use crate::clients::beside::Beside;
 use crate::clients::installed::{compiled, installed, program};
 
-/// Client id, sort, program, and whether a message may come twice: paho repeats released messages without DUP.
+/// For each library: its client id, its argument for `setup.sh`, its program, and whether duplicates are tolerated. They are for paho,
+/// which resends already released messages without DUP.
 const LIBRARIES: [(&str, &str, &str, bool); 4] = [
     ("paho.mqtt.golang", "go", "steady3", false),
     ("paho.golang", "go", "steady5", false),
@@ -22,14 +24,14 @@ const LIBRARIES: [(&str, &str, &str, bool); 4] = [
     ("mqttjs", "node", "steady/mqttjs.cjs", false),
 ];
 
-/// Messages of each library before and after a kill.
+/// The minimum number of messages that each library publishes before and after each kill.
 const STRETCH: u64 = 200;
 
 struct Publisher {
     name: &'static str,
     program: Beside,
     input: ChildStdin,
-    /// The length of the queue when this program started, and the messages that came twice since.
+    /// The length of the offline subscriber's queue when this program started, plus the duplicates counted since.
     before: u64,
 }
 
@@ -44,7 +46,7 @@ impl Publisher {
         Ok(Self { name, program, input, before })
     }
 
-    /// Returns the messages that it has completed, and how many more than those have arrived.
+    /// Pauses the program and checks that no message was lost. Returns the number of completed messages and the number of new duplicates.
     async fn pause(&mut self, dev: &Dev) -> Result<(u64, u64)> {
         let said = self.program.times("complete");
         self.input.write_all(b"pause\n").await?;
@@ -73,7 +75,7 @@ async fn arrived(dev: &Dev, name: &str) -> Result<u64> {
     session(dev, &format!("reader of {name}")).await?["queue"]["messages"].as_u64().context("no queue")
 }
 
-/// Lets all publish, until a stretch of each has arrived.
+/// Tells all programs to publish, and waits until `STRETCH` more messages of each have been queued.
 async fn flow(dev: &Dev, all: &mut [Publisher]) -> Result<()> {
     let mut goals = Vec::new();
     for publisher in all {
@@ -89,7 +91,7 @@ async fn flow(dev: &Dev, all: &mut [Publisher]) -> Result<()> {
     Ok(())
 }
 
-/// Kills the programs that run, and starts them all.
+/// Kills any running publisher programs, and starts one for each library.
 async fn restart(dev: &Dev, all: &mut Vec<Publisher>) -> Result<()> {
     for name in Vec::from_iter(all.drain(..).map(|publisher| publisher.name)) {
         eventually(&format!("{name} is gone"), CLIENT_LIMIT, || async {
@@ -104,7 +106,7 @@ async fn restart(dev: &Dev, all: &mut Vec<Publisher>) -> Result<()> {
 }
 
 #[test]
-fn equal_payloads_across_kills_of_nodes_and_of_programs() -> Result<()> {
+fn identical_qos_2_payloads_are_not_lost_when_nodes_and_publishers_are_killed() -> Result<()> {
     let kills = size(2, 30);
     story(LIMIT * u32::try_from(kills.div_ceil(4))?, async {
         let home = tempfile::tempdir()?;
@@ -117,7 +119,8 @@ fn equal_payloads_across_kills_of_nodes_and_of_programs() -> Result<()> {
         }
         let (mut all, mut twice) = (Vec::new(), [0; LIBRARIES.len()]);
         for (kill, victim) in (0..kills).zip(LIBRARIES.iter().cycle()) {
-            // Two starts in a row: the first ends early, so the second meets the identifiers that it leaves held.
+            // In every third round, restart the programs twice. The first instance is killed early, so the second reuses packet identifiers
+            // that the broker still holds.
             for _ in 0..if kill % 3 == 0 { 2 } else { 0 } {
                 if !all.is_empty() {
                     flow(&dev, &mut all).await?;
