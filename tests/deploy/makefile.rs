@@ -1,18 +1,19 @@
-//! What `make run` passes on to `quartet dev`.
+//! Tests which arguments `make run` passes to `quartet dev`.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{LIMIT, story};
 
 use crate::deploy::tools::{content, deploy};
 
-/// `make run` without the build, with `echo` as the program and a PORT in the environment.
+/// Runs `make run` without building, with `echo` in place of `quartet`, and returns the arguments that it passes. The environment has a
+/// `PORT`, which must be ignored.
 async fn run(words: &str) -> Result<String> {
     let command = format!("MAKEFLAGS= ARGS= PORT=80 make -s --old-file=build-quick QUICK=echo run {words}");
     content("sh", &["-c", &command], &deploy("..")).await
 }
 
 #[test]
-fn make_run_passes_flags_on() -> Result<()> {
+fn make_run_forwards_its_flags_to_quartet_dev() -> Result<()> {
     story(LIMIT, async {
         for (words, expected) in [
             ("", "dev"),

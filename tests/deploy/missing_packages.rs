@@ -1,4 +1,5 @@
-//! What `scripts/setup.sh` says on a system without dpkg. Its `PATH` is a directory of stand-ins for programs.
+//! Tests how `scripts/setup.sh` reports missing packages on a system without dpkg. The script runs with a `PATH` that holds only stub
+//! programs.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -8,10 +9,11 @@ use anyhow::{Context, Result, ensure};
 
 use crate::deploy::tools::deploy;
 
-/// All that the build needs. `libclang.so` is found through `LIBCLANG_PATH`.
+/// All programs and libraries that the build needs. `libclang.so` is found through `LIBCLANG_PATH`.
 const ALL: [&str; 5] = ["c++", "libclang.so", "make", "perl", "pkg-config"];
 
-/// Runs the set-up where only the programs in `present` succeed. Returns what it has said if it fails.
+/// Runs `setup.sh` on a fake `system` on which only the programs in `present` exist. Returns its stderr if it fails, and `None` if it
+/// succeeds.
 fn complaint(system: &str, present: &[&str]) -> Result<Option<String>> {
     let directory = tempfile::tempdir()?;
     let at = directory.path();
@@ -27,7 +29,8 @@ fn complaint(system: &str, present: &[&str]) -> Result<Option<String>> {
     for name in present.iter().chain(&["cargo"]) {
         symlink(real("true")?, at.join(name))?;
     }
-    // A function, since a script that was just written may still be open in a child of another test, and then cannot be started.
+    // Fake `uname` with a shell function rather than a script. A freshly written script cannot be executed while a child process of another
+    // test still has it open.
     fs::write(at.join("uname.bash"), format!("uname() {{ echo {system}; }}"))?;
     let output = Command::new(deploy("../scripts/setup.sh"))
         .env_clear()

@@ -1,4 +1,4 @@
-//! What `deploy/` holds, each file given to the program that it is written for.
+//! Tests the files in `deploy/` by giving each to the program that it is written for.
 //!
 //! | files | are read by | and held to |
 //! | --- | --- | --- |
@@ -25,7 +25,7 @@ use quartet_tests::{LIMIT, quartet, story};
 use tools::{content, deploy, here, python};
 
 #[test]
-fn manifests_are_right() -> Result<()> {
+fn deployment_manifests_pass_all_schema_and_rule_checks() -> Result<()> {
     story(LIMIT, async {
         let said = python("check.py", &[]).await?;
         ensure!(said.trim().ends_with(" 0 faults"), "{said}");
@@ -34,14 +34,14 @@ fn manifests_are_right() -> Result<()> {
 }
 
 #[test]
-fn init_writes_right_containers() -> Result<()> {
+fn container_files_generated_by_init_pass_the_manifest_checks() -> Result<()> {
     story(LIMIT, async {
         python("written.py", &[&quartet_tests::quartet_binary()?.display().to_string()]).await.map(drop)
     })
 }
 
 #[test]
-fn example_configurations_are_right() -> Result<()> {
+fn example_configurations_pass_config_check() -> Result<()> {
     story(LIMIT, async {
         for (file, name) in [
             ("debian/quartet.toml", None),
@@ -53,7 +53,7 @@ fn example_configurations_are_right() -> Result<()> {
             let arguments = ["config", "check", "--config", &file].into_iter().chain(name.as_deref());
             quartet(arguments).await?.expect_code(0)?;
         }
-        // The one for three machines names files beside itself, which people make.
+        // The three-machine example refers to certificates and a password file in its directory, which users create. Create them here.
         let beside = tempfile::tempdir()?;
         let at = beside.path().display().to_string();
         quartet(["cert", "authority", "--dir", &at]).await?.expect_code(0)?;
@@ -67,9 +67,9 @@ fn example_configurations_are_right() -> Result<()> {
 }
 
 #[test]
-fn alerts_load_and_fire() -> Result<()> {
+fn prometheus_alert_rules_pass_their_promtool_tests() -> Result<()> {
     story(LIMIT, async {
-        // The file of tests names the rules beside itself.
+        // Copy the files into one directory, because `alerts.yml` expects the rules file next to it.
         let together = tempfile::tempdir()?;
         std::fs::copy(deploy("prometheus/quartet.rules.yml"), together.path().join("quartet.rules.yml"))?;
         std::fs::copy(here().join("alerts.yml"), together.path().join("alerts.yml"))?;

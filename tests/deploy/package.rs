@@ -1,4 +1,4 @@
-//! The files of a release: built of this binary, opened, and used from where they lie.
+//! Builds the release packages from the binary under test, unpacks them, and checks and runs their contents.
 
 use std::path::Path;
 
@@ -62,7 +62,7 @@ fn a_release_holds_what_runs() -> Result<()> {
     })
 }
 
-/// Each link of the packaged pages leads to a packaged file.
+/// Checks that every relative link in the packaged documentation points to a packaged file.
 fn check_manual(manual: &Path) -> Result<()> {
     for file in ["README.md", "quartet.toml", "docs/production.md", "grafana/kustomization.yaml"] {
         ensure!(manual.join(file).exists(), "the manual has no {file}");
@@ -83,9 +83,9 @@ fn check_manual(manual: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The script runs with programs that only say how they are called.
+/// Runs Debian's `postinst` script with stub commands that only print their arguments.
 #[test]
-fn an_upgrade_leaves_group_and_mode_of_the_configuration() -> Result<()> {
+fn package_upgrade_does_not_reset_group_and_mode_of_the_config_directory() -> Result<()> {
     story(LIMIT, async {
         let directory = tempfile::tempdir()?;
         let script = std::fs::read_to_string(deploy("debian/postinst"))?;

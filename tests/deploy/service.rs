@@ -1,4 +1,4 @@
-//! The service of the package: its configuration as it is installed, on a machine of its own, with systemd's socket.
+//! Runs a node with the Debian package's configuration, and checks what it reports on a fake systemd notification socket.
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::signal::Signal;
@@ -7,7 +7,7 @@ use tokio::net::UnixDatagram;
 
 use crate::deploy::tools::deploy;
 
-/// Reads what systemd is told until it is this.
+/// Reads the node's systemd notifications until one equals `awaited`.
 async fn told(socket: &UnixDatagram, awaited: &str) -> Result<()> {
     let read = async {
         let mut bytes = [0; 4096];
@@ -22,7 +22,7 @@ async fn told(socket: &UnixDatagram, awaited: &str) -> Result<()> {
 }
 
 #[test]
-fn the_installed_service_serves_and_tells_systemd() -> Result<()> {
+fn packaged_node_serves_clients_and_notifies_systemd_when_ready_and_stopping() -> Result<()> {
     story(LIMIT, async {
         let mut machines = Machines::new(&["127.0.0.1"])?;
         let at = machines.directory(0);

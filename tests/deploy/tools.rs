@@ -1,4 +1,4 @@
-//! The programs that the files in `deploy/` are written for, and what they say of them.
+//! Helpers that run the external tools which read the files in `deploy/`.
 
 use std::ffi::OsStr;
 use std::fs::File;
@@ -9,24 +9,24 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
 
-/// Longest that one of them may take on a loaded machine. A release compresses the program twice.
+/// The timeout for an external tool on a loaded machine. It is long because building a release compresses the binary twice.
 const PATIENCE: Duration = Duration::from_secs(480);
 
-/// Where this directory is.
+/// The path of `tests/deploy`.
 pub(crate) fn here() -> PathBuf {
     quartet_tests::package().join("deploy")
 }
 
-/// A file of `deploy/`.
+/// The path of `file` in the repository's `deploy/` directory.
 pub(crate) fn deploy(file: &str) -> PathBuf {
     quartet_tests::package().join("../deploy").join(file)
 }
 
-/// Runs a program that has to be content; what it prints.
+/// Runs a program in the directory `at` and returns its stdout. Fails unless it exits successfully.
 pub(crate) async fn content(program: impl AsRef<OsStr>, arguments: &[&str], at: &Path) -> Result<String> {
     let mut command = Command::new(program);
     command.args(arguments).current_dir(at).stdin(Stdio::null()).kill_on_drop(true);
-    // What Python compiles does not belong beside the sources.
+    // Keep Python from writing bytecode files into the source tree.
     command.env("PYTHONDONTWRITEBYTECODE", "1");
     let shown = format!("{:?}", command.as_std());
     let output = tokio::time::timeout(PATIENCE, command.output())
@@ -39,18 +39,18 @@ pub(crate) async fn content(program: impl AsRef<OsStr>, arguments: &[&str], at: 
     Ok(said)
 }
 
-/// A program that goes on, ended with this value.
+/// A background process that is killed when this value is dropped.
 pub(crate) struct Running(Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // Already gone is as good.
+        // Ignore errors: the process may already have exited.
         drop(self.0.kill());
         drop(self.0.wait());
     }
 }
 
-/// Starts a program that goes on; what it says goes to the file `log` there.
+/// Starts a program in the background in the directory `at`. Its output goes to the file `log` in that directory.
 pub(crate) fn start(program: &str, arguments: &[&str], at: &Path) -> Result<Running> {
     let log = File::create(at.join("log"))?;
     let child = std::process::Command::new(program)

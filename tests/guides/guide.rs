@@ -1,7 +1,7 @@
-//! A guide's blocks, and what its source says about running them.
+//! Parses a guide (a Markdown page of the documentation) into its code blocks, each with instructions for how to run it.
 //!
-//! A block of `sh` is typed as it stands. One without a language that begins with `$ ` is a session: commands, and what they say. An HTML
-//! comment right above a block, which readers do not see, says what else there is to know:
+//! An `sh` block is run unchanged. A block without a language that begins with `$ ` is a session: commands with their expected output. An
+//! HTML comment right above a block, which readers do not see, gives further instructions:
 //!
 //! ```text
 //! <!-- not run: needs a container engine -->   left out, listed with its reason
@@ -13,40 +13,40 @@
 
 use anyhow::{Context, Result, bail, ensure};
 
-/// What a guide has people do, in order.
+/// A documentation page, reduced to the steps that its reader performs, in order.
 #[derive(Debug)]
 pub(crate) struct Guide {
-    /// Its path in the repository.
+    /// The guide's path in the repository.
     pub(crate) path: String,
     pub(crate) blocks: Vec<Block>,
 }
 
-/// One fenced block that means something to the machine.
+/// A code block of a guide that the test runs, writes to a file, or explicitly skips.
 #[derive(Debug, Eq, PartialEq)]
 pub(crate) struct Block {
-    /// Of its first line in the guide, from 1.
+    /// The number of the block's first line in the guide, counted from 1.
     pub(crate) line: usize,
     pub(crate) text: String,
     pub(crate) how: How,
 }
 
-/// What is done with a block.
+/// How the test handles a code block of a guide.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub(crate) enum How {
-    /// Typed in the reader's shell.
+    /// The block is run in the guide's main shell.
     Typed,
-    /// Commands behind `$ `, and what they say.
+    /// The block holds commands, each after `$ `, followed by their expected output.
     Session,
-    /// Typed in a terminal of its own, which says this in the end.
+    /// The block runs in the background, as if in a second terminal. By the end of the guide it must have printed this text.
     OwnTerminal(String),
-    /// Written to this file.
+    /// The block's text is written to the file with this path.
     File(String),
-    /// Left out, for this reason.
+    /// The block is skipped, for the given reason.
     NotRun(String),
 }
 
 impl Guide {
-    /// Reads a guide's source.
+    /// Parses the Markdown `source` of the guide at `path`.
     pub(crate) fn read(path: &str, source: &str) -> Result<Self> {
         let mut blocks = Vec::new();
         let mut mark = None;
@@ -104,7 +104,7 @@ impl Guide {
         Ok(Self { path: path.to_owned(), blocks })
     }
 
-    /// What is left out: where, and why.
+    /// Lists the skipped blocks as `path:line: reason`.
     pub(crate) fn not_run(&self) -> impl Iterator<Item = String> {
         self.blocks.iter().filter_map(|block| match &block.how {
             How::NotRun(reason) => Some(format!("{}:{}: {reason}", self.path, block.line)),
@@ -118,7 +118,7 @@ impl Guide {
         lines.any(|line| line.split(' ').next() == Some(program))
     }
 
-    /// Whether there is anything to be done.
+    /// Whether the guide has any commands to run.
     pub(crate) fn is_played(&self) -> bool {
         self.blocks.iter().any(|block| !matches!(block.how, How::NotRun(_) | How::File(_)))
     }
@@ -143,7 +143,7 @@ fn marked(comment: &str) -> Result<Option<Mark>> {
     Ok(Some(mark))
 }
 
-/// What a session's command says, as the guide has it: `(command, expected)`.
+/// Splits a terminal transcript from a guide into pairs of a command and its expected output.
 pub(crate) fn exchanges(session: &str) -> Vec<(String, String)> {
     let mut exchanges: Vec<(String, String)> = Vec::new();
     for line in session.lines() {
@@ -155,8 +155,8 @@ pub(crate) fn exchanges(session: &str) -> Vec<(String, String)> {
     exchanges
 }
 
-/// The first expected line that was not said, in order. Digits stand for any digits, `…` for anything, and space is space: ports,
-/// times and widths of columns are not what a guide promises.
+/// Returns the first line of `expected` that does not occur, in order, in the output `said`. Any number matches any number, `…` matches
+/// anything, and runs of whitespace are equal, because a guide does not promise ports, times or column widths.
 pub(crate) fn missing<'a>(expected: &'a str, said: &str) -> Option<&'a str> {
     let mut said = said.lines().map(plain);
     expected.lines().filter(|line| !line.trim().is_empty()).find(|line| {
@@ -166,7 +166,7 @@ pub(crate) fn missing<'a>(expected: &'a str, said: &str) -> Option<&'a str> {
     })
 }
 
-/// One `0` for each number, one space for each gap.
+/// Normalizes a line for comparison: each run of digits becomes `0`, and each run of whitespace becomes one space.
 fn plain(line: &str) -> String {
     let mut plain = String::new();
     for character in line.split_whitespace().collect::<Vec<_>>().join(" ").chars() {

@@ -1,15 +1,15 @@
-//! Where the documents' links lead: to a file that is there, and a heading in it.
+//! Checks that each relative link in the documentation points to an existing file and heading.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
-/// Looks at every link of every document.
+/// Checks every relative link in every Markdown document.
 ///
 /// # Errors
 ///
-/// Those that lead nowhere.
+/// Fails with a list of the broken links.
 pub(crate) fn lead_somewhere() -> Result<()> {
     let root = quartet_tests::package().join("..");
     let mut documents =
@@ -39,7 +39,7 @@ fn is_document(path: &Path) -> bool {
     path.extension().is_some_and(|ending| ending == "md")
 }
 
-/// What stands in `](…)`, but for addresses elsewhere.
+/// Returns the targets of the Markdown links in `text`, except external URLs.
 fn targets(text: &str) -> impl Iterator<Item = &str> {
     let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
     links.filter(|target| !target.contains("://") && !target.contains(char::is_whitespace))
@@ -56,7 +56,7 @@ fn leads(document: &Path, target: &str) -> Result<bool> {
     Ok(text.lines().filter(|line| line.starts_with('#')).any(|line| anchor(line) == heading))
 }
 
-/// The name that a heading gets: its letters and digits in lower case, hyphens for spaces.
+/// Converts a Markdown heading into its link anchor: letters and digits in lower case, with hyphens for spaces.
 fn anchor(heading: &str) -> String {
     let words = heading.trim_start_matches('#').trim().to_lowercase();
     let kept = words.chars().filter(|c| c.is_alphanumeric() || matches!(c, ' ' | '-' | '_'));

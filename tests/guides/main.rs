@@ -1,10 +1,11 @@
-//! Every command of every guide, run as it stands.
+//! Runs the commands in the documentation's guides exactly as they are written.
 //!
-//! A guide is one test. It is followed from its beginning to its end in one shell, on a machine of its own ([`stage`]) that has what its
-//! reader has: `quartet` in the path, the clone, three nodes started by `make run`. What cannot be had here is played by the programs in
-//! `machine/`, or left out, by a mark in the guide's source that says why ([`guide`]); `left_out` lists those.
+//! Each guide is one test. Its commands run in order in one shell, in an isolated environment ([`stage`]) that has what a reader has:
+//! `quartet` in the path, the clone, and three nodes started by `make run`. Tools that are unavailable here are simulated by the programs
+//! in `machine/`. A block can also be skipped by a comment in the guide that gives the reason ([`guide`]); the test `left_out` lists those
+//! blocks.
 //!
-//! That a wrong command is found is tested too ([`planted`]).
+//! The tests in [`planted`] check that this runner detects a wrong command.
 
 mod guide;
 mod links;
@@ -21,13 +22,13 @@ use quartet_tests::{LIMIT, story, tell};
 
 use guide::Guide;
 
-/// Guides that are followed at once: they wait most of their time.
+/// How many guides run concurrently. They spend most of their time waiting.
 const AT_ONCE: usize = 4;
 
-/// It is followed on a real Kubernetes, by `tests/deploy/kubernetes`.
+/// The guide that is not run here, because `tests/deploy/kubernetes` runs it on a real Kubernetes.
 const ON_KUBERNETES: &str = "docs/kubernetes.md";
 
-/// What follows `docs/production.md`.
+/// An extra guide that runs `two_years.py`, which covers operating the cluster of `docs/production.md` after its installation.
 const TWO_YEARS: &str = "```sh\nexport PATH=/tmp/bin/production:$PATH; machines\ntwo_years.py\n```\n";
 
 /// Guides outside `docs/`.
@@ -56,7 +57,7 @@ fn main() -> Result<ExitCode> {
     Ok(libtest_mimic::run(&arguments, trials).exit_code())
 }
 
-/// Whoever is woken by an alert finds its section, and no section is of an alert that never comes.
+/// Checks that the Prometheus alerts correspond one to one to the sections under "Alerts" in `docs/operations.md`.
 fn alerts_have_their_sections() -> Result<()> {
     let root = quartet_tests::package().join("..");
     let rules = fs::read_to_string(root.join("deploy/prometheus/quartet.rules.yml"))?;

@@ -1,4 +1,4 @@
-//! Small guides with a fault in each: a test that cannot fail shows nothing.
+//! Tests the guide runner itself: it must detect the deliberate mistake in each of these small guides.
 
 use anyhow::{Result, ensure};
 use libtest_mimic::Trial;
@@ -7,7 +7,7 @@ use quartet_tests::{LIMIT, story};
 use crate::guide::Guide;
 use crate::{stage, trial};
 
-/// Name, guide, and what must be said of it; nothing where it is right.
+/// The test cases: a name, the guide's source, and the expected error text, which is empty for a correct guide.
 const GUIDES: &[(&str, &str, &str)] = &[
     (
         "what_is_right_is_taken",
@@ -29,7 +29,7 @@ const GUIDES: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// Sources that are refused before anything runs.
+/// Guide sources that the parser must reject, each with the expected error text.
 const SOURCES: &[(&str, &str)] = &[
     ("<!-- not run: -->\n```sh\nls\n```\n", "wants to be said more about"),
     ("<!-- not run -->\n```sh\nls\n```\n", "wants to be said more about"),

@@ -1,11 +1,11 @@
-//! One guide, followed on a machine of its own.
+//! Runs the commands of one guide in its own Linux namespaces, which act as a fresh machine.
 //!
 //! ```text
 //! this test ── unshare ──► set-up.sh: network, /etc, /var/lib, /tmp, ~ of its own; `quartet dev` runs
 //!                             └► reader.sh, written here: each block as it stands, in one shell, in order
 //! ```
 //!
-//! When its first process ends, so does everything on it.
+//! When the first process of the PID namespace exits, all other processes in it are killed.
 
 use std::fmt::Write as _;
 use std::fs::{self, File};
@@ -19,14 +19,14 @@ use tokio::process::Command;
 
 use crate::guide::{Guide, How, exchanges, missing};
 
-/// Longest that one guide may take on a loaded machine.
+/// The timeout for running one guide on a loaded machine.
 const LONGEST: Duration = Duration::from_secs(360);
 
-/// Follows a guide from its beginning to its end.
+/// Runs all commands of a guide in order, and checks their output.
 ///
 /// # Errors
 ///
-/// A command fails, does not end, or does not say what the guide says.
+/// Fails if a command fails, times out, or does not print what the guide shows.
 pub(crate) async fn play(guide: &Guide) -> Result<()> {
     let stage = tempfile::Builder::new().prefix("quartet-guide-").tempdir()?;
     let stage = stage.path();
@@ -58,7 +58,7 @@ pub(crate) async fn play(guide: &Guide) -> Result<()> {
         .stdout(said.try_clone()?)
         .stderr(said)
         .kill_on_drop(true);
-    // For `machine/go` and `machine/mvn`.
+    // Install the Go and Java clients that the stand-in scripts `machine/go` and `machine/mvn` need, if the guide calls them.
     for (program, sort, variable) in [("go", "go", "GO_CLIENTS"), ("mvn", "java", "JAVA_CLIENTS")] {
         if guide.calls(program) {
             machine.env(variable, installed(&root, "clients/setup.sh", &[sort]).await?);
@@ -83,7 +83,8 @@ pub(crate) async fn play(guide: &Guide) -> Result<()> {
     Ok(())
 }
 
-/// Where a script of `tests/` has installed something, now if need be: the stage has no network.
+/// Runs a setup script under `tests/`, and returns the installation path that it prints. This must happen before the guide runs, because
+/// the guide has no network access.
 async fn installed(root: &Path, script: &str, sort: &[&str]) -> Result<String> {
     let mut setup = Command::new(root.join("tests").join(script));
     let setup = setup.args(sort).stdin(Stdio::null()).kill_on_drop(true).output().await?;
@@ -91,7 +92,7 @@ async fn installed(root: &Path, script: &str, sort: &[&str]) -> Result<String> {
     Ok(String::from_utf8(setup.stdout)?.trim().to_owned())
 }
 
-/// What to do where a machine does not let people have namespaces.
+/// Returns advice if the output `said` shows that this machine forbids user namespaces, and otherwise an empty string.
 fn refused(said: &str) -> &'static str {
     let refused =
         said.contains("unshare failed") || said.contains("RTNETLINK") || said.contains("mount failed");
@@ -103,14 +104,15 @@ fn refused(said: &str) -> &'static str {
     }
 }
 
-/// Writes what the reader types; returns the sessions: line, place in it, and what should be said.
+/// Writes `reader.sh`, the script that runs the guide's blocks. For each command with expected output, returns its block's line, its index
+/// in the block, and that output.
 fn write(guide: &Guide, stage: &Path) -> Result<Vec<(usize, usize, String)>> {
     let mut reader = format!("guide={}\n. /tmp/bin/reader.bash\n", guide.path);
     let mut sessions = Vec::new();
     let mut closing = String::new();
     for block in &guide.blocks {
         let line = block.line;
-        // As far down as in the guide, so that what bash says of a line is true there.
+        // Pad each block with blank lines, so that line numbers in bash's errors match those of the guide.
         let typed =
             |name: &str, text: &str| fs::write(stage.join("guide").join(name), "\n".repeat(line - 1) + text);
         match &block.how {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result, ensure};
 use tokio::process::Command;
 
-/// No extensions but the requested ones.
+/// A minimal `openssl.cnf`, so that certificates get only the extensions that are requested explicitly.
 const CONFIGURATION: &str = "[req]\ndistinguished_name = name\n[name]\n";
 
 /// A CA, in a directory of its own.
@@ -17,14 +17,14 @@ pub struct Authority {
 /// A certificate and its key, both PEM files.
 #[derive(Clone, Debug)]
 pub struct Issued {
-    /// The certificate.
+    /// The path of the certificate file.
     pub certificate: PathBuf,
-    /// Its key.
+    /// The path of the certificate's private key.
     pub key: PathBuf,
 }
 
 impl Authority {
-    /// Makes a new one in this directory.
+    /// Creates a new CA in `directory`.
     ///
     /// # Errors
     ///
@@ -39,7 +39,7 @@ impl Authority {
         Ok(authority)
     }
 
-    /// Its own certificate.
+    /// The path of the CA's certificate.
     pub fn certificate(&self) -> PathBuf {
         self.directory.join("authority.crt")
     }

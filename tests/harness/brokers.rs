@@ -1,4 +1,4 @@
-//! The brokers for tests of the protocol alone.
+//! Selects the broker for tests that only use the MQTT protocol.
 //!
 //! Usually a [`Cluster`] of our own. `QUARTET_TEST_BROKERS=HOST:PORT,…` runs the same tests against other brokers,
 //! which shows whether a test asks for more than the standard.
@@ -10,21 +10,21 @@ use anyhow::{Context, Result};
 
 use crate::{Cluster, ClusterOptions};
 
-/// One or more addresses of one broker.
+/// The broker under test, which is reachable at one or more addresses.
 #[derive(Clone, Debug)]
 pub enum Brokers {
-    /// A cluster of ours.
+    /// A Quartet cluster that the test has started.
     Ours(Arc<Cluster>),
-    /// Another broker.
+    /// An external broker at the addresses in `QUARTET_TEST_BROKERS`.
     Theirs(Vec<SocketAddr>),
 }
 
 impl Brokers {
-    /// The brokers of the environment, otherwise a new cluster.
+    /// Uses the broker in `QUARTET_TEST_BROKERS` if that variable is set, and otherwise starts a new cluster.
     ///
     /// # Errors
     ///
-    /// The cluster does not serve, or the environment is not a list of addresses.
+    /// Fails if the cluster does not start, or if `QUARTET_TEST_BROKERS` is not a list of addresses.
     pub async fn find() -> Result<Self> {
         match std::env::var("QUARTET_TEST_BROKERS") {
             Ok(list) => {
@@ -35,7 +35,7 @@ impl Brokers {
         }
     }
 
-    /// An address, the nodes in turn.
+    /// Returns the address of node `turn`, modulo the number of nodes.
     pub fn address(&self, turn: usize) -> SocketAddr {
         match self {
             Self::Ours(cluster) => cluster.address(turn % cluster.size()),
@@ -43,7 +43,7 @@ impl Brokers {
         }
     }
 
-    /// Whether it is our own broker, so that our limits apply.
+    /// Whether the broker is a Quartet cluster started by the test, so that Quartet's limits apply.
     pub fn are_ours(&self) -> bool {
         matches!(self, Self::Ours(_))
     }

@@ -1,4 +1,4 @@
-//! Certificates of `quartet cert`, as people make them.
+//! Creates test certificates with `quartet cert`, as an operator would.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -7,7 +7,8 @@ use anyhow::{Context, Result, ensure};
 
 use crate::quartet_binary;
 
-/// How `openssl` signs an expired certificate; `DIR` and `NAME` stand for this directory and a node's name.
+/// The `openssl` configuration for signing an expired certificate. `DIR` and `NAME` are replaced by the certificate directory and a node's
+/// name.
 const LONG_AGO: &str = "\
 [ca]
 default_ca = authority
@@ -37,18 +38,18 @@ impl Certificates {
     ///
     /// # Errors
     ///
-    /// The command's error.
+    /// Fails if `quartet cert authority` fails.
     pub fn begin(directory: &Path) -> Result<Self> {
         let certificates = Self { directory: directory.to_owned() };
         certificates.cert(&["authority"])?;
         Ok(certificates)
     }
 
-    /// Runs `quartet cert …` here, and returns its output.
+    /// Runs `quartet cert …` on the certificate directory, and returns its output.
     ///
     /// # Errors
     ///
-    /// The command's error.
+    /// Fails if `quartet cert` cannot be run or exits with an error.
     pub fn cert(&self, words: &[&str]) -> Result<String> {
         let mut command = Command::new(quartet_binary()?);
         command.arg("cert").args(words).arg("--dir").arg(&self.directory).stdin(Stdio::null());
@@ -91,7 +92,7 @@ impl Certificates {
         Ok(self.file(&made))
     }
 
-    /// A file in this directory.
+    /// The path of the file `name` in the certificate directory.
     pub fn file(&self, name: &str) -> PathBuf {
         self.directory.join(name)
     }
@@ -106,7 +107,7 @@ impl Certificates {
         )
     }
 
-    /// The flags with which a command shows the certificate of this name.
+    /// The command-line flags that make `quartet` authenticate with the certificate `name`.
     pub fn flags(&self, name: &str) -> Vec<String> {
         let files = [("certificate", format!("{name}.pem")), ("key", format!("{name}.key"))];
         let files = files.into_iter().chain([("authority", "authority.pem".to_owned())]);

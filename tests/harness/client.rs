@@ -1,4 +1,4 @@
-//! One network connection to a broker, byte for byte.
+//! A low-level MQTT test client: one connection to a broker, with full control over the bytes sent.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -14,7 +14,7 @@ use crate::{AckKind, Connect, Packet, Publish, Version, decode, frame};
 /// How long any awaited packet may take: long enough for a failover on a loaded machine.
 pub const DEADLINE: Duration = Duration::from_secs(20);
 
-/// One short wait of a client that reads in a loop. It proves no absence: [`Client::silence`] does.
+/// A short timeout for a client that reads in a loop. It does not prove that no packet is coming; use [`Client::silence`] for that.
 pub const QUIET: Duration = Duration::from_millis(200);
 
 /// The packet identifier of [`Client::catch_up`]. No test has it in use.
@@ -26,13 +26,13 @@ const BARRIER_FILTER: &str = "barrier/of/the/harness";
 /// The payload of the marker of [`Client::silence_beside_the_log`].
 const MARKER: &[u8] = b"the marker of the harness";
 
-/// Lines of a connection's transcript that are kept for the error message.
+/// The number of recent lines of a connection's transcript that are kept for error messages.
 const TRANSCRIPT: usize = 40;
 
 /// How long one attempt to connect may take if there are other nodes: long enough for a failover.
 const ONE_TRY: Duration = Duration::from_secs(4);
 
-/// How long an ordinary client tries again after a close without CONNACK.
+/// How long `Client::connect` keeps retrying when the node closes the connection without CONNACK.
 const COMES_AGAIN: Duration = Duration::from_secs(10);
 
 /// How a wait on a connection ended.
@@ -46,7 +46,7 @@ pub enum Event {
     Quiet,
 }
 
-/// A lost connection: the one error that a client which moves between nodes expects. [`is_lost`] finds it in a chain of
+/// The error for a lost connection, which is the only error that a client expects during a failover. [`is_lost`] finds it in a chain of
 /// errors.
 #[derive(Debug)]
 struct ConnectionLost;
@@ -76,10 +76,10 @@ pub struct Client {
     transcript: VecDeque<String>,
     session_present: bool,
     connack: Option<Packet>,
-    /// The largest packet that it accepts, and the size of the last one.
+    /// The largest packet that the client accepts, and (`size`) the size of the last packet received, both in bytes.
     maximum_packet_size: usize,
     size: usize,
-    /// Its CONNECT.
+    /// The client's CONNECT, once the broker has accepted it.
     accepted: Option<Connect>,
 }
 
@@ -88,7 +88,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// The network's error.
+    /// Fails if the connection cannot be opened in time.
     pub async fn open(address: SocketAddr, version: Version, name: impl Into<String>) -> Result<Self> {
         let name = name.into();
         let wire = tokio::time::timeout(DEADLINE, Wire::open(address))
@@ -118,16 +118,16 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// A refusal, a close, or no CONNACK in time.
+    /// Fails if the broker rejects the client, keeps closing the connection, or sends no CONNACK in time.
     pub async fn connect(address: SocketAddr, connect: &Connect) -> Result<Self> {
         Self::connect_within(address, connect, COMES_AGAIN).await
     }
 
-    /// Sends one CONNECT.
+    /// Connects with a single attempt, and expects to be accepted.
     ///
     /// # Errors
     ///
-    /// A refusal, a close, or no CONNACK in time.
+    /// Fails if the broker rejects the client, closes the connection, or sends no CONNACK in time.
     pub async fn connect_once(address: SocketAddr, connect: &Connect) -> Result<Self> {
         let mut client = Self::open(address, connect.version, &connect.client_id).await?;
         if let Some(maximum) = connect.maximum_packet_size {
@@ -150,12 +150,12 @@ impl Client {
         }
     }
 
-    /// Connects again and again while the node closes the socket or has no leader; at least once. Any other refusal is
-    /// an error at once.
+    /// Connects, retrying for up to `limit` while the node closes the socket or has no leader. Makes at least one attempt. Any other
+    /// rejection fails immediately.
     ///
     /// # Errors
     ///
-    /// The last refusal, after `limit`.
+    /// Fails with the last attempt's error if the client is not accepted within `limit`.
     pub async fn connect_within(address: SocketAddr, connect: &Connect, limit: Duration) -> Result<Self> {
         let what = format!("{} is accepted at {address}", connect.client_id);
         crate::eventually(&what, limit, || async {
@@ -171,12 +171,12 @@ impl Client {
         .await?
     }
 
-    /// Connects to another address with the same CONNECT after its node died, and expects its session if it is
-    /// persistent. Unread packets are lost.
+    /// Reconnects to `address` with the same CONNECT after the client's node has died. A persistent session must be present. Unread packets
+    /// are lost.
     ///
     /// # Errors
     ///
-    /// It is not accepted within `limit`, or its session is missing.
+    /// Fails if the client is not accepted within `limit`, or if Session Present is not as expected.
     pub async fn resume(&mut self, address: SocketAddr, limit: Duration) -> Result<()> {
         let first = self.accepted.clone().with_context(|| format!("{} was never accepted", self.name))?;
         let is_kept =
@@ -194,13 +194,13 @@ impl Client {
         Ok(())
     }
 
-    /// A packet larger than this, in bytes with its fixed header, fails the test `[MQTT-3.1.2-24]`.
-    /// [`connect`](Self::connect) sets it to what it announces.
+    /// Sets the size in bytes, including the fixed header, above which a received packet fails the test `[MQTT-3.1.2-24]`.
+    /// [`connect`](Self::connect) sets it to the Maximum Packet Size of its CONNECT.
     pub fn take_at_most(&mut self, bytes: usize) {
         self.maximum_packet_size = bytes;
     }
 
-    /// Bytes of the last packet, with its fixed header.
+    /// The size of the last received packet in bytes, including its fixed header.
     pub fn last_size(&self) -> usize {
         self.size
     }
@@ -229,7 +229,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// A closed connection, with the transcript.
+    /// Fails if the connection is closed or the write times out. The error includes the connection's transcript.
     pub async fn send(&mut self, bytes: &[u8]) -> Result<()> {
         let shown = &bytes[..bytes.len().min(40)];
         self.note(format!("sent {} bytes {shown:02x?}", bytes.len()));
@@ -240,18 +240,18 @@ impl Client {
         }
     }
 
-    /// Writes bytes, also to a connection that is closed or being closed.
+    /// Like `send`, but ignores errors, for a connection that may already be closed.
     pub async fn send_regardless(&mut self, bytes: &[u8]) {
         if let Err(error) = self.send(bytes).await {
             self.note(format!("not sent: {error:#}"));
         }
     }
 
-    /// The next packet, or what happened within `limit`.
+    /// Waits up to `limit` for the next packet. The result says whether a packet arrived, the connection closed, or nothing happened.
     ///
     /// # Errors
     ///
-    /// A packet that the standard does not allow.
+    /// Fails if the broker sends a packet that the standard does not allow.
     pub async fn next(&mut self, limit: Duration) -> Result<Event> {
         if let Some(packet) = self.set_aside.pop_front() {
             return Ok(Event::Packet(packet));
@@ -319,7 +319,7 @@ impl Client {
         }
     }
 
-    /// The first packet that `wanted` accepts; others are kept in their order.
+    /// Returns the first packet that `wanted` accepts. Other packets are kept, in order, for later reads.
     ///
     /// # Errors
     ///
@@ -345,7 +345,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`receive_where`](Self::receive_where).
+    /// Fails like [`receive_where`](Self::receive_where): on a closed connection or a timeout.
     pub async fn receive_publish(&mut self) -> Result<Publish> {
         match self.receive_where("a PUBLISH", |packet| matches!(packet, Packet::Publish(_))).await? {
             Packet::Publish(publish) => Ok(publish),
@@ -353,22 +353,22 @@ impl Client {
         }
     }
 
-    /// The next PUBLISH, with its whole handshake.
+    /// Receives the next PUBLISH and completes its handshake.
     ///
     /// # Errors
     ///
-    /// As [`receive_where`](Self::receive_where).
+    /// Fails like [`receive_where`](Self::receive_where): on a closed connection or a timeout.
     pub async fn take(&mut self) -> Result<Publish> {
         let publish = self.receive_publish().await?;
         self.finish(&publish).await?;
         Ok(publish)
     }
 
-    /// The reason code of the acknowledgement of this kind with this packet identifier.
+    /// Waits for the acknowledgement of this `kind` and packet identifier, and returns its reason code.
     ///
     /// # Errors
     ///
-    /// As [`receive_where`](Self::receive_where).
+    /// Fails like [`receive_where`](Self::receive_where): on a closed connection or a timeout.
     pub async fn receive_ack(&mut self, kind: AckKind, id: u16) -> Result<u8> {
         let wanted =
             |packet: &Packet| matches!(packet, Packet::Ack { kind: k, id: i, .. } if (*k, *i) == (kind, id));
@@ -382,7 +382,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`receive_where`](Self::receive_where).
+    /// Fails if the connection closes, or if no SUBACK arrives in time.
     pub async fn subscribe(&mut self, id: u16, filters: &[(&str, u8)]) -> Result<Vec<u8>> {
         self.send(&frame::subscribe(self.version, id, filters)).await?;
         self.receive_suback(id).await
@@ -392,7 +392,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`receive_where`](Self::receive_where).
+    /// Fails if the connection closes, or if no SUBACK arrives in time.
     pub async fn receive_suback(&mut self, wanted: u16) -> Result<Vec<u8>> {
         let is = |packet: &Packet| matches!(packet, Packet::SubAck { id, .. } if *id == wanted);
         match self.receive_where(&format!("SUBACK {wanted}"), is).await? {
@@ -405,7 +405,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`receive_where`](Self::receive_where).
+    /// Fails if the connection closes, or if no UNSUBACK arrives in time.
     pub async fn unsubscribe(&mut self, wanted: u16, filters: &[&str]) -> Result<Vec<u8>> {
         self.send(&frame::unsubscribe(self.version, wanted, filters)).await?;
         let is = |packet: &Packet| matches!(packet, Packet::UnsubAck { id, .. } if *id == wanted);
@@ -419,7 +419,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// A refusal (a reason code of 0x80 or more), or a missing answer.
+    /// Fails if the broker rejects the message (a reason code of 0x80 or more), or does not answer.
     pub async fn publish(&mut self, topic: &str, payload: impl AsRef<[u8]>, qos: u8, id: u16) -> Result<()> {
         let with_id = (qos > 0).then_some(id);
         self.send(&frame::publish(self.version, topic, payload, qos, with_id, false)).await?;
@@ -441,7 +441,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`receive_where`](Self::receive_where).
+    /// Fails if the connection closes, or if the PUBREL of a QoS 2 message does not arrive in time.
     pub async fn finish(&mut self, publish: &Publish) -> Result<()> {
         let Some(id) = publish.id else { return Ok(()) };
         if publish.qos == 1 {
@@ -457,39 +457,40 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// As [`receive_where`](Self::receive_where).
+    /// Fails if the connection closes, or if no PINGRESP arrives in time.
     pub async fn ping(&mut self) -> Result<()> {
         self.send(&frame::pingreq()).await?;
         self.receive_where("PINGRESP", |packet| *packet == Packet::PingResp).await.map(drop)
     }
 
-    /// Reads all packets that are caused by what this connection has sent, or by anything that is in the log already. They
-    /// are kept, and [`next`](Self::next) returns them without waiting.
+    /// Reads all packets that result from what this connection has sent, or from any entry already in the Raft log. The packets are
+    /// buffered, and [`next`](Self::next) returns them without waiting.
     ///
-    /// PINGRESP would not show that, since a node answers PINGREQ without the log. UNSUBSCRIBE takes the log, and its answer
-    /// follows the packets of all earlier commands. Unlike a marker message, it needs no rights and no place in the window,
-    /// and no other client sees it.
+    /// The barrier is an UNSUBSCRIBE, which goes through the Raft log, so its answer follows the packets of all earlier commands. A PINGREQ
+    /// would not do, because a node answers it without the log. Unlike a marker message, UNSUBSCRIBE needs no access rights and no
+    /// in-flight slot, and no other client sees it.
     ///
     /// # Errors
     ///
-    /// As [`receive_where`](Self::receive_where).
+    /// Fails like [`receive_where`](Self::receive_where): on a closed connection or a timeout.
     pub async fn catch_up(&mut self) -> Result<()> {
-        // An entry ends with left-over work, such as wills. Its packets follow the first answer, and precede the second.
+        // Two rounds are needed because each log entry ends with background work, such as publishing wills. The packets of that work come
+        // after the first UNSUBACK, but before the second.
         for _ in 0..2 {
             self.unsubscribe(BARRIER_ID, &[BARRIER_FILTER]).await?;
         }
         Ok(())
     }
 
-    /// Proves that the log has nothing more for this connection, however slow the machine is, and that the connection
-    /// still answers a PINGREQ.
+    /// Checks that no packet is pending for this connection from any entry in the Raft log, however slow the machine is. Also checks that
+    /// the broker still answers a PINGREQ.
     ///
-    /// What other clients have done counts once it is in the log, so wait for their acknowledgements first. For their
-    /// QoS 0 messages, use [`silence_beside_the_log`](Self::silence_beside_the_log).
+    /// The actions of other clients are only covered once they are in the Raft log, so wait for their acknowledgements first. For their QoS
+    /// 0 messages, use [`silence_beside_the_log`](Self::silence_beside_the_log).
     ///
     /// # Errors
     ///
-    /// The packet that arrived.
+    /// Fails if any packet arrives. The error shows that packet.
     pub async fn silence(&mut self) -> Result<()> {
         self.catch_up().await?;
         self.ping().await?;
@@ -499,12 +500,12 @@ impl Client {
         }
     }
 
-    /// [`silence`](Self::silence), also for the QoS 0 messages of these publishers, which bypass the log. Each sends a marker
-    /// behind its messages on `topic`, to which this client must have subscribed, and only the markers may arrive.
+    /// Like [`silence`](Self::silence), but also covers the QoS 0 messages of `publishers`, which bypass the Raft log. Each publisher sends
+    /// a marker to `topic` after its messages, and only the markers may arrive. This client must be subscribed to `topic`.
     ///
     /// # Errors
     ///
-    /// The packet that arrived, or a missing marker.
+    /// Fails if a packet other than a marker message arrives, or if a marker is missing.
     pub async fn silence_beside_the_log(
         &mut self,
         publishers: impl IntoIterator<Item = &mut Self>,
@@ -527,7 +528,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// A connection that stays open.
+    /// Fails if the connection is still open after `limit`.
     pub async fn closed_within(&mut self, limit: Duration) -> Result<Option<u8>> {
         let until = Instant::now() + limit;
         let mut reason = None;
@@ -545,11 +546,11 @@ impl Client {
         }
     }
 
-    /// [`closed_within`](Self::closed_within) [`DEADLINE`].
+    /// Expects the broker to close the connection: calls [`closed_within`](Self::closed_within) with the default timeout [`DEADLINE`].
     ///
     /// # Errors
     ///
-    /// A connection that stays open.
+    /// Fails if the connection is still open after `DEADLINE`.
     pub async fn closed(&mut self) -> Result<Option<u8>> {
         self.closed_within(DEADLINE).await
     }
@@ -565,7 +566,7 @@ impl Client {
     ///
     /// # Errors
     ///
-    /// The network's error.
+    /// Fails if the socket's linger option cannot be set.
     pub fn reset(self) -> Result<()> {
         self.wire.stream().set_zero_linger()?;
         Ok(())

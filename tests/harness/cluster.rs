@@ -17,10 +17,10 @@ use crate::{
     until,
 };
 
-/// No client has come yet, so this failure is no lost message.
+/// The error context for a failure at startup. It makes clear that the failure came before any client traffic, so no message was lost.
 const NOT_STARTED: &str = "the cluster did not start";
 
-/// How a cluster differs from the usual one.
+/// Options for a test cluster. The default is three nodes that admit anonymous clients.
 #[derive(Clone, Debug)]
 pub struct ClusterOptions {
     /// How many nodes form the cluster.
@@ -45,8 +45,8 @@ impl Default for ClusterOptions {
 }
 
 impl ClusterOptions {
-    /// For tests in which no node stays away. By default a node closes its clients after five seconds without a leader,
-    /// and a busy disk can stall all nodes for that long.
+    /// Options with long failure timeouts, for tests in which no node stays down. By default a node disconnects its clients after five
+    /// seconds without a leader, and a busy disk can stall all nodes for that long.
     pub fn patient() -> Self {
         Self { toml: "no_leader_after = \"30s\"\nnode_down_after = \"60s\"".to_owned(), ..Self::default() }
     }
@@ -55,15 +55,15 @@ impl ClusterOptions {
 /// One node in `quartet cluster status --json`.
 #[derive(Clone, Debug)]
 pub struct NodeStatus {
-    /// Its name in the configuration.
+    /// The node's name in the configuration.
     pub name: String,
-    /// `leader`, `follower`, …
+    /// The node's role, such as `leader` or `follower`.
     pub role: String,
-    /// All of its fields.
+    /// The node's complete JSON object in the status.
     pub all: Value,
 }
 
-/// A cluster. Its processes end with it.
+/// A test cluster of `quartet server` processes, which are killed when this value is dropped.
 #[derive(Debug)]
 pub struct Cluster {
     nodes: Vec<NodeProcess>,
@@ -76,24 +76,24 @@ pub struct Cluster {
 /// The operator whose certificate the commands use.
 const OPERATOR: &str = "tester";
 
-/// The cluster that harmless tests share; it lives as long as one of them.
+/// The cluster shared by tests that do not disrupt it. It runs as long as any of those tests holds it.
 static SHARED: Mutex<Weak<Cluster>> = Mutex::new(Weak::new());
 
 impl Cluster {
-    /// Three nodes with the usual configuration, serving.
+    /// Starts three nodes with the default options, and waits until they accept clients.
     ///
     /// # Errors
     ///
-    /// They do not serve in time.
+    /// Fails if the nodes do not accept clients in time.
     pub async fn start() -> Result<Self> {
         Self::start_with(ClusterOptions::default()).await
     }
 
-    /// A cluster with these options, serving.
+    /// Starts a cluster with these options, and waits until it accepts clients.
     ///
     /// # Errors
     ///
-    /// It does not serve in time.
+    /// Fails if the cluster does not accept clients in time.
     pub async fn start_with(options: ClusterOptions) -> Result<Self> {
         let mut cluster = Self::prepare(&options)?;
         for node in &mut cluster.nodes[..options.nodes] {
@@ -156,11 +156,11 @@ impl Cluster {
         Ok(toml)
     }
 
-    /// A cluster for harmless tests, shared by those that run at the same time.
+    /// Returns a cluster that concurrently running tests share. Only for tests that do not disrupt it.
     ///
     /// # Errors
     ///
-    /// It does not serve in time.
+    /// Fails if the cluster does not accept clients in time.
     pub async fn shared() -> Result<Arc<Self>> {
         let started = {
             let mut shared = SHARED.lock().unwrap_or_else(PoisonError::into_inner);
@@ -193,7 +193,7 @@ impl Cluster {
         self.certificates.as_ref().context("a cluster without certificates")
     }
 
-    /// Runs `quartet` with these words against a node, with the operator's certificate if there is one.
+    /// Runs `quartet` with the arguments `words` against a node, using the operator's certificate if the cluster has certificates.
     ///
     /// # Errors
     ///
@@ -218,7 +218,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// It does not become a voter that serves.
+    /// Fails if the node does not become a voter that serves clients.
     pub async fn add(&mut self, node: usize) -> Result<Finished> {
         let asked = self.first_running()?;
         if !self.nodes[node].is_started() {
@@ -228,7 +228,7 @@ impl Cluster {
         self.run(asked, &["cluster", "add", &name(node), &at, "--timeout", "60s"]).await?.expect_code(0)
     }
 
-    /// How many nodes it has, dead or alive.
+    /// The number of nodes in the cluster, whether or not they are running.
     pub fn size(&self) -> usize {
         self.nodes.len()
     }
@@ -253,7 +253,7 @@ impl Cluster {
         self.loopback.port(9884 + port_offset(node))
     }
 
-    /// The address for peers and commands.
+    /// The address of a node's cluster port, which other nodes and operator commands connect to.
     pub fn peer_address(&self, node: usize) -> SocketAddr {
         self.loopback.port(2884 + port_offset(node))
     }
@@ -291,7 +291,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// There is none in time.
+    /// Fails if no matching line is logged in time.
     pub async fn logs(&self, node: usize, words: &[&str]) -> Result<String> {
         eventually(&format!("{} logs {words:?}", name(node)), SOON, || async {
             let has_all = |line: &&str| words.iter().all(|word| line.contains(word));
@@ -311,11 +311,11 @@ impl Cluster {
         Ok(value.with_context(|| format!("{} has no {series}", name(node)))?.parse()?)
     }
 
-    /// Waits until a node's metric has this value. A counter that is beyond it never has.
+    /// Waits until a node's metric equals `wanted` exactly. The wait fails for a counter that has already passed that value.
     ///
     /// # Errors
     ///
-    /// It has another value in the end.
+    /// Fails if the metric does not reach `wanted` in time.
     pub async fn metric_becomes(&self, node: usize, series: &str, wanted: u32) -> Result<()> {
         until(&format!("{series} of {} is {wanted}", name(node)), || async {
             let value = self.metric(node, series).await?;
@@ -325,7 +325,7 @@ impl Cluster {
         .await
     }
 
-    /// What `quartet session show --json` says. The command asks the node that has applied most.
+    /// Returns the output of `quartet session show --json`. That command asks the node with the highest applied log index.
     ///
     /// # Errors
     ///
@@ -342,7 +342,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// It stays connected, or its session is gone.
+    /// Fails if the client stays connected, or if its session no longer exists.
     pub async fn has_left(&self, client_id: &str) -> Result<()> {
         let what = format!("{client_id} has left");
         until(&what, || async { Ok(self.session(client_id).await?["connection"].is_null()) }).await
@@ -352,23 +352,23 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// Fails if the node is not running.
     pub fn pid(&self, node: usize) -> Result<u32> {
         self.nodes[node].pid()
     }
 
-    /// How many descriptors a node has open, without those that it may have for its peers: it opens them at their first
-    /// use, such as an election.
+    /// Counts a node's open file descriptors, excluding the expected sockets to its peers. Those sockets are opened on first use, for
+    /// example in an election, so their number varies.
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// Fails if the node is not running.
     pub fn descriptors(&self, node: usize) -> Result<usize> {
-        /// Control, log, snapshots and proposals, in both directions.
+        /// The maximum number of sockets per peer: one each for control, log, snapshots and proposals, in both directions.
         const FOR_EACH_PEER: usize = 8;
         let ports: Vec<u16> = (0..self.size()).map(|node| self.peer_address(node).port()).collect();
         let (all, of_peers) = descriptors(self.pid(node)?, &ports)?;
-        // The listener is among them.
+        // The extra 1 is the cluster port's listening socket.
         Ok(all - of_peers.min(1 + FOR_EACH_PEER * (self.size() - 1)))
     }
 
@@ -376,7 +376,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// Fails if the node is not running.
     pub fn kill(&mut self, node: usize) -> Result<()> {
         self.nodes[node].kill()
     }
@@ -385,9 +385,9 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// What the system says.
+    /// Fails if a process cannot be signalled or killed.
     pub fn kill_all(&mut self) -> Result<()> {
-        // All signals first, so that no node sees the others die one by one.
+        // Send all signals before waiting for any process, so that no node sees the others die one by one.
         for node in self.nodes.iter().filter(|node| node.is_started()) {
             node.signal(Signal::SIGKILL)?;
         }
@@ -397,7 +397,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Adds lines to a node's configuration that need addresses, which are known after the preparation.
+    /// Appends TOML to a node's configuration. This is for lines that need the nodes' addresses, which are only known after `prepare`.
     ///
     /// # Errors
     ///
@@ -408,11 +408,11 @@ impl Cluster {
         std::io::Write::write_all(&mut file, toml.as_bytes()).context("writing more configuration")
     }
 
-    /// Starts a dead node again, on its data.
+    /// Starts a stopped node again, with its existing data.
     ///
     /// # Errors
     ///
-    /// It runs already.
+    /// Fails if the node is already running.
     pub fn restart(&mut self, node: usize) -> Result<()> {
         self.nodes[node].start()
     }
@@ -421,17 +421,17 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// One runs already, or does not serve in time.
+    /// Fails if a node is already running, or does not accept clients in time.
     pub async fn restart_all(&mut self) -> Result<()> {
         self.nodes.iter_mut().try_for_each(NodeProcess::start)?;
         self.serves().await
     }
 
-    /// Waits until a node has ended by itself with exit code 1, and returns its last line of an error.
+    /// Waits until a node exits on its own with code 1, and returns the last `error:` line of its log.
     ///
     /// # Errors
     ///
-    /// It runs on, ends with another code, or does not say why.
+    /// Fails if the node keeps running, exits with another code, or logs no error.
     pub async fn fails(&mut self, node: usize) -> Result<String> {
         let status = self.nodes[node].ended(SOON).await?;
         ensure!(status.code() == Some(1), "{} ended with {status}, not with exit code 1", name(node));
@@ -439,11 +439,11 @@ impl Cluster {
         Ok(log.lines().rfind(|line| line.starts_with("error: ")).context("no line says why")?.to_owned())
     }
 
-    /// SIGSTOP: the process is paused, its sockets stay open.
+    /// Pauses a node with SIGSTOP. Its sockets stay open.
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// Fails if the node is not running.
     pub async fn pause(&self, node: usize) -> Result<()> {
         self.nodes[node].pause().await
     }
@@ -452,7 +452,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// Fails if the node is not running.
     pub fn go_on(&self, node: usize) -> Result<()> {
         self.nodes[node].signal(Signal::SIGCONT)
     }
@@ -461,7 +461,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// One does not in time.
+    /// Fails if a running node does not accept clients in time.
     pub async fn serves(&self) -> Result<()> {
         for node in (0..self.size()).filter(|node| self.nodes[*node].is_started()) {
             self.node_serves(node).await?;
@@ -473,7 +473,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// It does not in time.
+    /// Fails if the node does not accept a client in time.
     pub async fn node_serves(&self, node: usize) -> Result<()> {
         let mut connect = Connect::clean(Version::V5, format!("serves-{}", name(node)));
         if let Some((user, password)) = &self.login {
@@ -486,12 +486,12 @@ impl Cluster {
             .await
     }
 
-    /// Waits until `quartet cluster status` calls the cluster healthy: all nodes run and have caught up. It does not sit out the minute
-    /// for which past refusals and drops are shown.
+    /// Waits until `quartet cluster status` reports a healthy cluster: all nodes run and have caught up. Alarms about past rejections and
+    /// drops, which stay visible for a minute, are ignored.
     ///
     /// # Errors
     ///
-    /// It does not in time.
+    /// Fails if the cluster does not become healthy in time.
     pub async fn healthy(&self) -> Result<()> {
         until("the cluster is healthy", || async {
             let asked = self.command(&["status", "--json"]).await?;
@@ -511,7 +511,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// None runs.
+    /// Fails if no node is running.
     pub fn any_peer(&self) -> Result<String> {
         Ok(self.peer_address(self.first_running()?).to_string())
     }
@@ -560,7 +560,7 @@ impl Cluster {
     ///
     /// # Errors
     ///
-    /// They do not agree in time; with the status of each.
+    /// Fails if the nodes do not agree, with empty queues, in time. The error shows each node's numbers.
     pub async fn agrees_and_is_drained(&self) -> Result<()> {
         const KEYS: [&str; 4] = ["applied", "sessions", "subscriptions", "queued_messages"];
         let asked = self.first_running()?;
@@ -579,16 +579,16 @@ impl Cluster {
         .await
     }
 
-    /// All nodes but one, in order.
+    /// The indexes of all nodes except `node`, in ascending order.
     pub fn others(&self, node: usize) -> Vec<usize> {
         (0..self.size()).filter(|other| *other != node).collect()
     }
 
-    /// A number that a node reports of itself, by its key in the status.
+    /// Returns the numeric field `key` of a node's own entry in the cluster status.
     ///
     /// # Errors
     ///
-    /// A node does not report it.
+    /// Fails if the node's status has no numeric field `key`.
     pub async fn status_number(&self, node: usize, key: &str) -> Result<u64> {
         let status = self.status_from(node).await?;
         let own =
@@ -604,7 +604,7 @@ impl Drop for Cluster {
         self.nodes.iter().flat_map(NodeProcess::faults).for_each(keep_fault);
         for node in &mut self.nodes {
             if node.is_started() {
-                // It may have ended already; SIGKILL ends a paused process too.
+                // Ignore errors: the process may already have exited. SIGKILL also ends a paused process.
                 drop(node.kill());
             }
         }
