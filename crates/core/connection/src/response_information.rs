@@ -8,24 +8,24 @@ use alloc::string::String;
 
 use quartet_packet::{Topic, Utf8String};
 
-/// The configured text.
+/// The configured template for the Response Information property of CONNACK.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResponseInformation(String);
 
 impl ResponseInformation {
-    /// Replaced by the client identifier.
+    /// The placeholder in the template that is replaced by the client identifier.
     pub const CLIENT_ID: &'static str = "{client_id}";
 
-    /// Accepts the text if it is a valid topic name with an ordinary client identifier.
+    /// Creates the template. `text` must be a valid topic name once an ordinary client identifier is filled in.
     ///
     /// # Errors
-    /// Why it is no valid topic name.
+    /// Returns the reason why the text is not a valid topic name.
     pub fn new(text: &str) -> Result<Self, quartet_packet::TopicProblem> {
         Topic::try_from(text.replace(Self::CLIENT_ID, "c").as_str())?;
         Ok(Self(text.into()))
     }
 
-    /// The text for this client.
+    /// Returns the Response Information for this client, or `None` if its identifier would make the topic invalid.
     pub(crate) fn of(&self, client_id: &Utf8String) -> Option<Utf8String> {
         if !self.0.contains(Self::CLIENT_ID) {
             return Utf8String::try_from(self.0.as_str()).ok();

@@ -1,7 +1,7 @@
-//! Turns packets of the core into packets for the client.
+//! Encodes the broker's `ServerPacket`s as MQTT packets for the client.
 //!
-//! The core has already committed everything that these packets promise. Here they get the format of the client's version, topic aliases
-//! and reason strings if the client accepts them, and are checked against its Maximum Packet Size.
+//! The broker has already committed everything that these packets promise. This module encodes them for the client's MQTT version, adds
+//! topic aliases and reason strings if the client accepts them, and checks its Maximum Packet Size.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -20,7 +20,7 @@ use crate::reserved_topics::{is_event, is_system};
 use crate::{Connection, DisconnectReason, DropReason, Error, MonotonicTime, Output, reason_string};
 
 impl Connection {
-    /// Sends one packet of the core to a connected client.
+    /// Sends one packet from the broker to a connected client.
     pub(crate) fn send(
         &mut self,
         now: MonotonicTime,
@@ -29,7 +29,7 @@ impl Connection {
         outputs: &mut Vec<Output>,
     ) {
         let result = match packet {
-            // These are handled before. CONNACK comes once [MQTT-3.2.0-2].
+            // `deliver` handles both of these, so reaching this arm is an internal error. CONNACK is sent only once [MQTT-3.2.0-2].
             ServerPacket::ConnAck { .. } | ServerPacket::Deferred { .. } => Err(self.fault()),
             ServerPacket::Publish { .. } => self.send_publish(now, &packet, message, outputs),
             ServerPacket::PubAck(packet_id, reason) => {
@@ -90,13 +90,14 @@ impl Connection {
                 self.in_flight.routed(&mut self.faults);
                 Ok(())
             }
-            // These go to links and to the HTTP API, never to a client.
+            // The broker sends these results only to links (bridges) and to the HTTP API, never to an MQTT client.
             ServerPacket::Linked(_)
             | ServerPacket::Published(_)
             | ServerPacket::BatchPublished(..)
             | ServerPacket::SavedPublished(_)
             | ServerPacket::Relayed(_) => Ok(()),
-            // Earlier packets are written, or wait for a slow socket. The driver takes nothing more from the mailbox while they wait.
+            // Acknowledge this step of a QoS 0 replay, so that the broker sends the next. A slow socket still throttles the replay, because
+            // the driver takes nothing more from the mailbox while earlier packets wait to be written.
             ServerPacket::Replaying => {
                 self.acknowledgements.push(AckKind::Replayed, PacketId::MIN, ReasonCode::Success);
                 Ok(())
@@ -117,7 +118,7 @@ impl Connection {
         if self.wants_problem_information() { text() } else { None }
     }
 
-    /// The measurements of the window that follows its reader, if it does.
+    /// Returns the adaptive QoS 2 window, creating it on first use. `None` if the broker does not use one for this connection.
     fn reader_window(&mut self, now: MonotonicTime) -> Option<&mut ReaderWindow> {
         self.follows_reader
             .then(|| &mut **self.reader_window.get_or_insert_with(|| Box::new(ReaderWindow::new(now))))
@@ -145,7 +146,8 @@ impl Connection {
             Some(cleared),
         ) = (packet, message)
         else {
-            // An owed packet must not be dropped silently: after an error the client connects again and gets it.
+            // The message is missing. Close with an error instead of dropping the PUBLISH silently, so that the client gets it after
+            // reconnecting.
             return Err(self.fault());
         };
         let message = cleared.message();
@@ -168,7 +170,7 @@ impl Connection {
             self.leave_out(packet, DropReason::NotAuthorized, AckKind::Discard, outputs);
             return Ok(());
         };
-        // The client would close the connection, connect again, and get the same message again.
+        // Drop a message with disallowed characters. Otherwise the client would disconnect, reconnect, and get the same message again.
         let reads_properties = self.is_v5() && !self.config.control_characters_in_properties;
         if message.topic.disallowed().is_some()
             || (reads_properties && message.properties.disallowed().is_some())
@@ -236,9 +238,9 @@ impl Connection {
 
     /// Drops a message that was not sent on this connection, but perhaps on an earlier one.
     ///
-    /// If it may have been sent before at QoS 2, the client may hold its identifier until PUBREL and would take the next message with that
-    /// identifier for a duplicate. So the handshake goes on as if the client had sent PUBREC: PUBREL follows through the log, and the
-    /// client answers it in any case. All other messages are completed at once with `complete`.
+    /// If a QoS 2 message may have been sent before, the client may hold its packet identifier until PUBREL, and would mistake the next
+    /// message with that identifier for a duplicate. So the handshake continues as if the client had sent PUBREC: a PUBREL follows through
+    /// the log, which the client answers in any case. All other messages are finished at once with the acknowledgement kind `complete`.
     fn leave_out(
         &mut self,
         packet: &ServerPacket,
@@ -269,7 +271,7 @@ impl Connection {
         }
     }
 
-    /// Completes the message as if it had been sent [MQTT-3.1.2-25]. Its place in the window is released through the log.
+    /// Drops an outgoing message and treats it as sent [MQTT-3.1.2-25]. Its slot in the send window is freed through the log.
     fn drop_publish(
         &mut self,
         why: DropReason,
@@ -283,7 +285,7 @@ impl Connection {
         }
     }
 
-    /// Encodes an answer that does not come through the log, so that no window bounds it.
+    /// Encodes a response that bypasses the log (PINGRESP or AUTH), and counts its bytes, because no in-flight limit bounds such responses.
     pub(crate) fn write_direct_answer(&mut self, packet: &Packet) -> Result<(), Error> {
         let before = self.outbox.len();
         self.write(packet)?;
@@ -291,7 +293,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Encodes a packet that must be sent.
+    /// Encodes a packet into the output buffer. Fails if it exceeds the client's Maximum Packet Size.
     pub(crate) fn write(&mut self, packet: &Packet) -> Result<(), Error> {
         let (version, limit) = (self.version(), self.maximum_packet_size());
         self.traffic.sent();

@@ -1,5 +1,5 @@
-//! The connection of a tenant's client. All checks see the client's own names. The tenant is added last on the way in, and taken off first
-//! on the way out (`send.rs`).
+//! Adds the tenant's prefix to a client's id, topics and filters. All checks see the names as the client wrote them: the prefix is added
+//! last on the way in, and removed first on the way out (`send.rs`).
 
 use alloc::boxed::Box;
 use alloc::sync::Arc;
@@ -15,13 +15,13 @@ use crate::{Connection, Error};
 pub struct Tenancy {
     /// The tenant, as it was at CONNECT.
     pub tenant: Arc<Tenant>,
-    /// The key of its message ids.
+    /// The key with which message ids are masked for this tenant's clients.
     pub id_mask: IdMask,
-    /// How fast all its clients on this node publish.
+    /// The publish rate limiter that all of the tenant's clients on this node share.
     pub rate: Arc<TenantRate>,
 }
 
-/// A client's tenant, and its client id in the state.
+/// The tenant of a connected client, and its client id with the tenant's prefix, as the replicated state stores it.
 #[derive(Debug)]
 pub(crate) struct TenantClient {
     pub(crate) tenancy: Tenancy,
@@ -36,10 +36,12 @@ impl Connection {
         self.client.as_ref()?.claimed_tenant.as_deref()
     }
 
-    /// Puts the client into its tenant, before its CONNECT is proposed. The state refuses a tenant's user without this.
+    /// Assigns the client to its tenant, and prefixes the client id and will topic in `connect`. Call this before proposing the CONNECT, or
+    /// the broker rejects a tenant's user.
     ///
     /// # Errors
-    /// A name would be too long. Pass that on as [`Input::ConnectInvalid`](crate::Input::ConnectInvalid).
+    /// The client id or the will's topic would be too long with the prefix. Pass the error on as
+    /// [`Input::ConnectInvalid`](crate::Input::ConnectInvalid).
     pub fn enter_tenant(&mut self, connect: &mut Connect, tenancy: Tenancy) -> Result<(), Error> {
         let namespace = tenancy.tenant.namespace();
         connect.login.tenant = Some(tenancy.tenant.id);
@@ -47,7 +49,8 @@ impl Connection {
         if let Some(will) = &mut connect.will {
             will.message.topic = namespace.stored_topic(&will.message.topic).ok_or(Error::TopicTooLong)?;
         }
-        // The state compares this with the sizes of stored messages.
+        // Raise the limit by the length of the tenant prefix, because the broker compares it with stored messages, whose topics have that
+        // prefix.
         connect.maximum_packet_size =
             connect.maximum_packet_size.map(|most| most.saturating_add(namespace.added_bytes()));
         self.tenant = Some(Box::new(TenantClient {
@@ -58,7 +61,7 @@ impl Connection {
         Ok(())
     }
 
-    /// The names of the client's tenant.
+    /// Returns the namespace that adds and removes the tenant's prefix. `None` for a client without a tenant.
     #[must_use]
     #[inline]
     pub fn namespace(&self) -> Option<Namespace<'_>> {
@@ -70,14 +73,14 @@ impl Connection {
         self.tenant.as_ref().map(|client| &client.tenancy)
     }
 
-    /// Gives a topic its stored form. Returns false if that would be too long.
+    /// Adds the tenant's prefix to `topic`, if the client has a tenant. Returns `false` if the result would be too long.
     #[inline]
     pub(crate) fn make_stored(&self, topic: &mut Topic) -> bool {
         self.namespace()
             .is_none_or(|namespace| namespace.stored_topic(topic).map(|stored| *topic = stored).is_some())
     }
 
-    /// The stored form of a filter.
+    /// Returns the filter as the broker stores it: with the tenant's prefix, if the client has a tenant.
     pub(crate) fn stored_filter(&self, filter: TopicFilter) -> Result<TopicFilter, ReasonCode> {
         let Some(namespace) = self.namespace() else { return Ok(filter) };
         namespace.stored_filter(&filter).ok_or(ReasonCode::TopicFilterInvalid)

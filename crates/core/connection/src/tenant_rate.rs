@@ -6,20 +6,22 @@ use core::sync::atomic::{AtomicU32, AtomicU64};
 use crate::MonotonicTime;
 use crate::read_pause::{RETRY, RateMeter};
 
-/// Shared by the tenant's connections, whose clocks must have one origin. Bursts of up to one second's amount are allowed.
+/// A publish rate limiter shared by a tenant's connections, which must all use the same monotonic clock. It allows bursts of up to one
+/// second's quota.
 #[derive(Debug, Default)]
 pub struct TenantRate {
-    /// Messages in a second; 0 means no limit.
+    /// The allowed messages per second; 0 means no limit.
     quota: AtomicU32,
     meter: AtomicU64,
     published: AtomicU64,
     slowed: AtomicU64,
-    /// Until when a publisher last had to wait; 0 if none has under this quota.
+    /// The end of the latest pause imposed on a publisher, in monotonic milliseconds. 0 if there was none since the quota was set.
     slowed_until: AtomicU64,
 }
 
 impl TenantRate {
-    /// Sets the quota. A new one forgives what the tenant was ahead of the old one.
+    /// Sets the quota in messages per second (`None` for no limit). Changing it resets the limiter, so earlier excess causes no more
+    /// waiting.
     pub fn set_quota(&self, per_second: Option<u64>) {
         let quota = per_second.map_or(0, |most| u32::try_from(most).unwrap_or(u32::MAX).max(1));
         if self.quota.swap(quota, Relaxed) != quota {
@@ -28,14 +30,15 @@ impl TenantRate {
         }
     }
 
-    /// The quota, if so many messages are more than that of one second. At once they would hold up the tenant's other clients for longer.
+    /// Returns the quota if a batch of `messages` exceeds one second's worth. Such a batch would block the tenant's other clients for too
+    /// long.
     #[must_use]
     pub fn exceeded_by(&self, messages: usize) -> Option<u32> {
         Some(self.quota.load(Relaxed))
             .filter(|quota| (1..messages.try_into().unwrap_or(u32::MAX)).contains(quota))
     }
 
-    /// Counts messages. If the tenant is now too far ahead, returns the time when it no longer is.
+    /// Charges `messages` against the quota. If that exceeds the burst allowance, returns the time until which the publisher must wait.
     fn add(&self, messages: u32, now: MonotonicTime) -> Option<MonotonicTime> {
         self.published.fetch_add(messages.into(), Relaxed);
         let (quota, mut until) = (self.quota.load(Relaxed), None);
@@ -51,7 +54,8 @@ impl TenantRate {
         })
     }
 
-    /// For a publisher that is refused instead of paused. While the tenant is ahead, its messages do not count.
+    /// Returns whether `messages` may be published now, for a publisher that is rejected instead of paused. Rejected messages are not
+    /// charged against the quota.
     pub fn admits(&self, messages: usize, now: MonotonicTime) -> bool {
         let is_ahead = self.add(0, now).is_some();
         if !is_ahead {
@@ -72,27 +76,27 @@ impl TenantRate {
         (until > 0).then(|| now.0.saturating_sub(until))
     }
 
-    /// The messages so far, and how often a publisher had to wait.
+    /// Returns the total number of messages published, and the number of times that a publisher had to wait.
     #[must_use]
     pub fn counts(&self) -> (u64, u64) {
         (self.published.load(Relaxed), self.slowed.load(Relaxed))
     }
 }
 
-/// The place of a connection's next PUBLISH among those of its tenant.
+/// Whether a connection's next PUBLISH has reserved its share of the tenant's publish rate.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) enum Turn {
     #[default]
     Unasked,
-    /// The tenant was booked too far ahead, so many times.
+    /// The reservation has failed this many times, because the tenant's rate was already reserved too far into the future.
     Waiting(u32),
-    /// The message is counted.
+    /// The message is already charged against the tenant's rate.
     Booked,
 }
 
 impl Turn {
-    /// Until when the PUBLISH stays unread. A client may book only as far ahead as it has waited. So clients that leave cannot book
-    /// hours, and none waits for ever.
+    /// Tries to reserve rate for the next PUBLISH. Returns the time until which it stays unread, or `None` to read it now. A client may
+    /// reserve only as far ahead as it has waited, so short-lived clients cannot reserve hours, and no client starves.
     pub(crate) fn wait(&mut self, rate: &TenantRate, now: MonotonicTime) -> Option<MonotonicTime> {
         let tries = match *self {
             Self::Booked => return None,
@@ -113,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_that_leave_do_not_book_the_future() {
+    fn flood_of_short_lived_clients_does_not_starve_a_waiting_publisher() {
         let (rate, mut patient) = (TenantRate::default(), Turn::Unasked);
         rate.set_quota(Some(10));
         let flood =
@@ -124,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_of_one_second_passes_and_the_rest_waits_until_the_quota_changes() {
+    fn tenant_rate_allows_a_one_second_burst_and_resets_when_the_quota_changes() {
         let (rate, now) = (TenantRate::default(), MonotonicTime(5000));
         assert_eq!(rate.add(1000, now), None);
         rate.set_quota(Some(10));

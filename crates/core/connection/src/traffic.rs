@@ -7,7 +7,7 @@ use quartet_packet::Packet;
 pub struct ConnectionTraffic {
     /// Complete, well formed packets received.
     pub packets_received: u64,
-    /// Packets output for writing.
+    /// The number of packets handed to the driver for writing.
     pub packets_sent: u64,
     /// The number of PUBLISH packets received.
     pub publishes_received: u64,
@@ -19,7 +19,7 @@ pub struct ConnectionTraffic {
     pub payload_sent: u64,
     /// The number of CONNECT packets received.
     pub connects: u64,
-    /// QoS 2 PUBLISH packets of an open handshake that were received again. They are answered and not delivered again.
+    /// The number of QoS 2 PUBLISH packets received again while their handshake was open. They are acknowledged but not delivered again.
     pub duplicates: u64,
 }
 

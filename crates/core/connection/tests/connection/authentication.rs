@@ -1,4 +1,4 @@
-//! Enhanced authentication (MQTT 5.0 section 4.12), with a mechanism that the test plays.
+//! Tests enhanced authentication (MQTT 5.0 section 4.12). The tests supply the responses of the authentication mechanism.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -55,7 +55,7 @@ fn answer(pair: &mut Pair, answer: AuthenticationResult) {
     pair.input(Input::AuthenticationResult(answer));
 }
 
-/// A client whose CONNECT waits for the mechanism.
+/// Returns a connection that has read a CONNECT with an Authentication Method, and awaits the mechanism's response.
 fn begun() -> Pair {
     let mut pair = Pair::new(Version::V5, config());
     pair.send(Packet::Connect(connect().into()));
@@ -81,7 +81,7 @@ fn is_auth(packet: Option<&Packet>, reason: ReasonCode, data: &[u8]) -> bool {
 
 /// [MQTT-4.12.0-1]: an unsupported method is refused; by default none is supported.
 #[test]
-fn unknown_methods_are_refused() {
+fn unsupported_authentication_method_is_rejected_with_0x8c() {
     for config in
         [Config::default(), Config { authentication_methods: vec![text("OTHER")], ..Config::default() }]
     {
@@ -96,7 +96,7 @@ fn unknown_methods_are_refused() {
 
 /// [MQTT-3.15.2-1], [MQTT-4.12.0-2], [MQTT-4.12.0-3], [MQTT-4.12.0-5]: a complete exchange at CONNECT. Nothing is proposed before its end.
 #[test]
-fn challenge_and_response() {
+fn connect_is_proposed_only_after_the_challenge_exchange_succeeds() {
     let mut pair = begun();
     for round in 0..3 {
         assert_eq!(pair.connection.reading(), Reading::Ahead, "the mechanism's turn");
@@ -122,7 +122,7 @@ fn challenge_and_response() {
 
 /// [MQTT-4.12.0-6]: without a method there is no AUTH and no method in CONNACK, and the client stays anonymous.
 #[test]
-fn without_a_method() {
+fn connect_without_authentication_method_is_anonymous_and_gets_no_auth() {
     let mut pair = Pair::new(Version::V5, config());
     pair.send(Packet::Connect(client(Version::V5).into()));
     assert!(
@@ -137,7 +137,7 @@ fn without_a_method() {
 
 /// [MQTT-4.12.0-7]: AUTH from a client whose CONNECT has no method.
 #[test]
-fn auth_without_a_method() {
+fn auth_packet_is_a_protocol_error_if_connect_had_no_method() {
     for reason in [ReasonCode::ContinueAuthentication, ReasonCode::ReAuthenticate] {
         let mut pair = Pair::connected(Version::V5, config(), client(Version::V5));
         pair.send(auth(reason, b"x"));
@@ -148,7 +148,7 @@ fn auth_without_a_method() {
 
 /// [MQTT-4.12.0-4]: the mechanism refuses at any step, with its own reason code if CONNACK may carry it.
 #[test]
-fn refused_by_the_mechanism() {
+fn failed_authentication_gets_the_mechanisms_code_or_0x87_in_connack() {
     for (reason, code) in [
         (ReasonCode::NotAuthorized, 0x87),
         (ReasonCode::BadUserNameOrPassword, 0x86),
@@ -172,7 +172,7 @@ fn refused_by_the_mechanism() {
 /// [MQTT-3.1.2-30]: between CONNECT and CONNACK only AUTH and DISCONNECT are allowed, and AUTH only when requested, with 0x18 and the
 /// method of CONNECT [MQTT-4.12.0-5].
 #[test]
-fn out_of_turn_before_connack() {
+fn unexpected_packet_during_authentication_is_a_protocol_error() {
     use ReasonCode::{ContinueAuthentication, ReAuthenticate};
     let cases = [
         (publish(0, 0, "t"), Error::BeforeConnAck(quartet_packet::PacketType::Publish)),
@@ -198,7 +198,7 @@ fn out_of_turn_before_connack() {
 
 /// A client may disconnect during the exchange: it gets no packet, and nothing was proposed.
 #[test]
-fn disconnect_before_connack() {
+fn disconnect_during_authentication_closes_without_proposing_anything() {
     let mut pair = begun();
     answer(&mut pair, go_on(b"challenge"));
     pair.forget();
@@ -209,13 +209,13 @@ fn disconnect_before_connack() {
 
 /// Packets that come too early wait: the answer to a challenge is read after the challenge was sent.
 #[test]
-fn packets_ahead_of_their_turn_wait() {
+fn packets_sent_early_during_authentication_are_buffered_until_their_turn() {
     let mut pair = begun();
     pair.send(auth(ReasonCode::ContinueAuthentication, b"ahead"));
     assert!(pair.steps.is_empty());
     answer(&mut pair, go_on(b"challenge"));
     assert_eq!(std::mem::take(&mut pair.steps), [step(false, b"ahead")]);
-    // Packets after the last step are processed after CONNACK, as without a method.
+    // A PUBLISH sent after the last AUTH waits until CONNACK, like any packet pipelined after CONNECT.
     pair.send(publish(1, 1, "t"));
     answer(&mut pair, success("alice"));
     assert!(matches!(pair.proposed.as_slice(), [ConnectionCommand::Connect(_)]));
@@ -228,7 +228,7 @@ fn packets_ahead_of_their_turn_wait() {
 
 /// A client or a mechanism that does not answer runs into the time limit.
 #[test]
-fn time_runs_out() {
+fn unfinished_authentication_times_out_without_connack() {
     for asked in [false, true] {
         let mut pair = begun();
         if asked {
@@ -244,9 +244,9 @@ fn time_runs_out() {
     }
 }
 
-/// Steps and bytes of one exchange are limited.
+/// One authentication exchange may have at most 16 client packets and 64 KiB of data.
 #[test]
-fn exchanges_are_bounded() {
+fn authentication_with_too_many_steps_or_bytes_is_rejected() {
     let mut pair = begun();
     for _ in 0..15 {
         answer(&mut pair, go_on(b"again"));
@@ -267,9 +267,9 @@ fn exchanges_are_bounded() {
     }
 }
 
-/// The socket closes while the mechanism works: nothing was proposed, so no Disconnect is owed.
+/// The socket closes while the mechanism is checking the client. No Connect was proposed, so no Disconnect is needed.
 #[test]
-fn peer_closed_before_the_end() {
+fn socket_closed_during_authentication_proposes_nothing() {
     let mut pair = begun();
     pair.input(Input::PeerClosed);
     assert!(pair.connection.is_over());
@@ -279,7 +279,7 @@ fn peer_closed_before_the_end() {
 
 /// [MQTT-4.12.1-1]: a connected client authenticates again while everything else goes on.
 #[test]
-fn again_on_a_connected_client() {
+fn client_can_reauthenticate_while_publishing_and_pinging() {
     for _ in 0..3 {
         let mut pair = authenticated("alice");
         for _ in 0..2 {
@@ -307,7 +307,7 @@ fn again_on_a_connected_client() {
 
 /// [MQTT-4.12.1-2]: a client that fails, or authenticates as another user, is disconnected and its will published.
 #[test]
-fn again_and_refused() {
+fn failed_reauthentication_or_changed_user_disconnects_the_client() {
     for (says, code) in [
         (AuthenticationResult::Failure(ReasonCode::NotAuthorized), 0x87),
         (AuthenticationResult::Failure(ReasonCode::BadUserNameOrPassword), 0x87),
@@ -321,9 +321,10 @@ fn again_and_refused() {
     }
 }
 
-/// AUTH of a connected client: 0x19 begins, 0x18 answers a challenge only, and the method stays [MQTT-4.12.1-1].
+/// After CONNACK, AUTH 0x19 starts a re-authentication, AUTH 0x18 may only answer a challenge, and the method must not change
+/// [MQTT-4.12.1-1].
 #[test]
-fn again_out_of_turn() {
+fn out_of_order_auth_or_changed_method_after_connack_is_a_protocol_error() {
     use ReasonCode::{ContinueAuthentication, ReAuthenticate};
     for (sent, error) in [
         (vec![auth(ContinueAuthentication, b"x")], Error::AuthOutOfTurn(ContinueAuthentication)),
@@ -345,7 +346,7 @@ fn again_out_of_turn() {
 /// A new exchange of a connected client times out if the client does not finish it. Time in which this server does not read is not counted,
 /// and after a finished exchange there is no time limit.
 #[test]
-fn again_and_time_runs_out() {
+fn only_an_unfinished_reauthentication_times_out() {
     let mut pair = authenticated("alice");
     pair.send(auth(ReasonCode::ReAuthenticate, b"first"));
     answer(&mut pair, go_on(b"challenge"));
@@ -366,7 +367,7 @@ fn again_and_time_runs_out() {
 
 /// [MQTT-3.15.2-2]: a challenge that exceeds the client's Maximum Packet Size cannot be left out.
 #[test]
-fn a_challenge_that_does_not_fit() {
+fn challenge_over_the_clients_maximum_packet_size_ends_the_connection() {
     let mut pair = Pair::new(Version::V5, config());
     let mut connect = connect();
     connect.maximum_packet_size = NonZeroU32::new(30);
@@ -376,9 +377,9 @@ fn a_challenge_that_does_not_fit() {
     assert!(pair.written.concat().len() <= 30);
 }
 
-/// Of authentication data only the length is shown.
+/// `Debug` output shows only the length of Authentication Data, never its content.
 #[test]
-fn secrets_are_not_shown() {
+fn debug_output_hides_authentication_data() {
     let shown = format!("{:?} {:?} {:?}", step(true, b"hidden"), go_on(b"hidden"), success("alice"));
     assert!(!shown.contains("hidden") && !shown.contains("last"), "{shown}");
     assert!(shown.contains("alice"));

@@ -1,4 +1,4 @@
-//! A client whose output is backed up is still read, within bounds.
+//! Tests that the node keeps reading from a client whose socket accepts no more output, but only up to fixed limits.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use quartet_packet::{Packet, PingReq, PubAck, Version};
 
 use crate::pair::{Pair, client, delivery, id, message, publish};
 
-/// A client that was sent this many messages at QoS 1, and takes no more bytes.
+/// Returns a connection that has sent `sent` QoS 1 messages to its client, and whose output is now blocked.
 fn backed_up(sent: u16) -> Pair {
     let mut connect = client(Version::V3_1_1);
     connect.keep_alive = 10;
@@ -24,7 +24,7 @@ fn acknowledge(pair: &mut Pair, count: u16) {
 }
 
 #[test]
-fn acknowledgements_are_read_and_only_they_are_progress() {
+fn client_with_blocked_output_is_read_and_only_its_acks_count_as_progress() {
     let mut pair = backed_up(2000);
     pair.send(Packet::PingReq(PingReq));
     pair.send(publish(1, 1, "t"));
@@ -37,7 +37,7 @@ fn acknowledgements_are_read_and_only_they_are_progress() {
 }
 
 #[test]
-fn unsent_answers_to_pings_are_bounded() {
+fn reading_pauses_when_too_many_pingresps_wait_behind_blocked_output() {
     let mut pair = backed_up(0);
     (0..33_000).for_each(|_| pair.send(Packet::PingReq(PingReq)));
     assert_eq!((pair.received.len(), pair.connection.reading()), (32_768, Reading::Paused));
@@ -47,16 +47,16 @@ fn unsent_answers_to_pings_are_bounded() {
 }
 
 #[test]
-fn unsent_answers_to_publishes_are_bounded() {
+fn reading_pauses_when_too_many_publishes_await_their_acknowledgement() {
     let mut pair = backed_up(0);
     (1..=5000).for_each(|number| pair.send(publish(1, number, "t")));
     let owed = usize::from(Config::default().receive_maximum.get()) + 1024;
     assert_eq!((pair.proposed.len(), pair.connection.reading()), (owed, Reading::Paused));
 }
 
-/// Each of them would make the core send one more message, which the client never takes.
+/// Each premature PUBACK would make the broker send one more message, which would pile up because the client does not read.
 #[test]
-fn acknowledgements_of_unsent_messages_are_bounded() {
+fn reading_pauses_after_too_many_acknowledgements_of_unsent_messages() {
     let mut pair = backed_up(10);
     acknowledge(&mut pair, 3000);
     assert_eq!((pair.acks().len(), pair.connection.reading()), (10 + 1025, Reading::Paused));
@@ -64,7 +64,7 @@ fn acknowledgements_of_unsent_messages_are_bounded() {
     assert_eq!(pair.connection.reading(), Reading::Buffered);
 }
 
-/// [MQTT-3.1.2-22]
+/// Only packets from the client restart the keep-alive timeout; packets sent to it do not [MQTT-3.1.2-22].
 #[test]
 fn keep_alive_counts_only_what_the_client_sends() {
     let mut pair = backed_up(1);

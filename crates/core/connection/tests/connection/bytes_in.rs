@@ -1,4 +1,4 @@
-//! Bytes arrive in any pieces: the packets are the same, and no bytes make the connection panic.
+//! Tests that the result does not depend on how the input is split into reads, and that no input makes a connection panic.
 
 use std::num::NonZeroU16;
 
@@ -13,7 +13,8 @@ use quartet_packet::{
 
 use crate::pair::{Pair, client, connack, delivery, id, message, publish, text, topic};
 
-/// The result of a client's bytes. Acknowledgements are one list, because the number in one command depends on how the bytes were cut.
+/// Everything that a connection output for a client's bytes. Acknowledgements are flattened into one list, because their batching depends
+/// on how the input was split.
 #[derive(Debug, PartialEq)]
 struct Outcome {
     commands: Vec<ConnectionCommand>,
@@ -65,7 +66,7 @@ fn script(version: Version) -> BytesMut {
     bytes
 }
 
-/// Sends the pieces. CONNACK is delivered `late` pieces after the CONNECT was proposed.
+/// Feeds `pieces` to a new connection one by one. CONNACK is delivered `late` pieces after the CONNECT was proposed.
 fn play(version: Version, pieces: &[&[u8]], late: usize) -> Outcome {
     let mut pair = Pair::new(version, Config::default());
     let mut wait = None;
@@ -103,7 +104,7 @@ fn play(version: Version, pieces: &[&[u8]], late: usize) -> Outcome {
 
 /// Split at every offset, byte by byte, and with CONNACK early and late: the result is the same.
 #[test]
-fn split_anywhere() {
+fn outputs_do_not_depend_on_how_the_input_is_split() {
     for version in [Version::V3_1_1, Version::V5] {
         let bytes = script(version);
         let whole = play(version, &[&bytes], 0);
@@ -126,15 +127,15 @@ fn split_anywhere() {
     }
 }
 
-/// An event of a connection.
+/// A randomly generated input for the connection under test.
 #[derive(Debug, Clone)]
 enum Event {
     Bytes(Vec<u8>),
-    /// Part of an ordinary conversation, so that random events get past CONNECT.
+    /// A well-formed packet, selected by this number, so that random sequences get past CONNECT.
     Sensible(u8),
     ConnAck,
     PubAck,
-    /// An answer of the mechanism.
+    /// A response of the authentication mechanism: this number selects continue, success or failure.
     Answer(u8),
     Message(u8, u16, usize),
     Closed,
@@ -229,10 +230,11 @@ fn perform(pair: &mut Pair, event: Event) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 2000, ..ProptestConfig::default() })]
 
-    /// Random bytes and events cause no panic, one Close (the pair checks it), at most one CONNECT, no CONNECT with a method before the
-    /// mechanism accepts the client, and one Disconnect exactly if the connection owned a session that the core did not take away.
+    /// For any sequence of bytes and events, a connection does not panic, closes at most once (`Pair` checks that), and proposes at most
+    /// one Connect, never before authentication succeeds. When it is over, it has proposed one Disconnect exactly if it owned a session
+    /// that the broker did not take away.
     #[test]
-    fn arbitrary_events(v5: bool, events in proptest::collection::vec(event(), 0..40)) {
+    fn random_events_yield_at_most_one_connect_and_a_matching_disconnect(v5: bool, events in proptest::collection::vec(event(), 0..40)) {
         let version = if v5 { Version::V5 } else { Version::V3_1_1 };
         let config = Config { authentication_methods: vec![text("M")], ..Config::default() };
         let mut pair = Pair::new(version, config);

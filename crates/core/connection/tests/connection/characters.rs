@@ -36,9 +36,10 @@ fn verdicts(pair: &Pair) -> Vec<PublishVerdict> {
     verdicts.collect()
 }
 
-/// At QoS 1 and 2 the answer has the reason code, and the connection stays; QoS 0 has no answer.
+/// At QoS 1 and 2 the acknowledgement carries the rejection, and the connection stays open. QoS 0 has no acknowledgement, so the client is
+/// disconnected.
 #[test]
-fn a_publish_is_refused_in_its_answer() {
+fn publish_with_disallowed_character_in_topic_is_rejected() {
     for name in ["fan/7/temp\r", "a\u{85}", "\u{1}", "a/\u{fdd0}", "a/\u{1ffff}"] {
         for qos in [QoS::AtLeastOnce, QoS::ExactlyOnce] {
             let mut pair = Pair::usual(Version::V5);
@@ -53,7 +54,7 @@ fn a_publish_is_refused_in_its_answer() {
 }
 
 #[test]
-fn a_property_is_refused_in_its_answer() {
+fn publish_with_control_character_in_a_string_property_is_rejected() {
     for property in [
         PublishProperty::UserProperty(text("trace"), text("line 1\nline 2")),
         PublishProperty::ContentType(text("text/plain\r")),
@@ -74,9 +75,9 @@ fn a_property_is_refused_in_its_answer() {
     assert_eq!(verdicts(&pair), [PublishVerdict::Admit], "payloads may have any bytes");
 }
 
-/// Before 5.0 the only way to refuse is to close; the log has the reason.
+/// MQTT 3.x can reject a message only by closing the connection. The disconnect reason names the character for the node's log.
 #[test]
-fn before_v5_the_connection_closes() {
+fn control_character_in_topic_closes_an_mqtt_3_connection() {
     for version in [Version::V3_1, Version::V3_1_1] {
         for qos in [QoS::AtMostOnce, QoS::AtLeastOnce, QoS::ExactlyOnce] {
             let mut pair = Pair::usual(version);
@@ -88,9 +89,10 @@ fn before_v5_the_connection_closes() {
     }
 }
 
-/// A handshake that an older node began is finished: the core answers it with success.
+/// An older release may have accepted a QoS 2 message with such a topic. If it is resent, the broker acknowledges it so that the handshake
+/// can finish.
 #[test]
-fn an_open_handshake_goes_on() {
+fn bad_topic_in_an_already_open_qos_2_handshake_does_not_close_the_connection() {
     let mut pair = Pair::usual(Version::V3_1_1);
     pair.send(publish("good", QoS::ExactlyOnce));
     pair.forget();
@@ -100,9 +102,9 @@ fn an_open_handshake_goes_on() {
     assert_eq!(pair.disconnect_reason, None);
 }
 
-/// Clusters that were formed before this setting keep their behaviour.
+/// Clusters created before the setting `control_characters_in_properties` existed keep accepting such properties.
 #[test]
-fn properties_may_have_them_where_the_cluster_says_so() {
+fn setting_allows_control_characters_in_properties_but_not_in_topics() {
     let config = Config { control_characters_in_properties: true, ..Config::default() };
     let lines = PublishProperty::UserProperty(text("trace"), text("line 1\nline 2"));
     let mut pair = Pair::connected(Version::V5, config, client(Version::V5));
@@ -120,7 +122,7 @@ fn properties_may_have_them_where_the_cluster_says_so() {
 }
 
 #[test]
-fn a_will_is_refused_with_its_connect() {
+fn connect_with_control_character_in_will_topic_is_rejected() {
     for (version, code) in [(Version::V5, Some(0x90)), (Version::V3_1_1, Some(0x87))] {
         let mut connect = client(version);
         connect.will = Some(Will::new(topic("gone\r"), b"x".to_vec().into()));
@@ -132,7 +134,7 @@ fn a_will_is_refused_with_its_connect() {
 }
 
 #[test]
-fn a_filter_is_refused_in_its_place() {
+fn subscribe_rejects_only_the_filter_with_a_control_character() {
     for version in [Version::V3_1_1, Version::V5] {
         let filters = subscribe(&mut Pair::usual(version), &["a/+", "a/\r"]);
         let [FilterRequest::Admit(..), refused] = filters.as_slice() else { panic!("{filters:?}") };
@@ -146,17 +148,17 @@ fn kept(name: &str, properties: PublishProperties) -> Arc<Message> {
     Arc::new(message)
 }
 
-/// Messages that an older release accepted are discarded through the log, so that their place in the window is free and the next message
-/// arrives.
+/// An older release may have stored messages with control characters. They are discarded through the log, which frees their slot in the
+/// send window for the next message.
 #[test]
-fn stored_messages_with_such_characters_are_not_delivered() {
+fn stored_message_with_control_characters_is_not_delivered() {
     let lines =
         PublishProperties::new([PublishProperty::UserProperty(text("k"), text("a\nb"))]).expect("properties");
     for (version, message_kept, arrives) in [
         (Version::V3_1_1, kept("a\r", PublishProperties::default()), false),
         (Version::V5, kept("a\r", PublishProperties::default()), false),
         (Version::V5, kept("a", lines.clone()), false),
-        // 3.1.1 clients get no properties.
+        // This message arrives, because MQTT 3.1.1 clients are sent no properties.
         (Version::V3_1_1, kept("a", lines), true),
     ] {
         let mut pair = Pair::usual(version);
@@ -179,7 +181,7 @@ fn stored_messages_with_such_characters_are_not_delivered() {
 
 /// At QoS 2 the client may hold the identifier from an earlier connection, so it is released before it is used again.
 #[test]
-fn a_message_that_may_have_been_sent_is_released() {
+fn dropped_qos_2_resend_still_releases_its_packet_identifier() {
     let mut pair = Pair::usual(Version::V3_1_1);
     let packet = ServerPacket::Publish {
         size: 0,

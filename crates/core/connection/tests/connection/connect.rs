@@ -1,4 +1,4 @@
-//! CONNECT and CONNACK (MQTT 5.0 sections 3.1 and 3.2).
+//! Tests the handling of CONNECT and CONNACK (MQTT 5.0 sections 3.1 and 3.2).
 
 use std::num::{NonZeroU16, NonZeroU32};
 use std::time::Duration;
@@ -27,7 +27,7 @@ fn will(retain: bool) -> Will {
 
 /// Invariant 1: CONNECT is proposed, and CONNACK follows when it is applied.
 #[test]
-fn connect_is_proposed_and_not_answered() {
+fn connack_is_sent_only_after_the_proposed_connect_is_applied() {
     for version in ALL {
         let mut pair = Pair::new(version, Config::default());
         pair.send(Packet::Connect(client(version).into()));
@@ -57,7 +57,7 @@ fn connect_is_proposed_and_not_answered() {
 
 /// [MQTT-3.2.2-13], [MQTT-3.2.2-15], [MQTT-3.2.2-21], section 3.2.2.3: CONNACK contains the limits of this server.
 #[test]
-fn connack_announces_the_limits() {
+fn connack_announces_the_servers_limits() {
     let config = Config { maximum_keep_alive: 60, ..Config::default() };
     let mut pair = Pair::new(Version::V5, config.clone());
     let mut connect = client(Version::V5);
@@ -87,7 +87,7 @@ fn connack_announces_the_limits() {
 
 /// CONNACK contains the session expiry only if it differs from the client's.
 #[test]
-fn connack_does_not_repeat_the_clients_values() {
+fn connack_omits_session_expiry_and_keep_alive_if_unchanged() {
     let mut pair = Pair::new(Version::V5, Config::default());
     pair.send(Packet::Connect(client(Version::V5).into()));
     pair.deliver(connack(300));
@@ -97,7 +97,7 @@ fn connack_does_not_repeat_the_clients_values() {
 
 /// [MQTT-3.1.3-6], [MQTT-3.1.3-7], [MQTT3-3.1.3-7], [MQTT3-3.1.3-8]: a client without an identifier.
 #[test]
-fn empty_client_id() {
+fn empty_client_id_is_assigned_only_where_the_mqtt_version_allows() {
     for (version, clean, code) in [
         (Version::V5, true, None),
         (Version::V5, false, None),
@@ -129,7 +129,7 @@ fn empty_client_id() {
 
 /// [MQTT-3.1.4-6], [MQTT-3.2.2-7]: unsupported features are refused, and later bytes are ignored.
 #[test]
-fn unsupported_features_are_refused() {
+fn connect_with_unknown_auth_method_or_reserved_will_topic_is_rejected() {
     let method = |connect: &mut quartet_packet::Connect| connect.authentication_method = Some(text("SCRAM"));
     let dollar_will = |connect: &mut quartet_packet::Connect| {
         connect.will = Some(Will { topic: topic("$SYS/c"), ..will(false) });
@@ -180,9 +180,9 @@ fn a_will_is_proposed_with_its_connect() {
     }
 }
 
-/// Return code 5 is the closest one in CONNACK.
+/// MQTT 3.1.1 has no CONNACK code for an invalid will topic. Return code 5 (not authorized) is the closest.
 #[test]
-fn a_will_that_is_refused_before_5() {
+fn will_on_reserved_topic_gets_return_code_5_in_mqtt_3() {
     let mut pair = Pair::new(Version::V3_1_1, Config::default());
     let mut connect = client(Version::V3_1_1);
     connect.will = Some(Will { topic: topic("$SYS/c"), ..will(false) });
@@ -212,7 +212,7 @@ fn unknown_versions() {
 
 /// [MQTT-3.1.0-1]: after any other first packet the socket is closed without a packet.
 #[test]
-fn first_packet_is_connect() {
+fn first_packet_other_than_connect_closes_the_socket_silently() {
     for bytes in
         [&b"\xc0\x00"[..], b"\x30\x03\x00\x01t", b"\x82\x06\x00\x01\x00\x01t\x00", b"\xe0\x00", b"\xf0\x00"]
     {
@@ -238,7 +238,7 @@ fn second_connect() {
 fn connect_timeout() {
     let mut pair = Pair::new(Version::V5, Config::default());
     pair.bytes(b"\x10\x0d\x00\x04MQ");
-    // Each of its six bytes adds a millisecond.
+    // Each of the six bytes received extends the 10-second connect timeout by a millisecond.
     pair.pass(Duration::from_millis(10_005));
     assert_eq!(pair.disconnect_reason, None);
     pair.pass(Duration::from_millis(1));
@@ -252,7 +252,7 @@ fn connect_timeout() {
 
 /// [MQTT-3.2.0-1], invariant 8: packets sent before CONNACK wait for it and are then processed in order.
 #[test]
-fn pipelined_packets_wait() {
+fn packets_pipelined_after_connect_are_processed_only_after_connack() {
     let mut pair = Pair::new(Version::V5, Config::default());
     pair.send(Packet::Connect(client(Version::V5).into()));
     pair.send(publish(2, 1, "t"));
@@ -267,9 +267,10 @@ fn pipelined_packets_wait() {
     assert!(matches!(pair.received.as_slice(), [Packet::ConnAck(_), Packet::PingResp(_)]));
 }
 
-/// Invariant 8: such packets are ignored if the client closes first. Its session is ended as soon as it is known.
+/// Invariant 8: packets pipelined after CONNECT are ignored if the connection ends before CONNACK. A Disconnect is proposed as soon as the
+/// session is known.
 #[test]
-fn peer_closed_before_connack() {
+fn socket_closed_before_connack_proposes_disconnect_once_connect_is_applied() {
     let mut pair = Pair::new(Version::V5, Config::default());
     pair.send(Packet::Connect(client(Version::V5).into()));
     pair.send(publish(2, 1, "t"));
@@ -283,9 +284,9 @@ fn peer_closed_before_connack() {
     assert!(pair.connection.is_over() && pair.received.is_empty());
 }
 
-/// If the core refuses the CONNECT after its socket closed, nothing is proposed.
+/// If the broker rejects the CONNECT after its socket has closed, no Disconnect is proposed.
 #[test]
-fn peer_closed_before_refusal() {
+fn rejected_connect_of_a_closed_socket_proposes_no_disconnect() {
     let mut pair = Pair::new(Version::V5, Config::default());
     pair.send(Packet::Connect(client(Version::V5).into()));
     pair.input(Input::PeerClosed);
@@ -294,9 +295,9 @@ fn peer_closed_before_refusal() {
     assert!(pair.disconnects().is_empty());
 }
 
-/// The CONNACK for each refusal by the core, by version (section 3.2.2.2, [MQTT3-3.2.2-6]).
+/// Checks the CONNACK code, per MQTT version, for each reason for which the broker rejects a CONNECT (section 3.2.2.2, [MQTT3-3.2.2-6]).
 #[test]
-fn core_refuses_connect() {
+fn connect_rejected_by_the_broker_gets_the_matching_connack_code() {
     for (reason, v5, v3) in [
         (CloseReason::NotAuthorized, Some(0x87), Some(0x87)),
         (CloseReason::WillNotAuthorized, Some(0x87), Some(0x87)),
@@ -315,10 +316,10 @@ fn core_refuses_connect() {
     }
 }
 
-/// Invariant 10 and the rate limit: nothing has to be undone for a CONNECT that was not proposed. For a problem that passes there is no
-/// CONNACK, because many clients do not connect again after an error.
+/// A CONNECT that the node rejects itself (invariant 10, rate limits) was never proposed, so it needs no Disconnect. A temporary problem
+/// gets no CONNACK, because many clients do not reconnect after an error code.
 #[test]
-fn node_refuses_connect() {
+fn connect_rejected_by_the_node_gets_no_connack_if_the_problem_is_temporary() {
     let refusals = [
         (ConnectRefusal::NotServing, None),
         (ConnectRefusal::ConnectionRateExceeded, None),
@@ -343,9 +344,10 @@ fn node_refuses_connect() {
     }
 }
 
-/// A deferred CONNECT is not proposed: its client can leave without consequences, and stays when others are closed.
+/// A deferred CONNECT is not proposed yet. So its connection survives temporary outages that close other connections, and needs no
+/// Disconnect if the client leaves.
 #[test]
-fn a_deferred_connect() {
+fn deferred_connect_survives_temporary_outages_and_needs_no_disconnect() {
     for stop in [StopReason::NotServing, StopReason::BootEnded, StopReason::SnapshotInstalled] {
         let mut pair = Pair::new(Version::V5, Config::default());
         pair.send(Packet::Connect(client(Version::V5).into()));
@@ -369,7 +371,7 @@ fn a_deferred_connect() {
 
 /// Without a leader a client whose CONNECT is proposed waits some more seconds.
 #[test]
-fn a_leader_is_awaited_before_connack() {
+fn proposed_connect_waits_a_limited_time_for_a_leader() {
     for comes_back in [true, false] {
         let mut pair = Pair::new(Version::V5, Config::default());
         pair.send(Packet::Connect(client(Version::V5).into()));
@@ -387,9 +389,9 @@ fn a_leader_is_awaited_before_connack() {
     }
 }
 
-/// A node that stops closes a waiting client without a packet, and still ends its session later.
+/// On shutdown, a client that awaits CONNACK is closed without a packet. Its Disconnect is still proposed once the CONNECT is applied.
 #[test]
-fn node_stops_before_connack() {
+fn shutdown_before_connack_closes_silently_and_still_proposes_disconnect() {
     let mut pair = Pair::new(Version::V5, Config::default());
     pair.send(Packet::Connect(client(Version::V5).into()));
     pair.input(Input::Stop(StopReason::ServerStopping));
@@ -401,7 +403,7 @@ fn node_stops_before_connack() {
 
 /// [MQTT-3.1.2-24]: a CONNACK that does not fit is not sent, and the session is ended.
 #[test]
-fn connack_does_not_fit() {
+fn connack_over_the_clients_maximum_packet_size_ends_the_connection() {
     let mut pair = Pair::new(Version::V5, Config::default());
     let mut connect = client(Version::V5);
     connect.maximum_packet_size = NonZeroU32::new(8);
@@ -414,7 +416,7 @@ fn connack_does_not_fit() {
 
 /// [MQTT-3.2.2-19]: a refusal fits the client's limit, if necessary without its text.
 #[test]
-fn refusal_fits_a_small_client() {
+fn error_connack_omits_its_reason_string_to_fit_the_maximum_packet_size() {
     let mut pair = Pair::new(Version::V5, Config::default());
     let mut connect = client(Version::V5);
     connect.maximum_packet_size = NonZeroU32::new(20);
@@ -426,7 +428,7 @@ fn refusal_fits_a_small_client() {
 
 /// Clean Session of 3.x ends the session with its connection; the client's Receive Maximum is in the command.
 #[test]
-fn expiry_and_window_of_connect() {
+fn connect_command_carries_session_expiry_and_receive_maximum() {
     let mut connect = client(Version::V3_1_1);
     connect.clean_start = true;
     let mut pair = Pair::new(Version::V3_1_1, Config::default());
@@ -446,7 +448,7 @@ fn expiry_and_window_of_connect() {
 }
 
 #[test]
-fn a_will_to_a_reserved_topic_can_be_dropped() {
+fn will_on_reserved_topic_is_dropped_if_configured() {
     for (to, is_kept) in [("$SYS/c", false), ("$aws/c", true)] {
         let mut pair = Pair::new(Version::V3_1_1, Config { drops_reserved_wills: true, ..Config::default() });
         let mut connect = client(Version::V3_1_1);

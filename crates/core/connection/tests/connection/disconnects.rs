@@ -1,4 +1,4 @@
-//! How connections end: the last packet and the commands (MQTT 5.0 sections 3.14 and 4.13).
+//! Tests which last packet is sent, and which commands are proposed, when a connection ends (MQTT 5.0 sections 3.14 and 4.13).
 
 use core::num::NonZeroU32;
 use core::time::Duration;
@@ -15,7 +15,7 @@ fn disconnect(reason: ReasonCode, session_expiry: Option<u32>) -> Packet {
 
 /// [MQTT-3.14.4-3]: after a normal DISCONNECT the will is not published; after any other reason it is.
 #[test]
-fn disconnect_by_the_client() {
+fn only_a_normal_disconnect_suppresses_the_will() {
     for (version, reason, will_due) in [
         (Version::V3_1_1, ReasonCode::Success, false),
         (Version::V5, ReasonCode::Success, false),
@@ -33,7 +33,7 @@ fn disconnect_by_the_client() {
 
 /// Section 3.14.2.2.2: DISCONNECT may change the session expiry, but not raise it from 0.
 #[test]
-fn session_expiry_of_disconnect() {
+fn disconnect_may_change_session_expiry_but_not_raise_it_from_zero() {
     for (of_connect, of_disconnect, allowed) in [
         (Some(60), 0, true),
         (Some(60), u32::MAX, true),
@@ -56,7 +56,7 @@ fn session_expiry_of_disconnect() {
 
 /// [MQTT-3.14.2-1]: reasons that only servers may use.
 #[test]
-fn disconnect_with_a_servers_reason() {
+fn client_disconnect_with_server_only_reason_is_a_protocol_error() {
     for code in [ReasonCode::SessionTakenOver, ReasonCode::ServerShuttingDown, ReasonCode::KeepAliveTimeout] {
         let mut pair = Pair::usual(Version::V5);
         pair.send(disconnect(code, None));
@@ -67,7 +67,7 @@ fn disconnect_with_a_servers_reason() {
 
 /// Data after DISCONNECT is ignored; packets before it are processed.
 #[test]
-fn nothing_after_disconnect() {
+fn packets_after_disconnect_are_ignored() {
     let mut pair = Pair::usual(Version::V5);
     let mut bytes = bytes::BytesMut::new();
     for packet in [
@@ -87,7 +87,7 @@ fn nothing_after_disconnect() {
 
 /// A lost socket ends the session's connection once, and the will is published.
 #[test]
-fn peer_closed() {
+fn lost_socket_proposes_exactly_one_disconnect_with_the_will_due() {
     let mut pair = Pair::usual(Version::V5);
     pair.input(Input::PeerClosed);
     pair.input(Input::PeerClosed);
@@ -97,9 +97,10 @@ fn peer_closed() {
     assert_eq!(pair.disconnect_reason, Some(DisconnectReason::PeerClosed));
 }
 
-/// [MQTT-3.1.4-3] and the other reasons of the core: the state has ended the connection, so nothing is proposed.
+/// After a session takeover [MQTT-3.1.4-3] or any other close by the broker, the replicated state has already ended the connection, so no
+/// Disconnect is proposed.
 #[test]
-fn closed_by_the_core() {
+fn close_by_the_broker_sends_its_reason_code_and_proposes_nothing() {
     for (reason, code) in [
         (CloseReason::SessionTakenOver, Some(0x8E)),
         (CloseReason::AdministrativeAction, Some(0x98)),
@@ -119,10 +120,10 @@ fn closed_by_the_core() {
     }
 }
 
-/// The node ends the connection: 5.0 clients get a DISCONNECT unless the problem passes, and a Disconnect is proposed unless the whole boot
-/// is over.
+/// When the node ends a connection, MQTT 5.0 clients get a DISCONNECT only for some reasons, and none for temporary problems. A Disconnect
+/// command is proposed unless the cluster has declared the node dead (`BootEnded`).
 #[test]
-fn stopped_by_the_node() {
+fn stop_reason_decides_whether_disconnect_is_sent_and_proposed() {
     for (stop, code, proposed) in [
         (StopReason::ServerStopping, Some(0x8B), 1),
         (StopReason::NotServing, None, 1),
@@ -143,9 +144,9 @@ fn stopped_by_the_node() {
     }
 }
 
-/// MQTT 5.0, 4.11: a node that stops names another server, if the text fits.
+/// A stopping node sends a Server Reference in DISCONNECT, if it fits the client's Maximum Packet Size (MQTT 5.0, 4.11).
 #[test]
-fn clients_are_sent_to_another_server() {
+fn stopping_node_redirects_mqtt_5_clients_to_another_server() {
     let elsewhere = text("b.example:1883 c.example");
     for version in [Version::V3_1_1, Version::V5] {
         let mut pair = Pair::usual(version);
@@ -172,7 +173,7 @@ fn clients_are_sent_to_another_server() {
 
 /// A CONNECT that comes while the process stops is answered with another server, if one is configured; a silent socket is closed soon.
 #[test]
-fn connect_while_the_process_stops() {
+fn connect_during_shutdown_is_redirected_or_closed() {
     let elsewhere = text("b.example");
     for (version, reference, code) in [
         (Version::V5, Some(&elsewhere), Some(0x9C)),
@@ -199,9 +200,10 @@ fn connect_while_the_process_stops() {
     }
 }
 
-/// The end of a boot closes waiting connections too: their CONNECT will never be applied.
+/// When the cluster declares the node dead (`BootEnded`), connections that await CONNACK close too, because their CONNECT will never be
+/// applied.
 #[test]
-fn boot_ends_before_connack() {
+fn pending_connection_ends_without_disconnect_when_its_node_is_declared_dead() {
     for peer_closed_first in [false, true] {
         let mut pair = Pair::new(Version::V5, Config::default());
         pair.send(Packet::Connect(client(Version::V5).into()));
