@@ -55,7 +55,7 @@ fn hostile_packets() {
 
 /// The connection ends at the malicious packet: earlier packets are processed, later ones are not.
 #[test]
-fn hostile_packet_in_the_middle() {
+fn only_packets_before_a_malformed_packet_are_processed() {
     let mut pair = Pair::usual(Version::V5);
     pair.bytes(b"\x32\x07\x00\x01t\x00\x01\x00x\x36\x00\x32\x07\x00\x01t\x00\x02\x00x");
     assert_eq!(pair.proposed.len(), 2, "one message and the end");
@@ -71,12 +71,12 @@ fn huge_connect() {
     assert!(pair.proposed.is_empty());
 }
 
-/// The size limit of CONNECT ends with CONNACK, and the announced one begins.
+/// After CONNACK, the announced Maximum Packet Size replaces the separate size limit for CONNECT.
 #[test]
-fn maximum_packet_size_after_connack() {
+fn announced_maximum_packet_size_is_enforced_after_connack() {
     let config = Config { maximum_packet_size: 300_000, ..Config::default() };
     let mut pair = Pair::connected(Version::V5, config, client(Version::V5));
-    // Fixed header 4, topic 3, properties 1, the rest is payload.
+    // A PUBLISH of exactly 300,000 bytes: 4 for the fixed header, 3 for the topic, 1 for the property length, and the rest payload.
     let mut packet = b"\x30\xdc\xa7\x12\x00\x01t\x00".to_vec();
     packet.resize(300_000, b'x');
     pair.bytes(&packet);

@@ -36,7 +36,7 @@ fn success(identity: ClientIdentity) -> Input<'static> {
     Input::AuthenticationResult(AuthenticationResult::Success { identity, data: None })
 }
 
-/// A client that connected with this identity.
+/// Returns a connection whose client has authenticated as `identity` and received its CONNACK.
 fn connected_as(identity: ClientIdentity) -> Pair {
     let mut pair = Pair::new(Version::V5, config(AdmissionPolicy::Identified));
     pair.send(Packet::Connect(with_credentials(Version::V5).into()));
@@ -47,9 +47,9 @@ fn connected_as(identity: ClientIdentity) -> Pair {
     pair
 }
 
-/// Which clients are checked, which are accepted as anonymous, and which are refused: 0x87, before 5.0 return code 5.
+/// The admission policy decides whether a client is checked, accepted as anonymous, or rejected with 0x87 (return code 5 in MQTT 3.x).
 #[test]
-fn which_clients_are_checked() {
+fn admission_policy_decides_whether_a_client_is_checked_accepted_or_rejected() {
     let credentials = |anonymous| AdmissionPolicy::Credentials { anonymous };
     let has = |version: Version, user: bool, password: bool| Connect {
         username: user.then(|| text("alice")),
@@ -91,7 +91,7 @@ fn which_clients_are_checked() {
 
 /// The CONNECT is proposed after the check, and packets sent meanwhile are processed after CONNACK.
 #[test]
-fn identified_then_proposed() {
+fn connect_is_proposed_only_after_the_credential_check_succeeds() {
     for version in ALL {
         let mut pair = Pair::new(version, config(AdmissionPolicy::Credentials { anonymous: false }));
         pair.send(Packet::Connect(with_credentials(version).into()));
@@ -118,16 +118,16 @@ fn identified_then_proposed() {
     }
 }
 
-/// Wrong credentials are 0x86, before 5.0 return code 4, and nothing is proposed. Nor is it after a time-out, or if the client leaves
-/// during the check.
+/// Wrong credentials get 0x86 (return code 4 in MQTT 3.x). The CONNECT is not proposed if the check fails or times out, or if the client
+/// leaves during it.
 #[test]
-fn not_identified() {
+fn failed_or_unfinished_credential_check_proposes_nothing() {
     for version in ALL {
         for (reason, code) in [
             (ReasonCode::BadUserNameOrPassword, 0x86),
             (ReasonCode::NotAuthorized, 0x87),
             (ReasonCode::Banned, if version.is_v5() { 0x8A } else { 0x87 }),
-            // No CONNACK for a problem that passes.
+            // Temporary problems get no CONNACK, written as code 0 here.
             (ReasonCode::ConnectionRateExceeded, 0),
             (ReasonCode::ServerUnavailable, 0),
             (ReasonCode::ServerBusy, 0),
@@ -156,9 +156,9 @@ fn not_identified() {
     }
 }
 
-/// A client that connected without a method cannot use one later.
+/// A client whose CONNECT had no Authentication Method cannot re-authenticate with AUTH.
 #[test]
-fn no_method_afterwards() {
+fn client_that_logged_in_by_password_cannot_reauthenticate_with_auth() {
     let mut pair = connected_as(alice());
     let authentication_method = Some(text("SCRAM-SHA-256"));
     pair.send(Packet::Auth(Auth {
@@ -169,9 +169,9 @@ fn no_method_afterwards() {
     assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::UnexpectedAuth)));
 }
 
-/// When an identity expires, the connection ends with 0xA0 in any case; the will is published and the session stays.
+/// When credentials expire, the connection ends with 0xA0, even if it has unread input. The will is published and the session stays.
 #[test]
-fn an_identity_expires() {
+fn expired_credentials_end_the_connection_with_0xa0() {
     let mut pair = connected_as(ClientIdentity { lifetime: Some(Duration::from_secs(60)), ..alice() });
     pair.pass(Duration::from_millis(59_999));
     assert_eq!(pair.disconnect_reason, None);
@@ -186,9 +186,9 @@ fn granted() -> ClientIdentity {
     ClientIdentity { grants, ..alice() }
 }
 
-/// The limits of credentials hold for publishing at every QoS, for filters, and for messages of older subscriptions.
+/// The topic permissions of credentials apply to publishing at every QoS, to new filters, and to deliveries for existing subscriptions.
 #[test]
-fn the_limits_of_credentials_hold() {
+fn topic_permissions_of_credentials_restrict_publish_subscribe_and_delivery() {
     let mut pair = connected_as(granted());
     for (at, (to, allowed)) in
         [("up/alice", true), ("up/bob", false), ("down/x", false)].into_iter().enumerate()
@@ -228,7 +228,7 @@ fn the_limits_of_credentials_hold() {
 }
 
 #[test]
-fn connect_brings_the_grants_to_the_core() {
+fn connect_command_carries_the_topic_permissions_of_the_credentials() {
     let mut pair = Pair::new(Version::V5, config(AdmissionPolicy::Identified));
     pair.send(Packet::Connect(with_credentials(Version::V5).into()));
     pair.input(success(granted()));
@@ -236,9 +236,10 @@ fn connect_brings_the_grants_to_the_core() {
     assert_eq!(connect.grants, granted().grants);
 }
 
-/// A core without the grants would choose this client again for a message that goes back to its group.
+/// If the broker does not know the client's topic permissions (grants), it would pick the same client again for a message returned to its
+/// shared subscription.
 #[test]
-fn a_denied_message_goes_back_only_to_a_core_that_has_the_grants() {
+fn denied_message_is_returned_only_if_the_broker_knows_the_clients_permissions() {
     let mut pair = connected_as(granted());
     let denied = Arc::new(Message { topic: topic("elsewhere"), ..(*message(b"1".to_vec())).clone() });
     pair.proposed.clear();
@@ -256,7 +257,7 @@ fn a_denied_message_goes_back_only_to_a_core_that_has_the_grants() {
 
 /// A will is checked with the CONNECT, because it is published when the client has gone.
 #[test]
-fn a_will_that_is_not_granted() {
+fn connect_is_rejected_if_credentials_do_not_allow_the_will_topic() {
     for (to, disconnect_reason) in
         [("up/alice", None), ("up/bob", Some(DisconnectReason::Broken(Error::WillNotGranted)))]
     {
@@ -281,9 +282,9 @@ fn a_will_that_is_not_granted() {
     }
 }
 
-/// A password is never shown.
+/// The `Debug` output of credentials shows the user name, but not the password.
 #[test]
-fn passwords_are_not_shown() {
+fn debug_output_hides_the_password() {
     let mut pair = Pair::new(Version::V5, config(AdmissionPolicy::Identified));
     pair.send(Packet::Connect(with_credentials(Version::V5).into()));
     let shown = format!("{:?}", pair.identified);
@@ -291,7 +292,7 @@ fn passwords_are_not_shown() {
     assert_eq!(pair.identified[0].user_name, Some(Utf8String::try_from("alice").expect("text")));
 }
 
-/// The client id of the CONNECT that is proposed where the user is the client id; `None` if the client is refused with 0x87.
+/// Connects with `user_as_client_id` set, and returns the client id in the proposed command. `None` if the client is rejected with 0x87.
 fn id_of(admission: AdmissionPolicy, user_name: Option<&str>, principal: Option<&str>) -> Option<Utf8String> {
     let mut pair = Pair::new(Version::V3_1_1, Config { user_as_client_id: true, ..config(admission) });
     pair.send(Packet::Connect(Connect { username: user_name.map(text), ..client(Version::V3_1_1) }.into()));
@@ -309,9 +310,9 @@ fn id_of(admission: AdmissionPolicy, user_name: Option<&str>, principal: Option<
     Some(proposed.client_id.clone())
 }
 
-/// A token or a certificate decides, not the name that the client writes beside it.
+/// The authenticated name, such as one from a token or certificate, takes precedence over the User Name in CONNECT.
 #[test]
-fn the_user_replaces_the_client_id() {
+fn authenticated_user_name_replaces_the_client_id_if_configured() {
     use AdmissionPolicy::{Credentials, Everyone, Identified};
     let checked = Credentials { anonymous: true };
     for (admission, user_name, principal, id) in [
@@ -327,9 +328,9 @@ fn the_user_replaces_the_client_id() {
     }
 }
 
-/// A client without an id is told the one that it has [MQTT-3.2.2-16].
+/// A client that sends an empty client id learns its id from CONNACK, here its user name [MQTT-3.2.2-16].
 #[test]
-fn the_user_is_the_assigned_client_id() {
+fn connack_reports_the_user_name_as_assigned_client_id_if_configured() {
     let mut pair =
         Pair::new(Version::V5, Config { user_as_client_id: true, ..config(AdmissionPolicy::Identified) });
     pair.send(Packet::Connect(Connect { client_id: text(""), ..client(Version::V5) }.into()));

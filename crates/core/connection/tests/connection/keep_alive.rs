@@ -1,4 +1,4 @@
-//! Keep alive (MQTT 5.0 section 3.1.2.10).
+//! Tests the keep-alive timeout (MQTT 5.0 section 3.1.2.10).
 
 use std::time::Duration;
 
@@ -27,9 +27,9 @@ fn silence_closes() {
     }
 }
 
-/// Any packet restarts the interval, from its own time and not from that of the alarm.
+/// The timeout counts from the arrival of the last packet, not from the last time that the timer fired.
 #[test]
-fn packets_keep_alive() {
+fn each_packet_restarts_the_keep_alive_timeout() {
     let mut pair = with_keep_alive(Version::V5, 2, Config::default());
     for _ in 0..100 {
         pair.pass(Duration::from_millis(2_900));
@@ -43,7 +43,7 @@ fn packets_keep_alive() {
 
 /// A slow upload is not cut off while bytes come; bytes that the server sends do not count.
 #[test]
-fn each_byte_of_the_client_counts() {
+fn bytes_of_an_incomplete_packet_restart_the_keep_alive_timeout() {
     let mut pair = with_keep_alive(Version::V5, 2, Config::default());
     for part in [b"\x30", b"\x09", b"\x00", b"\x01", b"t"] {
         pair.pass(Duration::from_millis(2_900));
@@ -57,9 +57,9 @@ fn each_byte_of_the_client_counts() {
     assert_eq!(pair.disconnect_reason, Some(DisconnectReason::Broken(Error::KeepAliveTimeout)));
 }
 
-/// A CONNECT with a large will may take longer too, at a minimum of a kilobyte per second.
+/// A CONNECT with a large will may exceed the connect timeout, as long as it arrives at a kilobyte per second or more.
 #[test]
-fn a_connect_may_take_as_long_as_it_flows() {
+fn slow_connect_times_out_only_below_a_kilobyte_per_second() {
     let config = Config { connect_timeout: Duration::from_secs(10), ..Config::default() };
     for (each, late) in [(2_000, false), (500, true)] {
         let mut pair = Pair::new(Version::V3_1_1, config.clone());
@@ -96,9 +96,9 @@ fn server_keep_alive() {
     assert_eq!(pair.disconnect_reason, None);
 }
 
-/// A PINGREQ that this server has not read yet is not silence.
+/// Unread input may hold a PINGREQ, so the client must not be timed out while the server is behind with reading.
 #[test]
-fn a_delay_of_the_server_is_not_silence() {
+fn keep_alive_does_not_expire_while_the_socket_has_unread_input() {
     let mut pair = with_keep_alive(Version::V5, 2, Config::default());
     pair.ring_undrained();
     assert_eq!(pair.disconnect_reason, None);

@@ -1,4 +1,4 @@
-//! The rules of one connection, each tested between a client's bytes and a core that the test plays.
+//! Tests the protocol rules of a single connection. Each test supplies both the client's bytes and the broker's responses.
 //!
 //! The tests name the statements of the standard that they check. Time advances only when a test says so.
 

@@ -28,7 +28,7 @@ impl Table {
         Self { maximum, topics: BTreeMap::new() }
     }
 
-    /// The topic as a client that follows the standard reads it.
+    /// Returns the topic of a PUBLISH, resolving or recording its alias as a conforming client would.
     fn read(&mut self, publish: &Publish) -> String {
         let topic = publish.topic.as_ref().map(|topic| topic.as_str().to_owned());
         let Some(alias) = publish.topic_alias.map(|alias| alias.get()) else {
@@ -56,7 +56,7 @@ fn publishes(pair: &mut Pair) -> Vec<Publish> {
         .collect()
 }
 
-/// Delivers one small message to each topic. Returns for each whether it had the alias alone.
+/// Delivers one small message to each topic. Returns for each PUBLISH whether it had only an alias and no topic.
 fn round(pair: &mut Pair, table: &mut Table, topics: &[String]) -> Vec<bool> {
     for topic in topics {
         pair.deliver_message(delivery(0, 0), &message_to(topic, b"x".to_vec()));
@@ -90,7 +90,7 @@ fn no_aliases_unless_both_sides_allow_them() {
 
 /// [MQTT-3.3.2-12]: the first PUBLISH has topic and alias, later ones the alias alone, at every QoS.
 #[test]
-fn defined_then_used() {
+fn first_publish_defines_the_alias_and_later_ones_omit_the_topic() {
     let mut pair = with_aliases(5, 16);
     let message = message_to("plant/line/temperature", b"x".to_vec());
     for qos in [1, 0, 2, 1] {
@@ -104,7 +104,7 @@ fn defined_then_used() {
 
 /// [MQTT-3.3.2-7]: aliases end with the connection; after a reconnect messages have topics, resent ones too.
 #[test]
-fn a_new_connection_knows_none() {
+fn resent_message_on_a_new_connection_carries_its_full_topic() {
     for _ in 0..2 {
         let mut pair = with_aliases(5, 16);
         let mut resend = delivery(2, 7);
@@ -119,7 +119,7 @@ fn a_new_connection_knows_none() {
 
 /// A cycle over more topics than aliases: topics with an alias keep it and save their bytes in each round.
 #[test]
-fn a_cycle_of_topics_replaces_nothing() {
+fn cycling_through_more_topics_than_aliases_reassigns_no_alias() {
     let (mut pair, mut table) = (with_aliases(5, 16), Table::new(5));
     let topics = names(10);
     round(&mut pair, &mut table, &topics);
@@ -129,9 +129,9 @@ fn a_cycle_of_topics_replaces_nothing() {
     }
 }
 
-/// A frequent topic replaces a rare one.
+/// When all aliases are in use, a frequent topic takes over the alias of a rare one.
 #[test]
-fn frequent_topics_replace_rare_ones() {
+fn frequent_topic_takes_over_the_alias_of_a_rare_one() {
     let (mut pair, mut table) = (with_aliases(2, 16), Table::new(2));
     let topics = names(4);
     round(&mut pair, &mut table, &topics[..2]);
@@ -140,9 +140,9 @@ fn frequent_topics_replace_rare_ones() {
     assert_eq!(table.topics.values().filter(|topic| topics[..2].contains(topic)).count(), 1);
 }
 
-/// Very many topics with one message each define no more aliases than there are.
+/// Of 2,000 topics with one message each, the first 16 get the aliases and keep them.
 #[test]
-fn rare_topics_define_nothing() {
+fn topics_seen_only_once_do_not_take_over_an_alias() {
     let (mut pair, mut table) = (with_aliases(16, 16), Table::new(16));
     for part in names(2000).chunks(100) {
         round(&mut pair, &mut table, part);
@@ -152,7 +152,7 @@ fn rare_topics_define_nothing() {
 
 /// Topics that would save nothing, or need too much memory, get no alias.
 #[test]
-fn very_short_and_very_long_topics_have_none() {
+fn very_short_and_very_long_topics_get_no_alias() {
     let (mut pair, mut table) = (with_aliases(16, 16), Table::new(16));
     for (topic, may) in [("a/b".to_owned(), false), ("a/bc".to_owned(), true)]
         .into_iter()
@@ -165,7 +165,7 @@ fn very_short_and_very_long_topics_have_none() {
 /// [MQTT-3.1.2-24]: the size is that of the packet as sent. An alias can make a message fit. If the definition does not fit, it is left out
 /// and the alias not used. A dropped message defines nothing.
 #[test]
-fn size_is_measured_with_the_alias() {
+fn maximum_packet_size_applies_to_the_publish_as_sent_with_its_alias() {
     let topic = "plant/line/temperature";
     let plain = {
         let mut publish = Publish::new(topic.try_into().expect("a topic"), vec![0; 80].into());
@@ -173,9 +173,9 @@ fn size_is_measured_with_the_alias() {
         encoded_len(&Packet::Publish(publish), Version::V5).expect("encodes")
     };
     for (limit, first, second) in [
-        // Dropped: then the small message defines the alias, and the large one fits with the alias alone.
+        // The first large message is dropped. The small message then defines the alias, so the second large one fits without its topic.
         (plain - 1, None, Some(false)),
-        // Fits with its topic only.
+        // The first message fits with its topic, but not with an alias definition as well.
         (plain, Some(false), Some(false)),
         (plain + 2, Some(false), Some(false)),
         (plain + 3, Some(true), Some(false)),
@@ -206,7 +206,7 @@ proptest! {
 
     /// A client that follows the standard reads every message with the right topic, and gets all that fit.
     #[test]
-    fn the_client_reads_what_was_sent(
+    fn client_resolves_every_alias_to_the_right_topic(
         of_client in 0_u16..8,
         ours in 0_u16..8,
         limit in 60_u32..160,

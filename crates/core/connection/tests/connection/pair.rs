@@ -1,4 +1,4 @@
-//! A client and a [`Connection`] in one test, with a clock that the test moves and a core that it plays.
+//! The test harness: a simulated client attached to a [`Connection`]. The test advances the clock and supplies the broker's responses.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub(crate) const ID: ConnectionId = ConnectionId { node: NodeId(1), boot: Boot(2
 pub(crate) const SESSION: SessionSlot = SessionSlot(7);
 pub(crate) const APPLIED: LogIndex = LogIndex(41);
 
-/// Both ends, and all outputs so far.
+/// A connection under test and its simulated client, with all outputs collected so far.
 pub(crate) struct Pair {
     pub(crate) now: MonotonicTime,
     pub(crate) connection: Connection,
@@ -41,11 +41,11 @@ pub(crate) struct Pair {
     pub(crate) identified: Vec<ClientCredentials>,
     /// Number of reports that a filter under `$SYS` was refused.
     pub(crate) system_denied: u32,
-    /// Number of reports that filters were not processed.
+    /// The number of `Output::FiltersUnread` reports, each for a packet with too many topic filters.
     pub(crate) filters_unread: u32,
     pub(crate) slowed: u32,
     pub(crate) disconnect_reason: Option<DisconnectReason>,
-    /// Set if the test does something that the core never does, such as sending unrequested answers.
+    /// Tolerates internal errors. Set by tests that do what the real broker never does, such as sending unrequested responses.
     pub(crate) is_at_fault: bool,
     /// The tenant that the node finds for the client's CONNECT.
     pub(crate) tenancy: Option<Tenancy>,
@@ -53,7 +53,7 @@ pub(crate) struct Pair {
 }
 
 impl Pair {
-    /// A socket that was just accepted, and a client that will use `version`.
+    /// Creates a connection whose socket was just accepted, for a client that will speak `version`.
     pub(crate) fn new(version: Version, config: Config) -> Self {
         let now = MonotonicTime(1_000_000);
         let mut outputs = Vec::new();
@@ -86,7 +86,7 @@ impl Pair {
         pair
     }
 
-    /// A connected client. The outputs of connecting are removed.
+    /// Creates a connection that has completed CONNECT and CONNACK, and clears the outputs of that handshake.
     pub(crate) fn connected(version: Version, config: Config, connect: Connect) -> Self {
         let mut pair = Self::new(version, config);
         let expiry = connect.session_expiry.unwrap_or(if connect.clean_start || version.is_v5() {
@@ -106,7 +106,7 @@ impl Pair {
         pair
     }
 
-    /// A client with an identifier and default limits.
+    /// Creates a connected pair with the default configuration and the default test client.
     pub(crate) fn usual(version: Version) -> Self {
         Self::connected(version, Config::default(), client(version))
     }
@@ -117,7 +117,7 @@ impl Pair {
         self.bytes(&bytes);
     }
 
-    /// The client writes these bytes, and the task reads as far as allowed.
+    /// Sends raw bytes from the client. The connection processes as many as its reading state allows.
     pub(crate) fn bytes(&mut self, bytes: &[u8]) {
         match self.connection.reading() {
             Reading::Open => {
@@ -172,7 +172,7 @@ impl Pair {
         ));
     }
 
-    /// Time passes, and every alarm that is due comes.
+    /// Advances the clock by `time`, and fires every timer that becomes due.
     pub(crate) fn pass(&mut self, time: Duration) {
         let end = self.now.plus(time);
         while let Some(alarm) = self.alarm.filter(|alarm| *alarm <= end) {
@@ -183,7 +183,7 @@ impl Pair {
         self.now = end;
     }
 
-    /// The alarm comes now, while the task could not read.
+    /// Advances the clock to the pending timer, and fires it as if the socket still had unread input.
     pub(crate) fn ring_undrained(&mut self) {
         self.now = self.alarm.take().expect("an alarm is set");
         self.input(Input::Timer { drained: false });
@@ -249,7 +249,7 @@ impl Pair {
             .collect()
     }
 
-    /// The reason code of the last packet, which must be a DISCONNECT.
+    /// Returns the reason code of the last packet that the client received, if that is a DISCONNECT.
     pub(crate) fn disconnect_code(&self) -> Option<u8> {
         match self.received.last() {
             Some(Packet::Disconnect(disconnect)) => Some(disconnect.reason.value()),
@@ -257,7 +257,7 @@ impl Pair {
         }
     }
 
-    /// The reason code of the last packet, which must be a CONNACK.
+    /// Returns the reason code of the last packet that the client received, if that is a CONNACK.
     pub(crate) fn connack_code(&self) -> Option<u8> {
         match self.received.last() {
             Some(Packet::ConnAck(connack)) => Some(connack.reason.value()),
@@ -280,7 +280,7 @@ impl Pair {
     }
 }
 
-/// Approximate size of a command in the log.
+/// Estimates the bytes that an output takes in the log; 0 unless it is a proposal.
 fn weight(output: &Output) -> usize {
     match output {
         Output::Propose(ConnectionCommand::Publish(publish)) => {
@@ -314,7 +314,7 @@ pub(crate) fn id(value: u16) -> PacketId {
     PacketId::new(value).expect("the test's identifier is not 0")
 }
 
-/// A client with an identifier that keeps its session.
+/// Returns a CONNECT packet with the client id `c` and a persistent session.
 pub(crate) fn client(version: Version) -> Connect {
     let mut connect = Connect::new(version, text("c"));
     connect.clean_start = false;

@@ -20,7 +20,7 @@ fn with(change: impl FnOnce(&mut Connect)) -> Pair {
     Pair::connected(Version::V5, Config::default(), connect)
 }
 
-/// Each kind of acknowledgement with a refusal.
+/// Returns a PUBACK, a PUBREC, a SUBACK and an UNSUBACK, each with an error code.
 fn refusals() -> [ServerPacket; 4] {
     [
         ServerPacket::PubAck(id(1), ReasonCode::TopicNameInvalid),
@@ -45,9 +45,9 @@ fn reason_string(packet: &Packet) -> Option<&Utf8String> {
     }
 }
 
-/// A refusal is explained, and names the filter.
+/// Each rejection has a Reason String. In a SUBACK it says which filter was rejected.
 #[test]
-fn refusals_are_explained() {
+fn acknowledgement_with_error_code_has_a_reason_string() {
     let mut pair = with(|_| {});
     pair.is_at_fault = true;
     refusals().into_iter().for_each(|packet| pair.deliver(packet));
@@ -60,7 +60,7 @@ fn refusals_are_explained() {
 
 /// Success has no reason string.
 #[test]
-fn success_is_not_explained() {
+fn successful_acknowledgement_has_no_reason_string() {
     let mut pair = with(|_| {});
     pair.is_at_fault = true;
     pair.deliver(ServerPacket::PubAck(id(1), ReasonCode::NoMatchingSubscribers));
@@ -71,7 +71,7 @@ fn success_is_not_explained() {
 
 /// [MQTT-3.1.2-29]: without problem information only CONNACK and DISCONNECT have a reason string.
 #[test]
-fn no_problem_information() {
+fn acknowledgements_have_no_reason_string_if_problem_information_is_off() {
     let mut pair = with(|connect| connect.request_problem_information = false);
     pair.is_at_fault = true;
     refusals().into_iter().for_each(|packet| pair.deliver(packet));
@@ -84,7 +84,7 @@ fn no_problem_information() {
 /// [MQTT-3.4.2-2], [MQTT-3.5.2-2], [MQTT-3.9.2-1], [MQTT-3.11.2-1], [MQTT-3.14.2-3]: a reason string that does not fit is left out, and the
 /// acknowledgement is sent.
 #[test]
-fn reason_strings_give_way_to_the_maximum_packet_size() {
+fn reason_string_is_omitted_if_it_exceeds_the_maximum_packet_size() {
     let mut pair = with(|connect| connect.maximum_packet_size = NonZeroU32::new(20));
     pair.is_at_fault = true;
     refusals().into_iter().for_each(|packet| pair.deliver(packet));
@@ -136,10 +136,10 @@ fn checking() -> Config {
     Config { payload_format_check: true, ..Config::default() }
 }
 
-/// Section 3.3.2.3.2: if payloads are checked, QoS 1 and 2 get 0x99 through the log (invariant 5), and QoS 0 is dropped and counted.
-/// Otherwise they pass.
+/// Section 3.3.2.3.2: with `payload_format_check`, a payload that is wrongly declared as UTF-8 gets 0x99 through the log at QoS 1 and 2
+/// (invariant 5), and is dropped and counted at QoS 0. Without the check it is accepted.
 #[test]
-fn payload_format() {
+fn invalid_utf8_payload_is_rejected_only_if_the_format_check_is_on() {
     for qos in 0..=2 {
         let mut pair = Pair::connected(Version::V5, checking(), client(Version::V5));
         pair.send(ill_formed(qos));
@@ -164,9 +164,9 @@ fn payload_format() {
     }
 }
 
-/// Section 3.1.3.2.3: wills are checked in the same way at CONNECT.
+/// Section 3.1.3.2.3: the payload format check also applies to the will in CONNECT.
 #[test]
-fn payload_format_of_a_will() {
+fn will_with_invalid_utf8_payload_is_rejected_if_the_format_check_is_on() {
     for (payload, code) in [(&b"text"[..], None), (&b"\xff"[..], Some(0x99))] {
         let mut pair = Pair::new(Version::V5, checking());
         let mut connect = client(Version::V5);

@@ -18,9 +18,9 @@ fn small_window(receive_maximum: u16) -> Config {
     Config { receive_maximum: NonZeroU16::new(receive_maximum).expect("not 0"), ..Config::default() }
 }
 
-/// Invariant 1: PUBLISH at QoS 1 and 2 is proposed, and answered when the core delivers the answer.
+/// Invariant 1: a PUBLISH at QoS 1 or 2 is proposed to the log, and acknowledged only when the broker responds.
 #[test]
-fn qos_1_and_2_are_answered_by_the_core() {
+fn qos_1_and_2_publishes_are_acknowledged_only_after_the_broker_responds() {
     for version in BOTH {
         let mut pair = Pair::usual(version);
         pair.send(publish(1, 5, "a/b"));
@@ -45,9 +45,9 @@ fn qos_1_and_2_are_answered_by_the_core() {
     }
 }
 
-/// The four acknowledgements of one read are one command, in order; a PUBLISH between them separates them.
+/// Consecutive acknowledgements from one read become one command, in order. A PUBLISH between them splits the batch.
 #[test]
-fn acknowledgements_travel_together() {
+fn consecutive_acknowledgements_of_one_read_become_one_command() {
     let mut pair = Pair::usual(Version::V5);
     let ack = |kind, packet_id, reason| Ack { kind, packet_id: id(packet_id), reason };
     let mut bytes = bytes::BytesMut::new();
@@ -82,9 +82,9 @@ fn acknowledgements_travel_together() {
     assert!(pair.received.is_empty(), "invariant 1: no answer before its commit");
 }
 
-/// Invariant 2: PUBREL follows the client's PUBREC only after the core sends it; reason codes are for 5.0.
+/// Invariant 2: the connection answers PUBREC with PUBREL only when the broker says so. Only MQTT 5.0 clients get the reason codes.
 #[test]
-fn pubrel_and_pubcomp_come_from_the_core() {
+fn pubrel_and_pubcomp_are_sent_only_after_the_broker_responds() {
     for version in BOTH {
         let mut pair = Pair::usual(version);
         pair.send(Packet::PubRec(PubRec::new(id(2))));
@@ -105,7 +105,7 @@ fn pubrel_and_pubcomp_come_from_the_core() {
 
 /// QoS 0 does not go through the log, and does not keep the read buffer in memory.
 #[test]
-fn qos_0_is_routed() {
+fn qos_0_publish_is_routed_directly_without_the_log() {
     let mut pair = Pair::usual(Version::V5);
     pair.send(publish(0, 0, "a/b"));
     assert!(pair.proposed.is_empty());
@@ -155,9 +155,9 @@ fn qos_0_does_not_overtake_a_message_in_the_log() {
     assert!(pair.received.is_empty(), "the client gets no packet for it");
 }
 
-/// The same holds after a message with another QoS, and after the client's own SUBSCRIBE.
+/// A QoS 0 message goes through the log while an earlier QoS 1 or 2 PUBLISH, SUBSCRIBE or UNSUBSCRIBE is unanswered.
 #[test]
-fn qos_0_does_not_overtake_a_command_without_its_answer() {
+fn qos_0_does_not_overtake_an_unacknowledged_publish_or_unsubscribe() {
     let unsubscribe = Packet::Unsubscribe(Unsubscribe {
         packet_id: id(1),
         filters: vec![TopicFilter::from_utf8(text("t"))],
@@ -188,9 +188,9 @@ fn qos_0_does_not_overtake_a_command_without_its_answer() {
     }
 }
 
-/// After a short pause a busy client can use the direct way again.
+/// Reading pauses after 256 QoS 0 messages have followed a command into the log. Once they are routed, QoS 0 bypasses the log again.
 #[test]
-fn qos_0_returns_to_the_direct_way() {
+fn busy_qos_0_publisher_is_paused_until_it_can_bypass_the_log_again() {
     let mut pair = Pair::usual(Version::V5);
     pair.send(publish(1, 1, "t"));
     let mut behind = 0;
@@ -210,7 +210,7 @@ fn qos_0_returns_to_the_direct_way() {
 
 /// Invariant 13: QoS 0 messages on their way through the log count as answers owed, so reading pauses at the limit.
 #[test]
-fn qos_0_through_the_log_is_bounded() {
+fn reading_pauses_when_too_many_qos_0_messages_are_pending_in_the_log() {
     let mut pair = Pair::connected(Version::V5, small_window(3), client(Version::V5));
     for _ in 0..3 + 1024 {
         assert_eq!(pair.connection.reading(), Reading::Open);
@@ -221,8 +221,8 @@ fn qos_0_through_the_log_is_bounded() {
     assert_ne!(pair.connection.reading(), Reading::Paused);
 }
 
-/// Clients may not publish to reserved topics: refused with a verdict if there is a code, otherwise the connection is closed
-/// [MQTT3-3.3.5-2]; dropped at QoS 0.
+/// A PUBLISH to a reserved topic is dropped at QoS 0. At QoS 1 and 2 it is rejected with a reason code in MQTT 5.0, and closes the
+/// connection in 3.1.1 [MQTT3-3.3.5-2].
 #[test]
 fn dollar_topics() {
     for version in BOTH {
@@ -250,7 +250,7 @@ fn dollar_topics() {
 
 /// [MQTT3-3.3.5-2], [MQTT3-4.8.0-2]: 3.1.1 has no code for a refusal by the core, so the connection is closed; in 5.0 it stays open.
 #[test]
-fn refusal_by_the_core() {
+fn rejected_publish_closes_an_mqtt_3_connection_but_not_an_mqtt_5_one() {
     for version in BOTH {
         let mut pair = Pair::usual(version);
         pair.send(publish(1, 1, "t"));
@@ -285,10 +285,10 @@ fn receive_maximum() {
     }
 }
 
-/// A place is free again after PUBACK, PUBREL, or a PUBREC with an error [MQTT-4.3.3-9]; a PUBLISH that is sent again takes none
+/// A Receive Maximum slot is freed by PUBACK, PUBREL, or a PUBREC with an error [MQTT-4.3.3-9]. A resent PUBLISH takes no second slot
 /// [MQTT-4.3.3-10].
 #[test]
-fn receive_maximum_frees() {
+fn receive_maximum_slot_is_freed_by_puback_pubrel_or_failed_pubrec() {
     let mut pair = Pair::connected(Version::V5, small_window(3), client(Version::V5));
     pair.send(publish(1, 1, "t"));
     pair.send(publish(2, 2, "t"));
@@ -308,7 +308,7 @@ fn receive_maximum_frees() {
     assert_eq!(pair.disconnect_code(), Some(0x93));
 }
 
-/// A client that resumes a session which holds its identifiers 1 to `held`.
+/// Returns a connection that has resumed a session with the unreleased QoS 2 packet identifiers 1 to `held`.
 fn resumed(held: u16) -> Pair {
     let mut pair = Pair::new(Version::V5, small_window(3));
     pair.send(Packet::Connect(client(Version::V5).into()));
@@ -326,9 +326,10 @@ fn resumed(held: u16) -> Pair {
     pair
 }
 
-/// Identifiers held from before count once the client names them: a program that has started again never will.
+/// Unreleased packet identifiers from earlier connections count towards the Receive Maximum only once the client publishes them again,
+/// because a restarted client has forgotten them.
 #[test]
-fn receive_maximum_after_resume() {
+fn resumed_packet_identifiers_count_towards_receive_maximum_only_when_resent() {
     let mut pair = resumed(5);
     for packet_id in [10, 1, 2] {
         pair.send(publish(2, packet_id, "t"));
@@ -337,7 +338,7 @@ fn receive_maximum_after_resume() {
     pair.send(publish(2, 11, "t"));
     assert_eq!(pair.disconnect_code(), Some(0x93));
 
-    // With DUP or without: a client may forget it, and the identifier is sufficient.
+    // A resend is recognized by its packet identifier alone, because a client may forget to set DUP.
     for dup in [true, false] {
         let mut pair = resumed(3);
         for packet_id in 1..=3 {
@@ -362,7 +363,7 @@ fn receive_maximum_after_resume() {
 
 /// Invariant 13: 3.1.1 has no Receive Maximum, so reading pauses while too many answers are owed, and continues with the buffer after that.
 #[test]
-fn answers_owed_are_bounded() {
+fn reading_from_mqtt_3_client_pauses_while_too_many_responses_are_pending() {
     let config = small_window(1);
     let mut pair = Pair::connected(Version::V3_1_1, config, client(Version::V3_1_1));
     let limit = 1 + 1024;
@@ -423,7 +424,7 @@ fn topic_alias() {
 
 /// [MQTT-3.3.2-8], [MQTT-3.3.2-9], [MQTT-3.3.2-7]: alias 0, too high, with a maximum of 0, and not set on this connection.
 #[test]
-fn bad_topic_alias() {
+fn zero_too_high_or_unknown_topic_alias_ends_the_connection() {
     let none = Config { topic_alias_maximum: 0, ..Config::default() };
     for (config, packet, code) in [
         (Config::default(), aliased(Some("t"), 17, 0, 0), 0x94),
@@ -442,7 +443,7 @@ fn bad_topic_alias() {
 
 /// A refused message sets its alias all the same.
 #[test]
-fn alias_of_a_refused_message() {
+fn rejected_publish_still_defines_its_topic_alias() {
     let mut pair = Pair::usual(Version::V5);
     pair.send(aliased(Some("$SYS/x"), 1, 1, 1));
     pair.send(aliased(None, 1, 1, 2));
@@ -453,10 +454,10 @@ fn alias_of_a_refused_message() {
     assert!(refused && pair.proposed.len() == 2);
 }
 
-/// A thousand small packets with aliases of long topics are processed in several calls, each within its permit (the pair checks it).
-/// Nothing is lost or reordered.
+/// 500 small packets whose alias stands for a long topic are processed over several calls. `Pair` checks that each call stays within its
+/// reserved proposal capacity. No packet is lost.
 #[test]
-fn long_topics_behind_aliases_are_taken_in_turns() {
+fn aliases_of_long_topics_do_not_exceed_the_proposal_budget_of_a_read() {
     let config = small_window(1000);
     let mut pair = Pair::connected(Version::V5, config, client(Version::V5));
     pair.send(aliased(Some(&"x".repeat(60_000)), 1, 0, 0));
@@ -471,7 +472,7 @@ fn long_topics_behind_aliases_are_taken_in_turns() {
 
 /// [MQTT-3.3.2-17], [MQTT-3.3.2-18]: the application's properties are forwarded unaltered and in order.
 #[test]
-fn properties_are_carried() {
+fn publish_properties_are_proposed_unchanged_and_in_order() {
     let mut pair = Pair::usual(Version::V5);
     let Packet::Publish(mut sent) = publish(1, 1, "t") else { unreachable!() };
     sent.dup = true;
@@ -491,9 +492,9 @@ fn properties_are_carried() {
     assert_eq!(command.message.message_expiry, Some(9));
 }
 
-/// PUBRELs that a resumed session is owed answer no request, so requested answers are still expected.
+/// The PUBRELs resent to a resumed session answer no request on this connection, so they must not lower the count of pending responses.
 #[test]
-fn pubrels_of_earlier_connections_are_no_answers() {
+fn resent_pubrels_do_not_reduce_the_count_of_pending_responses() {
     let mut pair = Pair::new(Version::V5, Config::default());
     pair.send(Packet::Connect(client(Version::V5).into()));
     pair.deliver(ServerPacket::ConnAck {
@@ -505,7 +506,7 @@ fn pubrels_of_earlier_connections_are_no_answers() {
         follows_reader: false,
         era: None,
     });
-    // The most answers that may be owed at once.
+    // The number of pending responses at which reading pauses.
     let most = Config::default().receive_maximum.get() + 1024;
     for _ in 0..most {
         pair.send(Packet::PubRel(PubRel::new(id(1))));

@@ -9,9 +9,9 @@ use quartet_packet::{Packet, QoS, ReasonCode, Version, encoded_len};
 
 use crate::pair::{Pair, client, delivery, id, message};
 
-/// The packet has everything that the core sets; a 3.1.1 client gets no properties.
+/// The PUBLISH has all fields that the broker has set. An MQTT 3.1.1 client gets no properties.
 #[test]
-fn publish_is_written() {
+fn outgoing_publish_has_the_fields_that_the_broker_set() {
     for version in [Version::V3_1_1, Version::V5] {
         let mut pair = Pair::usual(version);
         let packet = ServerPacket::Publish {
@@ -36,9 +36,10 @@ fn publish_is_written() {
     }
 }
 
-/// A step of a QoS 0 replay is acknowledged to the core once it is written; the client sees nothing of it.
+/// The broker replays retained QoS 0 messages in steps. The connection itself acknowledges each step once it is written, unseen by the
+/// client.
 #[test]
-fn a_step_of_a_replay_is_answered() {
+fn connection_acknowledges_each_step_of_a_retained_qos_0_replay() {
     let mut pair = Pair::usual(Version::V3_1_1);
     let packet = ServerPacket::Publish {
         size: 0,
@@ -64,7 +65,7 @@ fn a_step_of_a_replay_is_answered() {
 
 /// A large payload is shared and not copied; a small one is in one buffer with its header.
 #[test]
-fn large_payloads_are_shared() {
+fn large_payload_is_written_without_being_copied() {
     let mut pair = Pair::usual(Version::V5);
     let large = message(vec![7; 100_000]);
     pair.deliver_message(delivery(1, 1), &large);
@@ -83,9 +84,9 @@ fn with_limit(limit: usize) -> Pair {
 }
 
 /// [MQTT-3.1.2-24], [MQTT-3.1.2-25]: a message of exactly the limit arrives. A larger one is discarded through the log, which releases its
-/// place in the window, and the connection stays.
+/// slot in the send window, and the connection stays open.
 #[test]
-fn client_maximum_packet_size() {
+fn message_over_the_clients_maximum_packet_size_is_discarded() {
     for qos in 0..=2 {
         let limit = 200;
         let mut pair = with_limit(limit);
@@ -111,7 +112,7 @@ fn client_maximum_packet_size() {
 /// A message that the client may no longer receive is not written, but completed at once. If the client may already hold the identifier,
 /// the handshake continues as if it had sent PUBREC, so that PUBREL releases it [MQTT-4.3.3-4].
 #[test]
-fn withheld_messages_leave_no_identifier_behind() {
+fn unauthorized_delivery_is_dropped_and_its_packet_identifier_released() {
     let again = |qos, packet_id| match delivery(qos, packet_id) {
         ServerPacket::Publish {
             handle,
@@ -152,7 +153,7 @@ fn withheld_messages_leave_no_identifier_behind() {
 
 /// [MQTT-3.1.2-24]: a SUBACK that does not fit cannot be left out, so the connection ends.
 #[test]
-fn answers_that_do_not_fit() {
+fn suback_over_the_clients_maximum_packet_size_ends_the_connection() {
     let mut pair = with_limit(60);
     pair.is_at_fault = true;
     pair.deliver(ServerPacket::SubAck(id(1), vec![ReasonCode::Success; 100]));
@@ -166,7 +167,7 @@ fn answers_that_do_not_fit() {
 
 /// Invariant 5: an owed message that is missing in the store is not skipped; the client connects again and gets it.
 #[test]
-fn a_message_that_is_missing_ends_the_connection() {
+fn delivery_whose_message_is_missing_from_the_store_ends_the_connection() {
     let mut pair = Pair::usual(Version::V5);
     pair.is_at_fault = true;
     pair.deliver(delivery(1, 1));
@@ -174,9 +175,9 @@ fn a_message_that_is_missing_ends_the_connection() {
     assert_eq!(pair.disconnect_code(), Some(0x83));
 }
 
-/// Packets are sent in the order in which the core delivers them, whatever their size.
+/// Packets are sent in the order in which the broker delivers them, whatever their size.
 #[test]
-fn order_is_kept() {
+fn small_and_large_packets_are_written_in_delivery_order() {
     let mut pair = Pair::usual(Version::V5);
     pair.is_at_fault = true;
     for packet_id in 1..=50 {

@@ -1,4 +1,4 @@
-//! The publish rate, and messages that cannot be accepted because disk space is short or a queue is full.
+//! Tests that reading pauses when a client exceeds its publish rate, when disk space is short, or when a queue is full.
 
 use std::time::Duration;
 
@@ -26,7 +26,7 @@ fn published(pair: &Pair) -> Vec<&Publish> {
 
 /// A client above its rate is not read for a while. Nothing is lost, and its keep alive does not expire.
 #[test]
-fn a_fast_publisher_is_slowed() {
+fn publisher_over_its_message_rate_is_paused_without_losing_messages() {
     for version in [Version::V5, Version::V3_1_1] {
         let rate = PublishRate { messages: 1, ..PublishRate::default() };
         let mut pair = limited(version, rate);
@@ -45,9 +45,9 @@ fn a_fast_publisher_is_slowed() {
     }
 }
 
-/// The same with a limit in bytes, and at QoS 0.
+/// A limit in bytes per second also pauses reading, even for QoS 0 messages.
 #[test]
-fn bytes_count_as_well() {
+fn publisher_over_its_byte_rate_is_paused_without_losing_messages() {
     let rate = PublishRate { bytes: 100, ..PublishRate::default() };
     let mut pair = limited(Version::V5, rate);
     for _ in 0..40 {
@@ -59,9 +59,9 @@ fn bytes_count_as_well() {
     assert_eq!(pair.routed.len(), 40);
 }
 
-/// If the node is configured to disconnect such clients, the code is 0x96.
+/// With `ExcessAction::Disconnect`, a client that exceeds its publish rate gets DISCONNECT 0x96.
 #[test]
-fn a_fast_publisher_is_closed() {
+fn publisher_over_its_rate_is_disconnected_if_configured() {
     let rate = PublishRate { messages: 1, excess: ExcessAction::Disconnect, ..PublishRate::default() };
     let mut pair = limited(Version::V5, rate);
     for number in 1..=3 {
@@ -72,8 +72,8 @@ fn a_fast_publisher_is_closed() {
     assert_eq!(pair.disconnect_code(), Some(0x96));
 }
 
-/// While disk space is short, a 5.0 client gets a refusal and an empty message is proposed; messages of older clients stay unread until
-/// later.
+/// While disk space is short, the message of an MQTT 5.0 client is rejected, and proposed without its payload. That of a 3.x client stays
+/// unread until there is space.
 #[test]
 fn short_of_disk() {
     let mut pair = Pair::usual(Version::V5);
@@ -97,10 +97,10 @@ fn short_of_disk() {
     assert_eq!(published(&pair)[0].verdict, PublishVerdict::Admit);
 }
 
-/// Before 5.0 a message that met a full queue is answered with success, and the next one stays unread for a second. Acknowledgements before
-/// it are read.
+/// In MQTT 3.x, a message that hit a full queue is acknowledged as a success, and the next QoS 1 or 2 message stays unread for a second.
+/// Other packets before that message are still read.
 #[test]
-fn a_full_queue_delays_clients_before_5_0() {
+fn full_queue_pauses_mqtt_3_publishers_but_not_mqtt_5_ones() {
     let mut pair = Pair::usual(Version::V5);
     pair.send(publish(2, 1, "t"));
     pair.deliver(ServerPacket::PubRec(id(1), ReasonCode::QuotaExceeded));
@@ -124,7 +124,7 @@ fn a_full_queue_delays_clients_before_5_0() {
     assert_eq!((published(&pair).len(), pair.connection.reading()), (2, Reading::Open));
 }
 
-/// Gives all proposed messages back, as the core does at a queue that keeps.
+/// Returns all proposed messages to the connection as `Deferred`, as the broker does for a full queue with the policy `keep`.
 fn defer(pair: &mut Pair) {
     let all: Vec<Publish> = published(pair).into_iter().cloned().collect();
     pair.forget();
