@@ -1,4 +1,4 @@
-//! The ways into this node's [`Member`](quartet_replica_core::Member).
+//! How commands and events reach this node's [`Member`](quartet_replica_core::Member) state machine.
 //!
 //! ```text
 //!   connections ─ permit ─► inlet ─► the loop ─┐

@@ -8,7 +8,7 @@ use openraft::storage::{RaftLogStorage, RaftStateMachine};
 use openraft::type_config::alias::{LogIdOf, SmSnapshotOf, VoteOf};
 use openraft::{Config, Raft, RaftTypeConfig, SnapshotPolicy};
 
-/// The options for this longest election time-out, in milliseconds.
+/// Returns the openraft options that Quartet requires. `election_timeout_max` is in milliseconds.
 pub(crate) fn raft_rules(election_timeout_max: u64) -> Config {
     Config {
         election_timeout_max,
@@ -19,7 +19,7 @@ pub(crate) fn raft_rules(election_timeout_max: u64) -> Config {
         // With four voters or more, a leader that cannot reach a majority may still reach enough voters to block every other candidate.
         // So it pauses its heartbeats again and again for this long, and these voters can vote for another leader.
         quorum_loss_probe_interval: Some(election_timeout_max.saturating_mul(2)),
-        // The member asks for checkpoints and purges: they are due by bytes, not by entries.
+        // Disable openraft's own snapshots and purges. Quartet triggers them itself, by bytes rather than by number of entries.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         ..Config::default()
@@ -32,8 +32,8 @@ pub(crate) fn raft_rules(election_timeout_max: u64) -> Config {
 /// committed. Committed changes of membership can be among them. After a crash at that moment the node would go by an older membership,
 /// whose majority could elect a second leader.
 ///
-/// So the node first handles an empty AppendEntries that follows the snapshot, which the leader could have sent as well. That deletes the
-/// conflicting entry and those behind it, and openraft finds no conflict any more.
+/// To avoid that, the node first handles an empty AppendEntries that follows the snapshot, which the leader could have sent as well. This
+/// deletes only the conflicting entry and later ones, so openraft then finds no conflict.
 pub(crate) async fn install_snapshot<C: RaftTypeConfig, M: RaftStateMachine<C>>(
     raft: &Raft<C, M>,
     vote: VoteOf<C>,
@@ -45,12 +45,12 @@ pub(crate) async fn install_snapshot<C: RaftTypeConfig, M: RaftStateMachine<C>>(
         entries: Vec::new(),
         leader_commit: None,
     };
-    // A conflict is the usual answer. An outdated vote is refused again below.
+    // Ignore the result: a conflict is the usual answer, and an outdated vote is rejected again below.
     raft.append_entries(request).await?.ok();
     Ok(raft.install_full_snapshot(vote, snapshot).await?)
 }
 
-/// Before Raft starts: purges a log that ends before the state, but in a later term.
+/// Purges the log if its last entry has a lower index but a higher term than the last applied entry. Call it before Raft starts.
 ///
 /// A crash between a snapshot and its purge leaves a log that ends before the state. openraft 0.10.2 notices that by comparing terms
 /// first. So it would keep the uncommitted entries of a later term, and append the next entry behind a gap.

@@ -43,7 +43,8 @@ use lifetime::Lifetime;
 
 /// This node's member of the cluster. Cloning it is cheap.
 ///
-/// It runs on its own threads until [`shutdown`](Self::shutdown) or [`abort`](Self::abort). Dropping the last clone is like `abort`.
+/// The replica runs on its own threads until [`shutdown`](Self::shutdown) or [`abort`](Self::abort). Dropping the last clone is like
+/// `abort`.
 #[derive(Clone)]
 pub struct Replica {
     parts: Arc<Parts>,
@@ -93,8 +94,8 @@ impl Replica {
         self.lifetime.runtime().clone()
     }
 
-    /// Waits for a permit to propose what `bytes` of a client's packets may become. Take it before reading that much from the socket. A
-    /// packet larger than the read needs another permit for the rest. Unused bytes are given back when the permit is dropped.
+    /// Waits for a permit to propose the commands that result from `bytes` of a client's packets. Take it before reading that much from the
+    /// socket. A packet larger than the read needs another permit for the rest. Unused bytes are returned when the permit is dropped.
     pub async fn permit(&self, bytes: usize) -> ProposalPermit {
         self.parts.inlet.permit(bytes).await
     }
@@ -113,7 +114,8 @@ impl Replica {
         self.propose_with_will(permit, command, None);
     }
 
-    /// Like [`propose`](Self::propose), for a connection with a will on this topic. Its end costs as much as a PUBLISH there.
+    /// Like [`propose`](Self::propose), for a connection with a will on the topic `will`. For fair queueing, ending the connection counts
+    /// like a PUBLISH to that topic.
     pub fn propose_with_will(
         &self,
         permit: &mut ProposalPermit,
@@ -124,8 +126,8 @@ impl Replica {
         self.parts.inlet.propose(permit, &command.known_to(self.cluster_version()), receivers, true);
     }
 
-    /// Waits until no more than so many bytes of a connection's commands wait for their turn. Later commands of other connections
-    /// overtake only those.
+    /// Waits until fair queueing holds back at most `bytes` of this connection's commands. Only held-back commands can be overtaken by
+    /// later commands of other connections.
     pub async fn wait_for_turns(&self, serial: u64, bytes: usize) {
         self.parts.inlet.wait_for_turns(serial, bytes).await;
     }
@@ -154,7 +156,7 @@ impl Replica {
         self.parts.view.numbers.drops_denied_wills.load(Ordering::Relaxed)
     }
 
-    /// The present era of message ids. It does not wait for `apply`.
+    /// The current era: the first part of every message id. It does not wait for `apply`.
     #[must_use]
     pub fn era(&self) -> Option<quartet_broker::Era> {
         std::num::NonZeroU64::new(self.parts.view.numbers.era.load(Ordering::Relaxed))
@@ -167,16 +169,17 @@ impl Replica {
         self.parts.view.numbers.uses_keys.load(Ordering::Relaxed)
     }
 
-    /// Whether the cluster has links.
+    /// Returns a watch on whether the cluster has any links (bridges to other systems).
     #[must_use]
     pub fn has_links(&self) -> watch::Receiver<bool> {
         self.parts.view.has_links.subscribe()
     }
 
-    /// Proposes a command of the cluster again and again, until `is_decided` finds that in the state here. The caller bounds the wait.
+    /// Proposes a cluster command repeatedly, until `is_decided` returns true for the local state. There is no time-out, so the caller must
+    /// add one.
     ///
     /// # Errors
-    /// [`Error::Stopped`].
+    /// [`Error::Stopped`] if the replica stops first.
     pub async fn propose_until(
         &self,
         command: &ClusterCommand,
@@ -196,7 +199,7 @@ impl Replica {
         }
     }
 
-    /// Counts and logs internal faults that a connection found in its accounts, like those of the replicated state.
+    /// Counts and logs inconsistencies that a connection found in its own bookkeeping, as is done for the replicated state.
     pub fn report_faults(&self, connection: ConnectionId, faults: &Faults) {
         self.parts.counters.faults.add(faults, || format!("on connection {}", connection.serial));
     }
@@ -233,13 +236,14 @@ impl Replica {
         formed.member.wait(|ticket| Input::AwaitTakeoverDrain(ticket, owner)).await
     }
 
-    /// Whether the last commands of a connection of this node still wait for their turn.
+    /// Whether fair queueing is still holding back the last commands of a local connection.
     #[must_use]
     pub fn is_finishing(&self, serial: u64) -> bool {
         self.formation.formed().is_some_and(|formed| formed.member.is_finishing(serial))
     }
 
-    /// The live boot of this node, which is part of every connection's id; `None` until the start of a boot is applied.
+    /// Returns a watch on this node's id and current boot (incarnation), which are part of every connection id. `None` until the boot's
+    /// start is applied.
     #[must_use]
     pub fn origin(&self) -> watch::Receiver<Option<Origin>> {
         self.parts.view.origin.subscribe()
@@ -251,8 +255,8 @@ impl Replica {
         self.parts.view.serving.subscribe()
     }
 
-    /// Says what this node is short of. Returns whether that concerns the whole cluster, since no majority is fit without this node.
-    /// Otherwise a node that is short leaves service.
+    /// Reports this node's shortage of disk or memory. Returns true if it affects the whole cluster, because there is no healthy majority
+    /// without this node. Otherwise a node with a shortage stops serving clients.
     pub fn set_shortage(&self, shortage: Shortage) -> bool {
         *self.parts.gates.shortage.lock() = shortage;
         self.formation.formed().is_some_and(|formed| {
@@ -316,17 +320,18 @@ impl Replica {
     /// Reads messages from disk that were delivered as [`DeliveryContent::OnDisk`](crate::DeliveryContent::OnDisk), in the given order:
     /// at least the first one, and a few MiB at most. Blocks.
     ///
-    /// `None` for a message that was released in the meantime, which happens when the log has already ended the connection. Also for a
-    /// damaged one that no peer has supplied within some seconds: end the connection, and the message stays in its session.
+    /// An element is `None` if the message was released in the meantime, which happens when the log has already ended the connection. It is
+    /// also `None` for a damaged message that no peer has supplied within some seconds. The caller should then end the connection; the
+    /// message stays in its session.
     #[must_use]
     pub fn read_messages(&self, handles: &[MessageHandle]) -> Vec<Option<Arc<Message>>> {
         self.read_at(&Vec::from_iter(handles.iter().copied().map(MessageLocation::Disk)))
     }
 
-    /// The first items of a request that this node still has, from memory or from disk.
+    /// Reads the first of the requested backlog items (queued deliveries) that this node still has, from memory or from disk.
     ///
     /// # Errors
-    /// [`Error::Checkpoint`].
+    /// [`Error::Checkpoint`] if the items cannot be read from disk.
     pub async fn read_items(
         &self,
         request: quartet_broker::RefillRequest,
@@ -340,7 +345,7 @@ impl Replica {
         })
     }
 
-    /// This node's files of backlogs.
+    /// Statistics about this node's files of backlog messages.
     #[must_use]
     pub fn backlog_files(&self) -> BacklogFiles {
         let Some(formed) = self.formation.formed() else { return BacklogFiles::default() };
@@ -371,7 +376,8 @@ impl Replica {
         look(&self.parts.applier.lock().broker)
     }
 
-    /// Waits while many threads wait for the state. Call it before work that reads the state, and of which there may be thousands at once.
+    /// Waits while many threads are blocked on the state's lock. Call it before reading the state in code that thousands of tasks may run
+    /// at once.
     pub async fn wait_while_crowded(&self) {
         self.parts.applier.wait_while_crowded().await;
     }
@@ -405,7 +411,7 @@ impl Replica {
         backup::begin(self.formation.formed(), &self.backing_up, &self.runtime())
     }
 
-    /// Counts a backup as made. Only its receiver knows whether it is stored.
+    /// Records a completed backup in the metrics. This is a separate call because only the backup's receiver knows whether it was stored.
     pub fn count_backup(&self) {
         self.parts.counters.backups_made.one();
         self.parts.counters.last_backup.raise(crate::wall_clock().0 / 1000);
@@ -429,7 +435,7 @@ impl Replica {
     /// to stay a learner. Only the leader can do this. A repeated call continues an unfinished one.
     ///
     /// # Errors
-    /// [`Error::NotLeader`], [`Error::Members`].
+    /// [`Error::NotLeader`] if this node does not lead; [`Error::Members`] if the change is rejected or not completed.
     pub async fn add_member(
         &self,
         name: &str,
@@ -443,7 +449,7 @@ impl Replica {
     /// voters that remain are no majority. Only the leader can do this, and it cannot remove itself.
     ///
     /// # Errors
-    /// [`Error::NotLeader`], [`Error::Members`].
+    /// [`Error::NotLeader`] if this node does not lead; [`Error::Members`] if the change is rejected or not completed.
     pub async fn remove_member(&self, name: &str, rule: &MajorityRule) -> Result<MembershipChange, Error> {
         change::remove(&*self.formed()?, name, rule).await
     }
@@ -452,7 +458,7 @@ impl Replica {
     /// address, if it has changed. Only the leader can do this.
     ///
     /// # Errors
-    /// [`Error::NotLeader`], [`Error::Members`].
+    /// [`Error::NotLeader`] if this node does not lead; [`Error::Members`] if the change is rejected or not completed.
     pub async fn replace_member(
         &self,
         name: &str,
@@ -466,7 +472,7 @@ impl Replica {
     /// Returns the id of the new leader. Only the leader can do this.
     ///
     /// # Errors
-    /// [`Error::NotLeader`], [`Error::Members`].
+    /// [`Error::NotLeader`] if this node does not lead; [`Error::Members`] if the chosen node cannot take over.
     pub async fn transfer_leadership_to(&self, name: Option<&str>) -> Result<NodeId, Error> {
         let formed = self.formed()?;
         change::transfer(&formed, name).await
@@ -476,7 +482,7 @@ impl Replica {
     /// release that does not know it. Only the leader can do this.
     ///
     /// # Errors
-    /// [`Error::NotLeader`], [`Error::Members`] with the members that do not know it.
+    /// [`Error::NotLeader`] if this node does not lead; [`Error::Members`] naming the members that do not support the version.
     pub async fn upgrade(&self) -> Result<UpgradeOutcome, Error> {
         let formed = self.formed()?;
         upgrade::at_once(&formed).await
@@ -514,7 +520,7 @@ impl Replica {
         self.stop().await;
     }
 
-    /// Ends this node's boot in the log, after the last commands of its clients.
+    /// Declares this node down in the log, once its clients' last commands are applied.
     async fn end_boot(formed: &Formed) {
         formed.member.inlet.end_turns();
         formed.member.empty_inlet();
@@ -537,7 +543,7 @@ impl Replica {
                 tracing::warn!("raft did not stop in time: its threads are stopped");
             }
         }
-        // Closing the databases may wait for a slow disk. In a task it would delay the time-outs too.
+        // Close the databases on a blocking thread. That may wait for a slow disk, which in an async task would delay time-outs too.
         tokio::task::spawn_blocking(move || drop(formed)).await.ok();
         self.lifetime.end().await;
     }

@@ -66,7 +66,7 @@ impl DivergenceMark {
     }
 }
 
-/// Whether the last decided vote in the received state is not against the peer that sent it.
+/// Whether the peer `from` can be trusted: false if the last decided digest vote in its state found it to differ from the majority.
 fn agrees(applier: &Applier, from: NodeId) -> bool {
     let voters = applier.voters();
     let verdicts = applier.broker.voted().map(|voted| applier.broker.digest_verdict(voted, &voters));
@@ -97,7 +97,7 @@ async fn fetch(
     }
 }
 
-/// The same from the answer to a call.
+/// Receives a checkpoint from the stream `parts` and puts it in use. The inner error says why the transfer failed.
 pub(crate) async fn receive(
     mut parts: tonic::Streaming<proto::SnapshotRequest>,
     checkpoints: &Arc<Checkpoints>,

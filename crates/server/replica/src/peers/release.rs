@@ -4,10 +4,11 @@ use std::fmt;
 
 use quartet_broker::NEWEST_CLUSTER_VERSION;
 
-/// The release of nodes that do not report one.
+/// The release assumed for nodes that do not report one.
 const SILENT: &str = "0.1.0";
 
-/// A peer must know this cluster version, that of 0.5.0. Earlier releases lack calls and fields that this one relies on.
+/// The minimum cluster version that a peer must support: that of release 0.5.0. Earlier releases lack RPCs and fields that this one relies
+/// on.
 const MIN_PEER_VERSION: u16 = 5;
 
 /// Maximum length of a reported release: it is printed in logs and answers.
@@ -40,7 +41,7 @@ impl Release {
         self.cluster_version < MIN_PEER_VERSION
     }
 
-    /// Says that `node` runs this release, which is too old.
+    /// Formats the error text for a node that runs this release, which is too old.
     pub(crate) fn too_old_on(&self, node: &str) -> String {
         format!("{node} runs {self}, which cannot run beside {}", Self::own())
     }

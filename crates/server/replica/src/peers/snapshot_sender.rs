@@ -1,4 +1,4 @@
-//! Sends a checkpoint to a follower, and goes on where it was if the connection breaks.
+//! Sends a checkpoint to a follower, and resumes the transfer if the connection breaks.
 //!
 //! ```text
 //!   a thread holds one checkpoint ─► OfferSnapshot: what do you have? ─► Snapshot: the rest ─► Raft's answer
@@ -32,10 +32,10 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The pause after a snapshot that could not be read, or was refused. Each new transfer costs the follower a new database.
 const AFTER_DAMAGE: Duration = Duration::from_secs(1);
 
-/// Chunks that wait for the connection.
+/// How many chunks are buffered between the reading thread and the connection.
 const WAITING: usize = 4;
 
-/// The transfer to one follower.
+/// Sends a snapshot to one follower.
 pub(super) struct SnapshotSender<'a> {
     pub(super) peers: &'a Peers,
     pub(super) node: NodeId,
@@ -43,7 +43,7 @@ pub(super) struct SnapshotSender<'a> {
     pub(super) channels: &'a (dyn Fn() -> Result<Arc<PeerChannels>, Status> + Sync),
 }
 
-/// One attempt, for the thread that holds the checkpoint.
+/// A request to the reading thread to stream the checkpoint once, starting after `from`.
 struct Job {
     from: StreamPosition,
     transfer: u64,
@@ -51,7 +51,8 @@ struct Job {
 }
 
 impl SnapshotSender<'_> {
-    /// Sends the newest checkpoint, and returns the follower's vote. It may be later than `expected`, from where Raft goes on.
+    /// Sends the newest checkpoint, and returns the follower's vote. The checkpoint may be newer than `expected`, the index from which Raft
+    /// continues replicating.
     pub(super) async fn send(
         &self,
         database: Arc<Database>,
@@ -65,7 +66,7 @@ impl SnapshotSender<'_> {
         let attempts = async {
             match told.await {
                 Ok(offer) => self.attempts(offer, expected, &jobs).await,
-                // The thread says why.
+                // The reading thread has failed. The `select!` below reports its error.
                 Err(_) => std::future::pending().await,
             }
         };
@@ -90,12 +91,12 @@ impl SnapshotSender<'_> {
         jobs: &mpsc::Sender<Job>,
     ) -> Result<Vote, Status> {
         let mut from = self.offer(offer.clone()).await?;
-        // Only now: a follower that does not answer must not keep the log.
+        // Register the transfer only after the follower has answered, so that an unreachable follower does not block log purging.
         let _transfer = self.peers.transfers.begin(self.node, expected);
         let mut advanced = None;
         loop {
             let mut broke = match self.attempt(from.clone(), offer.transfer, jobs).await {
-                // The follower has refused what it got, or this node.
+                // Retry, unless the follower has rejected the data or this node.
                 Err(status) if !matches!(status.code(), Code::DataLoss | Code::PermissionDenied) => status,
                 ended => return ended,
             };
@@ -122,7 +123,7 @@ impl SnapshotSender<'_> {
         }
     }
 
-    /// What the follower has already.
+    /// Offers the snapshot to the follower, and returns how much of it the follower already has.
     async fn offer(&self, offer: proto::OfferSnapshotRequest) -> Result<StreamPosition, Status> {
         let mut client = (self.channels)()?.snapshot.clone();
         let ask =
@@ -146,7 +147,7 @@ impl SnapshotSender<'_> {
     ) -> Result<Vote, Status> {
         let mut client = (self.channels)()?.snapshot.clone();
         let (parts, requests) = mpsc::channel(WAITING);
-        // If the thread has ended, the stream is empty, and the thread says why.
+        // Sending fails only if the reading thread has ended. The stream is then empty, and `send` reports the thread's error.
         jobs.send(Job { from, transfer, parts }).await.ok();
         let request = self.peers.request(ReceiverStream::new(requests));
         let response = pulse::beside(self.peers, client.clone(), client.snapshot(request)).await;

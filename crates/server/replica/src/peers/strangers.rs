@@ -7,10 +7,11 @@ use parking_lot::Mutex;
 use quartet_broker::NodeId;
 use tokio::sync::Notify;
 
-/// In a refusal: the node has set its data aside, and waits with an empty disk.
+/// The metadata key with which a node that rejects a call says that it has moved its old data aside, and waits to rejoin with an empty
+/// disk.
 pub(crate) const RETURNS_KEY: &str = "quartet-returns";
 
-/// A running node calls each of its members at least so often: as their leader, or to ask for one.
+/// A running node calls each member of its cluster at least once in this interval, either as their leader or to look for one.
 pub(crate) const CALLS_WITHIN: Duration = Duration::from_millis(2500);
 
 #[derive(Default)]
@@ -18,12 +19,13 @@ pub(crate) struct Strangers {
     /// Notified when a call fails because the two nodes are of different clusters.
     pub(crate) met: Notify,
     called: Mutex<Option<Instant>>,
-    /// The members that have refused a call with [`RETURNS_KEY`], until the leader looks.
+    /// The members that have rejected a call with [`RETURNS_KEY`], meaning that they wait to rejoin with an empty disk. The leader drains
+    /// this set.
     pub(crate) returning: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Strangers {
-    /// A node of another cluster has taken this one for its member.
+    /// Records a call from a node of another cluster that takes this node for one of its members.
     pub(crate) fn note_call(&self) {
         *self.called.lock() = Some(Instant::now());
         self.met.notify_one();

@@ -1,4 +1,4 @@
-//! The snapshots that this leader is sending. The log behind them must stay.
+//! Tracks the snapshots that this leader is sending, so that the log entries after them are not purged.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -7,18 +7,19 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use quartet_broker::{LogIndex, NodeId};
 
-/// A transfer counts for this long after its end. The follower loads the snapshot and catches up, and may be slow to answer meanwhile.
+/// How long a finished snapshot transfer still blocks log purging. The follower loads the snapshot and catches up, and may be slow to
+/// answer meanwhile.
 const AFTERWARDS: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(crate) struct Transfers {
     /// For each member: the last entry of its snapshot, and when the transfer ended.
     by_node: Mutex<HashMap<NodeId, (LogIndex, Option<Instant>)>>,
-    /// A receiver has files that are too new for this node's checkpoint.
+    /// Set when a new checkpoint is needed, because a follower already has files from a later checkpoint than this node's.
     wants_checkpoint: AtomicBool,
 }
 
-/// A transfer is under way until this is dropped.
+/// A guard that marks a snapshot transfer as under way until it is dropped.
 pub(crate) struct Transfer<'a> {
     transfers: &'a Transfers,
     node: NodeId,
@@ -31,7 +32,7 @@ impl Transfers {
         Transfer { transfers: self, node, last }
     }
 
-    /// The receiver and the last entry of each snapshot.
+    /// Lists the running and recently finished transfers: each one's receiver, and the snapshot's last log index.
     pub(crate) fn under_way(&self) -> Vec<(NodeId, LogIndex)> {
         let mut by_node = self.by_node.lock();
         by_node.retain(|_, (_, ended)| ended.is_none_or(|ended| ended.elapsed() < AFTERWARDS));

@@ -1,4 +1,5 @@
-//! [`Vitals`] travel in the metadata of heartbeats, so they pass wherever a leader can call its follower.
+//! Carries [`Vitals`] (a node's health report) in the metadata of heartbeats, so that they get through whenever a leader can reach its
+//! follower.
 
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use crate::proposing::handle::MemberHandle;
 
 const KEY: &str = "quartet-vitals-bin";
 
-/// Adds this node's vitals for another.
+/// Adds this node's health report for node `to` to the metadata of a heartbeat or its answer.
 pub(crate) fn tell(member: &MemberHandle, to: NodeId, metadata: &mut MetadataMap) {
     let Vitals {
         lag,
@@ -44,7 +45,7 @@ pub(crate) fn tell(member: &MemberHandle, to: NodeId, metadata: &mut MetadataMap
     );
 }
 
-/// The vitals of the other side, if it has sent any.
+/// Reads the peer's health report from `metadata`, if it has sent one.
 pub(crate) fn read(metadata: &MetadataMap) -> Option<Vitals> {
     let proto::Vitals { lag, stall, is_fit, out_for, is_spared, declines_lead, standby_reached, wall } =
         Message::decode(metadata.get_bin(KEY)?.to_bytes().ok()?).ok()?;

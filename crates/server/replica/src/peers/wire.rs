@@ -134,7 +134,7 @@ pub(crate) fn append_result(response: proto::AppendResponse) -> Result<AppendRes
     })
 }
 
-/// A log id that must not be missing.
+/// Decodes a required log id. Empty bytes are an error.
 fn a_log_id(bytes: &[u8]) -> Result<LogId, Status> {
     log_id(bytes)?.ok_or_else(|| malformed("an answer that names no entry"))
 }
@@ -224,7 +224,8 @@ pub(crate) fn put_greeting(
     }
 }
 
-/// What a node says of its cluster. One of 0.5.0 names only the predecessors, and is taken to have a leader.
+/// Extracts a node's description of its cluster from its Hello answer. A node of release 0.5.0 reports only its cluster's id and
+/// predecessors, and is assumed to have a leader.
 pub(crate) fn greeting(hello: &proto::HelloResponse) -> Option<Greeting> {
     if let Some(proto::Greeting { ref lineage, is_led, leads, is_open, date_at_start }) = hello.greeting {
         return Some(Greeting {
@@ -259,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn an_append_request_is_converted_back_unchanged() {
+    fn append_request_round_trips_through_protobuf() {
         let members = std::collections::BTreeMap::from([(1, quartet_raft_log::MemberRecord::default())]);
         let membership = openraft::Membership::new(vec![[1].into()], members).unwrap();
         let request = AppendEntriesRequest::<TypeConfig> {
@@ -284,7 +285,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_of_a_later_term_than_their_leader_are_refused() {
+    fn append_with_a_commit_from_a_later_term_than_its_leader_is_rejected() {
         let request = |commit| AppendEntriesRequest::<TypeConfig> {
             vote: Vote::new_committed(3, 1),
             prev_log_id: Some(log_id_at(3, 7)),
@@ -297,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn append_results_are_converted_back_unchanged() {
+    fn append_results_round_trip_through_protobuf() {
         let hint = ConflictHint::new(vec![log_id_at(1, 2), log_id_at(2, 9)]);
         let outcomes: [AppendResult<TypeConfig>; 6] = [
             Ok(None),
@@ -314,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transfer_request_names_the_leader() {
+    fn vote_request_round_trips_with_and_without_a_leadership_transfer() {
         let leader = Vote::new_committed(3, 1);
         let mut request = VoteRequest::new(Vote::new(4, 2), Some(log_id_at(3, 7)));
         let back = |sent: &proto::VoteRequest| vote_request(sent).unwrap();

@@ -4,7 +4,7 @@
 //!   this node's configuration names a list ──► this node waits until the file is processed: it may differ from the list in force
 //!   a seed names one, and the cluster is new ─► all seeds wait until the cluster has its first list; stored on each disk
 //! ```
-//! So one node may bring the list, and no other node serves clients without it. Later the list is part of the replicated state, and
+//! So one node can supply the ACL, and no other node serves clients without it. Later the ACL is part of the replicated state, and
 //! operators can change it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,17 +17,17 @@ use quartet_replica_core::Serving;
 use crate::Error;
 use crate::disk::data_directory::ACCESS_AWAITED_SLOT;
 
-/// The format of the stored note.
+/// The format version of the on-disk marker that the cluster's first ACL is awaited.
 const VERSION: u8 = 1;
 
-/// What this node is short of.
+/// Which resources this node is running low on.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Shortage {
     /// The node's free disk space is below its reserve.
     pub of_disk: bool,
-    /// Half of that reserve is used too.
+    /// The node's free disk space is below half of its reserve.
     pub of_reserve: bool,
-    /// The node is far above its memory mark.
+    /// The node's memory use is far above `limits.memory_mark`.
     pub of_memory: bool,
 }
 
@@ -36,19 +36,20 @@ pub struct Shortage {
 pub(crate) struct Gates {
     /// This node's own ACL file is not processed yet.
     own: AtomicBool,
-    /// The new cluster waits for its first list.
+    /// The newly formed cluster is waiting for its first ACL.
     first: AtomicBool,
     /// This node has to put the cluster's first settings in force.
     pub(crate) first_rules: AtomicBool,
-    /// No member has said at this start that the cluster is replaced.
+    /// Set once this node has asked the other members at startup, and none has reported that the cluster was replaced.
     pub(crate) has_asked_members: AtomicBool,
-    /// A node of a related cluster has answered, so calls of another cluster do not show a wrong disk.
+    /// Set once a node of a related cluster (one with a common ancestor) has answered. Calls from another cluster then do not mean that
+    /// this node has the wrong disk.
     pub(crate) has_met_relative: AtomicBool,
     pub(crate) shortage: Mutex<Shortage>,
 }
 
 impl Gates {
-    /// `own`: this node's configuration names a list.
+    /// `own` is true if this node's configuration names an ACL file, which must be processed before clients are served.
     pub(crate) fn new(own: bool) -> Self {
         Self {
             own: AtomicBool::new(own),
@@ -60,15 +61,15 @@ impl Gates {
         }
     }
 
-    /// A seed of this new cluster names a list.
+    /// Makes clients wait for the cluster's first ACL. Called when a seed of a new cluster has an ACL configured.
     pub(crate) fn await_first(&self) {
         self.first.store(true, Ordering::Release);
     }
 
-    /// Stores on disk that the first list is awaited, or reads it back after a restart.
+    /// Stores on disk that the cluster's first ACL is awaited, or reads that back after a restart.
     ///
     /// # Errors
-    /// [`Error::Log`].
+    /// [`Error::Log`] if the marker cannot be read or written.
     pub(crate) async fn keep(&self, log: &RaftLog) -> Result<(), Error> {
         let noted = log.slot(ACCESS_AWAITED_SLOT)?.is_some_and(|note| *note == [VERSION]);
         if noted {
@@ -88,7 +89,7 @@ impl Gates {
         self.own.store(false, Ordering::Release);
     }
 
-    /// What clients have to wait for while this list is in force.
+    /// Returns why clients cannot be served yet, given the current ACL state; `None` if nothing is pending.
     pub(crate) fn awaited(&self, access: &AccessState) -> Option<Serving> {
         if !self.has_asked_members.load(Ordering::Acquire) {
             return Some(Serving::AskingMembers);
@@ -109,7 +110,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn clients_wait_for_the_own_list_and_for_the_first_of_a_new_cluster() {
+    fn clients_wait_for_the_local_acl_file_and_for_a_new_clusters_first_acl() {
         let (none, some) =
             (AccessState::default(), AccessState { loaded_at: LogIndex(7), ..AccessState::default() });
         let gate = Gates::new(false);

@@ -1,7 +1,8 @@
-//! The member behind its lock.
+//! Shares this node's `Member` state machine between tasks, behind a lock.
 //!
-//! Whoever has an input gives it here, without a change of task: the state machine only lends the state, and connections must be closed
-//! before the next entry. Outputs that need no wait are performed at once, in order. All others are left for the loop.
+//! Callers pass inputs to the member directly instead of through a channel, because Raft's state machine only lends the state, and
+//! connections must be closed before the next entry. Outputs that need no waiting are performed at once, in order. All others are left for
+//! the driver loop (`driving.rs`).
 
 use std::collections::HashMap;
 use std::pin::pin;
@@ -19,7 +20,7 @@ use crate::sink::Sink;
 use crate::tick;
 use crate::view::View;
 
-/// The way to this node's [`Member`].
+/// A shared handle through which tasks pass inputs to this node's [`Member`] state machine.
 pub(crate) struct MemberHandle {
     locked: Mutex<Locked>,
     pub(crate) inlet: Arc<Inlet>,
@@ -28,7 +29,7 @@ pub(crate) struct MemberHandle {
     counters: Arc<Counters>,
     /// Notified when an entry has made room in the leader's queues.
     pub(crate) drained: Notify,
-    /// Changes when the streams of peers have to end.
+    /// Signalled when this node must close the streams on which peers send it proposals.
     pub(crate) peer_streams_end: watch::Sender<()>,
 }
 
@@ -36,20 +37,20 @@ struct Locked {
     member: Member,
     /// The member's outputs that the loop has not taken yet.
     outputs: Vec<Output>,
-    /// When the loop wakes by itself.
+    /// When the driver loop's timer next wakes it.
     sleeps_until: Moment,
-    /// When the loop looks into the inlet by itself.
+    /// When the driver loop next collects client commands from the inlet without being woken; `None` if not scheduled.
     looks_at: Option<Moment>,
-    /// The last number of a ticket or of a peer's stream.
+    /// The last id given to a `Ticket` or to a peer's stream.
     number: u64,
-    /// The member ends each wait in time.
+    /// The callers blocked in `wait`, by ticket. The member ends every wait within a time limit, so entries do not accumulate.
     waits: HashMap<Ticket, oneshot::Sender<()>>,
 }
 
-/// What the loop waits for after a turn.
+/// What the driver loop waits for after one iteration.
 pub(crate) struct Rest {
     pub(crate) until: Moment,
-    /// Commands wait for room in the stream.
+    /// Whether commands are waiting for capacity in the stream to the leader.
     pub(crate) has_unsent: bool,
 }
 
@@ -78,7 +79,8 @@ impl MemberHandle {
         look(&self.locked.lock().member)
     }
 
-    /// Gives the member an input. Returns its verdict on an applied entry, if that is a failure.
+    /// Passes an input to the member. Returns the fatal failure that the member has detected, if any, such as divergence after an applied
+    /// entry.
     pub(crate) fn tell(&self, input: Input<'_>) -> Option<Failure> {
         let mut locked = self.locked.lock();
         self.handle(&mut locked, input);
@@ -95,7 +97,7 @@ impl MemberHandle {
         self.handle(&mut self.locked.lock(), input);
     }
 
-    /// Numbers all commands that connections have proposed so far.
+    /// Hands all commands that connections have proposed so far to the member, which gives them sequence numbers.
     pub(crate) fn empty_inlet(&self) {
         let mut locked = self.locked.lock();
         self.inlet
@@ -105,7 +107,8 @@ impl MemberHandle {
         self.wake_if_needed(&locked);
     }
 
-    /// One turn of the loop, whose stream has `room` for so many messages. It moves the outputs that are left into `outputs`.
+    /// Runs one iteration for the driver loop. `room` is how many messages the stream to the leader can take. Outputs that the loop must
+    /// perform are moved into `outputs`.
     pub(crate) fn turn(&self, room: usize, outputs: &mut Vec<Output>) -> Rest {
         let (mut locked, now) = (self.locked.lock(), tick::now());
         let is_blocked = locked.member.has_unsent() && room == 0;
@@ -128,7 +131,8 @@ impl MemberHandle {
         Rest { until: locked.sleeps_until, has_unsent }
     }
 
-    /// Begins a wait for last commands, and waits for its end. Returns whether the peer has to be asked again.
+    /// Waits until an old connection's last commands are drained for a session takeover; `input` builds the request. Returns true if the
+    /// peer is still busy and must be asked again.
     pub(crate) async fn wait(&self, input: impl FnOnce(Ticket) -> Input<'static>) -> bool {
         let (end, ended) = oneshot::channel();
         {
@@ -142,13 +146,13 @@ impl MemberHandle {
         ended.await.is_ok()
     }
 
-    /// Whether the last commands of a connection wait for their turn, on a node that can still commit them.
+    /// Whether a connection's last commands are still held back by fair queueing, and this node can still commit them.
     pub(crate) fn is_finishing(&self, serial: u64) -> bool {
         let serves = matches!(*self.view.serving.borrow(), Serving::Yes | Serving::Behind);
         serves && self.inlet.awaiting_turn(serial) > 0 && !self.sink.keeps_sending(serial)
     }
 
-    /// Begins the stream of a peer to this leader.
+    /// Registers a new stream of proposals from a peer to this leader.
     pub(crate) fn open_peer_stream(&self, node: NodeId) -> StreamId {
         let mut locked = self.locked.lock();
         locked.number += 1;
@@ -157,7 +161,7 @@ impl MemberHandle {
         stream
     }
 
-    /// Waits until a peer's stream may be read. Returns false if it is over.
+    /// Waits until the leader has capacity for more proposals from this stream. Returns false if the stream has ended.
     pub(crate) async fn wait_for_room(&self, stream: StreamId) -> bool {
         let has_room = || self.read(|member| member.has_capacity(stream));
         if has_room() == Some(false) {
@@ -196,7 +200,7 @@ impl MemberHandle {
                         notices::log_serving(*serving);
                     }
                     self.view.set_serving(*serving);
-                    // The loop says what the ACL waits for.
+                    // Keep this output for the driver loop if an ACL is awaited, so that the loop can log what to do.
                     return *serving == Serving::AccessList;
                 }
                 Output::CloseAll(why) => self.sink.close_all(*why),
@@ -204,7 +208,7 @@ impl MemberHandle {
                 Output::WaitOver { ticket, .. } => drop(waits.remove(ticket)),
                 Output::AskAgain(ticket) => _ = waits.remove(ticket).map(|wait| wait.send(())),
                 Output::Notice(notice) => notices::record(notice, &self.counters, &self.view),
-                // The loop performs these: they wait for I/O, or need its stream.
+                // Leave these outputs to the driver loop: they wait for I/O, or need its stream to the leader.
                 Output::OpenStream(_)
                 | Output::CloseStream
                 | Output::Send(_)

@@ -1,4 +1,5 @@
-//! Where the threads of clients leave their commands, with the permits that bound them. They never wait for the member.
+//! The *inlet*: the buffer in which client threads leave their commands for the driver loop, bounded by permits. Client threads never wait
+//! for the member's lock.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,31 +14,33 @@ use super::permit::{PermitClass, ProposalPermit};
 use crate::counters::Counters;
 use crate::tick;
 
-/// The cost of a command in the window besides its bytes. So the bytes of the window also bound the number of commands.
+/// The overhead in bytes that each command counts against the proposal window. This makes the window's size bound the number of commands
+/// too.
 const COMMAND_COST: usize = 32;
 
 /// A permit above this size is large. Large permits share a separate part of the window, so that many large payloads cannot delay the
 /// acknowledgements of all clients.
 const LARGE: usize = 64 << 10;
 
-/// A command that nobody waits for does not wake a loop that has just taken some. It leaves with the next command, or after this time. So
-/// most final acknowledgements need no message and no entry of their own. If its node dies meanwhile, its client gets a QoS 1 message or a
-/// PUBREL again.
+/// The maximum delay for a command whose result nobody awaits. Such a command does not wake a recently active driver loop, but is sent with
+/// the next command or after this time. So most final acknowledgements need no message and no entry of their own. If the node dies
+/// meanwhile, the client gets a QoS 1 message or a PUBREL again.
 const UNAWAITED_DELAY: Duration = Duration::from_millis(10);
 
 /// This many bytes of waiting commands wake the loop, even with a commit interval.
 const GATHERED: usize = 16 << 10;
 
-/// The outbox and the room in the window.
+/// Buffers client commands for the driver loop, and issues permits from the proposal window (the byte limit on unapplied commands).
 pub(crate) struct Inlet {
     waiting: Mutex<Waiting>,
     small: Budget,
     large: Budget,
-    /// If the log's entries are spaced, any command may wait for half of that time: a message to the leader costs far more than a command.
+    /// The minimum time between small log entries. Any command may be held for half of it, because a message to the leader costs far more
+    /// than one command.
     commit_interval: Duration,
-    /// Wakes the loop.
+    /// Wakes the driver loop, which collects the buffered commands.
     pub(crate) wake: Notify,
-    /// Notified when waiting commands have had their turn.
+    /// Notified when commands that fair queueing held back are released.
     turned: Notify,
     counters: Arc<Counters>,
 }
@@ -45,9 +48,9 @@ pub(crate) struct Inlet {
 #[derive(Default)]
 struct Waiting {
     outbox: Outbox,
-    /// The loop has found commands at its last look. It looks again within [`Inlet::look_interval`].
+    /// Whether the driver loop found commands at its last poll, and so will poll again within [`Inlet::look_interval`].
     is_watched: bool,
-    /// The loop was woken for them.
+    /// Whether the driver loop has already been woken for the buffered commands.
     is_urgent: bool,
     /// The size of the waiting commands, in bytes.
     bytes: usize,
@@ -62,7 +65,7 @@ impl Waiting {
 }
 
 impl Inlet {
-    /// For a window of `bytes`. A quarter is for large permits.
+    /// Creates an inlet with a proposal window of `bytes`. A quarter of the window is set aside for large permits.
     pub(crate) fn new(bytes: usize, commit_interval: Duration, counters: Arc<Counters>) -> Self {
         let (small, large) = (Budget::new(bytes - bytes / 4), Budget::new(bytes / 4));
         Self {
@@ -116,12 +119,12 @@ impl Inlet {
         }
     }
 
-    /// See [`Outbox::delayed_bytes`].
+    /// How many bytes of a connection's commands fair queueing is holding back; see [`Outbox::delayed_bytes`].
     pub(crate) fn awaiting_turn(&self, serial: u64) -> usize {
         self.waiting.lock().outbox.delayed_bytes(serial)
     }
 
-    /// Waits until no more than so many bytes of a connection's commands wait for their turn.
+    /// Waits until fair queueing holds back at most `bytes` of this connection's commands.
     pub(crate) async fn wait_for_turns(&self, serial: u64, bytes: usize) {
         loop {
             let turned = self.turned.notified();
@@ -132,13 +135,14 @@ impl Inlet {
         }
     }
 
-    /// See [`Outbox::flush_delayed`].
+    /// Releases all commands that fair queueing is holding back; see [`Outbox::flush_delayed`].
     pub(crate) fn end_turns(&self) {
         self.waiting.lock().outbox.flush_delayed(tick::now());
         self.turned.notify_waiters();
     }
 
-    /// Adds a command. One of a boot that is over is dropped and counted.
+    /// Buffers a command, charging it to `permit`. If its connection belongs to a boot of this node that has ended, the command is dropped
+    /// and counted.
     pub(crate) fn propose(
         &self,
         permit: &mut ProposalPermit,
@@ -172,7 +176,8 @@ impl Inlet {
         }
     }
 
-    /// Takes the commands if one is urgent, or if the loop `looks` anyway. With `looks` it must look again if there were any.
+    /// Takes the buffered commands if the driver loop was woken for them, or if this is a scheduled poll (`looks`). If any are returned,
+    /// the loop must schedule another poll.
     pub(super) fn take(&self, looks: bool) -> Vec<Parcel> {
         let mut waiting = self.waiting.lock();
         if !std::mem::take(&mut waiting.is_urgent) && !looks {
@@ -183,7 +188,7 @@ impl Inlet {
         parcels
     }
 
-    /// Takes all commands, outside the loop's own looks.
+    /// Takes all commands that are ready, without affecting the driver loop's polling.
     pub(super) fn take_all(&self) -> Vec<Parcel> {
         self.waiting.lock().outbox.take()
     }
@@ -193,7 +198,7 @@ impl Inlet {
         self.turned.notify_waiters();
     }
 
-    /// The number of commands in it, and their bytes.
+    /// The number of buffered commands, and their size in bytes.
     pub(crate) fn held(&self) -> (u64, u64) {
         self.waiting.lock().outbox.held()
     }
@@ -220,7 +225,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_full_window_delays_reads_but_not_the_end_of_a_connection() {
+    async fn full_proposal_window_delays_new_permits_but_not_a_disconnect() {
         let inlet = inlet(512 << 10);
         let large = inlet.permit(usize::MAX).await;
         assert_eq!(large.left(), 128 << 10, "what is too long gets all of its part");
@@ -246,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn with_a_commit_interval_only_the_first_command_and_many_wake_the_loop() {
+    fn with_a_commit_interval_only_the_first_command_or_16_kib_wake_the_driver() {
         let inlet = Arc::new(Inlet::new(1 << 20, Duration::from_millis(8), Arc::default()));
         inlet.set_live(Some(CONNECTION.origin()));
         let wakes = |_: &usize| {
@@ -259,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_that_nobody_waits_for_leaves_with_the_next_one_or_a_little_later() {
+    fn unawaited_command_wakes_an_idle_driver_but_otherwise_waits_to_be_batched() {
         let inlet = inlet(1 << 20);
         let is_woken = || inlet.wake.notified().now_or_never().is_some();
         let taken = |looks| Some(inlet.held().0).filter(|_| !inlet.take(looks).is_empty());

@@ -1,4 +1,4 @@
-//! Turns the member's notices into lines of the log and counts.
+//! Turns the notices of the `Member` state machine into log lines and counter updates.
 
 use quartet_broker::DigestVerdict;
 use quartet_replica_core::{Notice, Serving, StreamEnd};

@@ -7,7 +7,7 @@ use quartet_replica_core::WindowCost;
 
 use super::inlet::Inlet;
 
-/// The part of the window that a permit belongs to.
+/// Which of the proposal window's two budgets a permit draws from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PermitClass {
     Small,
@@ -29,7 +29,7 @@ impl ProposalPermit {
         Self { inlet, class, left }
     }
 
-    /// Unused bytes.
+    /// The bytes of this permit that are not used yet.
     #[must_use]
     pub fn left(&self) -> usize {
         self.left

@@ -14,7 +14,7 @@ use crate::{Error, Replica};
 /// An ACL is proposed again after this time: a proposal may be lost with its leader, and applying it twice changes nothing.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The wait ends after this time, which is enough for several elections.
+/// How long to wait for an ACL to be committed: enough for several elections.
 const GIVEN_UP: Duration = Duration::from_secs(10);
 
 /// The format of the stored digest of the access file.
@@ -23,9 +23,9 @@ const SEEN_VERSION: u8 = 1;
 /// A new ACL for the cluster.
 #[derive(Clone, Debug)]
 pub struct AccessLoad {
-    /// The text of the list; empty for none.
+    /// The text of the ACL; empty to remove the ACL.
     pub text: Arc<str>,
-    /// The list that it replaces: [`AccessState::loaded_at`].
+    /// The log index at which the ACL to be replaced was loaded: its [`AccessState::loaded_at`].
     pub replaces: LogIndex,
     /// Whether the ACL comes from a file that a node watches.
     pub from_file: bool,
@@ -38,8 +38,8 @@ impl Replica {
         self.parts.view.access.subscribe()
     }
 
-    /// The configured ACL ([`Config::access_list`](crate::Config::access_list)) or one with priority is in force: this node may
-    /// serve clients from now on.
+    /// Reports that the configured ACL ([`Config::access_list`](crate::Config::access_list)), or an ACL that takes priority over it, is in
+    /// force. This node may serve clients from now on.
     pub fn set_access_list_settled(&self) {
         self.parts.gates.own_file_is_processed();
     }
@@ -47,11 +47,11 @@ impl Replica {
     /// The [digest](quartet_broker::text_digest) of the last version of the access file that this node processed, if there was one.
     ///
     /// # Errors
-    /// [`Error::Log`].
+    /// [`Error::Log`] if the stored digest cannot be read.
     pub fn last_access_file(&self) -> Result<Option<u64>, Error> {
         let Some(formed) = self.formation.formed() else { return Ok(None) };
         let note = formed.log.slot(ACCESS_FILE_SLOT)?.unwrap_or_default();
-        // Another version belongs to a later release.
+        // Ignore a value with another format version, which a later release has written.
         Ok(note
             .split_first()
             .filter(|(version, _)| **version == SEEN_VERSION)
@@ -61,7 +61,7 @@ impl Replica {
     /// Stores the digest of the access file that this node has processed. It is durable when this returns.
     ///
     /// # Errors
-    /// [`Error::Log`].
+    /// [`Error::Log`] if the digest cannot be written.
     pub async fn note_access_file(&self, digest: u64) -> Result<(), Error> {
         let Some(formed) = self.formation.formed() else { return Ok(()) };
         let note = [&[SEEN_VERSION], digest.to_be_bytes().as_slice()].concat();
@@ -105,7 +105,7 @@ impl Replica {
                 }
                 let text = Arc::clone(&text);
                 self.propose_cluster(&ClusterCommand::LoadAccess(LoadAccess { text, replaces, from_file }));
-                // The state shows the result.
+                // A time-out needs no handling: the next iteration checks which ACL is in force.
                 let _changed = tokio::time::timeout(RETRY_INTERVAL, access.changed()).await;
             }
         };
@@ -123,7 +123,8 @@ impl Replica {
     }
 }
 
-/// A node of release 0.2.0 cannot receive a larger entry: its log would stop, and two such nodes would stop the cluster.
+/// Rejects an ACL of `list` bytes that exceeds `message`, the size limit of nodes of release 0.2.0. Replication to such a node would stop,
+/// and two such nodes would stop the cluster.
 fn check_older(list: usize, message: usize) -> Result<(), Error> {
     if list.saturating_add(HEADS) <= message {
         return Ok(());
@@ -142,7 +143,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_list_that_is_too_long_for_an_older_node_is_refused() {
+    fn acl_too_large_for_an_older_node_is_rejected() {
         check_older(900 << 10, 1 << 20).expect("it fits");
         let refused = check_older(1000 << 10, 1 << 20).expect_err("too long").to_string();
         assert!(
