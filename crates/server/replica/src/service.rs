@@ -59,7 +59,7 @@ impl PeerService {
         self.formation.formed().ok_or_else(|| self.formation.refuse_call())
     }
 
-    /// Admits a member of this node's cluster.
+    /// Checks that the caller belongs to this node's cluster. Returns the running replica and the caller's id.
     fn enter<T>(&self, request: &Request<T>) -> Result<(Arc<Formed>, NodeId), Status> {
         let formed = self.formed()?;
         let caller = formed.peers.admit(request.metadata(), request.extensions().get())?;
@@ -160,7 +160,8 @@ impl Peer for PeerService {
             }
             Err(fatal) => Err(Status::unavailable(fatal.to_string())),
         });
-        // Most entries are followed by a request that only says that they are committed. Its answer would wake the leader for nothing.
+        // Drop an answer that repeats the previous one. Most entries are followed by a request that only commits them, and its answer would
+        // wake the leader for nothing.
         let mut last = None;
         let answers = answers.filter(move |answer| {
             let is_repeated =
@@ -234,7 +235,7 @@ impl Peer for PeerService {
         };
         let vote = wire::vote(&head.vote)?;
         let meta = wire::snapshot_meta(&head)?;
-        // This code tells the leader that it is no use to go on with this transfer.
+        // The status `DataLoss` tells the leader not to resume this transfer.
         let failed = |error: crate::Error| Status::data_loss(error.to_string());
         tracing::info!("receiving a snapshot of about {} bytes", head.length);
         let checkpoints = Arc::clone(&formed.checkpoints);
@@ -250,7 +251,8 @@ impl Peer for PeerService {
             blocking(move || checkpoints.write_stream(attempt, &chunk)).await?.map_err(failed)?;
             formed.contact.hear();
         }
-        // Raft would stop this node because of a damaged snapshot. Here it is refused, and the leader sends it again.
+        // Check the snapshot before passing it to Raft, which would stop this node if it were damaged. After a rejection here, the leader
+        // sends it again.
         let checkpoints = Arc::clone(&formed.checkpoints);
         let received = blocking(move || checkpoints.finish_stream(attempt)).await?.map_err(|error| {
             if matches!(error, crate::Error::Outdated { .. }) {
@@ -360,7 +362,7 @@ impl Peer for PeerService {
         let connection = ConnectionId { node: formed.node(), boot: Boot(boot), serial };
         let mut finished =
             std::pin::pin!(formed.member.wait(|ticket| Input::DrainConnection(ticket, connection)));
-        // The answer has to come long before the peer gives up: a busy node may be late by a second.
+        // Check for a "still busy" answer after a sixth of the peer's time-out, because a loaded node may be late by a second.
         let mut is_busy = false;
         while !is_busy
             && tokio::time::timeout(quartet_replica_core::DRAIN_TIMEOUT / 6, &mut finished).await.is_err()
@@ -409,7 +411,7 @@ async fn take_proposals(
             },
             () = &mut alive => {
                 alive.set(tick(LIVENESS));
-                // If the channel is full, the node has unread answers, which is enough.
+                // A full channel is harmless: the peer then has unread answers, which already show that this leader is alive.
                 if let Err(mpsc::error::TrySendError::Closed(_)) = answers.try_send(Ok(proto::ProposeResponse { term })) {
                     return;
                 }
@@ -422,7 +424,7 @@ async fn take_proposals(
     answers.send(Err(ended)).await.ok();
 }
 
-/// Streams a checkpoint that has the entry `at_least`.
+/// Streams a checkpoint that includes log index `at_least` to a peer, writing a new checkpoint first if necessary.
 async fn send_state(
     formed: &Formed,
     at_least: u64,

@@ -1,4 +1,4 @@
-//! Whether a replica goes on: it may be stopped, or fail.
+//! Tracks whether a replica has been stopped or has failed.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 use crate::Error;
 use crate::view::View;
 
-/// The end of a replica. Clones share it.
+/// A replica's stop signal and its first fatal error. Clones share both.
 #[derive(Clone)]
 pub(crate) struct Shutdown {
     pub(crate) stopping: CancellationToken,
@@ -25,7 +25,7 @@ impl Shutdown {
 
     /// Makes the replica fail. Only the first error is kept.
     pub(crate) fn fail(&self, error: Error) {
-        // Work that a stop has cut short is no failure.
+        // Work that was interrupted by a requested stop does not count as a failure.
         if matches!(error, Error::Stopped) && self.stopping.is_cancelled() {
             return;
         }
@@ -45,7 +45,7 @@ impl Shutdown {
         self.view.set_serving(Serving::Stopping);
     }
 
-    /// Waits for the failure.
+    /// Waits until the replica fails, and returns the error.
     pub(crate) async fn failure(&self) -> Error {
         let mut failed = self.failed.subscribe();
         failed

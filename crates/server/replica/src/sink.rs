@@ -10,7 +10,7 @@ use quartet_replica_core::apply::ConnectionEffect;
 /// A QoS 0 message that is sent between nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QoS0Message {
-    /// The message.
+    /// The published message.
     pub message: Message,
     /// The connections that the publisher's node has chosen here, one for each shared subscription. If each node chose by itself, each
     /// would deliver the message to one of its own clients.
@@ -20,7 +20,7 @@ pub struct QoS0Message {
 /// The chosen consumer of a shared subscription: a connection of the receiving node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ChosenConsumer {
-    /// The boot of the connection. A connection of another boot gets nothing.
+    /// The boot (incarnation) of the node in which the connection was opened. A connection of another boot gets nothing.
     pub boot: Boot,
     /// The serial number of the connection.
     pub serial: u64,
@@ -40,7 +40,7 @@ pub trait Sink: Send + Sync + 'static {
         let _no_clients = connection;
         Box::pin(std::future::ready(()))
     }
-    /// Whether that client goes on sending here all the same.
+    /// Whether the client keeps sending on this connection although it has connected to another node.
     fn keeps_sending(&self, connection: u64) -> bool {
         let _no_clients = connection;
         false
@@ -51,7 +51,7 @@ pub trait Sink: Send + Sync + 'static {
     fn qos0(&self, messages: Vec<QoS0Message>);
 }
 
-/// For tests without clients.
+/// A sink that discards all effects, for tests without clients.
 #[cfg(test)]
 pub(crate) struct NoClients;
 

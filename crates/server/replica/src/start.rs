@@ -47,10 +47,12 @@ const ENTRIES_PER_MESSAGE: u64 = 1024;
 /// Entries purged with one range deletion.
 const PURGE_ENTRIES: u64 = 10_000;
 
-/// In practice no time-out: a large snapshot takes long, and keep-alive probes detect a dead peer.
+/// The time-out for sending a snapshot, in milliseconds. It is effectively unlimited: a large snapshot takes long, and keep-alive probes
+/// detect a dead peer.
 const SNAPSHOT_TIMEOUT: u64 = 3_600_000;
 
-/// A node among peers of another cluster ends after this time. Before that it finds out whether it is fenced.
+/// How long a node waits before failing because its peers belong to another cluster. This gives it time to learn whether that cluster has
+/// replaced its own.
 const FENCE_FIRST: Duration = Duration::from_secs(3);
 
 /// The parts that exist before this node belongs to a cluster. [`start`] hands each to those that need it.
@@ -106,7 +108,7 @@ pub(crate) async fn run(parts: Parts, sink: Arc<dyn Sink>, formation: Arc<Format
             Ok(formed) => formed,
             Err(error) => {
                 stale::note(&log, &error).await;
-                // Raft's error for a damaged log does not say what to do.
+                // Prefer the log's own error: Raft's error for a damaged log does not tell the operator what to do.
                 return Err(log.failed().borrow().clone().map_or(error, Error::Log));
             }
         };
@@ -127,7 +129,8 @@ pub(crate) async fn run(parts: Parts, sink: Arc<dyn Sink>, formation: Arc<Format
             formed.raft.initialize(members).await.map_err(|error| Error::Raft { why: error.to_string() })?;
             first_rules::put_in_force(&formed, gates, cluster_version).await?;
         } else if let Some(cluster_version) = noted {
-            // Settings that are already in the log are applied once this boot is live. Never an error: the view has the sender.
+            // Wait until this node's NodeUp is applied, so that any settings already in the log are applied too. The wait cannot fail,
+            // because the view holds the sender.
             formed.view.origin.subscribe().wait_for(Option::is_some).await.ok();
             first_rules::put_in_force(&formed, gates, cluster_version).await?;
         }
@@ -215,7 +218,8 @@ async fn start(
     };
     let raft = Raft::new(identity.node_id, raft_config(&config.timing)?, network, log.clone(), machine).await;
     let raft = raft.map_err(|fatal| Error::Raft { why: fatal.to_string() })?;
-    // Raft has replayed the log. If that knows this boot already, the node would take its last life for this one.
+    // Raft has replayed the log. Fail if the log already has this boot number, or the node would mistake its previous run for the current
+    // one.
     let known = view.roster.read().highest_boot(node).map(|(known, _)| known);
     if let Some(known) = known.filter(|known| *known >= boot && *known != Boot::REMOVED) {
         raft.shutdown().await.ok();
@@ -257,7 +261,7 @@ async fn start(
     tokio::spawn(maintenance::run(formed.clone()));
     tokio::spawn(maintenance::purged_log::run(formed.clone()));
     tokio::spawn(maintenance::repair::run(formed.clone()));
-    // These wait for rare events, and then call peers.
+    // These tasks wait for rare events, and then call peers.
     tokio::spawn(others_led::run(formed.clone()));
     tokio::spawn(leader_gone::run(formed.clone()));
     tokio::spawn(announce::run(formed.clone()));
@@ -268,7 +272,8 @@ async fn start(
 fn peers(parts: &Parts, peer_check: PeerCheck) -> Arc<Peers> {
     let Parts { config, counters, shutdown, view, gates, .. } = parts.clone();
     let roster = Arc::clone(&view.roster);
-    // While this node serves, its disk is right: a caller of another cluster has a wrong address.
+    // Contact with another cluster does not stop a node that serves clients: its disk is evidently the right one, and the other side has a
+    // wrong address.
     let on_wrong_disk = Box::new(move |error| {
         let Error::OtherCluster { own, theirs } = error else { return shutdown.fail(error) };
         let (shutdown, view, gates) = (shutdown.clone(), Arc::clone(&view), Arc::clone(&gates));

@@ -30,7 +30,7 @@ pub(crate) struct Applier {
     /// Commands that are known to panic, and are skipped.
     pub(crate) poisoned: Arc<BTreeSet<Poisoned>>,
     pub(crate) hooks: TestHooks,
-    /// Bytes of messages in memory, see [`Limits::message_memory`](crate::Limits::message_memory).
+    /// The limit on bytes of messages in memory; see [`Limits::message_memory`](crate::Limits::message_memory).
     pub(crate) message_memory: u64,
     /// A command has panicked, or a snapshot is being installed: this state must not be used any more.
     pub(crate) torn: bool,
@@ -54,7 +54,7 @@ impl Applier {
         Self::at(Broker::new(seed, Settings::default()), MessageStore::default(), None, Default::default())
     }
 
-    /// The state of a checkpoint.
+    /// Creates an applier from the contents of a checkpoint.
     pub(crate) fn at(
         broker: Broker,
         messages: MessageStore,
@@ -87,7 +87,8 @@ impl Applier {
         self.membership.voter_ids().map(NodeId).collect()
     }
 
-    /// Applies one entry. `own` is the boot of this node's connections. The inner error is a command that has panicked.
+    /// Applies one entry. `own` is this node's id and boot, which select the effects on its connections. The inner error is a command that
+    /// has panicked.
     pub(crate) fn apply(
         &mut self,
         entry: &Entry,
@@ -124,7 +125,7 @@ impl Applier {
     }
 }
 
-/// This process, as the host of one entry.
+/// The `Host` for applying one entry: it skips known bad commands, catches panics, injects test faults and records effects.
 struct Process<'a> {
     index: u64,
     poisoned: &'a BTreeSet<Poisoned>,

@@ -7,12 +7,12 @@ use quartet_replica_core::sites::{Lineage, Placement};
 
 use crate::{CounterValues, DurationCounts, Serving};
 
-/// One node's files with the messages of backlogs.
+/// Statistics about one node's message files for backlogs (the on-disk parts of queues).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct BacklogFiles {
     /// The total size of the files, in bytes.
     pub bytes: u64,
-    /// What the last sweep has found alive; `None` before the first.
+    /// How much of the data the last garbage-collection sweep found to be still needed; `None` before the first sweep.
     pub measure: Option<BacklogMeasure>,
     /// Damaged files that were repaired from a peer since the start.
     pub repaired: u64,
@@ -38,7 +38,7 @@ pub enum Role {
 }
 
 impl Role {
-    /// The name as text.
+    /// The role's name in lower case.
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
@@ -69,13 +69,13 @@ pub struct MemberStatus {
     pub stays_learner: bool,
     /// The member's site and role.
     pub placement: Placement,
-    /// On the leader, for a standby: the age of the first entry that it lacks.
+    /// How far this standby member lags: the age of the first entry that it lacks. Known only on the leader.
     pub standby_lag: Option<Duration>,
     /// The member's highest known boot, and whether that boot is live.
     pub boot: Option<(u64, bool)>,
-    /// On the leader: the last entry on its disk.
+    /// The last log entry on the member's disk. Known only on the leader.
     pub matched: Option<LogIndex>,
-    /// On the leader: how long it has been silent.
+    /// The time since the member last answered. Known only on the leader.
     pub silent: Option<Duration>,
 }
 
@@ -84,7 +84,7 @@ pub struct MemberStatus {
 pub struct ReplicaSizes {
     /// Commands that this node has proposed and not yet applied.
     pub window_commands: u64,
-    /// Bytes of these commands.
+    /// The size in bytes of the commands that are proposed and not yet applied.
     pub window_bytes: u64,
     /// Stored messages, in memory and on disk.
     pub messages: u64,
@@ -94,7 +94,7 @@ pub struct ReplicaSizes {
     pub message_bytes: u64,
     /// Bytes of log applied since the last checkpoint.
     pub log_since_checkpoint: u64,
-    /// Bytes in the leader's queues.
+    /// Bytes of commands that wait on the leader to be batched into log entries.
     pub batcher_bytes: u64,
 }
 
@@ -130,13 +130,13 @@ pub struct Status {
     pub committed: LogIndex,
     /// The last entry in the log.
     pub last_log: LogIndex,
-    /// The term of that entry.
+    /// The term of the last entry in the log.
     pub last_log_term: u64,
-    /// The cluster's rank, and those that it has replaced.
+    /// The cluster's rank among related clusters, and the clusters that it has replaced through recovery or promotion.
     pub lineage: Lineage,
     /// The sets of voters of which a leader needs a majority each. There are two during a change.
     pub voter_sets: Vec<Vec<NodeId>>,
-    /// Whether a node of another cluster keeps taking this one for its member.
+    /// Whether a node of another cluster keeps calling this node as if it were one of that cluster's members.
     pub is_called_by_stranger: bool,
     /// Committed entries that are not applied yet, also those that have not arrived here.
     pub lag: u64,
@@ -144,7 +144,7 @@ pub struct Status {
     pub checkpoint: LogIndex,
     /// The last entry purged from the log.
     pub purged: LogIndex,
-    /// The live boot of this node.
+    /// This node's id and current boot (incarnation); `None` while the log does not record the node as up.
     pub origin: Option<Origin>,
     /// Whether this node serves clients.
     pub serving: Serving,
@@ -160,7 +160,7 @@ pub struct Status {
     pub digest: u64,
     /// The number of rules in the ACL; `None` without a list, when everything is allowed.
     pub access_rules: Option<usize>,
-    /// The newest entry whose digest votes are decided, and the result.
+    /// The newest entry for which the nodes' state digests have been compared, and the result.
     pub voted: Option<(LogIndex, DigestVerdict)>,
     /// Statistics of the log.
     pub log: quartet_raft_log::Statistics,
@@ -175,7 +175,7 @@ pub struct Status {
 }
 
 impl MemberStatus {
-    /// Whether the member only follows the log.
+    /// Whether the member is a standby, which replicates the log without voting.
     #[must_use]
     pub fn stands_by(&self) -> bool {
         self.placement.is_standby && !self.voter

@@ -1,4 +1,5 @@
-//! The clocks of a process. Regular checks share one, so that those that are due together wake their thread once.
+//! The process's monotonic clock and wall clock. Periodic checks are aligned on the monotonic clock, so that those due together wake their
+//! thread only once.
 //!
 //! An idle node spends most of its processor time on waking up, not on the checks.
 

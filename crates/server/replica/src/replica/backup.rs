@@ -20,7 +20,7 @@ use crate::disk::checkpoint::{self, Database};
 use crate::formed::Formed;
 use crate::tick::wall_clock;
 
-/// Chunks that wait for the reader, of [`CHUNK`](crate::disk::checkpoint) bytes each.
+/// How many chunks are buffered for the backup's reader, of [`CHUNK`](crate::disk::checkpoint) bytes each.
 const WAITING: usize = 4;
 
 /// Time to apply everything acknowledged before the backup: enough for an election and a node that is behind.
@@ -29,17 +29,18 @@ const BARRIER: Duration = Duration::from_secs(30);
 /// A reader that takes no chunk for this time is considered gone.
 const PATIENCE: Duration = Duration::from_secs(120);
 
-/// Time for the whole backup, plus one second for each [`SLOWEST`] bytes: enough for a small backup over any connection.
+/// The base time limit for a whole backup, enough for a small one over any connection. It is extended by one second for each [`SLOWEST`]
+/// bytes sent.
 const BEGINNING: Duration = Duration::from_secs(600);
 
-/// Minimum bytes per second after that. Until the backup ends, the disk keeps all data that the state has dropped since its start. A
-/// reader that takes a chunk every two minutes would fill the disk for days.
+/// The minimum rate in bytes per second at which a backup must be read once `BEGINNING` has passed. Until the backup ends, the disk keeps
+/// all data deleted since its start, so a reader that took a chunk every two minutes would fill the disk for days.
 const SLOWEST: u64 = 1 << 20;
 
 /// Interval between two checks whether the reader has taken a chunk.
 const CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A chunk of a backup. All chunks in order are its file.
+/// A chunk of a backup. Concatenating all chunks in order gives the backup file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BackupChunk {
     /// The chunk's bytes.
@@ -115,14 +116,14 @@ async fn make(formed: &Arc<Formed>, give: mpsc::Sender<BackupChunk>) -> Result<(
 
 /// Waits until this node has applied everything that any node acknowledged before the call; for ever if there is no majority.
 ///
-/// It proposes a command without any effect, the end of a connection that never existed. All entries committed before the call come earlier
-/// in the log. This needs no answer of the leader, and works during a change of leader.
+/// This works by proposing a no-op, the disconnect of a connection that never existed, and waiting until it is applied. All entries
+/// committed before the call come earlier in the log. It needs no answer from the leader, and works during a change of leader.
 async fn pass_barrier(formed: &Formed) {
     let (member, mut live) = (&formed.member, formed.view.origin.subscribe());
     loop {
-        // Never an error: the view has the sender.
+        // `wait_for` cannot fail, because `formed.view` keeps the channel's sender alive.
         let Some(origin) = live.wait_for(Option::is_some).await.ok().and_then(|live| *live) else { continue };
-        // Real connections count up from 1.
+        // No real connection has this serial number: they count up from 1.
         let nobody = ConnectionId { node: origin.node, boot: origin.boot, serial: u64::MAX };
         let nothing = ConnectionCommand::Disconnect(Disconnect::lost(nobody, SessionSlot(u32::MAX)));
         member.inlet.propose(&mut member.inlet.permit_for_end(), &nothing, 0, true);
@@ -136,7 +137,7 @@ async fn pass_barrier(formed: &Formed) {
                 return formed.view.wait_until_performed(index).await;
             }
         }
-        // The boot has ended, and its commands are lost: try again with the next boot.
+        // This node was declared down, so the command is lost. Try again once the node has rejoined under its next boot.
         live.changed().await.ok();
     }
 }
@@ -191,7 +192,8 @@ fn wait_and_give(
     }
 }
 
-/// The reason to give up, if there is one: a chunk has waited for `waited`, or `bytes` took `lasted`.
+/// Returns an error text if the backup's reader is too slow. `waited` is how long the current chunk has waited, and `lasted` is the total
+/// time for the `bytes` sent so far.
 fn too_slow(waited: Duration, lasted: Duration, bytes: u64) -> Option<String> {
     if waited >= PATIENCE {
         return Some(format!("no part of the backup was read for {} s", PATIENCE.as_secs()));
@@ -206,7 +208,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_slow_reader_is_given_up_after_a_while() {
+    fn backup_is_aborted_if_its_reader_stalls_or_is_too_slow() {
         let [second, hour] = [1, 3600].map(Duration::from_secs);
         assert_eq!(too_slow(second, BEGINNING - second, 0), None, "a small one has its time");
         assert_eq!(too_slow(second, 2 * hour, 7200 << 20), None, "a large one has more");

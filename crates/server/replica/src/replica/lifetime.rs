@@ -28,7 +28,7 @@ pub(super) struct Lifetime {
 }
 
 impl Lifetime {
-    /// `disk` locks the data directory. It is released after all threads have ended.
+    /// Starts the replica's runtime. `disk` is the lock on the data directory, which is released after all threads have ended.
     pub(super) fn begin(stopping: CancellationToken, disk: File) -> Result<Self, Error> {
         let failed = |error: std::io::Error| Error::Threads { why: error.to_string() };
         let mut builder = Builder::new_multi_thread();

@@ -12,16 +12,17 @@ use crate::disk::backlog::BLOCK_BYTES;
 use crate::disk::checkpoint::StoredMessages;
 use crate::formed::Formed;
 
-/// Maximum bytes of messages that are read in one call, except for the last message: they wait in memory.
+/// One call stops reading once it has this many bytes of messages, because they all stay in memory until they are sent.
 const READ_BYTES: usize = 4 << 20;
 
 /// How long a reader waits for a damaged message to be repaired. After that its client may do better on another node.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The interval of its attempts.
+/// The interval between attempts to read a damaged message while it is being repaired.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// See [`Replica::read_messages`](crate::Replica::read_messages).
+/// Reads the messages at `locations`, waiting briefly for a repair if the first is damaged. See
+/// [`Replica::read_messages`](crate::Replica::read_messages).
 pub(super) fn read(formed: &Formed, locations: &[MessageLocation]) -> Vec<Option<Arc<Message>>> {
     let begun = Instant::now();
     loop {

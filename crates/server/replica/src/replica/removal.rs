@@ -14,12 +14,13 @@ use crate::{Error, Replica};
 /// A command is proposed again after this time: a proposal may be lost with its leader, and applying it twice changes nothing.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The wait ends after this time, which is enough for several elections.
+/// How long to wait for a removal to be committed: enough for several elections.
 const GIVEN_UP: Duration = Duration::from_secs(10);
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Bytes of topics in one command: it is applied as a whole and takes less than a millisecond. A single topic may be longer.
+/// The maximum bytes of topics in one removal command, which is applied in one step of less than a millisecond. A longer topic gets a
+/// command of its own.
 const LARGEST: usize = 64 << 10;
 
 impl Replica {
@@ -87,7 +88,7 @@ impl Replica {
         timeout(GIVEN_UP, removing).await.map_err(|_| not_committed("all of it"))
     }
 
-    /// Refuses if a member does not know these commands: it could not apply the log any further.
+    /// Fails unless the cluster version supports removal commands. A member that does not know them could not apply the log any further.
     async fn check_removals(&self) -> Result<(), Error> {
         if self.inspect(Broker::cluster_version).await >= Capability::Removals.since() {
             return Ok(());
@@ -104,7 +105,8 @@ async fn is_ended(ended: &mut Receiver<Utf8String>, client_id: &Utf8String) {
     loop {
         match ended.recv().await {
             Ok(ended) if ended == *client_id => return,
-            // A caller that misses its own proposes again, and so also ends a session that the client has started since.
+            // If lagging drops this client's notification, the caller proposes again, and so also ends any session that the client has
+            // started since.
             Ok(_) | Err(RecvError::Lagged(_)) => {}
             Err(RecvError::Closed) => pending().await,
         }
@@ -143,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_command_holds_few_long_topics_or_many_short_ones() {
+    fn retained_removals_are_split_into_commands_by_topic_bytes() {
         let of = |length: usize, count: usize| {
             let topic = Topic::try_from("t".repeat(length).as_str()).unwrap();
             parts(vec![(topic, 1); count]).iter().map(Vec::len).collect::<Vec<_>>()

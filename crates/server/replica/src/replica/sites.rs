@@ -1,4 +1,4 @@
-//! What an operator does with sites.
+//! Operator commands for clusters that span sites: switch-over, the leader's preferred site, and takeover after a site is lost.
 
 use std::time::Duration;
 
@@ -6,42 +6,43 @@ use super::Replica;
 use crate::Error;
 use crate::members::{others_led, switch_over};
 
-/// A node that takes over ends after this time, so that its answer still reaches the operator.
+/// The delay before the replica stops for a site takeover, so that its response still reaches the operator.
 const ANSWER_LEAVES: Duration = Duration::from_millis(100);
 
 impl Replica {
-    /// Whether this node only follows the log. It does not wait for `apply`.
+    /// Whether this node is a standby, which only replicates the log. It does not wait for `apply`.
     #[must_use]
     pub fn stands_by(&self) -> bool {
         self.formation.formed().map_or(self.parts.config.placement.is_standby, |formed| formed.stands_by())
     }
 
-    /// Whether this node would run links after a promotion, and runs none now.
+    /// Whether this node is a standby that would run links (bridges to other systems) if its site were promoted.
     #[must_use]
     pub fn may_run_links_later(&self) -> bool {
         self.stands_by() && !self.parts.config.placement.is_witness
     }
 
-    /// Begins a switch-over to this site. Only the leader can do this.
+    /// Begins a planned switch-over that makes `site` the main site. Only the leader can do this.
     ///
     /// # Errors
-    /// [`Error::NotLeader`], [`Error::Members`].
+    /// [`Error::NotLeader`] if this node does not lead; [`Error::Members`] if the site is unknown or not ready.
     pub async fn promote_site(&self, site: &str, without: &[String]) -> Result<(), Error> {
         switch_over::begin(&*self.formed()?, site, without).await
     }
 
-    /// Names the site in which the leader should be, or none. Only the leader can do this.
+    /// Sets the site in which the leader should be; `None` clears the preference. Only the leader can do this.
     ///
     /// # Errors
-    /// [`Error::NotLeader`], [`Error::Members`].
+    /// [`Error::NotLeader`] if this node does not lead; [`Error::Members`] if the site is unknown or cannot lead.
     pub async fn prefer_site(&self, site: Option<&str>) -> Result<(), Error> {
         switch_over::prefer(&*self.formed()?, site).await
     }
 
-    /// Makes this replica fail with [`Error::TakesOver`], unless any node that it reaches has a leader.
+    /// Starts promoting `site` after the main site is lost, by stopping this replica with [`Error::TakesOver`]. Rejected if any reachable
+    /// node has a leader.
     ///
     /// # Errors
-    /// [`Error::Members`].
+    /// [`Error::Members`] if the site is unknown, or the cluster still has a leader.
     pub async fn take_over(&self, site: &str) -> Result<(), Error> {
         let formed = self.formed()?;
         switch_over::check_cluster_version(&formed)?;

@@ -12,7 +12,7 @@ use crate::peers::peer_identity::PeerCheck;
 use crate::sink::NoClients;
 use crate::{Replica, Serving};
 
-/// A cluster of one node that serves.
+/// Starts a single-node cluster, and waits until it serves clients.
 async fn alone(dir: &Path) -> Replica {
     let seed =
         Seed { name: "a".to_owned(), peer_address: "127.0.0.1:1".to_owned(), client_address: String::new() };
@@ -31,7 +31,7 @@ async fn becomes(replica: &Replica, expected: Serving) {
 
 /// Heartbeats and votes must not wait for a slow entry.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_peer_is_admitted_while_an_entry_is_applied() {
+async fn peer_identity_check_does_not_wait_for_the_state_lock() {
     let dir = tempfile::tempdir().expect("a directory");
     let replica = alone(dir.path()).await;
     let formed = replica.formation.formed().expect("it is formed");
@@ -48,7 +48,7 @@ async fn a_peer_is_admitted_while_an_entry_is_applied() {
     replica.abort().await;
 }
 
-/// The settings are in force so soon that no client of another test could connect earlier.
+/// This test sets the flag directly, because the real first settings take effect too quickly for a test client to connect before them.
 #[tokio::test(flavor = "multi_thread")]
 async fn clients_are_served_only_when_the_first_settings_are_in_force() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -1,4 +1,5 @@
-//! Replicated time between two entries. The state has the time of the last one, which is up to half a minute old in an idle cluster.
+//! Estimates the replicated time between log entries. The state only has the last entry's time, which is up to half a minute old in an idle
+//! cluster.
 
 use std::time::Duration;
 
@@ -8,23 +9,24 @@ use quartet_replica_core::{IDLE_ADVANCE, IDLE_TICK};
 use super::Replica;
 use crate::tick;
 
-/// How long an operator waits for a new entry. A cluster that cannot commit still has to answer.
+/// How long an operator's request waits for a new entry that updates the time. It is limited because a cluster that cannot commit must
+/// still answer.
 const FRESHENING: Duration = Duration::from_millis(300);
 
 impl Replica {
-    /// Replicated time by now.
+    /// The current replicated time: that of the last entry, plus the time elapsed since.
     #[must_use]
     pub fn time(&self) -> Timestamp {
         self.by_now(Broker::time)
     }
 
-    /// The cluster's date by now.
+    /// The cluster's current date: that of the last entry, plus the time elapsed since.
     #[must_use]
     pub fn date(&self) -> Timestamp {
         self.by_now(Broker::date)
     }
 
-    /// Wakes a leader that rests, so that an operator sees current ages, rates and values of `$SYS`.
+    /// Makes an idle leader append an entry that advances the time, so that an operator sees current ages, rates and `$SYS` values.
     pub async fn freshen(&self) {
         let serves = self.parts.view.serving.borrow().is_yes();
         if (serves || self.stands_by()) && self.since_last_entry().1 > IDLE_ADVANCE + IDLE_TICK {
@@ -37,7 +39,7 @@ impl Replica {
     fn by_now(&self, clock: fn(&Broker) -> Timestamp) -> Timestamp {
         let (stamp, since) = self.since_last_entry();
         let now = stamp.0.saturating_add(since.as_millis().try_into().unwrap_or(0));
-        // Another entry may have been applied meanwhile.
+        // Add only the time since the state's own timestamp, because another entry may have been applied meanwhile.
         self.read(|broker| Timestamp(clock(broker).0.saturating_add(now.saturating_sub(broker.time().0))))
     }
 

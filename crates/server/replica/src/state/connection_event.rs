@@ -9,9 +9,9 @@ use quartet_replica_core::apply::{MessageLocation, MessageStore};
 /// An effect of an entry on a connection.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConnectionEvent {
-    /// The connection.
+    /// The affected connection.
     pub to: ConnectionId,
-    /// The effect.
+    /// What happens to the connection.
     pub what: ConnectionAction,
 }
 
@@ -20,7 +20,7 @@ pub struct ConnectionEvent {
 pub enum ConnectionAction {
     /// A packet is sent.
     Sent {
-        /// The packet.
+        /// The packet that is sent to the client.
         packet: ServerPacket,
         /// The message of a PUBLISH, if it still exists.
         message: Option<Arc<Message>>,
@@ -30,7 +30,8 @@ pub enum ConnectionAction {
 }
 
 impl ConnectionEvent {
-    /// The effects on connections, before any of them is performed. Messages on disk are left out.
+    /// Extracts the sends and closes from an entry's effects. Call it before any effect is performed. Messages that are only on disk are
+    /// not loaded.
     #[deny(clippy::wildcard_enum_match_arm)]
     pub(crate) fn all_of(effects: &[Effect], messages: &MessageStore) -> Vec<Self> {
         let mut stored: BTreeMap<MessageHandle, Arc<Message>> = BTreeMap::new();

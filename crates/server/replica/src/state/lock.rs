@@ -1,4 +1,5 @@
-//! The lock of the state. A thread that serves sockets or heartbeats never waits for it: another thread takes over its tasks first.
+//! The lock on the replicated state. Waiting for it does not stall sockets or heartbeats, because a waiting thread first hands its tasks to
+//! another thread.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -8,16 +9,18 @@ use parking_lot::{Mutex, MutexGuard};
 use super::Applier;
 use crate::long_work;
 
-/// Most entries are applied within this time. Such a wait costs less than handing over the tasks.
+/// How long a thread simply blocks on the lock before handing its tasks to another thread. Most entries are applied within this time, so
+/// the wait is cheaper than the hand-over.
 const MOMENT: Duration = Duration::from_millis(1);
 
-/// Each reader that waits has a thread. From so many on, new clients wait without one.
+/// Each reader blocked on the lock occupies a thread. Once this many are blocked, further clients wait asynchronously in
+/// `wait_while_crowded`.
 const CROWD: usize = 8;
 
-/// How often these look again.
+/// How often `wait_while_crowded` rechecks the number of blocked threads.
 const AGAIN: Duration = Duration::from_millis(10);
 
-/// The state behind its lock.
+/// The replicated state behind a mutex, with a count of the threads that wait for it.
 pub(crate) struct StateLock {
     applier: Mutex<Applier>,
     waiting: AtomicUsize,
@@ -55,7 +58,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_tasks_run_while_one_waits_for_the_state() {
+    fn waiting_for_the_state_lock_does_not_block_other_tasks() {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).build().expect("a runtime");
         let (state, (tell, told)) = (Arc::new(StateLock::new(Applier::new(0))), mpsc::channel());

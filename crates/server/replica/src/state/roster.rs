@@ -9,7 +9,7 @@ use quartet_replica_core::sites::Lineage;
 
 use crate::state::Applier;
 
-/// Members and boots after the last applied entry.
+/// A copy of the membership and of each node's latest boot (incarnation), as of the last applied entry.
 #[derive(Debug, Default)]
 pub(crate) struct Roster {
     cluster_version: u16,
@@ -43,17 +43,17 @@ impl Roster {
         self.cluster_version
     }
 
-    /// See [`Broker::highest_boot`].
+    /// A node's highest boot number, and whether that boot is live; see [`Broker::highest_boot`].
     pub(crate) fn highest_boot(&self, node: NodeId) -> Option<(Boot, bool)> {
         self.boots.get(&node).copied()
     }
 
-    /// The highest node id that ever had a boot.
+    /// The highest id of any node that has ever run in this cluster.
     pub(crate) fn highest_node(&self) -> Option<NodeId> {
         self.boots.last_key_value().map(|(node, _)| *node)
     }
 
-    /// See [`Broker::was_removed`].
+    /// Whether the node was removed from the cluster; see [`Broker::was_removed`].
     pub(crate) fn was_removed(&self, node: NodeId) -> bool {
         self.highest_boot(node).is_some_and(|(boot, _)| boot == Boot::REMOVED)
     }
@@ -62,7 +62,7 @@ impl Roster {
         self.membership.membership().get_node(&node.0)
     }
 
-    /// A node's name for the log. Only its id is known before it is a member, and after its removal.
+    /// A node's name for log messages. Falls back to its id if the node is not a member yet, or was removed.
     pub(crate) fn name_of(&self, node: NodeId) -> String {
         self.member(node).map_or_else(|| format!("the node with id {}", node.0), |member| member.name.clone())
     }
@@ -93,7 +93,7 @@ impl Roster {
             .map(|(node, _)| NodeId(*node))
     }
 
-    /// The id of a learner with this name, if no disk has used it.
+    /// Returns the Raft id of the learner with this name, if no node has ever run under that id.
     pub(crate) fn free_id(&self, name: &str) -> Option<NodeId> {
         self.named(name).filter(|node| {
             self.highest_boot(*node).is_none() && self.membership.voter_ids().all(|voter| voter != node.0)
