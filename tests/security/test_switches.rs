@@ -1,4 +1,5 @@
-//! No switch for tests is set unnoticed: the node and `quartet doctor` name it, and the program has no others.
+//! Tests that no `QUARTET_TEST_*` environment variable (test switch) can be set unnoticed. The node and `quartet doctor` report each one,
+//! and the binary has no unlisted switch.
 
 use std::time::Duration;
 
@@ -20,9 +21,9 @@ const SWITCHES: [&str; 7] = [
 ];
 
 #[test]
-fn a_node_warns_at_its_start() -> Result<()> {
+fn node_warns_at_startup_about_test_switches_that_are_set() -> Result<()> {
     story(LIMIT, async {
-        // The harness sets the other one.
+        // The harness itself sets `QUARTET_TEST_VERIFY_CHECKPOINTS`, so the warning names two variables.
         let environment = vec![("QUARTET_TEST_SYNC_DELAY".to_owned(), "1".to_owned())];
         let options = ClusterOptions { nodes: 1, environment, ..ClusterOptions::default() };
         let log = Cluster::start_with(options).await?.log(0)?;
@@ -33,7 +34,7 @@ fn a_node_warns_at_its_start() -> Result<()> {
 }
 
 #[test]
-fn the_doctor_names_those_that_are_set() -> Result<()> {
+fn doctor_reports_every_test_switch_that_is_set() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::prepare(&ClusterOptions { nodes: 1, ..ClusterOptions::default() })?;
         let config = cluster.node_directory(0).join("quartet.toml");
@@ -52,13 +53,13 @@ fn the_doctor_names_those_that_are_set() -> Result<()> {
 }
 
 #[test]
-fn the_program_has_no_others() -> Result<()> {
+fn binary_contains_no_unlisted_test_switch() -> Result<()> {
     story(LIMIT, async {
         let mut grep = Command::new("grep");
         grep.env("LC_ALL", "C").args(["-aoE", "QUARTET_TEST_[A-Z_]*"]).arg(quartet_binary()?);
         let found = String::from_utf8(grep.output().await?.stdout)?;
         ensure!(SWITCHES.iter().all(|name| found.contains(name)), "only these were found: {found}");
-        // The texts in a program follow each other without a gap.
+        // Compare by prefix, because string literals are stored back to back in the binary and a match may run into the next one.
         let is_listed =
             |rest: &str| SWITCHES.iter().any(|name| format!("QUARTET_TEST_{rest}").starts_with(name));
         ensure!(found.split("QUARTET_TEST_").skip(1).all(is_listed), "a switch is not on the list: {found}");

@@ -1,5 +1,5 @@
-//! TLS with OpenSSL's clients: both versions, plain and with WebSocket; clients identified by certificate; certificates
-//! renewed while clients are connected; and a QoS 2 handshake that outlives its node.
+//! Tests TLS with OpenSSL-based clients: TLS 1.2 and 1.3 with and without WebSocket, client certificates, certificate renewal while clients
+//! are connected, and a QoS 2 handshake across a failover.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -17,13 +17,13 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-/// Listeners of each node, by port: TLS, WebSocket over TLS, required certificates, optional certificates.
+/// The base ports of each node's four TLS listeners: MQTT, WebSocket, client certificate required, and client certificate optional.
 const TLS: u16 = 8883;
 const WSS: u16 = 8443;
 const MUTUAL: u16 = 8893;
 const OPTIONAL: u16 = 8903;
 
-/// Nodes with certificates, and their CA.
+/// A cluster with TLS listeners, together with its CA and server certificate.
 struct Secured {
     cluster: Cluster,
     authority: Authority,
@@ -64,7 +64,8 @@ impl Secured {
         Ok(Self { cluster, authority, server, tunnels: AtomicU16::new(0) })
     }
 
-    /// From a port of ours to a node's; where WebSockets are spoken, clients of ours speak them too.
+    /// Opens a local tunnel that wraps a plain test client's connection in TLS and forwards it to `port` of `node`. For `WSS` it picks a
+    /// local port on which the test clients speak WebSocket.
     async fn tunnel(&self, port: u16, node: usize, options: TunnelOptions<'_>) -> Result<Tunnel> {
         let own = if port == WSS { 8100 } else { 1984 } + self.tunnels.fetch_add(1, Ordering::Relaxed);
         Tunnel::open(at(&self.cluster, own, 0), at(&self.cluster, port, node), options).await
@@ -76,11 +77,11 @@ fn at(cluster: &Cluster, port: u16, node: usize) -> SocketAddr {
 }
 
 #[test]
-fn both_versions_carry_mqtt_and_websockets() -> Result<()> {
+fn tls_1_2_and_1_3_carry_both_plain_mqtt_and_websocket() -> Result<()> {
     story(LIMIT, async {
         let secured = Secured::start(1, "").await?;
         let authority = secured.authority.certificate();
-        // Longer than a TLS record, a read, and the data that is encrypted ahead.
+        // This payload is longer than one TLS record, one socket read, and the buffer for data that is encrypted in advance.
         let long = "x".repeat(200_000);
         for version in ["TLSv1_2", "TLSv1_3"] {
             for port in [TLS, WSS] {
@@ -104,7 +105,7 @@ fn both_versions_carry_mqtt_and_websockets() -> Result<()> {
     })
 }
 
-/// Debian's clients, which also check the name in the certificate.
+/// Publishes and subscribes over TLS with `mosquitto_pub` and `mosquitto_sub`, which also verify the host name in the certificate.
 async fn mosquitto(secured: &Secured) -> Result<()> {
     let alice = secured.authority.issue("alice", "/CN=alice", "").await?;
     let (authority, host) = (secured.authority.certificate(), secured.cluster.address(0).ip().to_string());
@@ -130,7 +131,7 @@ fn showing<'a>(authority: &'a Path, certificate: Option<&'a Issued>, version: &'
     TunnelOptions { certificate, version, ..TunnelOptions::new(authority) }
 }
 
-/// The code of CONNACK; `None` without one.
+/// Sends `connect` through the tunnel. Returns the reason code of the CONNACK, or `None` if the connection is closed without one.
 async fn answer(tunnel: &Tunnel, connect: &Connect) -> Result<Option<u8>> {
     let mut client = Client::open(tunnel.address(), connect.version, &connect.client_id).await?;
     client.send_regardless(&connect.bytes()).await;
@@ -143,7 +144,7 @@ async fn answer(tunnel: &Tunnel, connect: &Connect) -> Result<Option<u8>> {
 }
 
 #[test]
-fn a_certificate_says_who_a_client_is() -> Result<()> {
+fn client_certificate_identifies_the_user_and_untrusted_ones_are_rejected() -> Result<()> {
     story(LIMIT, async {
         let secured = Secured::start(1, "").await?;
         let own = &secured.authority;
@@ -170,7 +171,7 @@ fn a_certificate_says_who_a_client_is() -> Result<()> {
             }
             let alices = secured.tunnel(MUTUAL, 0, showing(&believed, Some(&alice), version)).await?;
             ensure!(answer(&alices, &connect).await? == Some(0), "{version}: alice is refused");
-            // A session belongs to its user.
+            // Neither bob nor a client without a certificate may take over alice's session.
             let bobs = secured.tunnel(MUTUAL, 0, showing(&believed, Some(&bob), version)).await?;
             ensure!(answer(&bobs, &connect).await? == Some(0x87), "{version}: bob has alice's session");
             let nobodys = secured.tunnel(OPTIONAL, 0, showing(&believed, None, version)).await?;
@@ -182,7 +183,7 @@ fn a_certificate_says_who_a_client_is() -> Result<()> {
     })
 }
 
-/// A new connection, and the serial number of the certificate that the node shows.
+/// Connects through the tunnel. Returns the client, and the serial number of the certificate that the node presented.
 async fn shown(tunnel: &Tunnel) -> Result<(Client, String)> {
     let client = Client::connect(tunnel.address(), &Connect::clean(Version::V5, unique("renewed"))).await?;
     let agreed = tunnel.says("agreed").await?;
@@ -190,7 +191,7 @@ async fn shown(tunnel: &Tunnel) -> Result<(Client, String)> {
 }
 
 #[test]
-fn certificates_are_renewed_under_connected_clients() -> Result<()> {
+fn server_certificate_is_reloaded_without_disconnecting_clients() -> Result<()> {
     story(LIMIT, async {
         let mut secured = Secured::start(1, "").await?;
         let authority = secured.authority.certificate();
@@ -204,7 +205,7 @@ fn certificates_are_renewed_under_connected_clients() -> Result<()> {
         ensure!(new != old, "the old certificate is shown after the reload");
         first.ping().await?;
 
-        // Half a file is no certificate: the last good one stays in use, and the reload says what is wrong.
+        // A truncated certificate file is rejected with a log message, and the last good certificate stays in use.
         let good = std::fs::read(&secured.server.certificate)?;
         std::fs::write(&secured.server.certificate, &good[..good.len() / 2])?;
         secured.cluster.node(0).signal(Signal::SIGHUP)?;
@@ -213,7 +214,7 @@ fn certificates_are_renewed_under_connected_clients() -> Result<()> {
         let (mut third, still) = shown(&tunnel).await?;
         ensure!(still == new, "a broken file has changed what is shown");
 
-        // Without a signal the node notices the change by itself.
+        // The node also notices a renewed certificate without SIGHUP.
         secured.authority.issue("server", "/CN=node", "DNS:localhost").await?;
         until("the changed file is noticed", || async {
             let (_, now) = shown(&tunnel).await?;
@@ -228,7 +229,7 @@ fn certificates_are_renewed_under_connected_clients() -> Result<()> {
 }
 
 #[test]
-fn a_handshake_is_finished_on_another_node() -> Result<()> {
+fn qos_2_handshake_over_tls_is_completed_on_another_node_after_a_failover() -> Result<()> {
     story(LIMIT, async {
         let mut secured = Secured::start(3, "").await?;
         let authority = secured.authority.certificate();
@@ -264,7 +265,7 @@ fn a_handshake_is_finished_on_another_node() -> Result<()> {
 const HELLO: [u8; 11] = [0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3];
 
 #[test]
-fn other_bytes_than_a_tls_handshake_end_the_connection() -> Result<()> {
+fn tls_listener_closes_connections_that_send_no_valid_handshake() -> Result<()> {
     story(LIMIT, async {
         let secured = Secured::start(1, "[limits]\nconnect_timeout = \"5s\"\n").await?;
         let authority = secured.authority.certificate();
@@ -285,7 +286,7 @@ fn other_bytes_than_a_tls_handshake_end_the_connection() -> Result<()> {
             let mut socket = TcpStream::connect(address).await?;
             socket.write_all(bytes).await.ok();
             let mut answer = Vec::new();
-            // A reset counts too.
+            // A read error is accepted, because a TCP reset also counts as closed.
             let ended = timeout(SOON, socket.read_to_end(&mut answer)).await;
             ensure!(ended.is_ok(), "{what}: the socket stays open");
             let alert = answer.is_empty() || answer.starts_with(&[0x15, 3]);
@@ -293,7 +294,7 @@ fn other_bytes_than_a_tls_handshake_end_the_connection() -> Result<()> {
             Ok(())
         }))
         .await?;
-        // MQTT's own rules hold inside TLS.
+        // Malformed MQTT inside a valid TLS session also closes the connection.
         let (mut broken, _) = shown(&tunnel).await?;
         broken.send(&[0xff; 100]).await?;
         broken.closed().await?;

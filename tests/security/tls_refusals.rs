@@ -1,5 +1,5 @@
-//! Clients that a TLS listener refuses, and the log's line for each: certificates as people make them with `openssl`,
-//! the cause, and what to do.
+//! Tests that each rejected TLS handshake is logged with its cause and a remedy. The faulty certificates are made with `openssl`, as users
+//! would make them.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-/// Listeners: one that requires certificates, and one that does not.
+/// The ports of two TLS listeners: `MUTUAL` requires a client certificate, and `TLS` does not.
 const MUTUAL: u16 = 8893;
 const TLS: u16 = 8883;
 
@@ -50,13 +50,13 @@ impl Plant {
         SocketAddr::new(self.cluster.address(0).ip(), port)
     }
 
-    /// Runs `openssl` in the directory of the files.
+    /// Runs `openssl` with the arguments `words` in the CA's directory.
     async fn openssl(&self, words: &str) -> Result<()> {
         openssl(&self.directory, words).await
     }
 
-    /// `NAME.crt` and `NAME.key`, signed by the CA with these arguments for `openssl x509 -req` and these
-    /// extensions.
+    /// Creates `NAME.key` of the type `key`, and `NAME.crt` signed by the CA with the X.509 `extensions`. `how` has extra arguments for
+    /// `openssl x509 -req`.
     async fn sign(&self, name: &str, key: &str, how: &str, extensions: &str) -> Result<()> {
         self.openssl(&format!(
             "req -newkey {key} -nodes -keyout {name}.key -out {name}.csr -subj /CN={name}"
@@ -71,7 +71,7 @@ impl Plant {
         self.openssl(&(command + " -CAcreateserial")).await
     }
 
-    /// A handshake with these arguments for `openssl s_client`. Its result is not checked.
+    /// Attempts a TLS handshake with `openssl s_client` and the extra arguments `words`. It does not check whether the handshake succeeds.
     async fn connect(&self, port: u16, words: &str) -> Result<()> {
         let mut command = Command::new("openssl");
         command.args(["s_client", "-brief", "-connect", &self.at(port).to_string()]);
@@ -81,7 +81,7 @@ impl Plant {
         Ok(())
     }
 
-    /// The log has one line with all of this.
+    /// Waits until one line of the node's log contains all `words`.
     async fn says(&self, what: &str, words: &[&str]) -> Result<()> {
         self.cluster.logs(0, words).await.map(drop).with_context(|| what.to_owned())
     }
@@ -98,7 +98,7 @@ const EC: &str = "ec -pkeyopt ec_paramgen_curve:prime256v1";
 const OF_CLIENT: &str = "extendedKeyUsage=clientAuth\n";
 
 #[test]
-fn a_refused_certificate_is_told_with_its_cause() -> Result<()> {
+fn rejected_client_certificate_is_logged_with_its_cause() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         plant.sign("version-1", EC, "-days 9", "").await?;
@@ -129,7 +129,7 @@ fn a_refused_certificate_is_told_with_its_cause() -> Result<()> {
             ("namesake", &["another CA of the same name"]),
         ];
         for (name, words) in cases {
-            // OpenSSL itself refuses to use some of them.
+            // Without `SECLEVEL=0`, OpenSSL itself would refuse to present the weak certificates.
             let shows = format!("-cert {name}.crt -key {name}.key -cipher DEFAULT@SECLEVEL=0");
             plant.connect(MUTUAL, &shows).await?;
             let subject = format!("CN={name}");
@@ -139,7 +139,7 @@ fn a_refused_certificate_is_told_with_its_cause() -> Result<()> {
         plant.connect(MUTUAL, "").await?;
         plant.says("none", &["it shows no certificate", "listener.2.client_certificate"]).await?;
 
-        // The commands find the same faults beforehand.
+        // `quartet cert show` reports such a defect too, without any connection.
         let shown = quartet(["cert", "show", &file(&plant, "version-1.crt")]).await?.expect_code(0)?;
         ensure!(shown.stdout.contains("X.509 version 1") && shown.stdout.contains("-extfile"), "{shown:?}");
         Ok(())
@@ -151,7 +151,7 @@ fn file(plant: &Plant, name: &str) -> String {
 }
 
 #[test]
-fn other_failed_handshakes_are_told_too() -> Result<()> {
+fn tls_protocol_cipher_and_trust_mismatches_are_logged_with_their_cause() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let connect = b"\x10\x0d\0\x04MQTT\x04\x02\0\x3c\0\x01a";

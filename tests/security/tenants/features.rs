@@ -1,4 +1,5 @@
-//! Each feature beyond plain MQTT, used by two tenants with the same names.
+//! Tests that two tenants stay isolated when they use the same names in features beyond plain MQTT, such as streams, work queues and the
+//! ACL.
 
 use std::fs;
 
@@ -10,7 +11,7 @@ use super::{Hosting, TENANTS, gets};
 use crate::security::users::backends::publish;
 
 #[test]
-fn streams_queues_timers_and_keys_are_each_tenants_own() -> Result<()> {
+fn streams_queues_delayed_messages_and_idempotency_keys_are_isolated_per_tenant() -> Result<()> {
     story(LIMIT, async {
         let hosting = Hosting::start(1).await?;
         let plant = &hosting.plant;
@@ -79,7 +80,7 @@ fn streams_queues_timers_and_keys_are_each_tenants_own() -> Result<()> {
 }
 
 #[test]
-fn the_acl_judges_what_each_client_sees() -> Result<()> {
+fn acl_checks_a_tenants_topics_without_the_tenant_prefix() -> Result<()> {
     story(LIMIT, async {
         let hosting = Hosting::start(1).await?;
         let (plant, rules) = (&hosting.plant, hosting.plant.cluster.directory().join("rules"));
@@ -113,7 +114,7 @@ fn the_acl_judges_what_each_client_sees() -> Result<()> {
 }
 
 #[test]
-fn equal_handshakes_of_two_tenants_go_on_at_another_node() -> Result<()> {
+fn identical_qos_2_handshakes_of_two_tenants_stay_separate_across_a_failover() -> Result<()> {
     story(LIMIT, async {
         let mut hosting = Hosting::start(3).await?;
         let mut open = Vec::new();

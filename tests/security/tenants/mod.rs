@@ -12,7 +12,7 @@ use super::users::{Plant, login};
 
 const TENANTS: [&str; 2] = ["acme", "bolt"];
 
-/// A cluster with two tenants. Each has a user of its own name.
+/// A cluster with two tenants, each with one user who is named after the tenant.
 struct Hosting {
     plant: Plant,
     secrets: Vec<String>,
@@ -33,7 +33,7 @@ impl Hosting {
         login(client_id, TENANTS[tenant], &self.secrets[tenant])
     }
 
-    /// For Basic authentication.
+    /// Returns `user:secret` for this tenant's user, for HTTP Basic authentication.
     fn basic(&self, tenant: usize) -> String {
         format!("{}:{}", TENANTS[tenant], self.secrets[tenant])
     }

@@ -11,7 +11,7 @@ use crate::security::users::backends::publish;
 use crate::security::users::{NOT_AUTHORIZED, is_thrown_out};
 
 #[test]
-fn a_name_in_use_is_refused_and_a_wildcard_gets_a_warning() -> Result<()> {
+fn tenant_add_rejects_a_prefix_in_use_and_warns_of_wildcards_that_cover_it() -> Result<()> {
     story(LIMIT, async {
         let hosting = Hosting::start(1).await?;
         let (plant, will) = (&hosting.plant, Some(Will::new("will/x", "gone", 1)));
@@ -36,7 +36,7 @@ fn a_name_in_use_is_refused_and_a_wildcard_gets_a_warning() -> Result<()> {
 }
 
 #[test]
-fn a_disabled_tenant_keeps_all_and_a_new_one_inherits_nothing() -> Result<()> {
+fn disabled_tenant_keeps_its_data_and_a_recreated_tenant_inherits_nothing() -> Result<()> {
     story(LIMIT, async {
         let mut hosting = Hosting::start(3).await?;
         let message = json!({"topic": "t", "payload": "x", "retain": true});
@@ -124,7 +124,7 @@ fn a_token_manages_only_the_users_of_its_tenant() -> Result<()> {
 }
 
 #[test]
-fn a_user_changes_its_tenant_only_with_the_end_of_its_sessions() -> Result<()> {
+fn moving_a_user_to_another_tenant_requires_ending_its_sessions() -> Result<()> {
     story(LIMIT, async {
         let hosting = Hosting::start(1).await?;
         let client = hosting.connect(0, "plc").await?;
@@ -139,7 +139,7 @@ fn a_user_changes_its_tenant_only_with_the_end_of_its_sessions() -> Result<()> {
 }
 
 #[test]
-fn a_file_makes_and_prunes_a_tenant_with_all_that_it_has() -> Result<()> {
+fn apply_creates_a_tenant_from_a_file_and_needs_force_to_prune_it_with_its_data() -> Result<()> {
     story(LIMIT, async {
         let hosting = Hosting::start(1).await?;
         let (plant, file) = (&hosting.plant, hosting.plant.cluster.directory().join("cluster.toml"));
@@ -163,7 +163,7 @@ fn a_file_makes_and_prunes_a_tenant_with_all_that_it_has() -> Result<()> {
 }
 
 #[test]
-fn a_topic_without_room_for_the_tenant_is_refused_as_too_long() -> Result<()> {
+fn topic_that_has_too_many_levels_with_the_tenant_prefix_is_rejected() -> Result<()> {
     story(LIMIT, async {
         let hosting = Hosting::start(1).await?;
         let (address, topic) = (hosting.plant.cluster.address(0), ["a"; 128].join("/"));

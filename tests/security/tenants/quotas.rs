@@ -1,4 +1,4 @@
-//! A tenant at its quotas, as its clients, its neighbour and the operator see it.
+//! Tests a tenant that has reached its quotas: what its clients get, that another tenant is unaffected, and what the operator sees.
 
 use anyhow::{Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -11,7 +11,7 @@ use crate::security::users::backends::publish;
 const QUOTA_EXCEEDED: u8 = 0x97;
 
 #[test]
-fn quotas_refuse_only_their_tenant_and_show_everywhere() -> Result<()> {
+fn quotas_limit_only_their_own_tenant_and_are_reported_to_operators() -> Result<()> {
     story(LIMIT, async {
         let hosting = Hosting::start(1).await?;
         let plant = &hosting.plant;
@@ -61,7 +61,7 @@ fn quotas_refuse_only_their_tenant_and_show_everywhere() -> Result<()> {
 }
 
 #[test]
-fn many_tenants_have_few_series_and_the_status_adds_up_their_quotas() -> Result<()> {
+fn metrics_list_at_most_200_tenants_and_status_warns_of_overcommitted_quotas() -> Result<()> {
     story(LIMIT, async {
         let hosting = Hosting::start(1).await?;
         let (plant, file) = (&hosting.plant, hosting.plant.cluster.directory().join("tenants.toml"));

@@ -1,4 +1,5 @@
-//! Where a client's tenant comes from, and that a missing or contradicting one opens nothing.
+//! Tests how a client's tenant is derived from its user, its listener or a JWT claim. If the tenant is missing or these sources conflict,
+//! the client is rejected.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -25,7 +26,7 @@ fn token(user: &str, organization: &Value) -> String {
     format!("{signed}.{}", BASE64_URL_SAFE_NO_PAD.encode(signature))
 }
 
-/// Restarts the one node with JWTs, and with further lines of configuration.
+/// Restarts the single node with JWT authentication, appending `lines` to its configuration.
 async fn check_tokens(hosting: &mut Hosting, lines: &str) -> Result<()> {
     let cluster = &mut hosting.plant.cluster;
     let key = cluster.directory().join("key");
@@ -37,7 +38,7 @@ async fn check_tokens(hosting: &mut Hosting, lines: &str) -> Result<()> {
 }
 
 #[test]
-fn user_listener_and_claim_have_to_agree() -> Result<()> {
+fn client_is_rejected_unless_user_listener_and_jwt_claim_agree_on_its_tenant() -> Result<()> {
     story(LIMIT, async {
         let mut hosting = Hosting::start(1).await?;
         let plain = hosting.plant.cluster.address(0);
@@ -94,7 +95,7 @@ fn user_listener_and_claim_have_to_agree() -> Result<()> {
 }
 
 #[test]
-fn a_removed_user_does_not_come_back_without_its_tenant() -> Result<()> {
+fn removed_tenant_user_cannot_log_in_by_jwt_as_a_client_without_a_tenant() -> Result<()> {
     story(LIMIT, async {
         let mut hosting = Hosting::start(1).await?;
         check_tokens(&mut hosting, "").await?;

@@ -1,4 +1,4 @@
-//! The groups of users in the ACL.
+//! Tests ACL rules that apply to groups of users.
 
 use std::fs;
 
@@ -16,7 +16,7 @@ async fn code_of(client: &mut Client, topic: &str, payload: &str) -> Result<u8> 
 }
 
 #[test]
-fn rights_follow_the_groups_of_a_user_at_once() -> Result<()> {
+fn changing_a_users_groups_changes_its_acl_rights_immediately() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let file = plant.cluster.directory().join("acl.txt").display().to_string();
@@ -36,7 +36,7 @@ fn rights_follow_the_groups_of_a_user_at_once() -> Result<()> {
         press.publish("presses/press-7", "first", 0, 0).await?;
         ensure!(ann.take().await?.payload == b"first");
 
-        // Neither what has waited for her reaches her, nor what comes later.
+        // Once ann has left the group `operators`, she gets neither the message already queued for her nor later ones.
         drop(ann);
         plant.cluster.has_left("desk").await?;
         press.publish("presses/press-7", "queued", 1, 2).await?;

@@ -1,4 +1,4 @@
-//! A command is run a second time, and a name or a client id is used a second time.
+//! Tests that user commands are safe to repeat, and what happens when a removed user's name or client id is reused.
 
 use std::fs;
 
@@ -8,7 +8,7 @@ use quartet_tests::{Connect, LIMIT, Version, story};
 use super::{NOT_AUTHORIZED, Plant, WRONG_PASSWORD, login};
 
 #[test]
-fn a_second_run_closes_nobody_and_opens_nothing() -> Result<()> {
+fn repeating_a_user_import_disconnects_nobody_and_creates_no_new_secrets() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let [table, secrets] =
@@ -39,7 +39,7 @@ fn a_second_run_closes_nobody_and_opens_nothing() -> Result<()> {
 }
 
 #[test]
-fn the_next_holder_inherits_nothing_unasked() -> Result<()> {
+fn new_user_inherits_a_removed_users_sessions_only_with_keep_sessions() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let secret = plant.run("user add old").await?;

@@ -1,4 +1,5 @@
-//! Backends publish over HTTP as users, and changes over HTTP are understood whole or refused.
+//! Tests the HTTP API as backends use it: publishing as an MQTT user, rejection of requests with unknown parameters, and tokens that are
+//! limited to a group.
 
 use std::fs;
 
@@ -9,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::Plant;
 
-/// The status and the body of the answer.
+/// Publishes `message` over HTTP with Basic authentication and an idempotency key. Returns the response as `STATUS BODY`.
 pub(in crate::security) async fn publish(
     plant: &Plant,
     node: usize,
@@ -33,7 +34,7 @@ pub(in crate::security) async fn publish(
 }
 
 #[test]
-fn a_user_publishes_once_and_only_where_it_may() -> Result<()> {
+fn http_publish_is_deduplicated_by_key_and_checked_against_the_users_acl() -> Result<()> {
     story(LIMIT, async {
         let mut plant = Plant::start().await?;
         let rules = plant.cluster.directory().join("rules");
@@ -69,7 +70,7 @@ fn a_user_publishes_once_and_only_where_it_may() -> Result<()> {
             ensure!(reader.take().await?.topic == topic);
         }
 
-        // A stop writes a checkpoint, from which the keys and the earlier lists come back.
+        // A graceful stop writes a checkpoint, from which the restarted node must load the idempotency keys and the earlier ACLs.
         plant.run("drain node-2").await?;
         plant.cluster.kill(1).ok();
         plant.cluster.restart(1)?;
@@ -82,7 +83,7 @@ fn a_user_publishes_once_and_only_where_it_may() -> Result<()> {
 }
 
 #[test]
-fn a_change_that_is_not_understood_is_not_made() -> Result<()> {
+fn api_change_with_an_unknown_or_conflicting_parameter_is_rejected() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let (list, token) =
@@ -102,7 +103,7 @@ fn a_change_that_is_not_understood_is_not_made() -> Result<()> {
 }
 
 #[test]
-fn a_token_for_a_group_reaches_no_other_user() -> Result<()> {
+fn group_token_cannot_manage_users_outside_its_group() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         plant.run("user add erp --group services").await?;
@@ -132,7 +133,7 @@ fn a_token_for_a_group_reaches_no_other_user() -> Result<()> {
 }
 
 #[test]
-fn a_token_for_a_group_claims_nothing_of_others_and_undoes_no_operator() -> Result<()> {
+fn group_token_cannot_claim_others_client_ids_or_undo_an_operators_disable() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let secret = plant.run("user add erp --group services").await?;

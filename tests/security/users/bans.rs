@@ -1,4 +1,4 @@
-//! Bans close what is connected, and refuse it until they end.
+//! Tests that a ban disconnects the matching clients, and rejects them until it is removed or expires.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Connect, LIMIT, Version, story, until};
@@ -10,7 +10,7 @@ use crate::security::credentials::answer;
 const BANNED: u8 = 0x8a;
 
 #[test]
-fn a_ban_closes_and_refuses_until_it_is_lifted_or_ends() -> Result<()> {
+fn ban_disconnects_and_rejects_clients_until_it_is_removed_or_expires() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let ann = login("phone", "ann", &plant.run("user add ann").await?);

@@ -1,4 +1,5 @@
-//! Users from files: an import, and connections whose line or certificate counts no more.
+//! Tests importing users from a file, and that clients are disconnected when their password-file entry is removed or their certificate is
+//! revoked.
 
 use std::fs;
 use std::path::Path;
@@ -15,7 +16,7 @@ use super::{Plant, WRONG_PASSWORD, has_registry, is_thrown_out, login};
 use crate::security::credentials::{answer, passwd};
 
 #[test]
-fn an_import_takes_a_whole_file_or_nothing_and_can_be_repeated() -> Result<()> {
+fn user_import_is_all_or_nothing_and_can_be_repeated() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let path = |name| plant.cluster.directory().join(name).display().to_string();
@@ -54,7 +55,7 @@ fn an_import_takes_a_whole_file_or_nothing_and_can_be_repeated() -> Result<()> {
 }
 
 #[test]
-fn a_revoked_certificate_and_a_user_gone_from_the_file_lose_their_connections() -> Result<()> {
+fn revoking_a_certificate_or_deleting_a_password_entry_disconnects_the_client() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, ..ClusterOptions::default() })?;
         let (certificates, ip) =
@@ -92,7 +93,7 @@ fn a_revoked_certificate_and_a_user_gone_from_the_file_lose_their_connections() 
         is_thrown_out(people.remove(0)).await?;
         presses[0].publish("t", "still in", 1, 1).await?;
 
-        // As in clusters that 0.3.0 has formed.
+        // With this setting off, as in clusters formed by 0.3.0, a user removed from the password file stays connected.
         cluster.run(0, &["settings", "set", "close_revoked_connections=false"]).await?.expect_code(0)?;
         passwd(&[Path::new("-D"), &passwords, Path::new("bob")], "").await?;
         cluster.run(0, &["reload"]).await?.expect_code(0)?;
@@ -100,7 +101,7 @@ fn a_revoked_certificate_and_a_user_gone_from_the_file_lose_their_connections() 
         people[0].silence().await?;
         people[0].publish("t", "still in", 1, 1).await?;
 
-        // The cluster has the last word, whatever proves a name.
+        // Disabling a user in the cluster disconnects it, even if it logged in by certificate or password file.
         for (name, client) in [("press-8", presses.remove(0)), ("cy", people.remove(1))] {
             cluster.run(0, &["user", "add", name, "--no-secret"]).await?.expect_code(0)?;
             cluster.run(0, &["user", "disable", name]).await?.expect_code(0)?;

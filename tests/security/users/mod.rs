@@ -20,7 +20,7 @@ use crate::security::credentials::answer;
 pub(super) const WRONG_PASSWORD: u8 = 0x86;
 pub(super) const NOT_AUTHORIZED: u8 = 0x87;
 
-/// A cluster, and a token that may write.
+/// A test cluster, and an HTTP API token with the role `write`.
 pub(crate) struct Plant {
     pub(crate) cluster: Cluster,
     token: String,
@@ -39,7 +39,7 @@ impl Plant {
         Ok(plant)
     }
 
-    /// What a command prints that succeeds.
+    /// Runs the `quartet` command `words` against node 0, requires success, and returns its trimmed stdout.
     pub(crate) async fn run(&self, words: &str) -> Result<String> {
         Ok(self.tries(words).await?.expect_code(0)?.stdout.trim().to_owned())
     }
@@ -48,7 +48,8 @@ impl Plant {
         self.cluster.run(0, &Vec::from_iter(words.split(' '))).await
     }
 
-    /// A request to the API, as `METHOD PATH`. Its answer is as the description says.
+    /// Sends `request` (`METHOD PATH`) to the HTTP API and returns the JSON body. Fails unless the response has this `status` and matches
+    /// the API's published description.
     pub(crate) async fn ask(&self, node: usize, request: &str, body: Value, status: u16) -> Result<Value> {
         let told = self.ask_as(&format!("Authorization: Bearer {}", self.token), node, request, body).await?;
         ensure!(told.status == status, "{request}: {told:?}");
@@ -82,7 +83,7 @@ impl Plant {
         Client::connect(self.cluster.address(node), connect).await
     }
 
-    /// Every node refuses this CONNECT with this code, at the first try.
+    /// Checks that every node rejects `connect` with the reason `code` at the first attempt.
     pub(super) async fn refuses(&self, connect: &Connect, code: u8) -> Result<()> {
         for node in 0..self.cluster.size() {
             let answered = answer(self.cluster.address(node), connect).await?;
@@ -92,7 +93,8 @@ impl Plant {
     }
 }
 
-/// A new cluster gets the newest behaviour a moment after it serves.
+/// Waits until all nodes run cluster version (`behaviour`) 4 or later, which has the user registry. A new cluster gets there shortly after
+/// it starts to accept clients.
 async fn has_registry(cluster: &Cluster) -> Result<()> {
     until("every node has behaviour 4", || async {
         Ok(cluster.status_from(0).await?.iter().all(|node| node.all["behaviour"].as_u64() >= Some(4)))

@@ -1,4 +1,4 @@
-//! Tokens and their roles, signing out, the audit trail, and names that are hard to carry.
+//! Tests API tokens and their roles, signing out, the audit trail, and user names with characters that need escaping.
 
 use std::fs;
 
@@ -17,7 +17,7 @@ fn bearer(token: &str) -> String {
 }
 
 #[test]
-fn both_limited_roles_against_every_route() -> Result<()> {
+fn read_and_users_tokens_are_forbidden_on_every_route_outside_their_role() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
         let (reader, enroller) =
@@ -38,7 +38,7 @@ fn both_limited_roles_against_every_route() -> Result<()> {
                 (&reader, method == "GET" && path != "backup" || is_sign_in),
                 (&enroller, path.starts_with("users") || is_sign_in),
             ] {
-                // A long query may come as the body of a POST.
+                // `X-HTTP-Method-Override` exists so that a long query can be sent as a POST. It must not bypass the role check.
                 let overriding = format!("{}\r\nX-HTTP-Method-Override: {method}", bearer(token));
                 let direct =
                     plant.ask_as(&bearer(token), 0, &format!("{method} {path}"), Value::Null).await?.status;
@@ -67,7 +67,7 @@ fn both_limited_roles_against_every_route() -> Result<()> {
 }
 
 #[test]
-fn a_token_and_a_sign_out_hold_on_all_nodes() -> Result<()> {
+fn api_tokens_and_sign_outs_take_effect_on_all_nodes_and_survive_a_restart() -> Result<()> {
     story(LIMIT, async {
         let mut plant =
             Plant::start_with(ClusterOptions { certificates: true, ..ClusterOptions::default() }).await?;
@@ -107,7 +107,7 @@ fn a_token_and_a_sign_out_hold_on_all_nodes() -> Result<()> {
 }
 
 #[test]
-fn every_change_is_in_the_audit_trail_and_an_event() -> Result<()> {
+fn every_operator_change_is_recorded_in_the_audit_trail_and_published_as_an_event() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         plant.run("settings set events=true").await?;
@@ -149,7 +149,7 @@ fn every_change_is_in_the_audit_trail_and_an_event() -> Result<()> {
 }
 
 #[test]
-fn hostile_names_stay_names_or_are_refused() -> Result<()> {
+fn user_names_with_special_characters_round_trip_safely_or_are_rejected() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
         let note = "\u{1b}[31m\nforged";

@@ -1,4 +1,4 @@
-//! The life of a user and of its secrets.
+//! Tests adding, disabling and removing users, and how their secrets are rotated and kept confidential.
 
 use std::fs;
 
@@ -12,7 +12,7 @@ use crate::security::credentials::{answer, scram};
 const PASSWORD: &str = "correct horse battery";
 
 #[test]
-fn a_user_is_known_and_withdrawn_on_all_nodes_at_once() -> Result<()> {
+fn adding_disabling_and_removing_a_user_take_effect_on_all_nodes_at_once() -> Result<()> {
     story(LIMIT, async {
         let mut plant = Plant::start().await?;
         let secret = plant.run("user add press-7").await?;
@@ -39,14 +39,14 @@ fn a_user_is_known_and_withdrawn_on_all_nodes_at_once() -> Result<()> {
             plant.refuses(&press(9), code).await?;
             plant.tries("user enable press-7").await?.expect_code(i32::from(verb == "remove"))?;
         }
-        // Without its last user the cluster does not take everybody.
+        // Removing the last user must not make the cluster accept arbitrary logins.
         let older = Connect { version: Version::V311, ..press(9) };
         plant.refuses(&older, 4).await
     })
 }
 
 #[test]
-fn a_fleet_changes_its_secret_and_a_user_ends_at_its_time() -> Result<()> {
+fn old_secret_works_until_it_is_ended_and_an_expired_user_is_disconnected() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let old = plant.run("user add fleet").await?;
@@ -68,7 +68,7 @@ fn a_fleet_changes_its_secret_and_a_user_ends_at_its_time() -> Result<()> {
         others[0].publish("t", "still in", 1, 1).await?;
         late.publish("t", "still in", 1, 1).await?;
 
-        // Nothing else is in the log when the time comes.
+        // The user must expire on time, even though no other command reaches the log by then.
         plant.run("user change fleet --until 2s").await?;
         is_thrown_out(late).await?;
         plant.refuses(&login("again", "fleet", &new), NOT_AUTHORIZED).await?;
@@ -78,7 +78,7 @@ fn a_fleet_changes_its_secret_and_a_user_ends_at_its_time() -> Result<()> {
 }
 
 #[test]
-fn a_client_id_is_its_owners_alone() -> Result<()> {
+fn client_id_reserved_for_a_user_is_denied_to_everyone_else() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start().await?;
         let squatter = plant.connect(2, &Connect::clean(Version::V5, "press-7")).await?;
@@ -96,7 +96,7 @@ fn a_client_id_is_its_owners_alone() -> Result<()> {
 }
 
 #[test]
-fn what_one_node_has_verified_costs_the_others_no_hash() -> Result<()> {
+fn password_verified_by_one_node_is_not_hashed_again_by_the_others() -> Result<()> {
     story(LIMIT, async {
         const HASHES: &str = "quartet_password_hashes_total";
         let mut plant = Plant::start().await?;
@@ -104,7 +104,7 @@ fn what_one_node_has_verified_costs_the_others_no_hash() -> Result<()> {
         plant.ask(0, "POST users", json!({ "name": "ann", "password": PASSWORD }), 201).await?;
         plant.connect(0, &login("phone", "ann", PASSWORD)).await?;
         ensure!(plant.cluster.metric(0, HASHES).await? == 2.0, "one to store it, and one to check it");
-        // Also a node that has started since.
+        // A node that restarts after the password was verified must also learn the result.
         plant.cluster.kill(2)?;
         plant.cluster.restart(2)?;
         plant.cluster.serves().await?;
@@ -123,7 +123,7 @@ fn what_one_node_has_verified_costs_the_others_no_hash() -> Result<()> {
 }
 
 #[test]
-fn only_a_backup_has_hashes_and_nothing_has_a_secret() -> Result<()> {
+fn secrets_appear_in_no_output_and_password_hashes_only_in_backups() -> Result<()> {
     story(LIMIT, async {
         let environment = vec![("QUARTET__LOG__LEVEL".to_owned(), "debug".to_owned())];
         let mut plant =
