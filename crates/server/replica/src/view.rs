@@ -17,18 +17,18 @@ use crate::long_work::SubscriptionCounts;
 use crate::state::Applier;
 use crate::state::roster::Roster;
 
-/// The published view. Only the state machine and the member write it.
+/// Copies of parts of the state, readable without the state's lock. Only Raft's state machine and the `Member` write them.
 pub(crate) struct View {
     /// Subscriptions and session owners.
     pub(crate) routes: Arc<RwLock<Routes>>,
     /// The ACL in force on this node. Checks outside the log use it.
     pub(crate) access: watch::Sender<AccessState>,
-    /// Members and boots.
+    /// The cluster's members, and the latest boot (incarnation) of each.
     pub(crate) roster: Arc<RwLock<Roster>>,
     /// Announces the clients whose sessions operators have ended. It buffers as many as one entry can end.
     pub(crate) ended: broadcast::Sender<Utf8String>,
     pub(crate) has_links: watch::Sender<bool>,
-    /// The live boot. It is set when its NodeUp is applied here.
+    /// This node's id and current boot (incarnation). Set when the boot's NodeUp command is applied here.
     pub(crate) origin: watch::Sender<Option<Origin>>,
     pub(crate) serving: watch::Sender<Serving>,
     pub(crate) numbers: StateNumbers,
@@ -37,7 +37,7 @@ pub(crate) struct View {
     pub(crate) qos0_after: Arc<AtomicU64>,
     applied: AtomicU64,
     performed: AtomicU64,
-    /// Notified when one of the two has moved.
+    /// Notified when `applied` and `performed` have advanced.
     advanced: Notify,
 }
 
@@ -51,7 +51,7 @@ pub(crate) struct StateNumbers {
     pub(crate) drops_denied_wills: AtomicBool,
     pub(crate) events: AtomicBool,
     pub(crate) uses_keys: AtomicBool,
-    /// 0 for none.
+    /// The current era (the first part of every message id); 0 if there is none.
     pub(crate) era: AtomicU64,
     pub(crate) is_short_of_disk: AtomicBool,
 }
@@ -79,7 +79,7 @@ impl View {
         }
     }
 
-    /// Follows a state that has replaced the one before. It takes long if there are many subscriptions.
+    /// Rebuilds the view after the whole state was replaced, as by a snapshot. This takes long if there are many subscriptions.
     pub(crate) fn replace(&self, applier: &Applier) {
         let routes = applier.broker.routes();
         *self.routes.write() = routes;
@@ -87,7 +87,7 @@ impl View {
         self.follow(applier);
     }
 
-    /// Copies what an entry may have changed without an effect.
+    /// Refreshes the values that an entry can change without emitting an effect: settings, counts and the membership.
     pub(crate) fn follow(&self, applier: &Applier) {
         let (broker, numbers) = (&applier.broker, &self.numbers);
         numbers.cluster_version.store(broker.cluster_version(), Ordering::Relaxed);
@@ -109,12 +109,13 @@ impl View {
         }
     }
 
-    /// See [`Roster::name_of`]. Callers may hold the member's lock, so this does not queue behind a waiting writer.
+    /// A node's name for log messages; see [`Roster::name_of`]. Callers may hold the member's lock, so this does not queue behind a waiting
+    /// writer.
     pub(crate) fn name_of(&self, node: NodeId) -> String {
         self.roster.read_recursive().name_of(node)
     }
 
-    /// A node that stops never serves again.
+    /// Publishes whether this node serves clients. Once the value is `Stopping`, it never changes again.
     pub(crate) fn set_serving(&self, serving: Serving) {
         self.serving
             .send_if_modified(|now| *now != Serving::Stopping && std::mem::replace(now, serving) != serving);
@@ -128,7 +129,8 @@ impl View {
         }
     }
 
-    /// The receivers of a command's messages, and of a will that it may publish. While no message can be wide, none is counted.
+    /// Counts, for fair queueing, the receivers of a command's messages or of the will that it may publish. Returns 0 while no message can
+    /// have `WIDE` receivers.
     pub(crate) fn receivers(&self, command: &ConnectionCommand, will: Option<&Topic>) -> u64 {
         let reach = self.numbers.reach.load(Ordering::Relaxed);
         let has_crowds = Capability::Crowds.is_in(self.numbers.cluster_version.load(Ordering::Relaxed));

@@ -10,19 +10,19 @@
 
 use std::net::IpAddr;
 
-/// The pages that may connect.
+/// Which web pages, identified by their `Origin` header, may open a WebSocket.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Origins {
-    /// Pages of the host that the request names.
+    /// Only pages from the host in the request's `Host` header.
     #[default]
     OwnHost,
-    /// All pages.
+    /// Pages of any origin.
     Any,
     /// Pages with these origins: `scheme://host`, `scheme://host:port`, or `null` (files, and pages without an origin).
     Listed(Vec<String>),
 }
 
-/// A configured origin that no page can have.
+/// The error for a configured origin that is malformed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "{0:?} is no origin: write scheme://host or scheme://host:port without a path, null, or * alone for all"
@@ -33,7 +33,7 @@ impl Origins {
     /// Reads the configured list: empty for [`OwnHost`](Self::OwnHost), `*` for [`Any`](Self::Any).
     ///
     /// # Errors
-    /// The first entry that is no valid origin.
+    /// Returns the first list entry that is not a valid origin.
     pub fn from_list<'a>(list: impl IntoIterator<Item = &'a str>) -> Result<Self, OriginError> {
         let list: Vec<&str> = list.into_iter().collect();
         match list.as_slice() {
@@ -87,11 +87,11 @@ fn without_port(host: &str) -> &str {
     host.get(..end).unwrap_or(host)
 }
 
-/// Whether a browser would send this host for a connection to this port. It leaves out the default port of the scheme.
+/// Whether a browser that connects directly to `port` would send this `Host` value. Browsers leave out the scheme's default port.
 fn names_port(host: &str, port: u16) -> bool {
     match host.get(without_port(host).len()..).unwrap_or_default() {
         "" => port == 80 || port == 443,
-        // An invalid port does not come from a proxy.
+        // Treat an invalid port as a direct connection, because a proxy would not send one.
         named => named.trim_start_matches(':').parse().map_or(true, |named: u16| named == port),
     }
 }
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn pages_of_the_own_host() {
+    fn default_policy_admits_only_origins_that_match_the_host_header() {
         let own = Origins::OwnHost;
         assert!(own.admit("https://mqtt.example.org", "mqtt.example.org:8083", None));
         assert!(own.admit("http://MQTT.example.org:3000", "mqtt.example.org", None));
@@ -126,13 +126,13 @@ mod tests {
         {
             assert!(own.admit(page, "127.0.0.1:8083", Some(8083)), "{page}");
         }
-        // A domain that temporarily resolves to 127.0.0.1.
+        // DNS rebinding: a domain that temporarily resolves to 127.0.0.1 is rejected.
         assert!(!own.admit("http://rebound.example.org", "rebound.example.org:8083", Some(8083)));
         assert!(!own.admit("http://localhost.example.org", "localhost:8083", Some(8083)));
     }
 
     #[test]
-    fn behind_a_local_proxy_the_public_name_counts() {
+    fn origin_matching_the_public_host_is_admitted_through_a_local_proxy() {
         let own = Origins::OwnHost;
         for host in ["mqtt.example.org", "mqtt.example.org:443", "MQTT.example.org:8443"] {
             assert!(own.admit("https://mqtt.example.org", host, Some(8083)), "{host}");
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_is_exact() {
+    fn listed_origins_must_be_valid_and_match_scheme_host_and_port() {
         let listed = Origins::from_list(["https://App.example.org", "null"]).expect("good");
         assert!(listed.admit("https://app.example.org", "x", Some(8083)) && listed.admit("null", "x", None));
         assert!(!listed.admit("http://app.example.org", "x", None), "another scheme");

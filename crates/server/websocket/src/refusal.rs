@@ -27,7 +27,7 @@ pub enum UpgradeRefusal {
     /// The request's method is not GET.
     #[error("websocket requires a GET request")]
     Method,
-    /// Another path.
+    /// The request's path is not the one for MQTT. Holds the correct path.
     #[error("not found; mqtt over websocket is at {0}")]
     Path(String),
     /// HTTP without an upgrade.
@@ -35,7 +35,7 @@ pub enum UpgradeRefusal {
         "mqtt over websocket is here; connect with a websocket client (Upgrade: websocket, Connection: Upgrade)"
     )]
     NoUpgrade,
-    /// Another version of WebSocket.
+    /// The client asks for a WebSocket version other than 13.
     #[error("only version 13 of websocket is supported")]
     WebSocketVersion,
     /// A key that is not 16 bytes in base64.
@@ -55,7 +55,7 @@ pub enum UpgradeRefusal {
     /// The request was not complete in time.
     #[error("the request was not complete in time")]
     Timeout,
-    /// The server stops.
+    /// The server is shutting down.
     #[error("this node is stopping; connect to another")]
     Stopping,
 }
@@ -89,7 +89,7 @@ impl UpgradeRefusal {
         let body = self.to_string();
         let more = match code {
             405 => "Allow: GET\r\n",
-            // RFC 9110 section 15.5.22; RFC 6455 section 4.4.
+            // A 426 response must name the required protocol and version (RFC 9110 section 15.5.22; RFC 6455 section 4.4).
             426 => "Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n",
             _ => "",
         };

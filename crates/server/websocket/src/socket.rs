@@ -18,13 +18,13 @@ use boundary::Followed;
 /// Size of one read. An idle connection keeps a buffer of this size.
 const READ: usize = 4 << 10;
 
-/// Most bytes of a sent message. It bounds the write buffer, and browsers deliver a message only when it is complete.
+/// The maximum size in bytes of an outgoing message. It bounds the write buffer, and browsers deliver a message only when it is complete.
 pub(crate) const WRITE: usize = 16 << 10;
 
-/// Most frames in one read, so that empty frames do not delay other connections.
+/// The maximum number of frames handled in one read, so that a flood of empty frames does not delay other connections.
 const FRAMES: usize = 64;
 
-/// Most bytes of a close frame's reason (RFC 6455 section 5.5).
+/// The maximum length in bytes of a close frame's reason (RFC 6455 section 5.5).
 const REASON: usize = 123;
 
 /// Why nothing more can be read.
@@ -32,7 +32,7 @@ const REASON: usize = 123;
 pub enum SocketEnd {
     /// The client's close frame came; the answer is not written yet.
     Closed,
-    /// The client broke a rule: the close code, and the rule.
+    /// The client violated the protocol. Holds the close code to send, and a description of the violation.
     Broken(CloseCode, String),
     /// The stream ended or failed without a close frame.
     Gone,
@@ -43,13 +43,13 @@ pub enum SocketEnd {
 pub struct Socket<S> {
     inner: WebSocketContext,
     stream: Followed<S>,
-    /// A message has made the library's buffers grow. They never shrink.
+    /// Whether a large message has made `tungstenite`'s buffers grow. They never shrink by themselves.
     has_grown: bool,
     /// The unread rest of the last message.
     left: Bytes,
-    /// The library's buffer may hold more to read.
+    /// Whether `tungstenite`'s buffer may hold more data to read.
     more: bool,
-    /// The library may hold bytes that are not written yet.
+    /// Whether `tungstenite` may hold bytes that are not written to the stream yet.
     due: bool,
     end: Option<SocketEnd>,
 }
@@ -60,7 +60,7 @@ impl<S: Read + Write> Socket<S> {
         let config = WebSocketConfig::default()
             .read_buffer_size(READ)
             .write_buffer_size(0)
-            // A message, and pongs that wait behind it.
+            // Leave space for one message, and for pongs queued after it.
             .max_write_buffer_size(2 * WRITE)
             .max_message_size(Some(largest))
             .max_frame_size(Some(largest));
@@ -76,22 +76,22 @@ impl<S: Read + Write> Socket<S> {
         }
     }
 
-    /// The stream below.
+    /// The underlying stream.
     pub fn stream(&self) -> &S {
         &self.stream.stream
     }
 
-    /// The stream below.
+    /// The underlying stream, for mutation.
     pub fn stream_mut(&mut self) -> &mut S {
         &mut self.stream.stream
     }
 
-    /// Why nothing more can be read, if so. Bytes received before are still returned.
+    /// Why the connection's input has ended; `None` while it is open. `read` still returns the bytes received before the end.
     pub fn end(&self) -> Option<&SocketEnd> {
         self.end.as_ref()
     }
 
-    /// Whether a read returns something, or the end, without reading the stream.
+    /// Whether `read` may have data or the connection's end to report without new bytes from the stream.
     pub fn is_ready(&self) -> bool {
         self.end.is_some() || self.more || !self.left.is_empty()
     }
@@ -120,7 +120,7 @@ impl<S: Read + Write> Socket<S> {
                     let reason = "a text message; mqtt requires binary messages".to_owned();
                     self.end = Some(SocketEnd::Broken(CloseCode::Unsupported, reason));
                 }
-                // The library has prepared the pong.
+                // `tungstenite` has queued the pong, which still has to be flushed.
                 Ok(Message::Ping(_)) => self.due = true,
                 Ok(Message::Pong(_) | Message::Frame(_)) => {}
                 Ok(Message::Close(_)) => {
@@ -138,7 +138,8 @@ impl<S: Read + Write> Socket<S> {
         self.more = true;
     }
 
-    /// Replaces the library's buffers if they have grown, and hold nothing. All that was read must be handled.
+    /// Frees `tungstenite`'s buffers by replacing them, if they have grown and are empty. Call it only once all data read so far has been
+    /// handled.
     fn shrink(&mut self) {
         if self.has_grown && !self.due && self.stream.is_between_messages() && self.inner.can_write() {
             self.inner = WebSocketContext::new(Role::Server, Some(*self.inner.get_config()));
@@ -154,7 +155,8 @@ impl<S: Read + Write> Socket<S> {
     /// Recommended maximum size of a message for [`write`](Self::write).
     pub const MESSAGE: usize = WRITE;
 
-    /// Takes a message, of at most [`MESSAGE`](Self::MESSAGE) bytes as a rule. Call it only if nothing is due, and then flush.
+    /// Queues a binary message, normally of at most [`MESSAGE`](Self::MESSAGE) bytes. Call it only while `has_due` is false, and then call
+    /// `flush`.
     ///
     /// # Errors
     /// The stream failed, or the WebSocket is closed.
@@ -164,10 +166,10 @@ impl<S: Read + Write> Socket<S> {
         accepted(self.inner.write(&mut self.stream, Message::Binary(message))).map(drop)
     }
 
-    /// Takes the close frame, to be sent after everything else; then flush. A reason that is too long is cut.
+    /// Queues the close frame, to be sent after everything else. Call `flush` afterwards. A reason that is too long is truncated.
     ///
     /// # Errors
-    /// The stream failed.
+    /// Fails if writing to the underlying stream fails.
     pub fn close(&mut self, code: CloseCode, reason: &str) -> io::Result<()> {
         let reason = reason.get(..reason.floor_char_boundary(REASON)).unwrap_or_default();
         self.due = true;
@@ -175,10 +177,10 @@ impl<S: Read + Write> Socket<S> {
             .map(drop)
     }
 
-    /// Writes what is due. Returns `false` if the stream accepts no more now.
+    /// Writes the pending bytes. Returns `false` if some remain because the stream would block.
     ///
     /// # Errors
-    /// The stream failed.
+    /// Fails if writing to the underlying stream fails.
     pub fn flush(&mut self) -> io::Result<bool> {
         let all = accepted(self.inner.flush(&mut self.stream))?;
         self.due = !all;
@@ -186,7 +188,8 @@ impl<S: Read + Write> Socket<S> {
     }
 }
 
-/// Whether everything was written. The library keeps the rest.
+/// Interprets the result of a write: true if everything was written, false if the stream would block and `tungstenite` has buffered the
+/// rest.
 fn accepted(result: Result<(), Error>) -> io::Result<bool> {
     match result {
         Ok(()) => Ok(true),

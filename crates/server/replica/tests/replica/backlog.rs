@@ -17,7 +17,7 @@ fn payload(number: usize) -> Bytes {
     number.to_be_bytes().repeat(500).into()
 }
 
-/// One node, with a subscriber whose connection ended with a crash.
+/// Starts one node with an offline subscriber, whose connection ended in a crash. Returns the cluster and a connected publisher.
 async fn with_absent_subscriber(change: fn(&mut Config)) -> (Cluster, Client) {
     let mut cluster = Cluster::start(1, change).await;
     Client::connect(cluster.node(0), 1, "away").await.subscribe(cluster.node(0), "t").await;
@@ -53,12 +53,12 @@ fn files(cluster: &Cluster) -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_crash_between_the_files_and_their_batch_loses_nothing() {
+async fn crash_between_writing_message_files_and_the_checkpoint_loses_no_message() {
     let (mut cluster, mut publisher) = with_absent_subscriber(on_disk).await;
     publish(&cluster, &mut publisher, 0..100).await;
     cluster.node(0).replica.checkpoint().await.unwrap();
     publish(&cluster, &mut publisher, 100..200).await;
-    // A file for the next messages, as the checkpoint that never ended has left it.
+    // Plant a file for the newer messages, as an unfinished checkpoint would have left it.
     let next = cluster.node(0).replica.read(|broker| broker.next_message().0);
     let left = files(&cluster)[0].with_file_name(format!("{:016x}-{next:016x}.7", next - 50));
     fs::copy(&files(&cluster)[0], &left).unwrap();
@@ -69,7 +69,7 @@ async fn a_crash_between_the_files_and_their_batch_loses_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_recovery_has_the_files_and_the_log() {
+async fn recovery_keeps_queued_messages_from_both_backlog_files_and_the_log() {
     let (mut cluster, mut publisher) = with_absent_subscriber(on_disk).await;
     publish(&cluster, &mut publisher, 0..100).await;
     cluster.node(0).replica.checkpoint().await.unwrap();
@@ -83,7 +83,7 @@ async fn a_recovery_has_the_files_and_the_log() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_replay_of_the_log_shows_the_messages_of_files() {
+async fn offline_replay_loads_payloads_from_backlog_files() {
     let (mut cluster, mut publisher) = with_absent_subscriber(on_disk).await;
     publish(&cluster, &mut publisher, 0..5).await;
     cluster.node(0).replica.checkpoint().await.unwrap();
@@ -100,7 +100,7 @@ async fn a_replay_of_the_log_shows_the_messages_of_files() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn apply_waits_when_backlogs_outrun_their_checkpoints() {
+async fn apply_waits_when_backlogs_grow_faster_than_checkpoints_write_them() {
     let (cluster, mut publisher) = with_absent_subscriber(|config| {
         on_disk(config);
         config.limits.memory = 32 << 20;
@@ -114,7 +114,7 @@ async fn apply_waits_when_backlogs_outrun_their_checkpoints() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn small_files_are_merged_and_measured() {
+async fn sweep_merges_small_backlog_files_and_reports_their_live_bytes() {
     let (cluster, mut publisher) = with_absent_subscriber(on_disk).await;
     let replica = &cluster.node(0).replica;
     for number in 0..12 {
@@ -127,7 +127,7 @@ async fn small_files_are_merged_and_measured() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn damage_that_no_peer_mends_is_reported_and_in_no_backup() {
+async fn unrepaired_backlog_damage_is_reported_and_makes_backups_fail() {
     let (mut cluster, mut publisher) = with_absent_subscriber(on_disk).await;
     publish(&cluster, &mut publisher, 0..20).await;
     cluster.node(0).replica.checkpoint().await.unwrap();
@@ -143,7 +143,7 @@ async fn damage_that_no_peer_mends_is_reported_and_in_no_backup() {
         }
     };
     assert!(refused.contains("wrong checksum"), "{refused}");
-    // It was a passing error of the disk.
+    // Restore the file, as if the disk error had been transient.
     fs::write(&path, whole).unwrap();
     until("it can be read again", async || {
         replica.checkpoint().await.unwrap();

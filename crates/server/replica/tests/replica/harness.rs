@@ -45,7 +45,7 @@ pub async fn until<T>(what: &str, mut condition: impl AsyncFnMut() -> Option<T>)
 /// A packet for a client, with its message.
 pub type Sent = (ServerPacket, DeliveryContent);
 
-/// The deliveries to a node, by connection.
+/// Everything that a node's sink has received: packets and closes by connection, and QoS 0 messages.
 #[derive(Default)]
 pub struct Told {
     pub packets: BTreeMap<u64, Vec<Sent>>,
@@ -100,7 +100,7 @@ impl Node {
         let listener =
             until("the port is free", async || tokio::net::TcpListener::bind(address).await.ok()).await;
         let service = replica.peer_service();
-        // The listener lives on the runtime that accepts.
+        // Move the listener to the replica's runtime, which accepts its connections.
         let listener = listener.into_std().unwrap();
         let server = replica.runtime().spawn(async move {
             let listener = tokio::net::TcpListener::from_std(listener).unwrap();
@@ -110,7 +110,7 @@ impl Node {
         Self { replica, told, server }
     }
 
-    /// The live boot, once this node serves clients.
+    /// Waits until this node serves clients, and returns its id and boot number.
     pub async fn serving(&self) -> Origin {
         until("the node serves", async || {
             let serving = self.replica.serving().borrow().is_yes();
@@ -141,7 +141,7 @@ impl Node {
     }
 }
 
-/// The nodes by their position; `None` if a node is stopped.
+/// A test cluster in one process. An element of `nodes` is `None` while that node is stopped.
 pub struct Cluster {
     dirs: Vec<TempDir>,
     seeds: Vec<Seed>,
@@ -149,11 +149,12 @@ pub struct Cluster {
     pub nodes: Vec<Option<Node>>,
 }
 
-/// A replica that is only dropped closes its databases on another thread. If the process exits meanwhile, RocksDB aborts it.
+/// Stops all nodes and waits for them. A replica that is merely dropped closes its databases on another thread, and RocksDB aborts if the
+/// process exits meanwhile.
 impl Drop for Cluster {
     fn drop(&mut self) {
         let nodes = std::mem::take(&mut self.nodes);
-        // The test's own runtime cannot wait here.
+        // Use a new thread and runtime, because `drop` cannot block on the test's own runtime.
         let stop = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
             nodes.into_iter().flatten().for_each(|node| runtime.block_on(node.abort()));
@@ -175,12 +176,12 @@ impl Cluster {
         cluster
     }
 
-    /// The same cluster with all nodes stopped.
+    /// Prepares a cluster of `size` nodes without starting any of them.
     pub fn stopped(size: usize, change: impl Fn(&mut Config) + 'static) -> Self {
-        // An address of this process: on 127.0.0.1 any other could take a port while its node is down.
+        // Derive a loopback address from the process id. On 127.0.0.1, another process could take a node's port while that node is down.
         let [_, high, middle, low] = std::process::id().to_be_bytes();
         let own = Ipv4Addr::new(127, 128 + high, middle, low);
-        // No port is used twice, so no other test of this process takes it either. The kernel assigns only higher ones.
+        // Count ports up, so that no two tests in this process get the same one. The kernel's ephemeral ports are all higher.
         static NEXT_PORT: AtomicU16 = AtomicU16::new(24_000);
         let next = |_| std::net::TcpListener::bind((own, NEXT_PORT.fetch_add(1, Ordering::Relaxed))).ok();
         let free = || (0..100).find_map(next).expect("a free port among a hundred");
@@ -232,12 +233,12 @@ impl Cluster {
         self.nodes.iter().enumerate().filter_map(|(at, node)| node.as_ref().map(|node| (at, node)))
     }
 
-    /// The position of the leader.
+    /// Waits for a leader, and returns its index in `nodes`.
     pub async fn leader(&self) -> usize {
         until("a node leads", async || self.running().find(|(_, node)| node.leads()).map(|(at, _)| at)).await
     }
 
-    /// The position of a running node that is not the leader.
+    /// Returns the index in `nodes` of a running node that is not the leader.
     pub async fn follower(&self) -> usize {
         let leader = self.leader().await;
         self.running().map(|(at, _)| at).find(|at| *at != leader).expect("more than one node runs")
@@ -254,7 +255,7 @@ impl Cluster {
                 };
                 states.push(node.replica.inspect(state).await);
             }
-            // Time advances every second, and between two entries all nodes are at the same one.
+            // Entries that advance the time keep coming, but between two of them all nodes reach the same index.
             states.windows(2).all(|pair| pair[0] == pair[1]).then_some(())
         })
         .await;
@@ -397,7 +398,8 @@ pub fn received(node: &Node, serial: u64) -> Vec<(PacketId, Bytes)> {
                 DeliveryContent::OnDisk(handle) => node.replica.read_messages(&[handle]).remove(0),
                 DeliveryContent::None => None,
             };
-            // After its acknowledgement a message on disk may be deleted, and the tests read the list repeatedly.
+            // A missing message gives an empty payload: a message on disk may be deleted after its acknowledgement, and tests read this
+            // list repeatedly.
             Some((packet_id, message.map_or_else(Bytes::new, |message| message.payload.clone())))
         }
         _ => None,

@@ -47,9 +47,10 @@ async fn a_stopped_cluster_continues_from_checkpoint_and_log() {
     assert_eq!(again.take(cluster.node(2), 50).await.len(), 50, "all that was owed before is owed still");
 }
 
-/// The node that forms a cluster writes a note to its disk, and removes it when the settings are in force.
+/// The node that forms a cluster notes on disk that the first settings are pending, and clears the note once they are in force. This test
+/// plants such a note.
 #[tokio::test(flavor = "multi_thread")]
-async fn interrupted_first_settings_are_proposed_by_the_next_start() {
+async fn pending_initial_settings_are_proposed_after_a_restart() {
     const NOTE: &[u8] = &[1, 0, 1];
     let sessions = Arc::new(AtomicU32::new(Settings::default().maximum_sessions));
     let configured = Arc::clone(&sessions);
@@ -103,7 +104,7 @@ async fn a_node_left_behind_the_purged_log_gets_a_snapshot() {
     assert!(status.counters.snapshots_installed >= 1);
     assert!(cluster.node(at).told.0.lock().all_closed.contains(&CloseAllReason::SnapshotInstalled));
     assert_eq!(status.sizes.messages, cluster.node(others[0]).replica.status().sizes.messages);
-    // After a restart it continues from the snapshot.
+    // After a restart, the node continues from the installed snapshot.
     cluster.abort(at).await;
     cluster.start_node(at).await;
     cluster.node(at).serving().await;
@@ -111,7 +112,7 @@ async fn a_node_left_behind_the_purged_log_gets_a_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_poisoned_command_harms_one_client() {
+async fn panicking_command_is_skipped_on_all_nodes_and_disconnects_only_its_client() {
     let mut cluster = Cluster::start(3, |config| config.panic_on_topic = Some("poison".to_owned())).await;
     let at = cluster.follower().await;
     let mut healthy = Client::connect(cluster.node(at), 1, "healthy").await;
@@ -138,7 +139,7 @@ async fn a_poisoned_command_harms_one_client() {
             1
         );
     }
-    // A restart replays the log and skips it again.
+    // A restart replays the log and skips the panicking command again.
     for node in 0..3 {
         cluster.abort(node).await;
     }
@@ -183,9 +184,9 @@ async fn a_disk_restored_from_an_old_copy_is_refused() {
     assert!(!cluster.node(at).replica.serving().borrow().is_yes());
 }
 
-/// A waiting node may get an identity at any moment, so no other process may use its directory.
+/// A node that waits to join a cluster may be formatted at any moment, so no other process may use its directory.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_empty_disk_is_locked_by_the_node_that_waits_with_it() {
+async fn node_waiting_to_join_a_cluster_locks_its_empty_data_directory() {
     let mut cluster = Cluster::stopped(2, |_| {});
     cluster.start_node(0).await;
     let restored = async |cluster: &Cluster| restore(&cluster.config(0), std::io::empty()).await.unwrap_err();
@@ -196,9 +197,9 @@ async fn an_empty_disk_is_locked_by_the_node_that_waits_with_it() {
     assert!(matches!(error, Error::Backup { .. }), "{error}");
 }
 
-/// Otherwise its seeds, with empty disks, would ask only each other and form a second cluster.
+/// If a node that is not a seed were recovered, the seeds, with their empty disks, would ask only each other and form a second cluster.
 #[tokio::test(flavor = "multi_thread")]
-async fn only_a_seed_can_be_recovered() {
+async fn recovery_is_rejected_on_a_node_that_is_not_a_seed() {
     let mut cluster = Cluster::start(1, |_| {}).await;
     cluster.abort(0).await;
     let seed = cluster.config(0);
@@ -213,7 +214,7 @@ async fn only_a_seed_can_be_recovered() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_damaged_state_stops_the_node() {
+async fn node_refuses_to_start_with_a_damaged_or_missing_checkpoint() {
     let mut cluster = Cluster::start(1, |config| config.log_kept = 0).await;
     let mut publisher = Client::connect(cluster.node(0), 1, "publisher").await;
     publisher.subscribe(cluster.node(0), "t").await;
@@ -345,7 +346,7 @@ async fn a_node_that_dies_while_it_receives_a_snapshot_gets_it_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_checkpoint_requested_during_another_one_is_made() {
+async fn checkpoint_requested_during_another_includes_the_latest_entries() {
     let cluster = Cluster::start(1, |_| {}).await;
     let mut subscriber = Client::connect(cluster.node(0), 1, "subscriber").await;
     subscriber.subscribe(cluster.node(0), "t").await;

@@ -96,7 +96,7 @@ async fn nothing_is_lost_or_doubled_when_the_leader_dies() {
     let payloads = subscriber.take(cluster.node(at), 300).await;
     assert_eq!(of(&payloads, "m-"), numbered("m", 300));
     let stood: u64 = (0..3).filter(|other| *other != leader).map(|other| found_gone(&cluster, other)).sum();
-    // On a busy machine the first election can fail, and then more than one stands.
+    // On a busy machine the first election can fail, so more than one may be started.
     assert!(stood >= 1, "a node that found the leader gone stood, within its lease");
     until("acknowledged", async || (publisher.pubacks(cluster.node(at)) == 300).then_some(())).await;
     assert_eq!(received(cluster.node(at), 1).len(), 300);
@@ -109,7 +109,7 @@ async fn nothing_is_lost_or_doubled_when_the_leader_dies() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_lone_node_without_its_peers_closes_its_clients() {
+async fn node_cut_off_from_all_peers_closes_its_client_connections() {
     let mut cluster =
         Cluster::start(3, |config| config.timing.leaderless = Duration::from_millis(1500)).await;
     let (at, leader) = (cluster.follower().await, cluster.leader().await);
@@ -130,7 +130,7 @@ async fn a_lone_node_without_its_peers_closes_its_clients() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_whose_boot_is_declared_over_goes_on_under_the_next() {
+async fn running_node_declared_down_closes_its_clients_and_rejoins() {
     let cluster = Cluster::start(3, |_| {}).await;
     let at = cluster.follower().await;
     let node = cluster.node(at);
@@ -176,8 +176,8 @@ async fn a_silent_node_is_declared_down_by_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leader_that_stops_in_good_order_hands_over_and_ends_its_boot() {
-    // No step of the shutdown can end by its time limit, so each has to succeed.
+async fn graceful_leader_shutdown_transfers_leadership_and_marks_the_node_down() {
+    // Make the shutdown's time limits longer than the test's, so that each step must succeed instead of timing out.
     let mut cluster = Cluster::start(3, |config| config.timing.shutdown = 10 * harness::DEADLINE).await;
     let leader = cluster.leader().await;
     let origin = cluster.node(leader).serving().await;
@@ -264,7 +264,7 @@ async fn a_qos0_message_goes_once_to_the_given_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_qos0_message_waits_for_the_entry_before_it() {
+async fn forwarded_qos0_message_is_held_until_the_preceding_log_entry_is_applied() {
     let cluster = Cluster::start(3, |_| {}).await;
     let after = LogIndex(cluster.node(1).replica.applied().0 + 20);
     for (payload, after) in [("late", after), ("later", after), ("at once", LogIndex(0))] {
@@ -310,7 +310,7 @@ async fn a_cluster_is_formed_only_when_all_seeds_are_there_and_only_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn followers_that_restarted_vote_for_each_other() {
+async fn restarted_followers_can_elect_a_new_leader() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
     let others: Vec<usize> = (0..3).filter(|at| *at != leader).collect();
@@ -319,7 +319,7 @@ async fn followers_that_restarted_vote_for_each_other() {
         cluster.start_node(*at).await;
         cluster.node(*at).serving().await;
     }
-    // Until now they know each other's new boots only from the log.
+    // So far the followers know each other's new boot numbers only from the log, not from direct calls.
     cluster.abort(leader).await;
     let mut client = Client::connect(cluster.node(others[0]), 1, "c").await;
     client.publish(cluster.node(others[0]), "t", "m").await;
@@ -343,7 +343,7 @@ async fn a_node_whose_digest_differs_from_the_majority_stops() {
             digest,
         }));
     }
-    // The votes are counted every few entries.
+    // Append more entries, because digest votes are only evaluated every few entries.
     let mut client = Client::connect(cluster.node((at + 1) % 3), 1, "c").await;
     for n in 0..100 {
         client.publish(cluster.node((at + 1) % 3), "t", "m").await;
@@ -358,8 +358,8 @@ async fn a_node_whose_digest_differs_from_the_majority_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_cluster_has_the_newest_cluster_version_and_stops_before_an_unknown_one() {
-    // A single node: of several, the last one could not learn what is committed.
+async fn new_cluster_starts_at_the_newest_version_and_halts_on_an_unknown_upgrade() {
+    // Use a single node: with several, the last one running could not learn that the upgrade is committed once the others have stopped.
     let mut cluster = Cluster::start(1, |_| {}).await;
     // The node serves clients, so the newest cluster version is in force.
     assert_eq!(
@@ -369,7 +369,7 @@ async fn a_new_cluster_has_the_newest_cluster_version_and_stops_before_an_unknow
     let again = cluster.node(0).replica.upgrade().await.unwrap();
     assert_eq!((again.cluster_version, again.changed), (NEWEST_CLUSTER_VERSION, false));
 
-    // The leader of a later release would propose this.
+    // Propose an upgrade to an unknown version, as a leader with a later release would.
     let cluster_version = NEWEST_CLUSTER_VERSION + 1;
     cluster.node(0).replica.propose_cluster(&ClusterCommand::Upgrade(Upgrade { cluster_version }));
     let error = cluster.node(0).replica.failed().await;
@@ -379,7 +379,7 @@ async fn a_new_cluster_has_the_newest_cluster_version_and_stops_before_an_unknow
         cluster.node(0).replica.inspect(quartet_broker::Broker::cluster_version).await,
         NEWEST_CLUSTER_VERSION
     );
-    // A restart applies the log up to the same entry.
+    // After a restart, the node fails at the same entry again.
     cluster.abort(0).await;
     cluster.start_node(0).await;
     assert!(matches!(cluster.node(0).replica.failed().await, Error::Outdated { .. }));

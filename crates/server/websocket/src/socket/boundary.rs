@@ -1,4 +1,5 @@
-//! Finds the moments at which a client is between two messages. The library does not tell, and only then can its buffers be replaced.
+//! Detects when the incoming stream is between two WebSocket messages. Only then can `tungstenite`'s buffers be replaced, and it does not
+//! expose this itself.
 
 use std::io::{self, Cursor, Read, Write};
 
@@ -8,11 +9,11 @@ use tungstenite::protocol::frame::coding::OpCode;
 /// The longest header of a frame (RFC 6455 section 5.2).
 const HEADER: usize = 14;
 
-/// A stream whose incoming frames are followed.
+/// Wraps a stream, and tracks the frame boundaries in the bytes read from it.
 #[derive(Debug)]
 pub(super) struct Followed<S> {
     pub(super) stream: S,
-    /// What has come of the next header.
+    /// The bytes of the next frame header that have arrived so far.
     header: Vec<u8>,
     payload_left: u64,
     is_in_fragments: bool,
@@ -35,7 +36,7 @@ impl<S> Followed<S> {
             let had = self.header.len();
             self.header.extend(bytes.iter().take(HEADER - had));
             let mut cursor = Cursor::new(&self.header);
-            // At a wrong header the library ends the connection.
+            // Stop at an incomplete or invalid header. On an invalid one, `tungstenite` ends the connection.
             let Ok(Some((header, length))) = FrameHeader::parse(&mut cursor) else { return };
             bytes = &bytes[cursor.position() as usize - had..];
             if let OpCode::Data(_) = header.opcode {
