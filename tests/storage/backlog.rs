@@ -1,4 +1,4 @@
-//! Queues that are on disk: they survive the death of nodes, and at a limit each does what was chosen for it.
+//! Tests backlogs (the on-disk part of queues). They survive the death of nodes, and a full queue follows its `when_queue_full` policy.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ async fn cluster(nodes: usize, settings: &str) -> Result<Cluster> {
     Cluster::start_with(ClusterOptions { nodes, toml, ..ClusterOptions::default() }).await
 }
 
-/// A subscriber that has subscribed and left.
+/// Returns a subscriber with a persistent session, which has subscribed to `filter` and then disconnected.
 async fn absent(cluster: &Cluster, name: &str, filter: &str) -> Result<Subscriber> {
     let mut subscriber =
         Subscriber::new(Connect { receive_maximum: Some(20), ..Connect::kept(Version::V5, name) });
@@ -25,7 +25,7 @@ async fn absent(cluster: &Cluster, name: &str, filter: &str) -> Result<Subscribe
     Ok(subscriber)
 }
 
-/// Publishes numbered messages of 200 bytes at QoS 2, under the name of their topic.
+/// Publishes `count` numbered messages of 200 bytes at QoS 2. The payloads use the topic as the publisher's name.
 async fn publish(cluster: &Cluster, topic: &str, count: u64) -> Result<()> {
     let mut publisher = Publisher::new(Connect::clean(Version::V5, format!("of-{topic}")));
     publisher.join(cluster.address(0)).await?;
@@ -41,7 +41,7 @@ async fn queued(cluster: &Cluster, name: &str) -> Result<u64> {
 }
 
 #[test]
-fn a_backlog_is_read_once_and_in_order_while_nodes_die() -> Result<()> {
+fn queue_on_disk_is_delivered_once_and_in_order_while_nodes_are_killed() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = cluster(3, "").await?;
         let mut readers =
@@ -67,7 +67,7 @@ fn a_backlog_is_read_once_and_in_order_while_nodes_die() -> Result<()> {
 }
 
 #[test]
-fn a_forgotten_subscriber_costs_nobody_else_a_message() -> Result<()> {
+fn abandoned_queue_that_fills_the_budget_is_evicted_in_favour_of_smaller_queues() -> Result<()> {
     story(LIMIT, async {
         let cluster = cluster(1, "backlog_budget = \"200 KiB\"").await?;
         absent(&cluster, "forgotten", "#").await?;
@@ -85,7 +85,7 @@ fn a_forgotten_subscriber_costs_nobody_else_a_message() -> Result<()> {
 }
 
 #[test]
-fn a_queue_that_drops_its_oldest_has_exactly_the_newest() -> Result<()> {
+fn full_queue_with_drop_oldest_holds_exactly_the_newest_messages() -> Result<()> {
     story(LIMIT, async {
         let cluster = cluster(1, "maximum_queued_messages = 100\nwhen_queue_full = \"drop-oldest\"").await?;
         let mut reader = absent(&cluster, "reader", "t").await?;
@@ -99,7 +99,7 @@ fn a_queue_that_drops_its_oldest_has_exactly_the_newest() -> Result<()> {
 }
 
 #[test]
-fn a_queue_that_keeps_acknowledges_nothing_that_it_has_no_room_for() -> Result<()> {
+fn full_queue_with_the_keep_policy_rejects_v5_publishers_and_stalls_v311_ones() -> Result<()> {
     story(LIMIT, async {
         let cluster = cluster(1, "maximum_queued_messages = 30\nwhen_queue_full = \"keep\"").await?;
         let mut reader = absent(&cluster, "reader", "t").await?;

@@ -1,4 +1,5 @@
-//! No measurement of a disk lowers the budget. An operator can, and is told first what that would delete.
+//! Tests the backlog budget (the disk space allowed for all queued messages). Shrinking free space never lowers it. An operator can lower
+//! it, but is first told which messages that would delete.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Cluster, ClusterOptions, Connect, LIMIT, Version, story, until};
@@ -8,10 +9,10 @@ use tempfile::NamedTempFile;
 use crate::security::users::Plant;
 use crate::storage::backlog_operator::{SHORT_HEADS, backlog, leave, one_node, publish_many, run, says};
 
-/// Half of what the small disk has above its reserve.
+/// The expected budget for queued messages, in bytes: half of the smallest disk's free space above its reserve.
 const BUDGET: u64 = 50_000_000;
 
-/// Three nodes that are not started. The file has the free bytes of node-3, whose disk is the smallest.
+/// Prepares three nodes without starting them. The returned file sets the simulated free bytes of node-3, whose disk is the smallest.
 pub(crate) fn with_a_small_disk() -> Result<(Cluster, NamedTempFile)> {
     let (disk, toml) = (NamedTempFile::new()?, format!("[storage]\ndisk_reserve = \"1 MB\"\n{SHORT_HEADS}"));
     std::fs::write(&disk, "101000000")?;
@@ -38,7 +39,7 @@ pub(crate) async fn finds_its_budget(cluster: &Cluster) -> Result<()> {
     .await
 }
 
-/// The small disk fills up to just above its reserve, and no message is deleted or dropped.
+/// Simulates node-3's disk filling up to just above its reserve, and checks that no queued message is deleted or dropped.
 pub(crate) async fn fill_the_small_disk(cluster: &Cluster, disk: &NamedTempFile) -> Result<()> {
     for name in ["archive", "other"] {
         leave(cluster, &Connect::kept(Version::V5, name), name).await?;
@@ -51,7 +52,8 @@ pub(crate) async fn fill_the_small_disk(cluster: &Cluster, disk: &NamedTempFile)
     nothing_is_lost(cluster, 500).await
 }
 
-/// The budget stands, the archive is whole, and so many messages wait for the other session.
+/// Checks that the budget was not lowered, that the session `archive` still has its 2,000 messages, and that the session `other` has
+/// `others`.
 pub(crate) async fn nothing_is_lost(cluster: &Cluster, others: u64) -> Result<()> {
     let seen = backlog(cluster).await?;
     ensure!(seen["budget_bytes"].as_u64() >= Some(BUDGET), "{seen}");
@@ -61,7 +63,7 @@ pub(crate) async fn nothing_is_lost(cluster: &Cluster, others: u64) -> Result<()
 }
 
 #[test]
-fn a_disk_that_fills_up_costs_no_message() -> Result<()> {
+fn disk_filling_up_neither_lowers_the_budget_nor_deletes_queued_messages() -> Result<()> {
     story(LIMIT, async {
         let (mut cluster, disk) = with_a_small_disk()?;
         cluster.restart_all().await?;
@@ -70,7 +72,7 @@ fn a_disk_that_fills_up_costs_no_message() -> Result<()> {
 
         std::fs::write(&disk, "0")?;
         status_says(&cluster, "the others go on without it").await?;
-        // Now a majority needs it.
+        // Kill a healthy node, so that the majority depends on the node whose disk is full.
         cluster.kill(1)?;
         cluster.logs(0, &["the cluster is short of disk"]).await?;
         cluster.restart(1)?;
@@ -85,7 +87,7 @@ fn a_disk_that_fills_up_costs_no_message() -> Result<()> {
 }
 
 #[test]
-fn an_operator_is_told_what_a_lower_budget_deletes() -> Result<()> {
+fn lowering_the_budget_needs_force_and_lists_the_messages_it_would_delete() -> Result<()> {
     story(LIMIT, async {
         let cluster = one_node(SHORT_HEADS).await?;
         for name in ["archive", "other"] {
@@ -95,7 +97,8 @@ fn an_operator_is_told_what_a_lower_budget_deletes() -> Result<()> {
         ensure!(publish_many(&cluster, "archive", 2000, 1000).await? == 0);
         run(&cluster, "settings set backlog_budget=8MiB", 0).await?;
 
-        // A queue that keeps loses nothing, and a higher budget needs no consent even while it is too low.
+        // `--force` is not needed to lower the budget if the queue's policy is `keep`, which deletes nothing. Nor is it needed to raise a
+        // budget that remains too low.
         run(&cluster, "backlog limit --session archive --when-full keep", 0).await?;
         run(&cluster, "settings set backlog_budget=512KiB", 0).await?;
         run(&cluster, "backlog reset --session archive", 0).await?;
@@ -121,7 +124,7 @@ fn an_operator_is_told_what_a_lower_budget_deletes() -> Result<()> {
 }
 
 #[test]
-fn over_http_a_lower_budget_needs_force_too() -> Result<()> {
+fn lowering_the_budget_over_http_needs_force_if_it_would_delete_messages() -> Result<()> {
     story(LIMIT, async {
         let plant = Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
         leave(&plant.cluster, &Connect::kept(Version::V5, "archive"), "t").await?;

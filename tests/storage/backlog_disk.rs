@@ -1,4 +1,5 @@
-//! Backlogs on the disks of real nodes: a node that is far behind catches up, disk comes back, backups have them, damage is fixed.
+//! Tests the files that hold queued messages (backlogs) on real nodes: catching up by snapshot, reclaiming disk space, backups, and
+//! repairing damage.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -15,22 +16,22 @@ use quartet_tests::{
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// Bytes of a message: 64 of them are a MiB.
+/// The payload size in bytes. 64 messages make one MiB.
 const BYTES: usize = 16 << 10;
 
-/// The node that is reached through a [`Relay`].
+/// The index of the node that its peers reach only through the throttling [`Relay`].
 const FAR: usize = 2;
 
 const MIB: f64 = (1 << 20) as f64;
 
-/// Every queue is on disk, and little log is kept.
+/// Cluster options that store every queue on disk and keep only 1 MiB of Raft log.
 fn options(nodes: usize) -> ClusterOptions {
     let toml =
         "[settings]\nqueued_in_memory = 0\n[storage]\ncheckpoint_after = \"1 MiB\"\nlog_kept = \"1 MiB\"\n";
     ClusterOptions { nodes, toml: toml.to_owned(), ..ClusterOptions::default() }
 }
 
-/// An absent subscriber, and the publisher of its messages.
+/// An offline subscriber, and the publisher that fills its queue.
 struct Waiting {
     subscriber: Subscriber,
     publisher: Publisher,
@@ -61,7 +62,7 @@ impl Waiting {
         self.publisher.finish_down_to(0).await
     }
 
-    /// Every message comes once and in order, from this node's disk.
+    /// Reconnects the subscriber to the node at `address`, and checks that all queued messages arrive once and in order.
     async fn read(&mut self, address: SocketAddr) -> Result<()> {
         self.subscriber.join(address).await?;
         self.subscriber.drain(self.sent as usize).await?;
@@ -70,20 +71,20 @@ impl Waiting {
     }
 }
 
-/// The way to [`FAR`]. It carries about 8 MiB a second, and cuts a connection when that has carried `cut_after` bytes.
+/// A TCP proxy in front of the node [`FAR`]. It forwards about 8 MiB per second, and cuts each connection after `cut_after` bytes.
 struct Relay {
     cut_after: Arc<AtomicU64>,
 }
 
 impl Relay {
-    /// A cluster whose first node leads.
+    /// Starts three nodes with the relay in front of the node `FAR`, and makes node 0 the leader.
     async fn in_cluster() -> Result<(Cluster, Self)> {
         let mut cluster = Cluster::prepare(&options(3))?;
         let target = cluster.peer_address(FAR);
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         for node in 0..3 {
             let path = cluster.node_directory(node).join("quartet.toml");
-            // A name: a node refuses a seed with its own name and another address than its own.
+            // Refer to the relay by host name, because a node rejects a seed entry that has its own name but a different numeric address.
             let through = format!("=localhost:{}\"", listener.local_addr()?.port());
             fs::write(&path, fs::read_to_string(&path)?.replace(&format!("={target}\""), &through))?;
         }
@@ -132,7 +133,7 @@ fn files_below(directory: &Path) -> Vec<PathBuf> {
     files
 }
 
-/// The complete message files of a node, in order.
+/// Returns the sorted paths of a node's files of queued messages, without unfinished `.part` files.
 fn message_files(cluster: &Cluster, node: usize) -> Vec<PathBuf> {
     let mut files = files_below(&cluster.data_directory(node));
     files.retain(|path| path.parent().is_some_and(|parent| parent.ends_with("backlog")));
@@ -148,7 +149,7 @@ async fn has_on_disk(cluster: &Cluster, node: usize, least: f64) -> Result<()> {
     until("the backlog is in files", || async { Ok(mebibytes(&message_files(cluster, node)) >= least) }).await
 }
 
-/// Waits until the leader cannot serve a node that stopped at this entry from its log.
+/// Waits until the leader has purged its log past the index `beyond`, so that a node that stopped there needs a snapshot.
 async fn purges(cluster: &Cluster, beyond: f64) -> Result<()> {
     let (dir, next) = (cluster.data_directory(0).display().to_string(), (beyond + 10.0).to_string());
     until("the log is purged", || async {
@@ -176,7 +177,8 @@ fn a_node_catches_up_under_load_with_one_snapshot() -> Result<()> {
         waiting.add(24).await?;
         purges(&cluster, stopped_at).await?;
         cluster.restart(FAR)?;
-        // Half of what the relay carries. While the snapshot is under way, that is far more log than is kept.
+        // Publish 4 MiB per second, half of the relay's bandwidth. During the snapshot transfer this writes far more log than is normally
+        // kept.
         for _ in 0..20 {
             let pause = tokio::time::sleep(Duration::from_millis(250));
             tokio::join!(waiting.add(1), pause).0?;
@@ -188,12 +190,13 @@ fn a_node_catches_up_under_load_with_one_snapshot() -> Result<()> {
 }
 
 #[test]
-fn a_transfer_that_is_cut_again_and_again_goes_on_where_it_was() -> Result<()> {
+fn repeatedly_interrupted_snapshot_transfer_resumes_where_it_stopped() -> Result<()> {
     story(LIMIT, async {
         let (mut cluster, relay) = Relay::in_cluster().await?;
         let mut waiting = Waiting::begin(&cluster).await?;
         let stopped_at = kill_far(&mut cluster).await?;
-        // Retained messages are rows, and the backlog is files. No connection carries all of either.
+        // Fill both parts of the snapshot: database rows (retained messages) and message files (the queue). Each exceeds the 4 MiB after
+        // which the relay cuts a connection.
         for number in 0..8 {
             let retained = quartet_tests::frame::publish_with(
                 Version::V5,
@@ -221,7 +224,7 @@ fn a_transfer_that_is_cut_again_and_again_goes_on_where_it_was() -> Result<()> {
 }
 
 #[test]
-fn what_a_node_has_is_not_sent_again() -> Result<()> {
+fn snapshot_transfer_skips_messages_that_the_node_already_has_on_disk() -> Result<()> {
     story(LIMIT, async {
         let (mut cluster, _relay) = Relay::in_cluster().await?;
         let mut waiting = Waiting::begin(&cluster).await?;
@@ -241,9 +244,9 @@ fn what_a_node_has_is_not_sent_again() -> Result<()> {
 }
 
 #[test]
-fn disk_comes_back_in_an_idle_cluster() -> Result<()> {
+fn disk_space_of_delivered_messages_is_reclaimed_in_an_idle_cluster() -> Result<()> {
     story(LIMIT, async {
-        // Also with queues in memory, whose messages are rows and blobs.
+        // Run once with queues on disk, and once with queues in memory, whose messages are checkpointed as database rows and blobs.
         for in_memory in ["0", "1_000_000_000"] {
             let toml = format!(
                 "[settings]\nqueued_in_memory = {in_memory}\n[storage]\ncheckpoint_after = \"4 MiB\"\n"
@@ -251,7 +254,7 @@ fn disk_comes_back_in_an_idle_cluster() -> Result<()> {
             let cluster = Cluster::start_with(ClusterOptions { toml, ..options(1) }).await?;
             let used = || mebibytes(&files_below(&cluster.data_directory(0).join("checkpoints")));
             let (mut first, mut second) = (Waiting::begin(&cluster).await?, Waiting::begin(&cluster).await?);
-            // Every file has messages of both.
+            // Interleave the two queues, so that every file holds messages of both.
             for _ in 0..4 {
                 first.add(3).await?;
                 second.add(1).await?;
@@ -268,7 +271,7 @@ fn disk_comes_back_in_an_idle_cluster() -> Result<()> {
 }
 
 #[test]
-fn a_backup_has_the_backlog() -> Result<()> {
+fn backup_includes_queued_messages_that_are_on_disk() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start_with(options(1)).await?;
         let mut waiting = Waiting::begin(&cluster).await?;
@@ -286,7 +289,7 @@ fn a_backup_has_the_backlog() -> Result<()> {
 }
 
 #[test]
-fn damaged_and_missing_files_are_mended_from_a_peer() -> Result<()> {
+fn damaged_and_missing_message_files_are_repaired_from_a_peer() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start_with(options(3)).await?;
         let mut waiting = Waiting::begin(&cluster).await?;
@@ -294,7 +297,8 @@ fn damaged_and_missing_files_are_mended_from_a_peer() -> Result<()> {
             waiting.add(2).await?;
             has_on_disk(&cluster, 1, mebibytes - 1.0).await?;
         }
-        // Nobody reads at first: the sweep and the scrub find them. Then the reader may be the first.
+        // In the first round nobody reads, so the background checks must find the damaged and the missing file. In the second round a
+        // subscriber may hit them first.
         for is_read in [false, true] {
             cluster.kill(1)?;
             let files = message_files(&cluster, 1);
@@ -321,7 +325,7 @@ fn damaged_and_missing_files_are_mended_from_a_peer() -> Result<()> {
 }
 
 #[test]
-fn a_recovery_gives_up_only_a_damaged_block() -> Result<()> {
+fn cluster_recover_loses_only_the_messages_in_a_damaged_block() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start_with(options(1)).await?;
         let mut waiting = Waiting::begin(&cluster).await?;

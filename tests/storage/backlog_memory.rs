@@ -1,4 +1,5 @@
-//! Nodes above their memory marks: clients come back for their queues, and publishers are slowed on all nodes.
+//! Tests nodes that use more memory than `memory_mark`. Clients can still reconnect to drain their queues, and publishers are slowed on all
+//! nodes.
 
 use std::time::Duration;
 
@@ -7,11 +8,11 @@ use quartet_tests::{Client, Cluster, ClusterOptions, Connect, Event, LIMIT, Vers
 
 use crate::storage::backlog_operator::{leave, publish_many};
 
-/// Every process is far above it.
+/// A `memory_mark` so low that any node process is far above it.
 const TINY_MARK: &str = "[limits]\nmemory_mark = \"1 MiB\"\n";
 
 #[test]
-fn above_the_mark_only_a_client_that_resumes_is_let_in() -> Result<()> {
+fn node_above_its_memory_mark_admits_only_clients_that_resume_a_session() -> Result<()> {
     story(LIMIT, async {
         let mut cluster =
             Cluster::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await?;
@@ -45,7 +46,7 @@ fn above_the_mark_only_a_client_that_resumes_is_let_in() -> Result<()> {
 }
 
 #[test]
-fn one_node_far_above_its_mark_slows_the_publishers_only_while_it_is_needed() -> Result<()> {
+fn node_short_of_memory_slows_publishers_only_while_the_majority_needs_it() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         cluster.kill(2)?;
@@ -56,7 +57,7 @@ fn one_node_far_above_its_mark_slows_the_publishers_only_while_it_is_needed() ->
         cluster.logs(0, &["publishers at QoS 1 and 2 are slowed"]).await?;
         let status = cluster.command(&["status"]).await?.expect_code(1)?;
         status.says(&["publishers are slowed for lack of memory on node-3"])?;
-        // Slowed, and not refused.
+        // Publishing still works: it is slowed down, not rejected.
         publish_many(&cluster, "t", 3, 10).await?;
         cluster.restart(1)?;
         cluster.logs(0, &["no node is far above its memory mark any more"]).await.map(drop)

@@ -1,4 +1,4 @@
-//! What operators see of backlogs, and the limits that they set.
+//! Tests how operators inspect queued messages and their disk budget, and how they set limits on queues.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use crate::admin::answers::description::Description;
 
 const TOKEN: &str = "Authorization: Bearer 0f1e2d3c4b5a69788796a5b4";
 
-/// Nearly all of a queue is on disk.
+/// A setting that keeps very little of each queue in memory, so that nearly all messages go to disk.
 pub(crate) const SHORT_HEADS: &str = "[settings]\nqueued_in_memory = 64\n";
 
-/// Subscribes, and goes away.
+/// Subscribes to `filter`, disconnects, and waits until the cluster sees the session as offline.
 pub(crate) async fn leave(cluster: &Cluster, connect: &Connect, filter: &str) -> Result<()> {
     let mut client = Client::connect(cluster.address(0), connect).await?;
     client.subscribe(1, &[(filter, 1)]).await?;
@@ -60,7 +60,7 @@ pub(crate) async fn backlog(cluster: &Cluster) -> Result<Value> {
 }
 
 #[test]
-fn the_budget_rises_with_the_disk_and_an_idle_node_reports_nothing() -> Result<()> {
+fn budget_rises_with_free_disk_space_and_small_changes_add_no_log_entry() -> Result<()> {
     story(LIMIT, async {
         let room = tempfile::NamedTempFile::new()?;
         std::fs::write(room.path(), "1001000000")?;
@@ -91,7 +91,7 @@ fn the_budget_rises_with_the_disk_and_an_idle_node_reports_nothing() -> Result<(
 }
 
 #[test]
-fn the_end_of_the_room_is_seen_before_it_comes() -> Result<()> {
+fn status_and_metrics_warn_before_the_backlog_budget_runs_out() -> Result<()> {
     story(LIMIT, async {
         let cluster =
             one_node(&format!("{SHORT_HEADS}backlog_budget = \"8 MiB\"\nwhen_queue_full = \"keep\"\n"))
@@ -124,7 +124,7 @@ fn the_end_of_the_room_is_seen_before_it_comes() -> Result<()> {
         );
 
         ensure!(publish_many(&cluster, "t", 1000, 10_000).await? > 0, "nothing was refused");
-        // Smaller messages fill what is left.
+        // Use up the rest of the budget with smaller messages, until those are rejected too.
         ensure!(publish_many(&cluster, "t", 200, 100).await? > 0);
         says(
             &cluster,
@@ -139,7 +139,7 @@ fn the_end_of_the_room_is_seen_before_it_comes() -> Result<()> {
 }
 
 #[test]
-fn limits_of_one_queue_are_set_shown_kept_and_removed() -> Result<()> {
+fn per_queue_limits_can_be_set_shown_and_reset_and_survive_a_restart() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = one_node(SHORT_HEADS).await?;
         let board = Connect::kept(Version::V5, "board");
@@ -173,7 +173,7 @@ fn limits_of_one_queue_are_set_shown_kept_and_removed() -> Result<()> {
 }
 
 #[test]
-fn the_api_has_the_same_and_changes_at_once_all_count() -> Result<()> {
+fn http_api_shows_backlogs_and_applies_all_concurrent_limit_changes() -> Result<()> {
     story(LIMIT, async {
         let toml = "[http.api]\ntokens = \"tokens\"\n".to_owned();
         let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() })?;

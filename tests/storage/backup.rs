@@ -13,14 +13,14 @@ use quartet_tests::{
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Messages in flight of the publisher that makes the load.
+/// The number of messages that the background publisher keeps in flight.
 const WINDOW: usize = 20;
 
 const TOKEN: &str = "0f1e2d3c4b5a69788796a5b4";
 
 const RULES: &str = "default allow\ndeny everyone publish secret/#\n";
 
-/// `quartet backup …`.
+/// Runs `quartet backup` with the arguments `words`.
 async fn backup(words: &[&str]) -> Result<Finished> {
     quartet(["backup"].iter().chain(words)).await
 }
@@ -75,7 +75,8 @@ impl Stopped {
             drop(publisher.detach());
             publishers.push(publisher);
         }
-        // to-0 has read nothing, to-1 a PUBLISH; to-2 has answered it; to-3 has read the PUBREL and not answered it.
+        // Stop each subscriber at a different step: before reading anything, after reading PUBLISH, after sending PUBREC, and after reading
+        // PUBREL.
         for (step, subscriber) in subscribers.iter_mut().enumerate() {
             if step > 0 {
                 let id = subscriber.read().await?;
@@ -89,7 +90,7 @@ impl Stopped {
         Ok(Self { topic, publishers, subscribers })
     }
 
-    /// Continues in the other cluster from each of these steps.
+    /// Reconnects all clients to the restored `cluster`, completes their handshakes, and checks that each message arrives exactly once.
     async fn finish(mut self, cluster: &Cluster) -> Result<()> {
         for (node, publisher) in self.publishers.iter_mut().enumerate() {
             publisher.join(cluster.address(node)).await?;
@@ -113,7 +114,7 @@ impl Stopped {
     }
 }
 
-/// State from operators: a retained message, a setting, an ACL.
+/// Adds state that the backup must preserve: a retained message, an ACL and a setting.
 async fn furnish(cluster: &Cluster) -> Result<()> {
     let mut keeper = Publisher::new(Connect::clean(Version::V5, unique("keeper")));
     keeper.join(cluster.address(0)).await?;
@@ -127,7 +128,7 @@ async fn furnish(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The same as the command line shows it.
+/// Returns the command-line listings of the retained messages, the ACL and the settings, for comparing two clusters.
 async fn furniture(cluster: &Cluster) -> Result<Vec<String>> {
     let mut seen = Vec::new();
     for words in [&["retained", "list", "kept/#"][..], &["acl", "show"], &["settings"]] {
@@ -136,7 +137,7 @@ async fn furniture(cluster: &Cluster) -> Result<Vec<String>> {
     Ok(seen)
 }
 
-/// GET of a backup: bytes, until the node closes.
+/// Downloads a backup from the HTTP API of `node` into the file `to`.
 async fn over_http(cluster: &Cluster, node: usize, to: &Path) -> Result<()> {
     let mut socket = TcpStream::connect(cluster.http_address(node)).await?;
     let request = format!("GET /api/v1/backup HTTP/1.0\r\nAuthorization: Bearer {TOKEN}\r\n\r\n");
@@ -150,9 +151,9 @@ async fn over_http(cluster: &Cluster, node: usize, to: &Path) -> Result<()> {
 }
 
 #[test]
-fn a_backup_becomes_a_cluster_beside_the_first() -> Result<()> {
+fn backup_taken_under_load_restores_to_a_second_cluster_with_its_open_handshakes() -> Result<()> {
     story(LIMIT, async {
-        // Queues must hold everything that a quiet machine publishes while `away` is absent.
+        // Raise the queue limits, so that the offline subscriber misses nothing however fast this machine publishes.
         let toml = "[settings]\nmaximum_queued_messages = 10000000\nmaximum_queued_bytes = \"4 GiB\"\n";
         let first =
             Cluster::start_with(ClusterOptions { toml: toml.to_owned(), ..ClusterOptions::default() });
@@ -181,7 +182,7 @@ fn a_backup_becomes_a_cluster_beside_the_first() -> Result<()> {
         load.acknowledged(load.count() + 200).await?;
         let shown = backup(&["show", &at, "--json"]).await?.expect_code(0)?.json()?;
         ensure!(shown == made.json()?, "{shown} is shown, made was {made:?}");
-        // from-0 and from-1 have not released their messages.
+        // The backup must contain the open handshakes. The publishers `from-0` and `from-1` have not sent their PUBREL.
         ensure!(shown["unreleased"].as_u64() >= Some(2) && shown["inflight"].as_u64() >= Some(4), "{shown}");
         ensure!(shown["access_rules"] == 1 && shown["retained_messages"] == 1, "{shown}");
 
@@ -221,7 +222,7 @@ fn a_backup_becomes_a_cluster_beside_the_first() -> Result<()> {
         let (given, restored) = (furniture(&first).await?, furniture(&second).await?);
         ensure!(given == restored, "{given:#?} became {restored:#?}");
 
-        // It is an ordinary cluster: it can be backed up, and survives the loss of the node that began it.
+        // The restored cluster is an ordinary one: it can be backed up, and it survives the loss of the node on which it was restored.
         let again = second.directory().join("again.backup").display().to_string();
         second.run(0, &["backup", "create", &again]).await?.expect_code(0)?;
         second.kill(1)?;
@@ -248,7 +249,7 @@ fn a_backup_becomes_a_cluster_beside_the_first() -> Result<()> {
 }
 
 #[test]
-fn a_backup_that_is_not_whole_is_refused() -> Result<()> {
+fn truncated_or_corrupted_backup_is_rejected() -> Result<()> {
     story(LIMIT, async {
         let options = ClusterOptions {
             nodes: 1,
@@ -290,16 +291,16 @@ fn a_backup_that_is_not_whole_is_refused() -> Result<()> {
             backup(&["show", &at]).await?.expect_code(1)?.says(&[words])?;
             restore(&at, &target, 0).await?.expect_code(1)?.says(&[words])?;
         }
-        // Nothing of them is left, so the complete backup still finds an empty directory.
+        // The failed restores left nothing behind, so the intact backup can be restored into the same directory.
         restore(&file.display().to_string(), &target, 0).await?.expect_code(0)?;
         Ok(())
     })
 }
 
-/// Times for a number of sessions; `QUARTET_LONG=1` takes a hundred thousand.
+/// Backs up and restores 1,000 sessions (100,000 with `QUARTET_LONG=1`), and prints how long that takes.
 #[test]
 fn many_sessions_are_backed_up_and_restored() -> Result<()> {
-    /// Clients that connect at the same time.
+    /// The number of clients that connect concurrently.
     const AT_ONCE: u64 = 50;
     story(4 * LIMIT, async {
         let sessions = size(1_000, 100_000);
@@ -346,7 +347,7 @@ fn many_sessions_are_backed_up_and_restored() -> Result<()> {
 }
 
 #[test]
-fn a_backup_counts_when_it_is_stored() -> Result<()> {
+fn backup_metrics_count_only_backups_that_were_written_successfully() -> Result<()> {
     story(LIMIT, async {
         let toml = "[http.api]\ntokens = \"tokens\"\n".to_owned();
         let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() })?;

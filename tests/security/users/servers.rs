@@ -1,4 +1,4 @@
-//! Other servers that know users: tokens of a real OpenID Connect server, and the HTTP check over TLS.
+//! Tests external identity providers: JWTs from a real OpenID Connect server, and an HTTP login service over TLS.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ use super::{NOT_AUTHORIZED, WRONG_PASSWORD, has_registry, is_thrown_out, login};
 use crate::clients::browser::modules;
 use crate::security::credentials::{answer, answer_or_close};
 
-/// `identity_server.cjs`, at the address of a cluster.
+/// A running `identity_server.cjs` (OpenID Connect server and HTTP login service), which listens on the test cluster's IP address.
 struct IdentityServer {
     process: Child,
     lines: Lines<BufReader<ChildStdout>>,
@@ -56,7 +56,7 @@ impl IdentityServer {
 }
 
 #[test]
-fn tokens_count_through_a_rotation_and_an_outage() -> Result<()> {
+fn oidc_logins_keep_working_through_key_rotation_and_an_issuer_outage() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, ..ClusterOptions::default() })?;
         let mut issuer = IdentityServer::start(&cluster).await?;
@@ -74,7 +74,7 @@ fn tokens_count_through_a_rotation_and_an_outage() -> Result<()> {
             "its user is not the token's subject"
         );
 
-        // The first token with a new key makes the node ask.
+        // The first token that is signed with an unknown key makes the node fetch the issuer's keys again.
         issuer.tell("keys second first").await?;
         let second = issuer.tell("token").await?;
         ensure!((answer(address, &with(&second)).await?, answer(address, &with(&first)).await?) == (0, 0));
@@ -104,7 +104,8 @@ fn tokens_count_through_a_rotation_and_an_outage() -> Result<()> {
         is_thrown_out(client).await?;
         ensure!(answer(address, &with(&fourth)).await? == NOT_AUTHORIZED);
 
-        // The unknown key makes the node ask, and then no key is left.
+        // The issuer withdraws all its keys. The first token's unknown key makes the node fetch them again, after which no token is
+        // accepted.
         issuer.tell("withdraw").await?;
         for token in [&first, &fourth] {
             ensure!(answer_or_close(address, &with(token)).await?.is_none());
@@ -114,7 +115,7 @@ fn tokens_count_through_a_rotation_and_an_outage() -> Result<()> {
 }
 
 #[test]
-fn the_http_check_trusts_only_its_authority() -> Result<()> {
+fn http_login_service_is_used_only_if_its_certificate_is_from_a_trusted_ca() -> Result<()> {
     story(LIMIT, async {
         for is_trusted in [true, false] {
             let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, ..ClusterOptions::default() })?;

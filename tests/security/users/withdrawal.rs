@@ -1,7 +1,8 @@
 //! Users are disabled and enabled at random while they connect and publish through all nodes, under kills and partitions.
 //!
-//! Each user has an *epoch*. It is odd from the answer to "disable" until before "enable" is asked for. A message carries the epoch of the
-//! moment before it is written. No message with an odd one may be acknowledged or delivered, and no CONNECT may succeed within one.
+//! The test keeps a counter per user, its *epoch*, which is odd while the user is certainly disabled: from the reply to `disable` until
+//! just before `enable` is sent. Each message carries the epoch at which it was sent. No message with an odd epoch may be acknowledged or
+//! delivered, and no CONNECT may succeed within one.
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;
@@ -21,11 +22,11 @@ use super::login;
 
 const USERS: usize = 3;
 
-/// Between two messages of a client, and between two of its attempts to connect.
+/// The pause between two messages of a client (`PACE`), and between two attempts to connect (`RETRY`).
 const PACE: Duration = Duration::from_millis(5);
 const RETRY: Duration = Duration::from_millis(30);
 
-/// A change without an answer may still be made for so long.
+/// How long an `enable` command that got no reply may still take effect.
 const UNDECIDED: Duration = Duration::from_secs(30);
 
 struct User {
@@ -34,16 +35,16 @@ struct User {
     epoch: Cell<u64>,
 }
 
-/// What all tasks share. They run on one thread.
+/// The state shared by the test's concurrent futures. They run on one thread, so `Cell` is enough.
 struct Run {
     local: LocalCluster,
     users: Vec<User>,
     /// The node that is dead or cut off.
     victim: Cell<Option<usize>>,
     withdrawals: Cell<u64>,
-    /// CONNECTs and messages that were written in an odd epoch.
+    /// The number of CONNECTs and messages that were sent while their user was disabled.
     late: Cell<u64>,
-    /// Delivered messages by QoS.
+    /// The number of delivered messages, indexed by QoS.
     delivered: RefCell<[u64; 3]>,
 }
 
@@ -89,7 +90,8 @@ fn nothing_is_accepted_after_the_answer() -> Result<()> {
 }
 
 impl Run {
-    /// Kills a node or cuts it off, in turn, each for some withdrawals.
+    /// Injects `count` faults, alternately partitioning and killing a random node. Each fault lasts until users have been disabled several
+    /// more times.
     async fn faults(&self, count: u64) -> Result<()> {
         let wires = self.local.wires().context("they can be cut")?;
         for round in 0..count {
@@ -141,7 +143,7 @@ impl Run {
         }
     }
 
-    /// Returns whether the command has succeeded.
+    /// Runs `quartet user VERB` for this user on a random healthy node. Returns whether the command succeeded.
     async fn ask(&self, verb: &str, user: &User) -> Result<bool> {
         let first = rand::random_range(0..3);
         let node = if self.victim.get() == Some(first) { (first + 1) % 3 } else { first };
@@ -172,7 +174,8 @@ impl Run {
         }
     }
 
-    /// It writes until its socket is closed, whatever it is told.
+    /// Publishes until the socket is closed, ignoring rejections. Fails if a message sent while the user was disabled is acknowledged as
+    /// successful.
     async fn publish(&self, user: &User, mut client: Client) -> Result<()> {
         let mut epochs = Vec::new();
         for (id, qos) in (1..=u16::MAX).zip([0, 1, 2].into_iter().cycle()) {

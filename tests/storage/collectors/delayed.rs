@@ -1,4 +1,4 @@
-//! Delayed messages: their time, their keys, and the operator.
+//! Tests delayed messages (`$delayed/…`): when they are published, how a key replaces one, and how operators list and cancel them.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use super::{messages, one_node, publish, subscribed};
 use crate::security::users::Plant;
 
 #[test]
-fn they_come_once_and_not_early_though_all_nodes_die() -> Result<()> {
+fn delayed_messages_arrive_once_and_not_early_after_all_nodes_are_killed() -> Result<()> {
     story(LIMIT, async {
         let mut plant = Plant::start().await?;
         drop(subscribed(&plant, 0, "lamp", "lamps/#", 2).await?);
@@ -37,7 +37,7 @@ fn they_come_once_and_not_early_though_all_nodes_die() -> Result<()> {
 }
 
 #[test]
-fn they_are_listed_replaced_and_cancelled() -> Result<()> {
+fn delayed_messages_can_be_listed_replaced_by_key_and_cancelled() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         let mut lamp = subscribed(&plant, 0, "lamp", "lamps/#", 1).await?;
@@ -61,7 +61,7 @@ fn they_are_listed_replaced_and_cancelled() -> Result<()> {
                 == 1
         );
 
-        // At QoS 0, and over HTTP.
+        // Delayed publishing also works at QoS 0 (here replacing the message with the key `off`) and over HTTP.
         lamp.send(&frame::packet(0x30, &[&frame::field("$delayed/1:off/lamps/7")[..], b"\0second"].concat()))
             .await?;
         ensure!(lamp.take().await?.payload == b"second");

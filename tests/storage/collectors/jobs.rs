@@ -1,4 +1,4 @@
-//! What an operator does with jobs that have failed or are stalled.
+//! Tests the operator commands for work-queue jobs that have failed or are stalled.
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{Connect, LIMIT, Version, frame, story, until};
@@ -8,7 +8,7 @@ use super::{messages, one_node, property, publish, subscribed};
 use crate::security::users::Plant;
 
 #[test]
-fn failed_jobs_outlive_a_restart_and_are_listed_repeated_and_deleted() -> Result<()> {
+fn failed_jobs_survive_a_restart_and_can_be_listed_retried_and_purged() -> Result<()> {
     story(LIMIT, async {
         let mut plant = Plant::start().await?;
         plant
@@ -22,7 +22,7 @@ fn failed_jobs_outlive_a_restart_and_are_listed_repeated_and_deleted() -> Result
         }
         plant.cluster.metric_becomes(0, "quartet_work_queue_failed_jobs{work_queue=\"jobs\"}", 300).await?;
         plant.tries("status").await?.says(&["quartet queue jobs jobs --failed"])?;
-        // A backup makes a checkpoint, so that the restart reads the failed jobs from rows.
+        // A backup forces a checkpoint, so that the restart loads the failed jobs from the stored state and not from the log.
         plant
             .run(&format!("backup create {}", plant.cluster.node_directory(0).join("backup").display()))
             .await?;
@@ -74,7 +74,7 @@ fn failed_jobs_outlive_a_restart_and_are_listed_repeated_and_deleted() -> Result
 }
 
 #[test]
-fn a_key_of_an_absent_worker_is_named_and_given_to_another() -> Result<()> {
+fn job_stalled_at_an_offline_worker_is_reported_and_can_be_retried_on_another() -> Result<()> {
     story(2 * LIMIT, async {
         let plant = one_node().await?;
         plant.run("queue add jobs --filter jobs/# --key topic.2").await?;
@@ -90,7 +90,7 @@ fn a_key_of_an_absent_worker_is_named_and_given_to_another() -> Result<()> {
         plant.cluster.metric_becomes(0, stalled, 1).await?;
         let words = ["\"order-17\"", "absent worker \"old\"", &retry];
         plant.tries("queue show jobs").await?.says(&words)?;
-        // The status gives a worker half a minute to return.
+        // `quartet status` reports the stalled job only after the worker has been offline for 30 s.
         until("the status names it", || async { Ok(plant.tries("status").await?.says(&words).is_ok()) })
             .await?;
         plant.run(&retry).await?;

@@ -1,4 +1,5 @@
-//! Streams, work queues and delayed messages. Their rules are in `crates/core/broker/scripts`, and `chaos.rs` has them under faults.
+//! End-to-end tests of streams, work queues and delayed messages. Their detailed rules are tested in `crates/core/broker/scripts`, and
+//! `load/chaos.rs` tests them under faults.
 
 mod delayed;
 mod jobs;
@@ -16,7 +17,7 @@ async fn one_node() -> Result<Plant> {
     Plant::start_with(ClusterOptions { nodes: 1, ..ClusterOptions::default() }).await
 }
 
-/// A client of MQTT 5.0 whose subscription is granted.
+/// Connects an MQTT 5.0 client and subscribes it to `filter`. Fails unless `qos` is granted.
 async fn subscribed(plant: &Plant, node: usize, client_id: &str, filter: &str, qos: u8) -> Result<Client> {
     let mut client = plant.connect(node, &Connect::kept(Version::V5, client_id)).await?;
     let codes = client.subscribe(1, &[(filter, qos)]).await?;
@@ -24,7 +25,7 @@ async fn subscribed(plant: &Plant, node: usize, client_id: &str, filter: &str, q
     Ok(client)
 }
 
-/// Publishes topics with their payloads at QoS 2.
+/// Publishes each (topic, payload) at QoS 2 through node 0, and waits for all acknowledgements.
 pub(crate) async fn publish(
     plant: &Plant,
     messages: impl IntoIterator<Item = (String, String)>,

@@ -1,4 +1,4 @@
-//! Work queues: attempts, long lines and limits.
+//! Tests work queues: retries and dead letters, many jobs waiting under one key, and queue limits.
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{Connect, LIMIT, Version, frame, story, until};
@@ -47,7 +47,7 @@ fn a_job_is_tried_again_across_a_failover_and_ends_as_a_dead_letter() -> Result<
 }
 
 #[test]
-fn a_stuck_key_with_a_long_line_holds_up_no_other_and_outlives_a_restart() -> Result<()> {
+fn many_jobs_waiting_under_a_stuck_key_block_no_other_key_and_survive_a_restart() -> Result<()> {
     story(LIMIT, async {
         let mut plant = one_node().await?;
         plant.run("settings set queued_in_memory=1000").await?;
