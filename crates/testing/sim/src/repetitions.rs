@@ -1,8 +1,9 @@
-//! Whether the core can tell a repetition from a new message, when clients publish again after PUBREL.
+//! Tests whether the broker core can tell a new QoS 2 message from a *repetition*: a PUBLISH that a faulty client sends again after it has
+//! sent PUBREL.
 //!
-//! One client has a session in the real core, and its connection is lost at any moment. All messages are equal. There are many
-//! [kinds](ClientKind) of clients, right and wrong, that choose identifiers in different ways. No new message may be taken for a repetition
-//! and lost. The recognised repetitions of wrong clients are counted.
+//! One client has a session in the real core, and loses its connection at arbitrary moments. All messages have the same content. There are
+//! many [kinds](ClientKind) of clients, conforming and faulty, that choose packet identifiers in different ways. The core must never drop a
+//! new message as a repetition. The repetitions that it recognises are counted.
 //!
 //! - [`walk()`] takes random steps.
 //! - [`search()`] takes all steps, within bounds.
@@ -24,9 +25,9 @@ use quartet_broker::{Broker, ClusterCommand, Effects, Settings, Upgrade};
 use crate::log::fresh_broker;
 
 impl ClientKind {
-    /// Whether the product's rule must lose none of its messages. The packets of the others can be the same as those of a repetition:
-    /// they take the identifier that was freed last or a random one of a few, or they store identifiers for messages that they send only
-    /// after a new start, and then count from anywhere. No library is known to do so.
+    /// Whether the broker's duplicate detection must never lose a message of this kind of client. For the other kinds, a new message can
+    /// look exactly like a retransmission. They reuse the identifier freed last, or pick a random one of a few, or store identifiers for
+    /// messages that they send only after a restart and then count from a random value. No client library is known to do so.
     #[must_use]
     pub fn is_safe(&self) -> bool {
         match self.choice {
@@ -39,7 +40,7 @@ impl ClientKind {
     }
 }
 
-/// Every kind of client.
+/// Enumerates the client kinds to test: all combinations of the fields of `ClientKind`.
 pub fn kinds() -> impl Iterator<Item = ClientKind> {
     let resends = [
         Resends::PubRel,
@@ -70,18 +71,20 @@ pub fn kinds() -> impl Iterator<Item = ClientKind> {
     })
 }
 
-/// When a PUBLISH under an identifier in doubt counts as a repetition. The three after the first lose messages.
+/// The rule that decides whether a PUBLISH under a recently released packet identifier is a duplicate. `WithoutDup`, `OfClusterVersion3`
+/// and `InDoubt` can lose new messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RepetitionRule {
-    /// The rule of the product.
+    /// The broker's real rule, with default settings.
     Real,
-    /// The product's rule with the setting `recognise_repetitions_without_dup`.
+    /// The broker's real rule, with the setting `recognise_repetitions_without_dup`.
     WithoutDup,
-    /// The rule of 0.3.0.
+    /// The rule of release 0.3.0 (cluster version 3).
     OfClusterVersion3,
-    /// However the client chooses identifiers.
+    /// A planted bug: a PUBLISH is taken for a duplicate without checking that the client assigns its identifiers in sequence.
     InDoubt,
-    /// The client counts as knowing that an identifier is free as soon as it is free. The other guards cover that in all walks.
+    /// A planted bug: the broker assumes without proof that the client has read a PUBCOMP. In all random walks, the other safeguards
+    /// prevent a loss.
     WithoutOrder,
 }
 
@@ -90,13 +93,13 @@ impl RepetitionRule {
     pub const ALL: [Self; 5] =
         [Self::Real, Self::WithoutDup, Self::OfClusterVersion3, Self::InDoubt, Self::WithoutOrder];
 
-    /// Whether this build has the rule.
+    /// Whether this build can use the rule. `InDoubt` and `WithoutOrder` need the feature `mutants`.
     #[must_use]
     pub fn is_possible(self) -> bool {
         cfg!(feature = "mutants") || self < Self::InDoubt
     }
 
-    /// A core with this rule.
+    /// Creates a broker that uses this rule to detect duplicates.
     fn broker(self) -> Broker {
         if self == Self::OfClusterVersion3 {
             let mut broker = Broker::new(1, Settings::default());

@@ -4,7 +4,8 @@
 //!   old connection   … DISCONNECT, closed ── read ─► proposed ─► applied here ──┐
 //!   new connection   CONNECT ── which connection owns the session? ── waits ────┴─► proposed
 //! ```
-//! The members do the waiting. The loop around it is a copy of the node's `connecting.rs`.
+//! The real `Member` state machine implements the wait for the old connection. The loop that drives it here mirrors the node's
+//! `connecting.rs`.
 
 use quartet_broker::{ConnectionId, NodeId};
 use quartet_replica_core::{Input, PeerAnswer, Ticket};
@@ -15,8 +16,8 @@ use crate::socket::{ClientPacket, SocketId};
 use crate::wire::client_id;
 
 impl Cluster {
-    /// A client sends DISCONNECT and connects again before a node has read that. A client that has sent packets behind CONNECT and has no
-    /// CONNACK yet does not connect again here.
+    /// Lets a client send DISCONNECT, and reconnect before its node has read that packet. A client that is still waiting for CONNACK only
+    /// disconnects.
     pub(crate) fn client_returns(&mut self, index: usize) {
         let client = &mut self.clients[index];
         let Some(id) = client.socket else { return };
@@ -30,7 +31,7 @@ impl Cluster {
         socket.down.clear();
         (socket.client_open, socket.end_arrived) = (false, true);
         let node = socket.node;
-        // The node may be down, or the log may have ended its boot or this connection.
+        // The DISCONNECT is certain to take effect only if the node is running and this connection still owns the session.
         let process = self.nodes[index_of(node)].running();
         let connection = process.and_then(|process| Some(process.connection_id(socket.serial?)));
         let owner = self.log.tip().inspect().owner_of(&client_id(index));
@@ -53,8 +54,8 @@ impl Cluster {
         }
     }
 
-    /// Continues with the CONNECT that a node holds, if any: waits for the connection that owns the session, then proposes. Returns whether
-    /// it got further.
+    /// Advances the CONNECT that is held back on this socket, if any: first waits for the last commands of the session's old connection,
+    /// then proposes it. Returns whether it made progress.
     pub(crate) fn continue_connect(&mut self, id: SocketId) -> Result<bool, Finding> {
         let found = self.sockets.get(id).and_then(|socket| Some((index_of(socket.node), socket.serial?)));
         let ticket = Ticket(self.next_number());
@@ -86,7 +87,8 @@ impl Cluster {
         }
     }
 
-    /// Returns false if the window is full before the end, or while commands wait for their turn.
+    /// Reads all remaining packets of a connection. Returns false if that is unfinished, because the node has too many unapplied commands,
+    /// or the connection's commands are still delayed in the outbox.
     fn read_to_end(&mut self, at: usize, serial: u64) -> Result<bool, Finding> {
         if let Some(socket) =
             self.nodes[at].running().and_then(|process| Some(process.connections.get(&serial)?.socket))
@@ -99,7 +101,8 @@ impl Cluster {
         }))
     }
 
-    /// Reads the connections that peers wait for. Returns the waits that are done with that.
+    /// Reads the remaining packets of the connections that other nodes want to take over. Returns the tickets of the requests whose
+    /// connection is fully read.
     pub(crate) fn read_for_peers(&mut self, at: usize) -> Result<Vec<Ticket>, Finding> {
         let mut done = Vec::new();
         for (ticket, serial) in
@@ -113,7 +116,7 @@ impl Cluster {
         Ok(done)
     }
 
-    /// A node asks the node of a connection for its last commands.
+    /// Sends the request of node `at` to the node of `connection`, to propose that connection's remaining commands before a takeover.
     pub(crate) fn ask_peer(&mut self, at: usize, ticket: Ticket, connection: ConnectionId) {
         let there = Ticket(self.next_number());
         if let Some(peer) = &mut self.nodes[index_of(connection.node)].process {
@@ -124,7 +127,7 @@ impl Cluster {
         }
     }
 
-    /// A wait of a CONNECT or of a peer is over.
+    /// Ends the takeover wait with this ticket: answers the node that asked for it, or lets the local CONNECT continue.
     pub(crate) fn end_wait(&mut self, at: usize, ticket: Ticket, is_complete: bool) {
         let Some(process) = &mut self.nodes[at].process else { return };
         if let Some((caller, ticket)) = process.callers.remove(&ticket) {
@@ -142,7 +145,7 @@ impl Cluster {
         }
     }
 
-    /// Packets that clients sent to this node may be lost.
+    /// Stops expecting that the DISCONNECTs sent to `node` discard their wills, because the node may have lost those packets.
     pub(crate) fn forget_disconnects(&mut self, node: NodeId) {
         self.history.discarded_wills.retain(|_, of| *of != node);
     }

@@ -1,4 +1,4 @@
-//! What the ACL denies between the log and a socket, as a node's task decides it.
+//! Applies the ACL to outgoing messages, as the connection task of a real node does.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use crate::node::NodeProcess;
 use crate::wire::client_id;
 
 impl NodeProcess {
-    /// Passes a packet through the gate out, and checks that no denied message gets through.
+    /// Runs the broker's outbound ACL check on a packet for `client`, and verifies that no denied message gets through.
     pub(crate) fn let_out(
         &self,
         client: usize,

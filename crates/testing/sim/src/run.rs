@@ -1,4 +1,4 @@
-//! One run of a seed.
+//! Runs the simulation for one seed, and reports the outcome.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -13,11 +13,11 @@ use crate::raft::{LATER_TERM_ASSERTION, RaftTally};
 /// The parameters of a run.
 #[derive(Clone, Copy, Debug)]
 pub struct SimulationRun {
-    /// The seed decides everything.
+    /// The seed from which all options and random choices of the run are derived.
     pub seed: u64,
-    /// Steps of the first phase.
+    /// The number of steps in the first phase, during which faults are injected.
     pub steps: u64,
-    /// A planted bug.
+    /// The bug to plant on purpose, if any, to test the checkers.
     pub planted: Option<PlantedBug>,
     /// Whether to keep the lines of the trace, which is slow.
     pub trace: bool,
@@ -28,7 +28,7 @@ pub struct SimulationRun {
 pub struct RunOutcome {
     /// The hash of the whole trace: equal for equal seeds.
     pub trace_hash: u64,
-    /// Entries of the log.
+    /// The number of committed log entries.
     pub entries: u64,
     /// Messages that were published.
     pub messages: usize,
@@ -36,13 +36,13 @@ pub struct RunOutcome {
     pub deliveries: usize,
     /// The core's counters.
     pub counters: EventCounters,
-    /// Boots of all nodes.
+    /// The sum of the nodes' boot counters, which rise with each start or restart.
     pub boots: u64,
-    /// Events of Raft.
+    /// The counters of Raft events. They are all 0 if the run did not use openraft.
     pub raft: RaftTally,
     /// The first violation, if there is one.
     pub finding: Option<Finding>,
-    /// [`LATER_TERM_ASSERTION`] has ended the run early. That is no violation.
+    /// Whether openraft's mistaken debug assertion, [`LATER_TERM_ASSERTION`], has ended the run early. That is not a violation.
     pub is_cut_short: bool,
     /// The options that the seed drew, as text.
     pub options: String,
@@ -63,7 +63,7 @@ impl SimulationRun {
         Self { planted: Some(planted), ..self }
     }
 
-    /// Runs both phases and checks the result.
+    /// Runs the fault phase and the healing phase, and checks the result.
     #[must_use]
     pub fn run(self) -> RunOutcome {
         let mut cluster = match Cluster::new(self.seed, self.planted, self.trace) {
@@ -101,7 +101,7 @@ impl SimulationRun {
     /// The command that repeats this run with its trace.
     #[must_use]
     pub fn replay(self) -> String {
-        // The same build: a debug assertion fails only in one that has it.
+        // Suggest the same kind of build as this one, because a failed debug assertion reproduces only with assertions on.
         let program = match (cfg!(feature = "mutants"), cfg!(debug_assertions)) {
             (true, _) => "scripts/test-simulation.sh",
             (false, true) => "cargo run --profile edit --bin quartet-sim",
@@ -112,7 +112,7 @@ impl SimulationRun {
     }
 }
 
-/// Default steps of the first phase: enough for some dozen messages and a dozen reconnects.
+/// The default number of steps in the fault phase. It is enough for a few dozen messages and a dozen reconnects.
 pub const DEFAULT_STEPS: u64 = 3000;
 
 fn whole(cluster: &mut Cluster, steps: u64) -> Result<(), Finding> {
@@ -125,7 +125,7 @@ fn whole(cluster: &mut Cluster, steps: u64) -> Result<(), Finding> {
     }
     match healed {
         Ok(()) => checkers::judge(cluster),
-        // A message that came twice or out of order says more than that something hangs.
+        // If the run hangs, first look for a duplicated or reordered message, because that is the more informative finding.
         Err(finding) => checkers::judge_unfinished(cluster).and(Err(finding)),
     }
 }

@@ -1,6 +1,6 @@
 //! The only source of random numbers: xoshiro256++, seeded through SplitMix64 (public algorithms of Blackman and Vigna).
 //!
-//! It is written here so that no update of a dependency changes the meaning of a seed.
+//! The generator is implemented here, so that no update of a dependency changes the meaning of a seed.
 
 /// A deterministic stream of random numbers.
 #[derive(Clone, Debug)]
@@ -9,14 +9,14 @@ pub(crate) struct Random {
 }
 
 impl Random {
-    /// The stream of this seed.
+    /// Creates a generator from a seed.
     pub(crate) fn new(seed: u64) -> Self {
         let mut mixed = seed;
         let state = core::array::from_fn(|_| split_mix(&mut mixed));
         Self { state }
     }
 
-    /// The next 64 bits.
+    /// Returns the next 64 random bits.
     pub(crate) fn next(&mut self) -> u64 {
         let [a, b, c, d] = self.state;
         let result = a.wrapping_add(d).rotate_left(23).wrapping_add(a);
@@ -32,7 +32,7 @@ impl Random {
         (wide >> 64) as usize
     }
 
-    /// A number between both ends, which are included.
+    /// Returns a random number in `low..=high`.
     pub(crate) fn between(&mut self, low: usize, high: usize) -> usize {
         low + self.below(high - low + 1)
     }
@@ -42,7 +42,7 @@ impl Random {
         self.below(100) < percent
     }
 
-    /// One of the items; `None` for an empty slice.
+    /// Returns a random item of the slice, or `None` if it is empty.
     pub(crate) fn pick<'a, T>(&mut self, from: &'a [T]) -> Option<&'a T> {
         let at = self.below(from.len());
         from.get(at)
@@ -63,13 +63,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_seed_means_the_same_numbers_for_ever() {
+    fn generator_matches_the_published_xoshiro256_algorithm() {
         let mut random = Random::new(1);
         let first: Vec<u64> = (0..3).map(|_| random.next()).collect();
         assert_eq!(first, reference(1, 3), "the published algorithm gives these");
     }
 
-    /// xoshiro256++ 1.0 as published, to compare the short form above with.
+    /// Returns the first `count` numbers of xoshiro256++ 1.0, written as published, to compare with `Random::next`.
     fn reference(seed: u64, count: usize) -> Vec<u64> {
         let mut mixed = seed;
         let mut s: [u64; 4] = core::array::from_fn(|_| split_mix(&mut mixed));
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn below_stays_below() {
+    fn below_returns_less_than_its_bound_and_zero_for_bound_zero() {
         let mut random = Random::new(7);
         assert!((0..1000).all(|_| random.below(3) < 3));
         assert_eq!(random.below(0), 0);

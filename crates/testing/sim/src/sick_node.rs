@@ -1,16 +1,18 @@
-//! A further phase of some runs: one node of a healed cluster is half alive, and all clients connect again (invariant 31).
+//! An extra phase of some runs, after the cluster has healed: one node becomes *sick* (it runs, but its disk or one direction of its
+//! network fails), and all clients reconnect (invariant 31).
 //!
-//! It needs the ideal log, since the simulated network of Raft does not carry a transfer of the lead.
+//! This phase runs only with the ideal log, without openraft, because the simulated Raft network does not support leadership transfer.
 
 use std::time::Duration;
 
 use crate::cluster::{Cluster, index_of};
 use crate::finding::Finding;
 
-/// Rounds in the time `leaderless`, which is 5 s in the product.
+/// The number of simulation rounds in one `leaderless` timeout, which is 5 s in a real node.
 const ROUNDS: u64 = 50;
 
-/// Every client is served within twice that time, and the wait for the last commands of its old connection.
+/// The number of rounds within which every client must be served: twice the `leaderless` timeout. The wait for the last commands of the
+/// client's old connection comes on top.
 const BOUND: u64 = 2 * ROUNDS;
 
 /// What is wrong with a node.
@@ -22,7 +24,7 @@ pub(crate) enum Ailment {
     DiskIsFull,
 }
 
-/// The node that is half alive.
+/// A node that still runs, but has a disk or network failure.
 #[derive(Clone, Copy, Debug, Hash)]
 pub(crate) struct SickNode {
     at: usize,
@@ -35,7 +37,7 @@ impl Cluster {
         self.sick.is_some_and(|sick| (sick.at, sick.ailment) == (at, ailment))
     }
 
-    /// How long the calls of one node have not reached another.
+    /// For how long the calls from node `from` to node `to` have been failing. `None` if they succeed.
     pub(crate) fn unanswered(&self, from: usize, to: usize) -> Option<Duration> {
         let fail =
             from != to && (self.has(from, Ailment::CannotCall) || self.has(to, Ailment::CannotBeCalled));
@@ -47,7 +49,7 @@ impl Cluster {
             [Ailment::CannotCall, Ailment::CannotBeCalled, Ailment::DiskHangs, Ailment::DiskIsFull];
         let round_time = self.options.member.leaderless.as_millis() as u64 / ROUNDS;
         let rounds = BOUND + self.options.member.last_commands.as_millis() as u64 / round_time;
-        // The nodes forget the delays of the first phase.
+        // First run without faults for a while, so that the nodes forget the delays that they measured in the fault phase.
         self.pass_rounds(ROUNDS, 250)?;
         let sick = SickNode {
             at: self.random.below(self.nodes.len()),
@@ -65,7 +67,8 @@ impl Cluster {
                 format!("client {client} waits beside {sick:?}"),
             ));
         }
-        // Of a leader that cannot call, and a follower that cannot be called, the ideal log asks nothing.
+        // A leader that cannot call out, or a follower that cannot be called, stays ready, because the ideal log needs no calls from leader
+        // to follower.
         let leads = self.ideal_leader.1.map(index_of) == Some(sick.at);
         let may_stay = sick.ailment == if leads { Ailment::CannotCall } else { Ailment::CannotBeCalled };
         let ready = self.ready_nodes();

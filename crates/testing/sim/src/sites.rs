@@ -1,7 +1,8 @@
-//! Sites with crashes, partitions and an operator who makes mistakes (invariant 34).
+//! Simulates a cluster that spans several sites, with crashes, partitions and an operator who makes mistakes (invariant 34).
 //!
-//! The nodes run the product's state and its protocol of sites, and the operator reads the product's status. An ideal log stands in for
-//! Raft. Each answer, proposal and swap of a disk is a step of its own, so it may come late, and a crash may come before it.
+//! The nodes run the real broker state and site protocol, and the operator follows the real status output. Raft is replaced by an ideal log
+//! that commits at once. Each reply, proposal and replacement of a node's data is a separate step, so it can be delayed, or be prevented by
+//! a crash.
 
 mod log;
 mod node;
@@ -20,7 +21,7 @@ use node::Machine;
 
 const STEPS: u32 = 300;
 
-/// The site of each node. `west` and `north` are standby sites, and `office` has a witness.
+/// The cluster layouts to test, each as the list of its nodes' sites. `west` and `north` are standby sites, and `office` has a witness.
 const LAYOUTS: [&[&str]; 5] = [
     &["east", "west"],
     &["east", "east", "east", "west"],
@@ -29,48 +30,48 @@ const LAYOUTS: [&[&str]; 5] = [
     &["east", "east", "east", "west", "north"],
 ];
 
-/// Rounds of all nodes in which they finish whatever they can do by themselves.
+/// The maximum number of rounds that the nodes get to finish all work that needs no operator.
 const ROUNDS: u32 = 40;
 
-/// Looks at the status after which the cluster has to be healthy.
+/// How often the operator may read the status and follow its advice before the cluster must be healthy.
 const ADVICES: u32 = 12;
 
 type Checked = Result<(), String>;
 
-/// What a run has reached.
+/// Counters that show which situations a run has covered.
 #[derive(Clone, Copy, Debug)]
 pub struct SitesTally {
-    /// Promotions and recoveries.
+    /// The number of clusters that were created by promoting a site or by recovering from one node's data.
     pub forks: usize,
-    /// Those that have yielded.
+    /// The number of promoted clusters that stepped down again, because the older cluster was still running.
     pub yields: usize,
-    /// Messages in saved files.
+    /// The number of messages that rejoining nodes saved to files, because the surviving cluster lacked their log entries.
     pub saved: usize,
 }
 
 struct World {
     random: Random,
     mutants: Mutants,
-    /// In milliseconds.
+    /// The virtual time, in milliseconds.
     now: u64,
     machines: Vec<Machine>,
-    /// By their ids.
+    /// All clusters that have existed in this run. The index is the cluster's id.
     clusters: Vec<Cluster>,
-    /// Each message with its cluster and its entry.
+    /// Each acknowledged message, with the id of the cluster and the log index at which it was committed.
     acknowledged: Vec<(usize, u64, Message)>,
-    /// The lines of all saved files, by their payloads.
+    /// The messages that rejoining nodes have saved to files, by payload.
     saved: BTreeMap<bytes::Bytes, Message>,
-    /// The entries of which `rejoin` has warned.
+    /// The ranges of log entries, each with its cluster's id, that a rejoining node could not save and has warned about.
     gaps: Vec<(usize, RangeInclusive<u64>)>,
     /// The clusters that have lost a voter to a command of the operator.
     weakened: BTreeSet<usize>,
     trace: Vec<String>,
 }
 
-/// Runs one seed.
+/// Runs the simulation of sites for one seed, optionally with a planted bug.
 ///
 /// # Errors
-/// The check that has failed, and what has led to that.
+/// A check has failed. The error names it, followed by the trace of the run.
 pub fn run(seed: u64, planted: Option<Mutant>) -> Result<SitesTally, String> {
     let mut world = World::new(seed, planted);
     (0..STEPS)
@@ -159,7 +160,7 @@ impl World {
         }
     }
 
-    /// Lets all nodes run, under a supervisor, until nothing happens any more.
+    /// Runs all nodes until nothing changes any more. Stopped nodes are restarted, as a supervisor would do.
     fn settle(&mut self) -> Checked {
         let mut quiet = 0;
         for _ in 0..ROUNDS {
@@ -179,7 +180,7 @@ impl World {
         Ok(())
     }
 
-    /// Ends all faults, and checks what is left.
+    /// Ends all faults, and checks that following the status advice leads to one healthy cluster without silent message loss.
     fn heal(&mut self) -> Checked {
         self.all().for_each(|at| self.move_to(at, 0));
         self.trace.push("all is healed".to_owned());
@@ -202,7 +203,7 @@ impl World {
         self.check_messages(last)
     }
 
-    /// The cluster that has to be left in the end.
+    /// The id of the cluster that must survive: the one with the highest claim and rank among those that have not stepped down.
     fn strongest(&self) -> usize {
         let standings = self.clusters.iter().map(|cluster| cluster.last().lineage.standing).enumerate();
         standings

@@ -1,4 +1,4 @@
-//! One server: its disk, which stays, and its Raft, which ends with the process.
+//! A simulated Raft server: a disk that survives crashes, and an openraft instance that ends with the process.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -24,11 +24,11 @@ use crate::seed::Random;
 
 const RUNS: &str = "Raft starts from its disk and never fails";
 
-/// A server.
+/// A simulated Raft server, with its disk and its openraft instance.
 pub(crate) struct RaftServer {
     pub(crate) id: NodeId,
     storage: Storage,
-    /// `None` after a crash.
+    /// The openraft instance and the executor of its tasks. `None` while the process is not running.
     process: Option<(Raft, Executor)>,
     /// The server's term, and the leader that it knows.
     pub(crate) leader: (u64, Option<NodeId>),
@@ -39,7 +39,7 @@ pub(crate) struct RaftServer {
 }
 
 impl RaftServer {
-    /// A formatted server that is not started.
+    /// Creates a server whose disk holds the initial `state`. It does not run until `start` is called.
     pub(crate) fn new(id: NodeId, state: StateImage, planted: Option<StandInBug>) -> Self {
         let machine = Machine {
             disk: ServerDisk::new(state),
@@ -61,7 +61,7 @@ impl RaftServer {
         self.storage.lock()
     }
 
-    /// The process dies. With `power`, the disk loses what was not synced. Returns the number of lost rows.
+    /// Kills the server's process. With `power` (a power failure), unsynced writes may be lost. Returns the number of lost writes.
     pub(super) fn crash(&mut self, power: bool, random: &mut Random) -> usize {
         (self.process, self.leader.1) = (None, None);
         let mut machine = self.machine();
@@ -69,7 +69,7 @@ impl RaftServer {
         machine.disk.log.crash(power, random) + machine.disk.state.crash(power, random)
     }
 
-    /// The process starts from its disk, and stores its next boot.
+    /// Increments the boot counter on disk, and starts openraft from the disk's contents.
     pub(crate) fn start(&mut self, config: &Arc<Config>, seed: u64) -> Result<(), Finding> {
         let boot = self.machine().disk.log.written().boot;
         self.machine().disk.log.write(LogRow::Boot(Boot(boot.0 + 1))).sync(usize::MAX);
@@ -94,7 +94,7 @@ impl RaftServer {
         Ok(())
     }
 
-    /// Starts a task that uses its Raft, unless the process is down.
+    /// Spawns a task with a handle to the server's openraft instance. Does nothing if the process is down.
     pub(crate) fn spawn<F: Future<Output = ()> + Send + 'static>(&mut self, task: impl FnOnce(Raft) -> F) {
         if let Some((raft, executor)) = &mut self.process {
             executor.spawn(task(raft.clone()));
@@ -106,7 +106,7 @@ impl RaftServer {
         self.spawn(|raft| (envelope.arrive)(raft, own));
     }
 
-    /// Proposes an entry. With a term, the news will have the result.
+    /// Proposes an entry to Raft. If `term` is given, the result is later reported in `ServerNews::proposed`.
     pub(crate) fn propose(&mut self, proposal: Proposal, term: Option<u64>) {
         let own = self.storage.clone();
         self.spawn(async move |raft| {
@@ -118,7 +118,7 @@ impl RaftServer {
         });
     }
 
-    /// Lets time pass, and runs the server's tasks until each waits.
+    /// Advances the server's clock by `passed`, and runs its tasks until none is ready.
     pub(super) fn run(&mut self, passed: Duration) -> Result<(), Finding> {
         let Some((raft, executor)) = &mut self.process else { return Ok(()) };
         executor.run(passed);
@@ -129,7 +129,7 @@ impl RaftServer {
         metrics.running_state.clone().map_err(|fatal| Finding::new(RUNS, format!("{:?}: {fatal}", self.id)))
     }
 
-    /// Whether this boot counter is synced. It is written if it is not.
+    /// Writes the boot counter `boot` to disk, unless it is written already. Returns whether that write is synced yet.
     pub(crate) fn has_boot(&self, boot: Boot) -> bool {
         let log = &mut self.machine().disk.log;
         if log.written().boot < boot {
@@ -138,7 +138,7 @@ impl RaftServer {
         log.synced().boot >= boot
     }
 
-    /// An fsync of one file, with all rows that waited when it began or fewer. Returns false if none waits.
+    /// Syncs either the state file, or some or all pending writes of the log file, chosen at random. Returns false if no write is pending.
     pub(crate) fn sync(&mut self, random: &mut Random) -> bool {
         let mut machine = self.storage.lock();
         let (log, all) = (machine.disk.log.pending(), machine.disk.pending());
@@ -152,7 +152,7 @@ impl RaftServer {
         all > 0
     }
 
-    /// Writes a checkpoint in one piece.
+    /// Writes a checkpoint in one atomic write, or in two with the planted bug `CheckpointNotAtomic`.
     pub(crate) fn write_checkpoint(&self, position: &Position, mut change: CheckpointChange) {
         let mut machine = self.machine();
         if machine.planted == Some(StandInBug::CheckpointNotAtomic) {

@@ -1,6 +1,6 @@
-//! openraft's log and state machine over a simulated disk. They wait for a sync where the product's do.
+//! openraft's log storage and state machine, on a simulated disk. They wait for a sync at the same points as the real implementations.
 //!
-//! The state machine only notes what is committed. The node applies it later, at its own pace.
+//! The state machine only records which entries are committed. The simulated node applies them later, at its own pace.
 
 use std::fmt::Debug;
 use std::io;
@@ -19,25 +19,25 @@ use crate::raft::disk::{LogRow, Position, ServerDisk, StateImage, StateRow};
 use crate::raft::{Envelope, SimulatedTypes};
 use crate::snapshot::Snapshot;
 
-/// A checkpoint as openraft passes it.
+/// openraft's snapshot type, with a simulated checkpoint as its data.
 pub(super) type RaftSnapshot = SnapshotOf<SimulatedTypes, Snapshot>;
 
-/// What the tasks of a server have done since the simulation last looked.
+/// The events that a server's tasks have produced since the simulation last collected them.
 #[derive(Default)]
 pub(crate) struct ServerNews {
     pub(crate) committed: Vec<EntryOf<SimulatedTypes>>,
     pub(crate) installed: Option<StateImage>,
-    /// Proposals that are committed, or else their terms.
+    /// The outcome of each finished proposal: the committed entry, or `Err` with the term of a proposal that failed.
     pub(crate) proposed: Vec<Result<AwaitedEntry, u64>>,
     pub(super) sent: Vec<Envelope>,
     pub(super) truncated: u64,
 }
 
-/// What the simulation shares with the tasks of a server.
+/// The state that the simulation shares with a server's tasks: the disk and the pending events.
 pub(crate) struct Machine {
     pub(crate) disk: ServerDisk,
     pub(crate) news: ServerNews,
-    /// A snapshot is written and not synced.
+    /// Whether a snapshot install is in progress: the snapshot is written, but not synced yet.
     pub(crate) is_installing: bool,
     pub(super) planted: Option<StandInBug>,
 }
@@ -172,7 +172,7 @@ impl RaftStateMachine<SimulatedTypes> for Storage {
 impl RaftSnapshotBuilder<SimulatedTypes> for Storage {
     type SnapshotData = Snapshot;
 
-    /// The node has written it, and it is synced.
+    /// Returns the newest synced checkpoint. There is nothing to build, because the simulated node writes checkpoints itself.
     async fn build_snapshot(&mut self) -> io::Result<RaftSnapshot> {
         Ok(self.checkpoint())
     }

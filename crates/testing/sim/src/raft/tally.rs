@@ -1,9 +1,9 @@
-//! Counts of what happened. They show that a run met enough faults.
+//! Counters of Raft events and faults. Tests use them to confirm that the simulation injects enough faults.
 
-/// The counts of one run over Raft, or of several.
+/// Counters of Raft events, for one simulation run or summed over several.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RaftTally {
-    /// Runs over Raft.
+    /// The number of runs that used openraft.
     pub runs: u64,
     /// Elections that a server won.
     pub elections: u64,
@@ -11,15 +11,15 @@ pub struct RaftTally {
     pub truncated: u64,
     /// Power failures while writes waited for their sync.
     pub power_losses: u64,
-    /// Writes that were lost then.
+    /// The number of unsynced writes that were lost in power failures.
     pub unsynced_gone: u64,
     /// Checkpoints written.
     pub checkpoints: u64,
-    /// Purges of logs.
+    /// How often a server purged its log.
     pub purges: u64,
     /// Snapshots installed.
     pub installs: u64,
-    /// Installs that a crash interrupted.
+    /// The number of snapshot installs that a crash interrupted.
     pub installs_torn: u64,
     /// Committed changes of membership.
     pub changes: u64,
@@ -30,7 +30,7 @@ pub struct RaftTally {
 }
 
 impl RaftTally {
-    /// Adds other counts.
+    /// Adds each counter of `other` to this tally.
     pub fn add(&mut self, other: &Self) {
         self.runs += other.runs;
         self.elections += other.elections;

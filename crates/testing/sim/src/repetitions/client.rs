@@ -10,19 +10,20 @@
 pub enum IdentifierChoice {
     /// The next identifier above the client's last, up to 65,535.
     CountsUp,
-    /// Counts up from a random first identifier, as MQTT.js. Here it is below 60, so that the counts of two starts meet.
+    /// Counts up from a random first identifier, like MQTT.js. The random offset is below 60 here, so that the identifiers before and after
+    /// a restart overlap.
     CountsFromAnywhere,
-    /// Counts up, but starts again at 1 after three times its window and one.
+    /// Counts up, and wraps around to 1 after the identifier `3 * window + 1`.
     CountsAFew,
-    /// Counts up, but starts again at 1 after its window.
+    /// Counts up, and wraps around to 1 after the identifier that equals the client's window size.
     GoesRound,
-    /// The lowest free one.
+    /// The lowest free identifier.
     Lowest,
-    /// From a short list, the one that has been free for the longest time.
+    /// The identifier that has been free the longest, from a small pool.
     FreedFirst,
-    /// From a short list, the one that was freed last.
+    /// The identifier that was freed most recently, from a small pool.
     FreedLast,
-    /// A random free one of a few.
+    /// A random free identifier from a small range.
     ByChance,
 }
 
@@ -31,18 +32,18 @@ pub enum IdentifierChoice {
 pub enum Resends {
     /// PUBLISH with DUP, and PUBREL for a released message, as the standard asks.
     PubRel,
-    /// Like `PubRel`, but never with DUP: MQTT.js.
+    /// Like `PubRel`, but the DUP flag is never set. MQTT.js behaves this way.
     PubRelWithoutDup,
-    /// After some reconnects PUBLISH without DUP for a released message: paho for Python.
+    /// After some reconnects, wrongly sends PUBLISH without DUP where PUBREL is required. Paho for Python behaves this way.
     SometimesPublish,
-    /// PUBLISH with DUP for all.
+    /// Sends PUBLISH with DUP for every unfinished message, even where PUBREL is required.
     Publish,
     /// Like `Publish`, but in any order, and with new messages in between: `paho.mqtt.golang`.
     PublishInAnyOrder,
 }
 
 impl Resends {
-    /// Whether the client never publishes a released message again.
+    /// Whether the client follows the MQTT rule never to resend a PUBLISH after its PUBREL.
     #[must_use]
     pub fn is_right(self) -> bool {
         matches!(self, Self::PubRel | Self::PubRelWithoutDup)
@@ -56,31 +57,31 @@ pub enum Restarts {
     Never,
     /// The client remembers its open messages, but not its last identifier.
     KeepsMessages,
-    /// The client remembers nothing, but exits only when all is complete, with DISCONNECT or without.
+    /// The client remembers nothing, but exits only when all its handshakes are complete, with or without DISCONNECT.
     WhenDone,
-    /// Nothing. The broker still holds identifiers of the old program.
+    /// The client remembers nothing, so the broker may still hold packet identifiers from before the restart.
     ForgetsAll,
 }
 
-/// A kind of client.
+/// The behaviour of a simulated MQTT client library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClientKind {
     /// How the client chooses identifiers.
     pub choice: IdentifierChoice,
-    /// What the client sends again.
+    /// Which packets the client resends after a reconnect.
     pub resends: Resends,
-    /// What the client remembers.
+    /// Whether the client's program restarts, and what it then remembers.
     pub restarts: Restarts,
-    /// Most handshakes that the client has open.
+    /// The maximum number of handshakes that the client has open at once.
     pub window: u16,
-    /// The client chooses an identifier some time before it sends the packet. Acknowledgements do not wait for that.
+    /// Whether the client sends a packet only some time after choosing its identifier. Its acknowledgements may overtake such a packet.
     pub hesitates: bool,
 }
 
-/// The use of an identifier.
+/// What the client uses a packet identifier for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum IdentifierUse {
-    /// This message at QoS 2.
+    /// The QoS 2 message with this sequence number.
     ExactlyOnce(u16),
     /// A message at QoS 1.
     AtLeastOnce,
@@ -93,7 +94,7 @@ pub(super) enum IdentifierUse {
 /// A packet to the broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum PublisherPacket {
-    /// PUBLISH or SUBSCRIBE.
+    /// A PUBLISH without DUP, or a SUBSCRIBE, with its packet identifier.
     Begin(u16, IdentifierUse),
     /// PUBLISH with DUP.
     Again(u16, IdentifierUse),
@@ -104,7 +105,7 @@ pub(super) enum PublisherPacket {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum AnswerPacket {
     PubRec(u16),
-    /// PUBCOMP, PUBACK or SUBACK.
+    /// The packet that ends the handshake of this identifier: PUBCOMP, PUBACK or SUBACK.
     End(u16),
 }
 
@@ -122,15 +123,15 @@ struct OpenHandshake {
     step: HandshakeStep,
 }
 
-/// The client.
+/// A simulated publisher, with its packet identifiers and open handshakes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PublishingClient {
     pub(super) kind: ClientKind,
     /// The identifier that the client chose last.
     last: u16,
-    /// The free identifiers of a client with a list, the next one at the end.
+    /// The pool of free identifiers for `FreedFirst` and `FreedLast`. The last element is used next.
     free: Vec<u16>,
-    /// In the order in which they were chosen.
+    /// The open handshakes, in the order in which their identifiers were chosen.
     open: Vec<OpenHandshake>,
     /// The number of the client's QoS 2 messages so far.
     pub(super) made: u16,
@@ -179,7 +180,7 @@ impl PublishingClient {
         self.open.iter().all(|open| open.packet_id != packet_id)
     }
 
-    /// Chooses a free identifier. `draw` is the random number.
+    /// Chooses a free packet identifier. `draw` is a random number, used by `IdentifierChoice::ByChance`.
     fn choose(&mut self, draw: usize) -> Option<u16> {
         let highest = self.highest();
         match self.kind.choice {
@@ -238,7 +239,7 @@ impl PublishingClient {
         }
     }
 
-    /// The client's program starts again. `draw` is the random number.
+    /// Restarts the client's program. `draw` is a random number, which picks the first identifier for `CountsFromAnywhere`.
     pub(super) fn restart(&mut self, draw: usize) {
         if self.kind.restarts != Restarts::KeepsMessages {
             self.open.clear();
@@ -246,7 +247,8 @@ impl PublishingClient {
         self.count_anew(draw);
     }
 
-    /// The packets at the beginning of a connection. With `wrongly`, a client that is sometimes wrong is so now.
+    /// Returns the packets that the client resends on a new connection. With `wrongly`, a `Resends::SometimesPublish` client sends PUBLISH
+    /// instead of PUBREL this time.
     pub(super) fn connect(&mut self, wrongly: bool) -> Vec<PublisherPacket> {
         let given_up =
             |open: &OpenHandshake| open.of == IdentifierUse::Subscribe && open.step == HandshakeStep::Sent;
@@ -273,7 +275,7 @@ impl PublishingClient {
         packets
     }
 
-    /// Reads a packet and returns the answer.
+    /// Handles a packet from the broker. Returns PUBREL in reply to a PUBREC, and `None` otherwise.
     pub(super) fn receive(&mut self, packet: AnswerPacket) -> Option<PublisherPacket> {
         match packet {
             AnswerPacket::PubRec(packet_id) => {

@@ -20,7 +20,7 @@ use crate::repetitions::client::{
 };
 use crate::wire::identifier;
 
-/// The serial of the subscriber's connection, which is never lost.
+/// The serial number of the subscriber's connection, which stays open for the whole test.
 const WATCHER: u64 = 1;
 
 /// Counts of the client's QoS 2 messages.
@@ -32,18 +32,18 @@ pub struct RepetitionTally {
     pub messages: u64,
     /// Messages that were published again after PUBREL.
     pub repeated: u64,
-    /// Repetitions that were recognised.
+    /// The number of messages resent after PUBREL that the broker recognised and dropped as duplicates.
     pub recognised: u64,
-    /// New messages that were taken for repetitions and lost.
+    /// The number of new messages that the broker wrongly dropped as duplicates.
     pub lost: u64,
-    /// New messages under an identifier that an earlier start of the program had left held.
+    /// The number of new messages whose packet identifier the broker still held from before the client's restart.
     pub met_held: u64,
-    /// The number of new messages that were taken for a held message and lost.
+    /// The number of new messages that were lost because the broker still held their packet identifier for an older message.
     pub hidden: u64,
 }
 
 impl RepetitionTally {
-    /// Adds other counts.
+    /// Adds each counter of `other` to this tally.
     pub fn add(&mut self, other: Self) {
         let Self { cuts, messages, repeated, recognised, lost, met_held, hidden } = other;
         self.met_held += met_held;
@@ -56,16 +56,16 @@ impl RepetitionTally {
     }
 }
 
-/// How a connection ends, and the next one begins.
+/// The choices for one lost connection and the reconnect that follows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct Cut {
-    /// The program starts again, if it is of that kind.
+    /// Whether the client's program restarts, if its `Restarts` kind allows that.
     pub(super) restarts: bool,
-    /// The client sends DISCONNECT before the cut.
+    /// Whether a restarting client sends DISCONNECT first.
     pub(super) disconnects: bool,
-    /// A client that is sometimes wrong is so now.
+    /// Whether a `Resends::SometimesPublish` client sends PUBLISH instead of PUBREL on this reconnect.
     pub(super) wrongly: bool,
-    /// The random number for the client's first identifier.
+    /// A random number that picks the client's first packet identifier after a restart.
     pub(super) draw: usize,
 }
 
@@ -78,11 +78,11 @@ pub(super) struct PublisherAndBroker {
     session: SessionSlot,
     up: VecDeque<PublisherPacket>,
     down: VecDeque<AnswerPacket>,
-    /// The message of each identifier that the broker holds.
+    /// The packet identifiers for which the broker awaits PUBREL, each with the number of its message.
     held: BTreeMap<u16, u16>,
-    /// Messages that were published.
+    /// The numbers of the messages whose PUBLISH the broker has read at least once.
     published: BTreeSet<u16>,
-    /// Whether the broker has read a new packet on this connection, behind all that were sent again.
+    /// Whether the broker has read a new packet on this connection, after all retransmissions.
     pub(super) has_fresh: bool,
     pub(super) tally: RepetitionTally,
 }
@@ -105,7 +105,7 @@ impl PublisherAndBroker {
         };
         pair.apply(ClusterCommand::NodeUp(NodeUp { origin: connection(WATCHER).origin() }));
         pair.open("watcher");
-        // At QoS 0 it leaves nothing in the state.
+        // The watcher subscribes at QoS 0, so that its deliveries leave nothing in the broker's state.
         pair.apply(subscribe_to_all((WATCHER, pair.session), QoS::AtMostOnce));
         pair.serial += 1;
         pair.open("publisher");
@@ -116,7 +116,7 @@ impl PublisherAndBroker {
         apply_alone(Arc::make_mut(&mut self.broker), command)
     }
 
-    /// Connects under the present serial.
+    /// Connects `client_id` with the current connection serial, and remembers its session.
     fn open(&mut self, client_id: &str) {
         let effects = self.apply(connect(self.serial, client_id, &self.broker));
         for effect in effects {
@@ -126,7 +126,7 @@ impl PublisherAndBroker {
         }
     }
 
-    /// The client begins a handshake, if it may.
+    /// Lets the client begin a handshake, if it has a free packet identifier.
     pub(super) fn begin(&mut self, of: IdentifierUse, draw: usize) {
         let packet = self.client.begin(of, draw);
         self.up.extend(packet);
@@ -139,7 +139,7 @@ impl PublisherAndBroker {
         packet.is_some()
     }
 
-    /// The connection ends with all packets on it, and the next one begins.
+    /// Drops the connection, with all packets in transit, and reconnects the client.
     pub(super) fn cut(&mut self, how: Cut) {
         self.up.clear();
         self.down.clear();
@@ -165,7 +165,7 @@ impl PublisherAndBroker {
         self.tally.cuts += 1;
     }
 
-    /// All handshakes end.
+    /// Delivers packets in both directions until none is left, which should complete all handshakes.
     pub(super) fn finish(&mut self) {
         while self.send() || self.read() || self.receive() {}
     }
@@ -175,7 +175,8 @@ impl PublisherAndBroker {
         !self.up.iter().any(|packet| matches!(packet, PublisherPacket::Again(..)))
     }
 
-    /// Lets a PUBLISH go first, if the client sends in any order and is not through with those that it sends again.
+    /// Moves a random pending packet, other than PUBREL, to the front. This applies only to a `PublishInAnyOrder` client whose
+    /// retransmissions are not all read yet.
     pub(super) fn overtake(&mut self, draw: usize) {
         if self.client.kind.resends == Resends::PublishInAnyOrder && !self.has_resumed() {
             let at = draw % self.up.len();
@@ -247,7 +248,8 @@ impl PublisherAndBroker {
         *if held.is_some() { &mut tally.hidden } else { &mut tally.lost } += u64::from(!is_published);
     }
 
-    /// An error under any rule: a message of a right client comes twice, or an invariant of the core is broken.
+    /// Describes an error that no duplicate detection rule may cause: a conforming client's message is duplicated, or an invariant of the
+    /// core is broken. `None` if there is none.
     pub(super) fn fault(&self) -> Option<String> {
         if self.tally.repeated > 0 && self.client.kind.resends.is_right() {
             return Some("a message of a right client comes twice".to_owned());

@@ -1,4 +1,4 @@
-//! All steps, within bounds.
+//! An exhaustive search, within bounds, for a case in which the broker drops a new QoS 2 message as a duplicate.
 
 use core::time::Duration;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,23 +10,23 @@ use crate::repetitions::RepetitionRule;
 use crate::repetitions::client::{ClientKind, IdentifierUse, Resends};
 use crate::repetitions::pair::{Cut, PublisherAndBroker};
 
-/// How much may happen.
+/// Limits on what the client does along any one path of the search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct SearchBounds {
     /// The number of messages that the client publishes.
     pub messages: u16,
-    /// Lost connections.
+    /// The maximum number of lost connections.
     pub cuts: u64,
-    /// SUBSCRIBEs, which use identifiers too.
+    /// The maximum number of SUBSCRIBE packets, which also use up packet identifiers.
     pub subscribes: u16,
 }
 
-/// The size of a search that found nothing.
+/// Statistics about a search that found no violation.
 #[derive(Clone, Copy, Debug)]
 pub struct Searched {
-    /// Different states.
+    /// The number of distinct states visited.
     pub states: usize,
-    /// Steps that recognised a repetition.
+    /// The number of transitions in which the broker recognised a duplicate.
     pub recognised: u64,
     /// The time that the search took.
     pub elapsed: Duration,
@@ -58,7 +58,7 @@ struct Walks {
 /// Visits every state that these clients can reach within the bounds.
 ///
 /// # Errors
-/// The shortest way to a broken property.
+/// A property is violated. The error names it, and lists the shortest sequence of steps that leads there.
 pub fn search(
     kinds: Vec<ClientKind>,
     bounds: SearchBounds,

@@ -1,11 +1,11 @@
-//! Random steps: a session of some dozen messages.
+//! A random walk that tests QoS 2 duplicate detection: one client session of a few dozen messages, with lost connections.
 
 use crate::repetitions::RepetitionRule;
 use crate::repetitions::client::{ClientKind, IdentifierChoice, IdentifierUse, Restarts};
 use crate::repetitions::pair::{Cut, PublisherAndBroker, RepetitionTally};
 use crate::seed::Random;
 
-/// Steps of one session.
+/// The number of random steps in one client session.
 const STEPS: u64 = 400;
 
 /// Steps between two checks of the core's invariants.
@@ -17,17 +17,18 @@ const CUTS: usize = 3;
 /// When connections are lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cuts {
-    /// At any step.
+    /// The connection may be lost at any step.
     AnyTime,
-    /// Cuts never come among the first messages of the session, and only when the client has sent its open messages again, and a new one.
+    /// The connection is lost only under steady load: not during the session's first messages, and only after the client has resent its
+    /// open messages and sent a new one.
     UnderSteadyLoad,
 }
 
 /// Runs one client's session and returns its counts.
 ///
 /// # Errors
-/// Something that is wrong under any rule: a message of a right client comes twice, a client waits for ever, or an invariant of the core
-/// is broken.
+/// An error occurred that no duplicate detection rule may cause: a conforming client's message is duplicated, a client waits for ever, or
+/// an invariant of the core is broken.
 pub fn walk(
     kind: ClientKind,
     seed: u64,

@@ -1,4 +1,5 @@
-//! The ideal log of each cluster, and what its leader does. An entry is committed at once, if a majority of each set of voters answers.
+//! The log and the leader of each cluster in the simulation of sites. In place of Raft, an entry is committed at once if a majority of each
+//! voter set is reachable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -18,24 +19,24 @@ use super::{Checked, World, require};
 use crate::direct::{apply_alone, connect, connection, message, subscribe_to_all};
 use crate::log::fresh_broker;
 
-/// The state after an entry.
+/// The replicated state and the membership of a cluster after one log entry.
 #[derive(Clone)]
 pub(super) struct State {
     pub(super) broker: Broker,
     pub(super) lineage: Lineage,
     pub(super) members: Members,
     pub(super) voters: Vec<BTreeSet<u64>>,
-    /// What the one subscriber gets, by payload.
+    /// The messages queued for the simulation's only subscriber: each payload with its message id.
     pub(super) queued: BTreeMap<Bytes, Option<MessageId>>,
-    /// The messages of this entry.
+    /// The messages published by the log entry that produced this state.
     pub(super) published: Vec<Message>,
 }
 
 pub(super) struct Cluster {
-    /// By index. The first one is the state at the fork.
+    /// The state after each entry, by log index. The first is the state from which this cluster was created.
     pub(super) log: BTreeMap<u64, Rc<State>>,
     pub(super) leader: Option<usize>,
-    /// Since when that process has led and served.
+    /// The virtual time since which the current leader has been serving, in milliseconds. `None` if it does not serve yet.
     pub(super) serves_since: Option<u64>,
     pub(super) founded: u64,
 }
@@ -53,7 +54,7 @@ impl State {
         self.broker.highest_boot(NodeId(node)).is_none() && !self.has_vote(node)
     }
 
-    /// Adds a member under a new id, in place of any that has its name.
+    /// Adds a member under a new node id. An existing member with the same name is removed.
     pub(super) fn add(&mut self, member: MemberRecord) {
         let highest =
             self.broker.boots().map(|(origin, _)| origin.node.0).chain(self.members.keys().copied()).max();
@@ -77,7 +78,7 @@ impl State {
     }
 }
 
-/// A member is named after the number of its machine.
+/// Returns the index of a member's machine. The member's name is that index.
 pub(super) fn machine_of(member: &MemberRecord) -> usize {
     member.name.parse().unwrap_or_default()
 }
@@ -133,7 +134,7 @@ impl Cluster {
 }
 
 impl World {
-    /// The machine of a member, if it runs on that member's disk and can be reached.
+    /// The index of the machine that runs member `node` of `cluster`. `None` if there is none that machine `from` can reach.
     fn answering(&self, from: usize, cluster: usize, node: u64) -> Option<usize> {
         self.all().find(|at| {
             self.reaches(from, *at)
@@ -147,7 +148,7 @@ impl World {
         })
     }
 
-    /// The leader that this node hears.
+    /// The leader of the cluster of machine `at`, if `at` is a member and reaches it, and the leader reaches a majority.
     pub(super) fn leader_of(&self, at: usize) -> Option<usize> {
         let Disk { cluster, id, .. } = self.machines[at].disk?;
         let state = self.clusters[cluster].last();
@@ -158,7 +159,7 @@ impl World {
         })
     }
 
-    /// Makes an entry through this node. Returns whether it is committed.
+    /// Proposes `change` as a log entry from machine `at`. Returns whether the entry was committed.
     pub(super) fn commit(&mut self, at: usize, change: impl FnOnce(&mut State)) -> bool {
         let Some((leader, cluster)) = self.leader_of(at).zip(self.cluster_of(at)) else { return false };
         let (mut state, index) =
@@ -178,7 +179,7 @@ impl World {
         true
     }
 
-    /// The node catches up, is elected, or does the next duty of a leader.
+    /// Runs one Raft step on machine `at`: it catches up, becomes the leader, or as leader advances a membership change.
     pub(super) fn replicate(&mut self, at: usize) {
         let Some(Disk { cluster, id, reached, .. }) = self.machines[at].disk else { return };
         let (state, end) = (Rc::clone(self.clusters[cluster].last()), self.clusters[cluster].end());
@@ -239,7 +240,7 @@ impl World {
         }
     }
 
-    /// Formats the members that wait with an empty disk. One whose id was used gets a new one first.
+    /// Initialises the empty disks of reachable members. A member whose node id was used before gets a new id first.
     fn welcome(&mut self, leader: usize, cluster: usize, state: &State) {
         for (node, member) in &state.members {
             let at = machine_of(member);
@@ -256,7 +257,8 @@ impl World {
         }
     }
 
-    /// A client publishes. Its node may have let it in just before the cluster has yielded.
+    /// Publishes a message through machine `at`, and checks that a cluster which has stepped down does not acknowledge it. The node may
+    /// have admitted the client just before the cluster stepped down.
     pub(super) fn publish(&mut self, at: usize) -> Checked {
         let is_open = self.machines[at].process.as_ref().is_some_and(|process| process.is_open);
         let Some(cluster) = self.cluster_of(at).filter(|_| is_open) else { return Ok(()) };
