@@ -1,5 +1,5 @@
-//! A state at one index with its messages: a node's checkpoint, or the state that a node far behind installs. Rows and messages pass the
-//! product's codecs.
+//! The stored broker state at one log index, with its messages: a node's checkpoint, or a snapshot for a lagging node. Rows and messages go
+//! through the real codecs.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::finding::Finding;
 
 const PROPERTY: &str = "a checkpoint can be loaded";
 
-/// A state at one index.
+/// The broker state at one log index, as it is stored on disk.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Snapshot {
     rows: Rows,
@@ -24,14 +24,14 @@ pub(crate) struct Snapshot {
 }
 
 impl Snapshot {
-    /// The rows of a state without messages.
+    /// Creates the initial snapshot from a broker that holds no messages.
     pub(crate) fn formatted(broker: &Broker) -> Self {
         let mut snapshot = Self::default();
         broker.all_rows().apply_to(&mut snapshot.rows);
         snapshot
     }
 
-    /// Writes changes.
+    /// Applies the changed rows and messages of an incremental checkpoint.
     pub(crate) fn write(&mut self, change: CheckpointChange) {
         change.rows.into_iter().for_each(|row| self.rows.apply(row));
         self.backlogs.write(change.backlogs, &self.rows, change.mutants);
@@ -43,7 +43,7 @@ impl Snapshot {
         }
     }
 
-    /// Reads a message.
+    /// Reads and decodes a stored message. `None` if it is missing or malformed.
     pub(crate) fn message(&self, handle: MessageHandle) -> Option<Message> {
         let found = if handle.is_in_backlog() {
             self.backlogs.messages.get(&handle.number())
@@ -53,7 +53,7 @@ impl Snapshot {
         decode_message(found?.clone()).ok()
     }
 
-    /// The size of the snapshot's backlogs, if nothing of them is missing.
+    /// Measures the snapshot's backlogs (the on-disk parts of queues). Fails if any of their items or messages is missing.
     pub(crate) fn measure(&self) -> Result<BacklogMeasure, Finding> {
         self.backlogs.measure(&self.rows).map_err(|missing| Finding::new(PROPERTY, missing))
     }
@@ -72,7 +72,7 @@ impl Snapshot {
     }
 }
 
-/// A change as it is read back from a disk.
+/// Encodes a changed row and decodes it again, as writing it to disk and reading it back would.
 pub(crate) fn through_codec(change: RowChange) -> RowChange {
     let RowChange::Put(row) = change else { return change };
     let (mut key, mut value) = (Vec::new(), BytesMut::new());
@@ -81,7 +81,7 @@ pub(crate) fn through_codec(change: RowChange) -> RowChange {
     RowChange::Put(decode_row(&key, value.freeze()).expect("a row decodes"))
 }
 
-/// A message as a disk has it.
+/// Encodes a message in its on-disk format.
 pub(crate) fn encoded(message: &Message) -> Bytes {
     let mut bytes = BytesMut::new();
     encode_message(message, &mut bytes);

@@ -1,7 +1,7 @@
 //! TCP connections between clients and nodes, and the packets on them.
 //!
-//! Each direction is a queue that keeps its order. Either end may close first. What the other end still reads, and when it notices the
-//! close, makes a connection half-open:
+//! Each direction is an ordered queue. Either end may close first. The connection is then half-open until the other end has read the
+//! packets that still arrive, and notices the close:
 //!
 //! ```text
 //!  client ──up──►  node        client closes:  up may lose its tail; the node sees the end only after what
@@ -9,7 +9,7 @@
 //!                              node closes:    down may lose its tail; the client then sees the end
 //! ```
 //!
-//! The queues hold packets. `wire.rs` turns them into bytes.
+//! The queues of a socket hold structured packets, not bytes. `wire.rs` converts between the two.
 
 use std::collections::VecDeque;
 
@@ -22,24 +22,24 @@ use crate::collectors::{DELAYED_TOPIC, Role, Told};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct SocketId(pub(crate) u64);
 
-/// The name of a message: its publisher, and its number among the messages of that publisher.
+/// Identifies a message in the simulation by its publisher and that publisher's sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct MessageId {
     /// The publisher's index among the clients.
     pub(crate) publisher: u8,
-    /// Counts from 1.
+    /// The message's number among those of its publisher, starting at 1.
     pub(crate) sequence: u32,
 }
 
 impl MessageId {
-    /// Added to a client's index for its wills, which are numbered apart from its other messages.
+    /// The offset that is added to a client's index to form the `publisher` of its wills, so that wills have their own sequence numbers.
     pub(crate) const FIRST_OF_WILLS: u8 = 128;
 }
 
 /// The topic of wills. Only wills are published to it, and only [`Filter::All`] matches it.
 pub(crate) const WILL_TOPIC: u8 = 9;
 
-/// The topic that some ACLs deny to all. Only [`Filter::All`] matches it.
+/// The number of the topic that one of the simulated ACLs forbids all clients to receive. Only [`Filter::All`] matches it.
 pub(crate) const DENIED_TOPIC: u8 = 50;
 
 /// A message as its publisher sends it.
@@ -51,9 +51,9 @@ pub(crate) struct WorkloadMessage {
     pub(crate) qos: QoS,
     /// Message Expiry Interval in seconds.
     pub(crate) expiry: Option<u32>,
-    /// Larger than some subscribers accept.
+    /// Whether the payload exceeds the Maximum Packet Size of some subscribers.
     pub(crate) large: bool,
-    /// Its name is its idempotency key.
+    /// Whether the message is published with an idempotency key, which is derived from `id`.
     pub(crate) has_key: bool,
 }
 
@@ -124,7 +124,7 @@ pub(crate) enum BrokerPacket {
 /// Whether an acknowledgement has a reason code of 0x80 or more.
 pub(crate) type IsRefused = bool;
 
-/// The first topic whose messages are retained: `r/0`, `r/1`, …
+/// Messages with this topic number or a higher one are published with RETAIN, to `r/0`, `r/1`, …
 pub(crate) const FIRST_RETAINED: u8 = 100;
 
 /// The number of topics with retained messages. Few, so that messages are replaced while they are replayed.
@@ -133,15 +133,15 @@ pub(crate) const RETAINED_TOPICS: u8 = 2;
 /// A topic filter of the workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Filter {
-    /// `t/<n>`.
+    /// The single topic `t/<n>`.
     One(u8),
-    /// `t/#`.
+    /// The filter `t/#`, which matches all ordinary topics.
     All,
-    /// `$share/g/t/#`: the only group of a run.
+    /// The filter `$share/g/t/#`, the only shared subscription of a run.
     Shared,
     /// `r/#`: the topics with retained messages.
     Retained,
-    /// A stream or the work queue. Its messages have checks of their own.
+    /// A subscription to a stream or the work queue. `checkers::collected` checks its deliveries.
     Collector(Role),
 }
 
@@ -156,7 +156,7 @@ impl Filter {
         }
     }
 
-    /// The Subscription Identifier of a 5.0 client for it.
+    /// The Subscription Identifier that MQTT 5.0 clients use for this filter.
     pub(crate) fn identifier(self) -> u32 {
         match self {
             Self::One(topic) => u32::from(topic) + 1,
@@ -191,17 +191,17 @@ pub(crate) struct Socket {
     pub(crate) client_open: bool,
     /// The node's end is open.
     pub(crate) node_open: bool,
-    /// The client's close has reached the node, behind the packets in `up`.
+    /// Whether the client's close has reached the node. The node sees it after reading the packets in `up`.
     pub(crate) end_arrived: bool,
     /// The client sends more than CONNECT before it reads CONNACK.
     pub(crate) eager: bool,
-    /// The serial of the node's connection, once the node reads from it.
+    /// The serial number that the node gave this connection. `None` until the node has accepted it.
     pub(crate) serial: Option<u64>,
-    /// The index that the node had applied when the client came.
+    /// The node's applied log index when the client opened this socket.
     pub(crate) arrived: LogIndex,
-    /// The step at which the client came.
+    /// The simulation step at which the client opened this socket.
     pub(crate) opened: u64,
-    /// The node has proposed its CONNECT, and does not hold it for another try.
+    /// Whether the node has proposed this socket's CONNECT to the log. It is false again while the CONNECT is held back for a retry.
     pub(crate) is_proposed: bool,
 }
 
@@ -213,7 +213,7 @@ pub(crate) struct Sockets {
 }
 
 impl Sockets {
-    /// A client connects to a node.
+    /// Opens a socket from a client to a node, and returns its id.
     pub(crate) fn open(&mut self, client: usize, node: NodeId, arrived: LogIndex, step: u64) -> SocketId {
         self.made += 1;
         let id = SocketId(self.made);
@@ -235,7 +235,7 @@ impl Sockets {
         id
     }
 
-    /// The connection of this number, unless both ends are closed.
+    /// Looks up a socket by its id. `None` once `sweep` has removed it.
     pub(crate) fn get(&mut self, id: SocketId) -> Option<&mut Socket> {
         let at = self.all.binary_search_by_key(&id, |socket| socket.id).ok()?;
         self.all.get_mut(at)

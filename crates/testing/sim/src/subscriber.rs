@@ -1,4 +1,5 @@
-//! The receiver's half of a client. At QoS 2 it holds an identifier from PUBLISH to PUBREL, and takes a message once (MQTT 5.0 §4.3.3).
+//! The receiving side of a simulated client. At QoS 2 it remembers a packet identifier from PUBLISH to PUBREL, so that it delivers each
+//! message once (MQTT 5.0 §4.3.3).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +9,7 @@ use crate::finding::Finding;
 use crate::options::ClientPlan;
 use crate::socket::{ClientPacket, MessageId};
 
-/// The receiver's half of a client.
+/// The receiving side of a simulated client, with its open handshakes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ReceiverState {
     /// QoS 2 identifiers that the broker has not released, with their messages.
@@ -17,7 +18,7 @@ pub(crate) struct ReceiverState {
     unacknowledged: BTreeSet<u16>,
 }
 
-/// The result of a PUBLISH.
+/// What the client does with a received PUBLISH: whether it delivers the message, and how it answers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ReceivedPublish {
     /// Whether the application gets the message.
@@ -32,17 +33,18 @@ impl ReceiverState {
         self.held.is_empty()
     }
 
-    /// A new connection begins with its whole quota.
+    /// Resets the Receive Maximum quota for a new connection.
     pub(crate) fn connected(&mut self) {
         self.unacknowledged.clear();
     }
 
-    /// The session is gone, and its identifiers with it.
+    /// Forgets the QoS 2 packet identifiers that await PUBREL, because the session has ended.
     pub(crate) fn forget(&mut self) {
         self.held.clear();
     }
 
-    /// Reads a PUBLISH.
+    /// Handles a PUBLISH. Fails if the broker has exceeded the Receive Maximum, or has reused an unreleased packet identifier for another
+    /// message.
     pub(crate) fn publish(
         &mut self,
         packet_id: Option<u16>,
@@ -78,13 +80,13 @@ impl ReceiverState {
         }
     }
 
-    /// PUBREL: the identifier is free again.
+    /// Handles PUBREL: frees the packet identifier, and returns PUBCOMP.
     pub(crate) fn pub_rel(&mut self, id: u16) -> ClientPacket {
         self.held.remove(&id);
         ClientPacket::PubComp(id)
     }
 
-    /// The last acknowledgement of a message is sent.
+    /// Records that the client has sent the final acknowledgement for `id`, which frees one slot of its Receive Maximum.
     pub(crate) fn acknowledged(&mut self, id: u16) {
         self.unacknowledged.remove(&id);
     }

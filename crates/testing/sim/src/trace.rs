@@ -1,11 +1,12 @@
 //! The trace of a run: always as a hash, and as text on request.
 //!
-//! The hash takes in every event. It shows that a seed gives the same run twice.
+//! The hash covers every event, so tests can check that the same seed always gives the same run.
 
 use core::fmt::Debug;
 use core::hash::{Hash, Hasher};
 
-/// The hash so far, and the lines if they are kept. It is FNV-1a with 64 bits, since the standard library's hash may change.
+/// The trace of a run: a running hash of its events, and optionally their text. The hash is 64-bit FNV-1a, because the standard library's
+/// hash may change.
 #[derive(Debug)]
 pub(crate) struct RunTrace {
     hash: Fnv,
@@ -13,12 +14,12 @@ pub(crate) struct RunTrace {
 }
 
 impl RunTrace {
-    /// A trace, with its lines or only their hash.
+    /// Creates an empty trace. Without `keep_lines`, only the hash of the events is kept.
     pub(crate) fn new(keep_lines: bool) -> Self {
         Self { hash: Fnv::default(), lines: keep_lines.then(Vec::new) }
     }
 
-    /// Adds an event of a step.
+    /// Records an event in the hash, and as a line of text if lines are kept.
     pub(crate) fn note(&mut self, step: u64, event: &(impl Debug + Hash)) {
         step.hash(&mut self.hash);
         event.hash(&mut self.hash);
@@ -27,19 +28,19 @@ impl RunTrace {
         }
     }
 
-    /// Adds a line for the reader. It follows from the events, so the hash does not need it.
+    /// Adds an explanatory line to the text of the trace. The line is not hashed, because it follows from the hashed events.
     pub(crate) fn aside(&mut self, step: u64, what: &impl Debug) {
         if let Some(lines) = &mut self.lines {
             lines.push(format!("{step:>6}    {what:?}"));
         }
     }
 
-    /// The hash so far.
+    /// The hash of all events recorded so far.
     pub(crate) fn hash(&self) -> u64 {
         self.hash.finish()
     }
 
-    /// The lines, if they were kept.
+    /// Returns the text of the trace, which is empty unless lines were kept.
     pub(crate) fn into_lines(self) -> Vec<String> {
         self.lines.unwrap_or_default()
     }

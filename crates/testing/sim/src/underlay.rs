@@ -1,4 +1,4 @@
-//! The cluster over its [Raft](crate::raft).
+//! Connects the simulated nodes to the [Raft](crate::raft) servers beneath them.
 //!
 //! ```text
 //!   a batch ──► a server that believes that it leads (if it does not, the entry disappears again)
@@ -7,7 +7,7 @@
 //!   a server has synced a snapshot ──► its node installs it
 //! ```
 //!
-//! With an ideal log an appended entry is committed.
+//! Runs with the *ideal log* have no Raft servers: an appended entry is committed at once.
 
 use std::time::Duration;
 
@@ -26,15 +26,15 @@ use crate::snapshot::Snapshot;
 /// The time of one tick of a server's clock.
 const TICK: Duration = Duration::from_millis(25);
 
-/// Percent of messages to a server that installs a snapshot after which the server crashes. The moment is too short to be met often by
-/// chance.
+/// The probability, in percent, that a server crashes after a message while it is installing a snapshot. Random crashes would rarely hit
+/// that short window.
 const TORN: usize = 15;
 
-/// Most messages in one round of healing. More is a violation: the servers never stop sending.
+/// The maximum number of Raft messages that `settle` delivers. Exceeding it fails the run, because the servers then never stop sending.
 const SETTLING: usize = 20_000;
 
 impl Cluster {
-    /// The last entry that a node may apply.
+    /// The commit index that this node knows, up to which it may apply entries.
     pub(crate) fn committed(&self, node: usize) -> LogIndex {
         match &self.raft {
             None => self.log.last(),
@@ -84,7 +84,8 @@ impl Cluster {
         self.raft.as_ref().map_or(self.ideal_leader, |raft| raft.servers[at].leader)
     }
 
-    /// Over an ideal log, all nodes that run hear each other. If the leader does not run, or is `deposed`, one of them gets the next term.
+    /// Simulates heartbeats and elections in runs without Raft. All running nodes hear each other. If the leader is not running or is
+    /// `deposed`, a random running node leads the next term.
     pub(crate) fn ideal_tick(&mut self, deposed: bool) {
         let running: Vec<NodeId> =
             self.nodes.iter_mut().filter_map(|node| Some(node.running()?.origin().node)).collect();
@@ -97,7 +98,7 @@ impl Cluster {
         }
     }
 
-    /// A server that believes that it leads. With an ideal log any node will do.
+    /// Picks a random server that believes it is the leader. In runs without Raft any node can append, so it returns node 0.
     pub(crate) fn pick_leader(&mut self) -> Option<usize> {
         if self.raft.is_none() {
             return Some(0);
@@ -121,7 +122,7 @@ impl Cluster {
         self.sessions.entry(&self.log, &effects)
     }
 
-    /// Some moves of Raft between two steps of the layers above.
+    /// Performs a few random Raft events, such as deliveries, syncs and faults, before the next step of the cluster simulation.
     pub(crate) fn raft_moves(&mut self) -> Result<(), Finding> {
         let Some(raft) = &self.raft else {
             if self.step % 16 == 1 {
@@ -166,7 +167,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Whether the second phase has begun.
+    /// Whether the faults of the Raft network have stopped, as they do in the healing phase.
     fn is_calm(&self) -> bool {
         self.raft.as_ref().is_none_or(|raft| raft.network.is_calm())
     }
@@ -194,13 +195,15 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns false if nothing waited. The kernel of a paused process goes on writing, but the process does not notice.
+    /// Syncs one file of server `at`. Returns false if no write was pending. The disk of a paused process is synced too, but the process
+    /// does not notice until it resumes.
     fn sync(&mut self, at: usize) -> Result<bool, Finding> {
         let has_synced = self.raft.as_mut().is_some_and(|raft| raft.servers[at].sync(&mut self.random));
         if has_synced { self.run_server(at, Duration::ZERO).map(|()| true) } else { Ok(false) }
     }
 
-    /// Lets time pass at a server and runs it, unless it is paused. Its node then learns what it has done.
+    /// Advances the clock of Raft server `at` and runs its tasks, unless it is paused. Then passes its commits, proposal results and
+    /// installed snapshot to the node.
     pub(crate) fn run_server(&mut self, at: usize, passed: Duration) -> Result<(), Finding> {
         let (Some(raft), Some(process)) = (&mut self.raft, self.nodes[at].running()) else { return Ok(()) };
         let news = raft.run(at, passed)?;
@@ -219,7 +222,8 @@ impl Cluster {
         news.installed.map_or(Ok(()), |image| self.install(at, image.snapshot))
     }
 
-    /// The first server that commits an entry adds it to the run's log. All others must have the same.
+    /// Handles a commit by server `at`. The first commit of an index adds the entry to the run's log, and every later one must match that
+    /// entry.
     fn server_commits(&mut self, at: usize, entry: EntryOf<SimulatedTypes>) -> Result<(), Finding> {
         let Some(raft) = &mut self.raft else { return Ok(()) };
         let (index, last_log_id) = (LogIndex(entry.log_id.index), Some(entry.log_id));
@@ -252,7 +256,7 @@ impl Cluster {
         self.commit(SimulatedEntry { index, proposal, removed })
     }
 
-    /// A node continues from another node's checkpoint.
+    /// Replaces the state of node `at` with a snapshot from another node.
     pub(crate) fn install(&mut self, at: usize, snapshot: Snapshot) -> Result<(), Finding> {
         self.trace.note(self.step, &("installs", at));
         self.log.compare(&snapshot)?;
@@ -262,10 +266,10 @@ impl Cluster {
         self.carry_out(at, outputs)
     }
 
-    /// A server purges its log. An ideal log stays whole.
+    /// Lets server `at` purge its Raft log up to `upto`. Does nothing in runs without Raft.
     pub(crate) fn purge(&mut self, at: usize, upto: LogIndex) -> Result<(), Finding> {
         let Some(raft) = &mut self.raft else { return Ok(()) };
-        // openraft has a guard of its own, which would hide a mistake.
+        // Check here that a synced checkpoint covers the purge, because openraft's own safeguard would hide such a bug.
         if upto.0 > raft.checkpoint_of(at) {
             return Err(Finding::new(
                 "a disk has a checkpoint and the log behind it",
@@ -278,7 +282,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// In the second phase: one tick of every server, and everything that follows from it.
+    /// Runs one Raft round of the healing phase: ticks each server's clock, and delivers all resulting messages.
     pub(crate) fn raft_round(&mut self) -> Result<(), Finding> {
         if self.raft.is_none() {
             self.ideal_tick(false);
@@ -316,7 +320,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// The power fails at one machine or at all.
+    /// Cuts the power of one random machine, or in 20 percent of the cases of all machines.
     fn power_loss(&mut self) {
         let one = self.random.below(self.nodes.len());
         let all = self.random.chance(20);

@@ -1,4 +1,4 @@
-//! The packets of the workload as bytes of MQTT 3.1.1 or 5.0, and back.
+//! Converts the simulation's packets to and from the bytes of MQTT 3.1.1 or 5.0.
 
 use core::num::{NonZeroU16, NonZeroU32};
 
@@ -19,7 +19,7 @@ const LARGE: usize = 300;
 /// The Maximum Packet Size of a client that accepts no large messages.
 const SMALL_PACKETS: NonZeroU32 = NonZeroU32::new(200).expect("200 is not 0");
 
-/// The bytes of a client's packet.
+/// Encodes a simulated client's packet as MQTT bytes.
 pub(crate) fn bytes_of(
     packet: &ClientPacket,
     client: usize,
@@ -87,7 +87,7 @@ pub(crate) fn bytes_of(
     bytes
 }
 
-/// A PUBLISH with the message's topic and payload, and with its key if it has one.
+/// Builds a PUBLISH for the message. Its idempotency key, if any, goes into a user property, or before MQTT 5.0 into the topic.
 fn with_key(message: WorkloadMessage, is_v5: bool) -> Publish {
     let (topic, key) = (topic(message.topic), format!("{}.{}", message.id.publisher, message.id.sequence));
     if message.has_key && !is_v5 {
@@ -101,7 +101,7 @@ fn with_key(message: WorkloadMessage, is_v5: bool) -> Publish {
     publish
 }
 
-/// The packets that a node wrote. DISCONNECT is left out, since the close follows.
+/// Decodes the bytes that a node has written. DISCONNECT is dropped, because the client sees the socket close anyway.
 pub(crate) fn packets_of(written: &mut BytesMut, version: Version) -> Vec<BrokerPacket> {
     let mut decoder = Decoder::new(DecoderRole::Client);
     decoder.set_version(version);
@@ -136,7 +136,7 @@ fn down(packet: Packet) -> Option<BrokerPacket> {
     }
 }
 
-/// A topic of the workload.
+/// Converts a topic number of the simulation to its MQTT topic name.
 pub(crate) fn topic(topic: u8) -> Topic {
     let name = match topic {
         DELAYED_TOPIC => format!("$delayed/{DELAY}/x/late"),
@@ -146,12 +146,12 @@ pub(crate) fn topic(topic: u8) -> Topic {
     Topic::try_from(name.as_str()).expect("the workload's topics are topics")
 }
 
-/// A filter of the workload.
+/// Converts a filter of the simulation to its MQTT topic filter.
 pub(crate) fn topic_filter(filter: Filter) -> TopicFilter {
     TopicFilter::from_utf8(utf8(&filter.text())).expect("the workload's filters are filters")
 }
 
-/// A payload with the name of its message: publisher, whether it is large, number, padding.
+/// Builds the payload that identifies a message: the publisher, the `large` flag, the sequence number, and padding if it is large.
 pub(crate) fn payload(message: WorkloadMessage) -> Bytes {
     let mut payload = vec![message.id.publisher, u8::from(message.large)];
     payload.extend(message.id.sequence.to_be_bytes());
@@ -161,7 +161,7 @@ pub(crate) fn payload(message: WorkloadMessage) -> Bytes {
     Bytes::from(payload)
 }
 
-/// The name of the message in a payload, and whether it is large.
+/// Reads the message id and the `large` flag back from a payload.
 pub(crate) fn from_payload(payload: &[u8]) -> (MessageId, bool) {
     match payload {
         [publisher, large, a, b, c, d, ..] => {
@@ -172,17 +172,17 @@ pub(crate) fn from_payload(payload: &[u8]) -> (MessageId, bool) {
     }
 }
 
-/// A packet identifier of the workload.
+/// Converts a number to a packet identifier. Panics on 0.
 pub(crate) fn identifier(id: u16) -> PacketId {
     PacketId::new(id).expect("identifiers of the workload start at 1")
 }
 
-/// A string of the workload.
+/// Converts text to an MQTT string. Panics if it is not a valid one.
 pub(crate) fn utf8(text: &str) -> Utf8String {
     Utf8String::try_from(text).expect("the workload's strings are MQTT strings")
 }
 
-/// A client's id.
+/// The MQTT client id of the client with this index.
 pub(crate) fn client_id(client: usize) -> Utf8String {
     utf8(&format!("client-{client}"))
 }

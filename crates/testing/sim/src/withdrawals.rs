@@ -1,7 +1,9 @@
-//! An operator who disables and enables users, and bans client ids and addresses, one change at a time. Any request may come again later.
+//! Simulates revocations of access: an operator disables and enables users, and bans client ids and addresses, one change at a time. Any
+//! request may be duplicated later.
 //!
-//! The nodes here check no CONNECT themselves. So each CONNECT is like one that was being checked while its user was disabled.
-//! The check: nothing counts that a client begins between the answer that withdraws it and the next request that could let it in.
+//! Simulated nodes do not authenticate, so every CONNECT behaves like one that passed its check just before the user was disabled. The
+//! property: once a revocation is confirmed, no new connection or message of that client is accepted until the operator asks to restore its
+//! access.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -21,13 +23,13 @@ use crate::wire::{client_id, utf8};
 
 pub(crate) const PROPERTY: &str = "nothing counts after a withdrawal";
 
-/// Few, so that one user has more connections than an entry closes.
+/// The number of users that the clients share. It is small, so that a user has more connections than one log entry closes.
 const USERS: usize = 2;
 
-/// Milliseconds for which a request counts.
+/// How long an operator's request stays valid, in milliseconds.
 const VALID: u64 = 20_000;
 
-/// Whom a change concerns.
+/// Whose access is revoked or restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Target {
     User(usize),
@@ -35,17 +37,17 @@ enum Target {
     AllAddresses,
 }
 
-/// What the operator knows.
+/// The operator's requests so far, and which targets are certainly or possibly revoked.
 #[derive(Debug, Default)]
 pub(crate) struct Withdrawals {
     requests: Vec<ChangeRegistry>,
-    /// The last request has no answer yet: its target, and whether it withdraws.
+    /// The request that has no answer yet, if any: its target, and whether it revokes access (true) or restores it.
     open: Option<(Target, bool)>,
-    /// The targets that may be withdrawn.
+    /// The targets whose access may currently be revoked.
     perhaps: BTreeSet<Target>,
-    /// The targets that are certainly withdrawn, with the step of the answer.
+    /// The targets whose access is certainly revoked, each with the step at which that was confirmed.
     surely: BTreeMap<Target, u64>,
-    /// The step at which each was last let in again.
+    /// The step at which each target's access was last restored.
     lifted: BTreeMap<Target, u64>,
 }
 
@@ -81,7 +83,8 @@ impl Target {
 }
 
 impl Withdrawals {
-    /// Follows the last entry. The product answers later than that, so this is stricter.
+    /// Checks whether the last committed entry has answered the open request. A real operator gets the answer later than at the commit, so
+    /// this is stricter.
     pub(crate) fn entry(&mut self, tip: &Broker, step: u64) {
         let Some(((target, withdraws), request)) = self.open.zip(self.requests.last()) else { return };
         match (tip.registry().answer(request.request), withdraws) {
@@ -96,7 +99,8 @@ impl Withdrawals {
         self.open = None;
     }
 
-    /// Checks a client that has read a packet from a socket, which it opened at the step `opened`.
+    /// Checks that the broker has accepted no message or connection that this client began after its access was revoked. `opened` is the
+    /// step at which its socket was opened.
     pub(crate) fn check(
         &self,
         client: &SimulatedClient,
@@ -126,14 +130,15 @@ impl Withdrawals {
         ))
     }
 
-    /// Whether this is a delayed message whose publisher may have been withdrawn when it was due. For a finished run.
+    /// Whether this is a delayed message whose publisher's access may have been revoked when the message became due. Valid only for a
+    /// finished run.
     pub(crate) fn may_have_denied(&self, record: &MessageRecord) -> bool {
         let client = usize::from(record.message.id.publisher);
         record.message.topic == DELAYED_TOPIC
             && self.lifted.iter().any(|(target, step)| target.concerns(client) && *step >= record.made)
     }
 
-    /// Whether every client is let in.
+    /// Whether all revocations have been lifted.
     pub(crate) fn are_over(&self) -> bool {
         self.perhaps.is_empty()
     }
@@ -153,7 +158,7 @@ impl Withdrawals {
 }
 
 impl Cluster {
-    /// The operator makes a request, or an earlier one comes again.
+    /// Lets the operator revoke or restore someone's access, or repeats an earlier request.
     pub(crate) fn operator_withdraws(&mut self) -> Result<(), Finding> {
         if self.random.chance(20) {
             let earlier = self.random.pick(&self.withdrawals.requests).cloned();
@@ -163,7 +168,7 @@ impl Cluster {
             let (user, client) = (self.random.below(USERS), self.random.below(self.clients.len()));
             let any =
                 [Target::User(user), Target::Client(client), Target::AllAddresses][self.random.below(3)];
-            // Clients must be in for most of the run.
+            // Prefer lifting a revocation to adding one, so that clients have access for most of the run.
             let lifted = self.withdrawals.perhaps.first().copied().filter(|_| self.random.chance(70));
             let target = lifted.unwrap_or(any);
             self.withdrawals.ask(target, !self.withdrawals.perhaps.contains(&target), self.log.tip().time());
@@ -171,7 +176,7 @@ impl Cluster {
         self.request(self.withdrawals.requests.last().cloned())
     }
 
-    /// In the second phase the operator lets all clients in again.
+    /// Lifts one remaining revocation. The healing phase repeats this until all clients have access again.
     pub(crate) fn operator_admits(&mut self) -> Result<(), Finding> {
         let Some(target) = self.withdrawals.perhaps.first().copied() else { return Ok(()) };
         if self.withdrawals.open.is_none() {
@@ -186,7 +191,7 @@ impl Cluster {
     }
 }
 
-/// Gives a CONNECT what its node would have found out.
+/// Fills in the user and the IP address of a CONNECT, as a real node does after authentication.
 pub(crate) fn log_in(connect: &mut Connect, client: usize) {
     connect.principal = Principal(utf8(&name_of(client % USERS)));
     connect.login.address = Some(address_of(client));

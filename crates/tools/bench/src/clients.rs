@@ -1,4 +1,4 @@
-//! Opens many connections, a limited number at once or each when it is due, and ends their sessions.
+//! Opens the benchmark's connections, either a limited number at a time or at a fixed rate, and deletes their sessions afterwards.
 
 use std::rc::Rc;
 
@@ -13,10 +13,10 @@ use crate::options::Options;
 use crate::pace::Pace;
 use crate::target::Target;
 
-/// Most CONNECTs in flight if their rate is not measured.
+/// The maximum number of concurrent connection attempts, unless the connection rate is what the benchmark measures.
 const MAXIMUM_AT_ONCE: usize = 64;
 
-/// A client that is to connect.
+/// Everything needed to connect and subscribe one benchmark client.
 #[derive(Clone, Debug)]
 pub(crate) struct PlannedClient {
     /// The client's number among the publishers, subscribers or connections.
@@ -30,10 +30,10 @@ pub(crate) struct PlannedClient {
     pub(crate) topics: Vec<String>,
 }
 
-/// Clients that connect; each ends with its connection or a fault.
+/// The tasks of the clients that are connecting. Each task returns its client, with the open connection or the failure.
 pub(crate) type OpeningClients = JoinSet<(PlannedClient, Result<LoadConnection, ClientFault>)>;
 
-/// Opens all connections.
+/// Starts connecting all clients, at most `MAXIMUM_AT_ONCE` at a time.
 pub(crate) fn open_all(
     options: &Rc<Options>,
     state: &Rc<LoadState>,
@@ -54,7 +54,7 @@ pub(crate) fn open_some(
     for client in clients {
         let (options, state, permits) = (Rc::clone(options), Rc::clone(state), Rc::clone(&permits));
         opening.spawn_local(async move {
-            // The semaphore is never closed.
+            // `acquire` cannot fail, because the semaphore is never closed.
             let _permit = permits.acquire().await;
             let began = state.now();
             open(&options, &state, client, began).await
@@ -83,7 +83,8 @@ pub(crate) async fn open_at_pace(
     Ok(())
 }
 
-/// Opens one connection and counts it. `began` is when it was due.
+/// Connects and subscribes one client, and records the connect latency or the failure. The latency is measured from `began`, in nanoseconds
+/// since the run began.
 async fn open(
     options: &Options,
     state: &LoadState,
@@ -106,7 +107,7 @@ async fn open(
     (client, opened)
 }
 
-/// Ends the persistent sessions of a load.
+/// Deletes the persistent sessions of the benchmark's clients, by connecting each once more with a clean session.
 pub(crate) async fn end_sessions(options: &Rc<Options>, state: &Rc<LoadState>, clients: Vec<PlannedClient>) {
     let permits = Rc::new(Semaphore::new(MAXIMUM_AT_ONCE));
     let mut closing = JoinSet::new();

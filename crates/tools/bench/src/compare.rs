@@ -13,7 +13,7 @@ use crate::report::{FORMAT, Messages, Percentiles, Report};
 /// Ratios this close to 1 are not coloured: two runs with the same settings differ by as much.
 const NOISE: f64 = 0.05;
 
-/// Reads a result of `--json`.
+/// Reads a report that `quartet bench --json` has written.
 ///
 /// # Errors
 ///
@@ -30,7 +30,7 @@ pub fn read(path: &Path) -> Result<Report, Error> {
     serde_json::from_value(value).map_err(not_one)
 }
 
-/// Two results with their names.
+/// Two benchmark reports to show side by side, each with its display name.
 #[derive(Clone, Debug)]
 pub struct Comparison {
     a: (String, Report),
@@ -44,7 +44,7 @@ enum Better {
     Less,
 }
 
-/// A compared value: its name, the better direction, and the value in a report.
+/// A row of the comparison table: its label, whether more or less is better, and the function that reads its value from a report.
 type Line = (&'static str, Better, fn(&Report) -> Option<f64>);
 
 fn of_messages(report: &Report, field: fn(&Messages) -> f64) -> Option<f64> {
@@ -93,7 +93,7 @@ const LINES: &[Line] = &[
     ("faults", Better::Less, |r| Some(r.faults.iter().map(|fault| fault.count as f64).sum())),
 ];
 
-/// Counts of errors: shown as whole numbers, and left out if both are 0.
+/// The labels of the rows that count errors. They are shown as whole numbers, and omitted if both reports have 0.
 const COUNTS: [&str; 4] = ["lost", "doubled", "out of order", "faults"];
 
 impl Comparison {
@@ -102,7 +102,7 @@ impl Comparison {
         Self { a, b }
     }
 
-    /// Settings with different values, except the targets: name, first value, second value.
+    /// Returns the settings in which the two reports differ, as (name, first value, second value). The broker addresses are ignored.
     pub fn differences(&self) -> Vec<(String, String, String)> {
         let settings = |report: &Report| serde_json::to_value(&report.settings).unwrap_or_default();
         let (a, b) = (settings(&self.a.1), settings(&self.b.1));
@@ -126,7 +126,7 @@ fn shown(name: &str, value: Option<f64>) -> String {
     }
 }
 
-/// The ratio and its colour.
+/// Formats the ratio `b / a`, with a colour that shows whether `b` is better or worse. It is empty if a value is missing or `a` is 0.
 fn ratio(a: Option<f64>, b: Option<f64>, better: Better) -> (String, Style) {
     let (Some(a), Some(b)) = (a, b) else { return (String::new(), Style::new()) };
     if a == 0.0 {

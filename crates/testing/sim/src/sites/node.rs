@@ -1,4 +1,4 @@
-//! A machine with its disk, and its process as `replica/members/fence.rs` drives it.
+//! A machine in the simulation of sites, with its disk and its process. The process mirrors the steps of `replica/members/fence.rs`.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -12,19 +12,19 @@ use quartet_replica_core::sites::{Lineage, MemberRecord, Members, Placement, lay
 use super::log::{Cluster, State};
 use super::{Checked, World, require};
 
-/// One node's data of one cluster.
+/// The data directory of one node in one cluster.
 #[derive(Clone, Copy)]
 pub(super) struct Disk {
     pub(super) cluster: usize,
     pub(super) id: u64,
-    /// `None` until it has got a state.
+    /// The index of the last log entry on this disk. `None` until the node has received its first snapshot.
     pub(super) reached: Option<u64>,
-    /// Its log has the entries after this one.
+    /// The log on this disk holds only the entries after this index.
     pub(super) log_after: u64,
 }
 
 impl Disk {
-    /// The entry that all nodes begin with.
+    /// The log index of the initial state on all nodes.
     pub(super) const FIRST: u64 = 100;
 }
 
@@ -45,13 +45,14 @@ pub(super) struct Process {
     date_at_start: Timestamp,
     has_met_successor: bool,
     first_met: Option<u64>,
-    /// The answers of this round that are still on their way: the node, its greeting and a free id.
+    /// The replies from nodes of other clusters that are not handled yet: the sender's index, its greeting, and the unused node id that its
+    /// cluster has for this node. `None` between two rounds of queries.
     answers: Option<Vec<(usize, Greeting, Option<u64>)>>,
     is_kept_closed: bool,
     pub(super) task: Option<Task>,
 }
 
-/// What a process has begun. A crash undoes it.
+/// An action that a process has decided on and not yet performed. A crash cancels it.
 pub(super) enum Task {
     Propose(ForkDecision),
     TakeOver(String),
@@ -81,7 +82,7 @@ impl Machine {
         )
     }
 
-    /// A disk without a state gets a snapshot, and no log before that.
+    /// Records that the disk has caught up to `index`. An empty disk gets a snapshot, so it has no log entries up to that index.
     pub(super) fn receive(&mut self, index: u64) {
         if let Some(disk) = &mut self.disk
             && disk.reached.replace(index).is_none()
@@ -111,7 +112,7 @@ impl World {
             || self.state_of(at).is_some_and(|state| state.lineage.standing.decision == ForkDecision::Yielded)
     }
 
-    /// Whether the node serves clients, or stands by.
+    /// Whether the node is in service, either for clients or as a standby: it is open and has a leader.
     pub(super) fn serves(&self, at: usize) -> bool {
         self.greeting(at).is_some_and(|own| own.has_leader && own.is_open)
     }
@@ -145,7 +146,7 @@ impl World {
         }
     }
 
-    /// Begins a round of questions. All machines are seeds.
+    /// Lets machine `at` ask all reachable nodes of other clusters for their greeting, as if every machine were one of its seed addresses.
     pub(super) fn ask_others(&mut self, at: usize) {
         let is_stranger = |other: &usize| {
             self.reaches(at, *other)
@@ -167,7 +168,7 @@ impl World {
         }
     }
 
-    /// Finishes the task of a process, or handles one answer.
+    /// Advances the process of machine `at`: performs its pending task, or handles one reply from another cluster.
     pub(super) fn work(&mut self, at: usize) -> Checked {
         let Some(process) = &mut self.machines[at].process else { return Ok(()) };
         match (process.task.take(), &mut process.answers) {
@@ -216,7 +217,7 @@ impl World {
                     Some(JoinMethod::SetAside) => Some(Task::Swap(other.lineage.clone(), None)),
                     None => None,
                 };
-                // The operator has promoted this node's site, and so taken it away.
+                // If the operator has promoted this node's site, the old cluster loses the node through the operator's own command.
                 self.weakened
                     .extend((other.lineage.promoted_site() == Some(&placement.site)).then_some(cluster));
             }
@@ -231,7 +232,7 @@ impl World {
         self.check_copies(at, free_id.is_some())
     }
 
-    /// A cluster that still waits for this node counts on its copy.
+    /// Checks that a node does not give up its data without a new copy while the successor cluster still waits for it (`is_awaited`).
     fn check_copies(&self, at: usize, is_awaited: bool) -> Checked {
         let gives_up =
             matches!(self.machines[at].process, Some(Process { task: Some(Task::Swap(_, None)), .. }));
@@ -248,7 +249,8 @@ impl World {
         )
     }
 
-    /// A promotion or a recovery, on a machine whose clock may be some seconds off.
+    /// Creates a new cluster from the data of machine `at`: a promotion of `promoted_site`, or a recovery if that is `None`. The machine's
+    /// clock is up to 3 seconds off.
     pub(super) fn fork(&mut self, at: usize, promoted_site: Option<&str>) {
         let Some((old, mut state)) =
             self.machines[at].disk.zip(self.state_of(at).map(|state| State::clone(state)))
@@ -296,7 +298,8 @@ impl World {
         self.start(at);
     }
 
-    /// Saves what the successor lacks, sets the data aside, and starts anew.
+    /// Moves machine `at` to the successor cluster: sets its old data aside, saves the messages that the successor lacks, and restarts it
+    /// with `copy` or an empty disk.
     pub(super) fn leave(&mut self, at: usize, successor: &Lineage, copy: Option<Disk>) {
         let parts =
             self.state_of(at).map(|state| rejoin::lost_parts(&state.lineage, successor, self.mutants));

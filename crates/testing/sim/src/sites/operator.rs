@@ -1,4 +1,5 @@
-//! An operator who gives any command at any time, and who does whatever the status and the logs advise.
+//! The operator in the simulation of sites. It issues random, often mistaken commands, and follows whatever advice the status and the
+//! nodes' logs give.
 
 use quartet_admin::members::{self, Health};
 use quartet_admin::nodes::Role;
@@ -8,7 +9,7 @@ use quartet_replica_core::sites::{Lineage, layout, rejoin};
 use super::node::Task;
 use super::{Checked, World, require};
 
-/// No more mistakes are made once there are so many clusters. A cluster remembers 16 predecessors.
+/// The number of clusters at which the operator stops making mistakes. A limit is needed because a cluster remembers only 16 predecessors.
 const CLUSTERS: usize = 5;
 
 impl World {
@@ -22,7 +23,8 @@ impl World {
         Ok(())
     }
 
-    /// `quartet site promote --accept-loss`, with `--without` for each node that does not answer.
+    /// Simulates `quartet site promote --accept-loss` for `site`, sent to node `asked`, with `--without` for each node that does not
+    /// answer.
     pub(super) fn promote(&mut self, asked: usize, site: &str) -> Checked {
         let status = self.status(asked);
         let nodes = || {
@@ -94,7 +96,8 @@ impl World {
         self.start(at);
     }
 
-    /// Does what a node says that no status lists, or that does not start. Returns whether there was nothing to do.
+    /// Follows the advice in the log output of a node that is not a member of the serving cluster, or refuses to start. Returns true if
+    /// there was nothing to do.
     pub(super) fn read_log_of(&mut self, at: usize) -> bool {
         let lacks_it = |leader: &usize| {
             self.leader_of(*leader) == Some(*leader)
@@ -112,7 +115,8 @@ impl World {
         false
     }
 
-    /// Reads the status, and does what it says. Data is given up last. Returns whether the cluster is healthy.
+    /// Reads the status from node `asked` and follows its advice. Advice that may lose data is the last resort. Returns whether the status
+    /// was healthy.
     pub(super) fn follow_advice(&mut self, asked: usize) -> Result<bool, String> {
         let status = self.status(asked);
         let health = Health::of(&status);
@@ -138,7 +142,7 @@ impl World {
         Ok(matches!(health, Health::Healthy { .. }))
     }
 
-    /// Recovers the disk with the highest entry. If all are empty, the data that was set aside is moved back first.
+    /// Recovers the cluster from the disk with the highest log index. If all disks are empty, data that was set aside is moved back first.
     pub(super) fn recover_newest(&mut self) {
         if self.all().all(|at| self.state_of(at).is_none()) {
             self.machines[0].disk =

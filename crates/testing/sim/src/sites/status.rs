@@ -9,7 +9,7 @@ use super::World;
 use super::log::machine_of;
 
 impl World {
-    /// Asks one node, and the members that it names.
+    /// Collects the status of node `asked` and of all members that it knows.
     pub(super) fn status(&self, asked: usize) -> Vec<Member> {
         let named = self.state_of(asked).into_iter().flat_map(|state| state.members.values()).map(machine_of);
         let member = |at: usize| Member {

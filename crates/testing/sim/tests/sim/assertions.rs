@@ -1,4 +1,5 @@
-//! The debug assertions of openraft are on where they should be: in `scripts/test-simulation.sh`, and in the profile `edit`.
+//! Checks that openraft's debug assertions are enabled where they should be: in `scripts/test-simulation.sh`, and in the Cargo profile
+//! `edit`.
 //!
 //! Two tests of `snapshots.rs` trip a `debug_assert!` of openraft, and fail if it does not panic there.
 
@@ -8,7 +9,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use quartet_sim::HAS_DEBUG_ASSERTIONS;
 use validit::{Valid, Validate};
 
-/// The script sets the variable, so that a build without assertions fails these tests.
+/// Whether debug assertions are expected to be on. `scripts/test-simulation.sh` sets `QUARTET_SIM_ASSERTIONS`, so that its tests fail if
+/// the build lacks them.
 pub(crate) fn are_on() -> bool {
     HAS_DEBUG_ASSERTIONS || std::env::var_os("QUARTET_SIM_ASSERTIONS").is_some()
 }
@@ -20,9 +22,9 @@ pub(crate) fn panic_of(action: impl FnOnce()) -> Option<String> {
     Some(text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_default())
 }
 
-/// openraft checks its whole state with this crate, at each access.
+/// openraft uses the crate `validit` to validate its whole state at each access.
 #[test]
-fn validit_checks_a_state() {
+fn validit_panics_on_invalid_state_only_with_debug_assertions() {
     struct Broken(u8);
 
     impl Validate for Broken {

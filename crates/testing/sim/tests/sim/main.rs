@@ -1,6 +1,8 @@
-//! The tests of the simulation and the model check. A planted bug belongs to one value, so all of them can share a process.
+//! The tests of the simulation and the model check. A planted bug is set on one instance, not globally, so all tests can run in one
+//! process.
 //!
-//! Without the feature `mutants` five modules would plant nothing in the product's code. `scripts/test-simulation.sh` runs them.
+//! Five of the modules need the feature `mutants`, without which no bug can be planted in the production code. `scripts/test-simulation.sh`
+//! runs them.
 
 mod assertions;
 #[cfg(feature = "mutants")]

@@ -1,4 +1,5 @@
-//! The model check within small bounds, one kind of fault at a time, and the shortest way to each planted bug.
+//! Runs the model check within small bounds, mostly with one kind of fault at a time, and finds the shortest counterexample for each
+//! planted bug.
 //!
 //! `MODEL.md` has the command for larger bounds, and their results.
 
@@ -21,7 +22,7 @@ const NONE: Bounds = Bounds {
 };
 
 #[test]
-fn nothing_is_found_within_small_bounds() {
+fn model_check_finds_no_violation_within_small_bounds() {
     let one = Bounds { messages: 1, ..NONE };
     let all = [
         Bounds { publisher_cuts: 1, ..NONE },
@@ -58,7 +59,7 @@ fn nothing_is_found_within_small_bounds() {
 }
 
 #[test]
-fn every_planted_bug_has_a_counterexample() {
+fn model_check_finds_a_counterexample_for_every_planted_bug_it_covers() {
     for planted in PlantedBug::all() {
         let Some(bounds) = bounds_for(planted) else { continue };
         match counterexample(HandshakeModel::new(bounds, Some(planted)), 0) {

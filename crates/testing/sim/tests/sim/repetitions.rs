@@ -1,11 +1,12 @@
-//! Repetitions of QoS 2 messages are recognised, and no new message is taken for one. `MODEL.md` has the command for more sessions.
+//! Tests that the broker recognises QoS 2 messages that a client resends after PUBREL, and never drops a new message as such a duplicate.
+//! `MODEL.md` has the command for longer runs.
 
 use quartet_sim::repetitions::{
     ClientKind, Cuts, IdentifierChoice, RepetitionRule, RepetitionTally, Resends, Restarts, SearchBounds,
     kinds, search, walk,
 };
 
-/// Sessions of each kind of client. They take some seconds.
+/// The number of random sessions for each kind of client. They take a few seconds in total.
 const SEEDS: u64 = 8;
 
 fn tallies(
@@ -22,7 +23,7 @@ fn tallies(
 }
 
 #[test]
-fn nothing_is_lost_and_repetitions_are_recognised() {
+fn qos2_deduplication_recognises_resent_messages_and_drops_no_new_one() {
     let mut sum = RepetitionTally::default();
     for (kind, seed, tally) in tallies(RepetitionRule::Real, Cuts::AnyTime, SEEDS, ClientKind::is_safe) {
         assert_eq!(tally.lost, 0, "{kind:?}, seed {seed}: {tally:?}");
@@ -34,7 +35,7 @@ fn nothing_is_lost_and_repetitions_are_recognised() {
 }
 
 #[test]
-fn nothing_comes_twice_from_a_client_that_runs_on_and_sends_in_any_order() {
+fn all_out_of_order_resends_are_deduplicated_for_a_client_that_never_restarts() {
     let go = |kind: &ClientKind| {
         (kind.choice, kind.resends, kind.restarts)
             == (IdentifierChoice::CountsUp, Resends::PublishInAnyOrder, Restarts::Never)
@@ -51,7 +52,7 @@ fn nothing_comes_twice_from_a_client_that_runs_on_and_sends_in_any_order() {
 }
 
 #[test]
-fn the_other_rules_lose_messages() {
+fn alternative_deduplication_rules_drop_new_messages() {
     let rules = [RepetitionRule::WithoutDup, RepetitionRule::OfClusterVersion3, RepetitionRule::InDoubt];
     for rule in rules.into_iter().filter(|rule| rule.is_possible()) {
         let mut tallies = tallies(rule, Cuts::AnyTime, 20, ClientKind::is_safe);
@@ -59,9 +60,9 @@ fn the_other_rules_lose_messages() {
     }
 }
 
-/// Every way that a short session may take.
+/// Explores every interleaving of a short session, with four messages and one lost connection.
 #[test]
-fn nothing_is_found_within_small_bounds() {
+fn exhaustive_search_finds_no_new_message_dropped_as_a_duplicate() {
     let small =
         |kind: &ClientKind| kind.window == 2 && kind.is_safe() && kind.restarts <= Restarts::KeepsMessages;
     let kinds: Vec<_> = kinds()

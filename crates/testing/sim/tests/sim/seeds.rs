@@ -9,16 +9,16 @@ use std::thread;
 
 use quartet_sim::{RaftTally, RunOutcome, SimulationRun};
 
-/// Default seeds: some seconds of processor time. `make test-all` asks for 10,000.
+/// The default number of seeds, which take a few seconds of CPU time. `make test-all` asks for 10,000.
 const SEEDS: u64 = 300;
 
-/// Seeds in the long tests: about 20 minutes of processor time.
+/// The number of seeds with `QUARTET_LONG`, which take about 20 minutes of CPU time.
 const MANY_SEEDS: u64 = 100_000;
 
-/// The seeds whose faults are counted.
+/// The number of seeds, starting at 1, over which the injected faults are counted.
 const COUNTED: u64 = 400;
 
-/// Runs a seed. Three tests look at the first seeds, and share one run of each.
+/// Returns the outcome of a seed. The outcomes of the first `COUNTED` seeds are cached, because three tests use them.
 fn outcome_of(seed: u64) -> RunOutcome {
     static FIRST: [OnceLock<RunOutcome>; COUNTED as usize + 1] = [const { OnceLock::new() }; _];
     let run = || SimulationRun::new(seed).run();
@@ -33,7 +33,7 @@ fn number(name: &str, default: u64) -> u64 {
 }
 
 #[test]
-fn nothing_is_found_in_many_seeds() {
+fn simulation_finds_no_violation_in_many_seeds() {
     let first = number("QUARTET_SIM_FIRST", 1);
     let seeds = if std::env::var_os("QUARTET_LONG").is_some() { MANY_SEEDS } else { SEEDS };
     let last = first + number("QUARTET_SIM_SEEDS", seeds);
@@ -64,7 +64,7 @@ fn nothing_is_found_in_many_seeds() {
             worker.join().expect("every seed holds");
         }
     });
-    // A simulation that delivers nothing would find nothing.
+    // Guard against passing vacuously: on average, each run must deliver more than one message.
     assert!(messages.load(Ordering::Relaxed) > last - first);
     // A run that ends early misses its last checks, so such runs must stay rare.
     assert!(
@@ -85,13 +85,14 @@ fn the_same_seed_gives_the_same_trace() {
     assert_ne!(hashes[0], hashes[1]);
 }
 
-/// Each kind of trouble that is counted must come, or the simulation shows nothing.
+/// Each counted kind of fault must occur often enough. Otherwise a passing simulation would prove nothing about it.
 #[test]
-fn every_fault_comes() {
+fn simulation_triggers_every_counted_kind_of_fault() {
     let (mut superseded, mut fenced, mut poisoned, mut overflowed, mut expired, mut ended, mut boots) =
         (0, 0, 0, 0, 0, 0, 0);
     let mut raft = RaftTally::default();
-    // Backwards, so that this test does not wait for each seed that another one is running.
+    // Go through the seeds in reverse, so that this test does not block on the cached runs that another test is computing in ascending
+    // order.
     for seed in (1..=COUNTED).rev() {
         let outcome = outcome_of(seed);
         raft.add(&outcome.raft);

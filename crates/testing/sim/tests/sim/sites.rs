@@ -1,4 +1,5 @@
-//! Whatever an operator does with sites, one healthy cluster with all messages is left.
+//! Tests that after any sequence of site promotions and recoveries, one healthy cluster remains, and no acknowledged message is lost
+//! without a warning.
 
 use quartet_broker::Mutant;
 use quartet_sim::sites::run;
@@ -8,7 +9,7 @@ fn seeds() -> u64 {
 }
 
 #[test]
-fn nothing_is_found_in_many_seeds() {
+fn sites_simulation_finds_no_violation_in_many_seeds() {
     let (mut forks, mut yields, mut saved) = (0, 0, 0);
     for seed in 0..seeds() {
         let tally = run(seed, None).unwrap_or_else(|fault| panic!("seed {seed}: {fault}"));
@@ -19,7 +20,7 @@ fn nothing_is_found_in_many_seeds() {
 }
 
 #[test]
-fn each_planted_bug_is_found() {
+fn sites_simulation_detects_each_planted_bug() {
     for (bug, ..) in Mutant::ALL.iter().filter(|(.., invariant)| *invariant == 34) {
         let (seed, fault) = (0..10_000)
             .find_map(|seed| Some((seed, run(seed, Some(*bug)).err()?)))

@@ -1,14 +1,15 @@
-//! A follower gets a snapshot that conflicts with its log, and the power fails. `replica/raft_rules.rs` has the two guards.
+//! Tests a power failure while a follower installs a snapshot that conflicts with its log. The two safeguards under test are in
+//! `replica/raft_rules.rs`.
 
 use quartet_sim::{EntryId, LATER_TERM_ASSERTION, ScriptedFollower};
 
 use crate::assertions::{self, panic_of};
 
-/// The second of two changes of the voters.
+/// The membership entry that makes all five servers voters: its term and index, and the voters.
 const FIVE: (EntryId, &[u64]) = ((1, 2), &[1, 2, 3, 4, 5]);
 
-/// Servers 4 and 5 have become voters, while server 3 was cut off. The follower has forgotten what is committed, as after a restart.
-/// Its last entry is not committed: the leader of term 2 has another there.
+/// Returns a follower whose log has made servers 4 and 5 voters while server 3 was cut off. It does not know the commit index, as after a
+/// restart. Its last entry is uncommitted, and conflicts with the log of the leader of term 2.
 fn follower_after_two_changes() -> ScriptedFollower {
     let mut follower = ScriptedFollower::start();
     assert!(follower.append(1, (0, 0), &[&[1, 2, 3, 4], FIVE.1, &[]]));
@@ -16,7 +17,7 @@ fn follower_after_two_changes() -> ScriptedFollower {
 }
 
 #[test]
-fn committed_changes_of_membership_outlast_a_torn_snapshot() {
+fn committed_membership_changes_survive_power_loss_during_snapshot_install() {
     let mut follower = follower_after_two_changes();
     follower.receive_snapshot(2, (2, 3), FIVE, true);
     follower.lose_power();
@@ -25,9 +26,10 @@ fn committed_changes_of_membership_outlast_a_torn_snapshot() {
     assert!(follower.grants_vote(4, (2, 3)));
 }
 
-/// When this fails after an upgrade of openraft, `install_snapshot` may no longer be needed.
+/// Demonstrates the openraft bug that our wrapper `install_snapshot` works around. If this test fails after an upgrade of openraft, the
+/// wrapper may no longer be needed.
 #[test]
-fn openraft_alone_forgets_them_and_elects_a_second_leader() {
+fn unguarded_openraft_snapshot_install_truncates_committed_membership_changes() {
     let mut follower = follower_after_two_changes();
     let panic = panic_of(|| follower.receive_snapshot(2, (2, 3), FIVE, false));
     if assertions::are_on() {
@@ -36,12 +38,13 @@ fn openraft_alone_forgets_them_and_elects_a_second_leader() {
     }
     assert_eq!(panic, None);
     follower.lose_power();
-    // Servers 2 and 3 are a majority of the first three voters. Servers 1, 4 and 5 are a majority of all five.
+    // This vote allows two leaders: servers 2 and 3 are a majority of the first three voters, and servers 1, 4 and 5 are a majority of all
+    // five.
     assert!(follower.grants_vote(3, (0, 0)));
 }
 
 #[test]
-fn the_log_goes_on_behind_a_snapshot_whose_purge_was_lost() {
+fn follower_appends_after_a_snapshot_even_if_power_loss_undid_the_log_purge() {
     let mut follower = follower_after_two_changes();
     follower.receive_snapshot(2, (2, 3), FIVE, true);
     follower.sync_snapshot();
@@ -52,7 +55,7 @@ fn the_log_goes_on_behind_a_snapshot_whose_purge_was_lost() {
 
 /// The leader of term 3 has committed entries of term 1, which overwrite those of term 2 (figure 8 of the Raft paper).
 #[test]
-fn the_log_goes_on_also_if_it_ended_in_a_later_term_than_the_snapshot() {
+fn follower_appends_after_a_snapshot_of_an_earlier_term_than_its_last_entry() {
     for loses_power in [false, true] {
         let mut follower = ScriptedFollower::start();
         assert!(follower.append(2, (0, 0), &[&[]]));
