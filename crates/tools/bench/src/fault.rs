@@ -1,22 +1,22 @@
-//! Faults of single clients: counted, with a description of the first one of each kind.
+//! Failures of single benchmark clients. They are counted by kind, and the first of each kind is described in the report.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A fault of one client.
+/// A failure of one benchmark client. It is counted, and does not stop the run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ClientFault {
     /// There was no TCP connection or no CONNACK.
     Failed(String),
     /// CONNACK or SUBACK had an error code.
     Refused(String),
-    /// The connection ended during the load.
+    /// The connection ended while the benchmark was running.
     Lost(String),
     /// PUBACK or PUBREC had this error code.
     Publish(u8),
-    /// This number of messages of one publisher was not acknowledged at the end.
+    /// One publisher still had this many unacknowledged messages at the end of the run.
     Unacknowledged(u64),
 }
 
@@ -49,18 +49,18 @@ impl fmt::Display for ClientFault {
     }
 }
 
-/// All faults of one kind.
+/// The report's summary of all client failures of one kind.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FaultCount {
-    /// The name of the kind.
+    /// The kind of failure, such as "connections lost".
     pub what: String,
     /// The number of faults of this kind.
     pub count: u64,
-    /// A description of the first one.
+    /// A description of the first failure of this kind.
     pub first: String,
 }
 
-/// All faults of a load.
+/// The client failures of a run: for each kind, the count and a description of the first.
 #[derive(Debug, Default)]
 pub(crate) struct FaultCounts(BTreeMap<&'static str, (u64, String)>);
 
@@ -81,7 +81,7 @@ impl FaultCounts {
         self.0.iter().next().map(|(kind, (_, first))| format!("{kind}: {first}"))
     }
 
-    /// The counts for the report.
+    /// Returns one summary for each kind of failure, for the report.
     pub(crate) fn counts(&self) -> Vec<FaultCount> {
         let of = |(kind, (count, first)): (&&str, &(u64, String))| FaultCount {
             what: (*kind).to_owned(),

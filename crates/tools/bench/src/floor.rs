@@ -1,7 +1,8 @@
-//! The floor: the least that three nodes can do for one synced log entry. It is the yardstick for the cost of an entry.
+//! Measures the *floor*: the minimum cost of replicating and syncing one log entry on three nodes on this machine. It is the baseline for
+//! the broker's cost per entry.
 //!
-//! A leader sends some bytes to two followers over loopback. All three overwrite as many in a file and sync it, and the followers answer.
-//! They are threads here, which costs no more than processes do.
+//! In each round, a leader sends an entry to two followers over loopback. All three write it to a preallocated file and sync it, and the
+//! followers reply. The nodes are threads, which cost no more than processes would.
 
 use std::fmt;
 use std::fs::File;
@@ -18,16 +19,16 @@ use crate::Error;
 use crate::formatting::number;
 use crate::system::{self, Own};
 
-/// The bytes of an entry with a few small commands.
+/// The size in bytes of the test entry, which matches a log entry with a few small commands.
 const ENTRY: usize = 300;
 
-/// As under a quiet load, all three fall asleep between two rounds.
+/// The pause between two rounds. It lets all three threads go to sleep, as nodes do under a light load.
 const PAUSE: Duration = Duration::from_micros(600);
 
-/// The means of all rounds.
+/// The mean latency and CPU time of syncing one log entry on three nodes.
 #[derive(Debug, Serialize)]
 pub(crate) struct Floor {
-    /// Microseconds until the leader has synced, and has both answers.
+    /// The mean time until the leader has synced the entry and has both followers' replies, in microseconds.
     round_microseconds: f64,
     /// CPU time of all three nodes for one round, in microseconds.
     processor_microseconds: f64,
@@ -40,7 +41,7 @@ impl fmt::Display for Floor {
     }
 }
 
-/// Measures with files in `dir`.
+/// Measures the cost of a synced log entry over `rounds` rounds, with temporary files in `dir`.
 pub(crate) fn measure(dir: &Path, rounds: u32) -> Result<Floor, Error> {
     let failed = |source| Error::Floor { dir: dir.to_owned(), source };
     let file = || written_file(dir, rounds).map_err(failed);
@@ -55,14 +56,14 @@ pub(crate) fn measure(dir: &Path, rounds: u32) -> Result<Floor, Error> {
     })
 }
 
-/// A file without a name. It has its blocks already, so that a sync needs no journal.
+/// Creates an unnamed temporary file and fills it, so that its blocks are allocated and later syncs need no file system journal write.
 fn written_file(dir: &Path, rounds: u32) -> io::Result<File> {
     let mut file = tempfile::tempfile_in(dir)?;
     file.write_all(&vec![1; rounds as usize * ENTRY])?;
     file.sync_all().map(|()| file)
 }
 
-/// Returns the time of all rounds without the pauses.
+/// Runs the leader, with a thread for each follower. Returns the total time of all rounds, without the pauses.
 fn lead(file: &File, followers: [File; 2], rounds: u32) -> io::Result<Duration> {
     thread::scope(|scope| {
         let (listener, mut sockets) = (TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?, Vec::new());
@@ -70,7 +71,7 @@ fn lead(file: &File, followers: [File; 2], rounds: u32) -> io::Result<Duration> 
             let (ours, (theirs, _)) = (TcpStream::connect(listener.local_addr()?)?, listener.accept()?);
             ours.set_nodelay(true).and(theirs.set_nodelay(true))?;
             sockets.push(ours);
-            // After an error it closes its socket, which ends the leader.
+            // The follower's result can be ignored: on an error it closes its socket, which makes the leader fail too.
             scope.spawn(move || follow(&file, theirs, rounds));
         }
         let (entry, mut busy) = ([2; ENTRY], Duration::ZERO);
@@ -105,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_leaves_no_file_and_names_a_wrong_directory() {
+    fn measure_leaves_no_file_behind_and_reports_a_missing_directory() {
         let dir = tempfile::tempdir().expect("a directory");
         assert!(measure(dir.path(), 5).expect("a floor").round_microseconds > 0.0);
         assert_eq!(dir.path().read_dir().expect("it is there").count(), 0);

@@ -3,18 +3,18 @@
 use anstyle::{AnsiColor, Style};
 use quartet_units::grouped;
 
-/// A better value.
+/// The style of a value that has improved.
 pub(crate) const GOOD: Style = AnsiColor::Green.on_default();
-/// A worse value or an error.
+/// The style of a value that has worsened, or of an error.
 pub(crate) const BAD: Style = AnsiColor::Red.on_default().bold();
-/// A warning.
+/// The style of a warning.
 pub(crate) const WARNING: Style = AnsiColor::Yellow.on_default();
-/// A title.
+/// The style of a title.
 pub(crate) const STRONG: Style = Style::new().bold();
-/// Less important text.
+/// The style of less important text.
 pub(crate) const FAINT: Style = Style::new().dimmed();
 
-/// "1 pair", "2 pairs".
+/// Formats a count with its noun in the singular or plural: "1 pair", "2 pairs".
 pub(crate) fn counted(count: u32, one: &str) -> String {
     format!("{} {one}{}", grouped(count.into()), if count == 1 { "" } else { "s" })
 }

@@ -5,10 +5,10 @@ use bytes::BytesMut;
 
 use crate::options::Protocol;
 
-/// Largest packet taken from a broker, in bytes: the largest payload of a load and its topic.
+/// The largest packet accepted from a broker, in bytes. It fits the benchmark's largest payload plus its topic.
 const LARGEST_PACKET: usize = 17 << 20;
 
-/// The parts of a packet from the broker that a load needs.
+/// A packet from the broker, reduced to the fields that the benchmark needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Frame<'a> {
     /// PUBLISH: QoS, packet identifier (0 at QoS 0), payload.
@@ -116,11 +116,11 @@ pub(crate) struct PublishTemplate {
     pub(crate) size: usize,
     /// Protocol of the connection.
     pub(crate) protocol: Protocol,
-    /// Whether each message has its header, in hexadecimal, as its idempotency key. That needs MQTT 5.0.
+    /// Whether each message carries an idempotency key, which is its payload header in hexadecimal. Keys need MQTT 5.0.
     pub(crate) has_key: bool,
 }
 
-/// The properties of a PUBLISH up to the 32 digits of its key.
+/// The encoded PUBLISH properties that precede the 32 hex digits of the idempotency key.
 const BEFORE_KEY: &[u8] = b"\x34\x26\x00\x0fidempotency-key\x00\x20";
 
 impl PublishTemplate {
@@ -151,7 +151,7 @@ impl PublishTemplate {
     }
 }
 
-/// Writes an acknowledgement with this first byte.
+/// Writes a PUBACK, PUBREC, PUBREL or PUBCOMP for packet `id`. `first` is the first byte, which selects the packet type.
 pub(crate) fn acknowledge(out: &mut BytesMut, first: u8, id: u16) {
     let [high, low] = id.to_be_bytes();
     out.extend_from_slice(&[first, 2, high, low]);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn written_packets_are_read_back() {
+    fn publish_and_pubrel_round_trip_through_the_fast_encoder_and_parser() {
         for protocol in BOTH {
             for (qos, id) in [(0, 0), (1, 7), (2, 513)] {
                 let mut out = BytesMut::new();
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn the_codec_reads_written_packets() {
+    fn publish_from_the_fast_encoder_is_decoded_by_the_full_codec() {
         for protocol in BOTH {
             let mut out = BytesMut::new();
             message(protocol, 2).put(&mut out, 513, &[7; 16]);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn reason_codes_and_malformed_bytes() {
+    fn parser_reads_reason_codes_and_detects_malformed_or_incomplete_packets() {
         assert_eq!(first(&[0x40, 3, 0, 9, 0x97], Protocol::V5), Some((Frame::PubAck(9, 0x97), 5)));
         assert_eq!(first(&[0xE0, 1, 0x8B], Protocol::V5), Some((Frame::Disconnect(0x8B), 3)));
         assert_eq!(first(&[0xE0, 0], Protocol::V5), Some((Frame::Disconnect(0), 2)));

@@ -1,8 +1,8 @@
-//! A histogram of times, in a form that the processes of a load can send to each other.
+//! A latency histogram that is serializable, so that the benchmark's processes can send it to each other.
 
 use serde::{Deserialize, Serialize};
 
-/// Percentiles are right to 1 %.
+/// The precision of the histogram. Two significant digits make percentiles accurate to 1 %.
 const SIGNIFICANT_DIGITS: u8 = 2;
 
 /// A histogram of nanoseconds.
@@ -10,7 +10,7 @@ const SIGNIFICANT_DIGITS: u8 = 2;
 #[serde(from = "Buckets", into = "Buckets")]
 pub(crate) struct Histogram(hdrhistogram::Histogram<u64>);
 
-/// The nanoseconds and the count of each bucket that is not empty.
+/// The serialized form of a histogram: the value in nanoseconds and the count of each non-empty bucket.
 type Buckets = Vec<(u64, u64)>;
 
 impl Default for Histogram {
@@ -43,17 +43,17 @@ impl From<Buckets> for Histogram {
 }
 
 impl Histogram {
-    /// Adds the times of another histogram.
+    /// Merges the samples of another histogram into this one.
     pub(crate) fn add(&mut self, other: &Self) {
         self.0 += &other.0;
     }
 
-    /// Adds a time.
+    /// Records one latency sample.
     pub(crate) fn record(&mut self, nanoseconds: u64) {
         self.0.saturating_record(nanoseconds);
     }
 
-    /// Number of times.
+    /// The number of recorded samples.
     pub(crate) fn total(&self) -> u64 {
         self.0.len()
     }
@@ -74,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_survive_the_way_between_processes() {
+    fn percentiles_stay_within_one_percent_after_a_json_round_trip() {
         let (mut part, mut sum) = (Histogram::default(), Histogram::default());
         assert_eq!([sum.percentile(0.5), sum.longest()], [0.0; 2]);
         (1..=1000).for_each(|millisecond| part.record(millisecond * 1_000_000));

@@ -11,19 +11,19 @@ use crate::load_connection::{LoadConnection, SessionUse};
 use crate::load_state::LoadState;
 use crate::options::Options;
 
-/// The pause after an attempt that has failed.
+/// The pause after a failed attempt to reconnect.
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub(crate) struct Holder {
     pub(crate) client: PlannedClient,
     pub(crate) options: Rc<Options>,
     pub(crate) state: Rc<LoadState>,
-    /// Bounds the clients that try to return at once.
+    /// Limits how many clients try to reconnect at the same time.
     pub(crate) window: Rc<Semaphore>,
 }
 
 impl Holder {
-    /// Runs until `stop` resolves. A client that is away by then is a fault.
+    /// Holds the connection until `stop` resolves. A client that is disconnected at that moment is counted as a failure.
     pub(crate) async fn run(self, mut connection: LoadConnection, mut stop: oneshot::Receiver<()>) {
         loop {
             let fault = tokio::select! {
@@ -54,7 +54,7 @@ impl Holder {
     }
 }
 
-/// Ends only with a fault.
+/// Keeps the connection alive, and discards incoming packets. Returns only when the connection fails.
 async fn hold(connection: &mut LoadConnection) -> Result<(), ClientFault> {
     loop {
         connection.ready().await?;

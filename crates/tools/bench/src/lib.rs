@@ -1,8 +1,8 @@
 //! `quartet bench`: loads any MQTT broker and measures it, or compares two results.
 //!
-//! Each *part* of a load is one thread, which does little work for a message. So on a small machine the broker is measured, not the
-//! load: all packets that have arrived on a socket are handled at once and answered in one write. `frames` reads and writes
-//! PUBLISH and its acknowledgements; `quartet-client` handles all other packets.
+//! A benchmark run, called a *load*, is divided into *parts* of one thread each. They do little work for each message, so that even on a
+//! small machine the broker is the bottleneck: all packets that have arrived on a socket are handled at once and answered in one write.
+//! `frames` reads and writes PUBLISH and its acknowledgements; `quartet-client` handles all other packets.
 //!
 //! Terms: a *scenario* says which publishers publish to which subscribers (`topology`). A *closed loop* keeps a *window* of
 //! messages in flight: each acknowledgement allows the next message, so a slow broker gets fewer. An *open loop* sends at a
@@ -10,7 +10,7 @@
 //! counted (`fault`); after an [`Error`] there is no result. A *stream* is one topic at one subscriber. The numbers in its
 //! messages show which ones were *lost*, *doubled* or *out of order* (`sequence`).
 //!
-//! A publisher or subscriber that loses its connection does not connect again; `quartet chaos` tests that.
+//! A publisher or subscriber that loses its connection does not reconnect. Delivery across reconnects is tested by `quartet chaos`.
 
 mod clients;
 mod compare;
@@ -53,10 +53,11 @@ pub use suite::Case;
 
 use options::Command;
 
-/// About three seconds.
+/// The number of rounds that `quartet bench floor` measures. They take about three seconds.
 const FLOOR_ROUNDS: u32 = 3000;
 
-/// Runs the command and prints the result. Returns whether a load was clean; a comparison always is.
+/// Runs `quartet bench` and prints the result. Returns false if a benchmark run was not clean, for example because it lost messages. A
+/// comparison always returns true.
 ///
 /// # Errors
 ///
@@ -76,7 +77,7 @@ pub fn run(arguments: &Arguments) -> Result<bool, Error> {
         None if let Some(number) = arguments.options.part => {
             let options = arguments.options.with_case().of_part(number);
             let socket = std::io::stdin().as_fd().try_clone_to_owned();
-            // The first process reports what has gone wrong.
+            // A child process prints no error: the parent process reports its failure.
             Ok(socket.and_then(|socket| part::run(&options, socket.into())).is_ok())
         }
         None => {
@@ -96,7 +97,7 @@ pub fn run(arguments: &Arguments) -> Result<bool, Error> {
     }
 }
 
-/// Loads a broker. Progress goes to standard error, except with `quiet`.
+/// Runs a benchmark against a broker, and returns the report. Progress goes to standard error, unless `quiet` is set.
 ///
 /// # Errors
 ///
@@ -112,7 +113,7 @@ pub fn load(options: &Options) -> Result<Report, Error> {
 }
 
 fn line(result: &impl serde::Serialize) -> String {
-    // Numbers and strings can always be serialized.
+    // Serializing cannot fail, because a result holds only numbers and strings.
     serde_json::to_string(result).unwrap_or_default() + "\n"
 }
 

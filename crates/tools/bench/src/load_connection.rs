@@ -1,4 +1,4 @@
-//! A connection of a load: it handles all arrived packets at once and answers them in one write.
+//! The MQTT connection of a benchmark client. It handles all packets that have arrived at once, and answers them in one write.
 
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
@@ -18,17 +18,16 @@ use crate::frames::{self, Frame};
 use crate::options::{Options, Protocol};
 use crate::target::Target;
 
-/// Bytes read at once.
+/// The buffer space reserved for each read from the socket, in bytes.
 const READ_SIZE: usize = 64 * 1024;
 
 /// How long a broker may take to accept, and to answer CONNECT or SUBSCRIBE.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a persistent session outlives its connection (5.0), in seconds. Sessions of an interrupted load are gone after an
-/// hour.
+/// The Session Expiry Interval of persistent MQTT 5.0 sessions, in seconds. The sessions of an interrupted run thus expire after an hour.
 const SESSION_EXPIRY: u32 = 3600;
 
-/// Topic filters in one SUBSCRIBE: every broker takes so many.
+/// The maximum number of topic filters in one SUBSCRIBE, low enough for every broker.
 const MAXIMUM_FILTERS: usize = 64;
 
 /// A connection that the broker has accepted.
@@ -36,14 +35,14 @@ pub(crate) struct LoadConnection {
     connection: Connection,
     protocol: Protocol,
     ping: Option<Interval>,
-    /// Most messages that the broker takes before it has acknowledged one.
+    /// The broker's Receive Maximum: how many unacknowledged messages it accepts from this client.
     pub(crate) receive_maximum: u16,
 }
 
 /// What CONNECT does with the session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum SessionUse {
-    /// As the options say: the session is persistent or not.
+    /// The session is persistent if `--persistent` is set.
     AsOptions,
     /// The session ends with the connection.
     End,
@@ -88,7 +87,7 @@ impl LoadConnection {
         let receive_maximum = connack.receive_maximum.map_or(u16::MAX, Into::into);
         let seconds = connack.server_keep_alive.unwrap_or(options.keep_alive);
         let ping = (seconds > 0).then(|| {
-            // Half of the keep alive, so that a busy moment of the load does not end the connection.
+            // Ping at half of the keep alive, so that the broker does not close the connection when the benchmark is briefly busy.
             let period = Duration::from_millis(u64::from(seconds) * 500);
             let mut ping = interval_at(Instant::now() + period, period);
             ping.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -127,7 +126,7 @@ impl LoadConnection {
 
     /// Sends DISCONNECT and closes the connection.
     pub(crate) async fn close(self) {
-        // The connection ends either way.
+        // Ignore a failure to send DISCONNECT, because the connection is closed either way.
         drop(self.connection.disconnect().await);
     }
 
@@ -136,13 +135,13 @@ impl LoadConnection {
         &mut self.connection.output
     }
 
-    /// Waits until bytes have arrived or PINGREQ is due, which it puts into the output. Cancelling it loses nothing.
+    /// Waits until bytes have arrived, or until a PINGREQ is due, which it then adds to the output buffer. This method is cancel safe.
     pub(crate) async fn ready(&mut self) -> Result<(), ClientFault> {
         let Self { connection, ping, .. } = self;
         let readable = async {
             match &mut connection.stream {
                 Stream::Tcp(socket) => socket.readable().await.map_err(lost),
-                // A layer has buffers of its own, so only reading tells whether bytes have arrived.
+                // TLS and WebSocket layers have their own buffers, so only a read shows whether bytes have arrived.
                 Stream::Layered(layer) => match layer.read_buf(&mut connection.input).await {
                     Ok(0) => Err(closed()),
                     read => read.map(drop).map_err(lost),
@@ -171,7 +170,8 @@ impl LoadConnection {
         let Connection { stream, input, output, .. } = &mut self.connection;
         input.reserve(READ_SIZE);
         match stream {
-            // After a short read this knows that the socket is empty. `try_read` would ask the system again.
+            // Poll `read_buf` once, because after a short read it remembers that the socket is empty. `try_read` would make another system
+            // call.
             Stream::Tcp(socket) => match pin!(unconstrained(socket.read_buf(input)))
                 .poll(&mut Context::from_waker(Waker::noop()))
             {
@@ -199,7 +199,7 @@ impl LoadConnection {
         Ok(())
     }
 
-    /// Writes the output.
+    /// Writes the buffered output to the socket.
     pub(crate) async fn flush(&mut self) -> Result<(), ClientFault> {
         self.connection.flush().await.map_err(lost)
     }

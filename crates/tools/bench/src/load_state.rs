@@ -1,4 +1,4 @@
-//! The state that all clients of one part of a load share. They run in one thread, so cells are enough.
+//! The state shared by all benchmark clients of one thread. `Cell` and `RefCell` suffice, because no other thread uses it.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 use crate::fault::{ClientFault, FaultCounts};
 use crate::histogram::Histogram;
 
-/// The phase of a load.
+/// The phase of a benchmark run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum LoadPhase {
     /// Clients connect and subscribe.
@@ -24,12 +24,13 @@ pub(crate) enum LoadPhase {
     Ending,
 }
 
-/// The shared counters and times.
+/// The counters and latency histograms that the clients of one thread share.
 pub(crate) struct LoadState {
     began: Instant,
     /// The current phase.
     pub(crate) phase: Cell<LoadPhase>,
-    /// Messages sent between these nanoseconds count for latency, whenever they arrive.
+    /// The start and end of the measurement, in nanoseconds since the run began. The latency of a message sent in this span is recorded,
+    /// even if it arrives later.
     span: Cell<(u64, u64)>,
     /// Number of connections opened.
     pub(crate) opened: Cell<u64>,
@@ -43,17 +44,17 @@ pub(crate) struct LoadState {
     pub(crate) delivered: Cell<u64>,
     /// Number of messages acknowledged while measuring.
     pub(crate) acknowledged: Cell<u64>,
-    /// Times from sending (open loop: from the due time) to arrival.
+    /// The latencies from sending a message (with `--rate`: from its scheduled time) to its arrival at a subscriber.
     pub(crate) delivery: RefCell<Histogram>,
-    /// Times from sending (open loop: from the due time) to the end of the publisher's handshake.
+    /// The latencies from sending a message (with `--rate`: from its scheduled time) to the end of the publisher's handshake.
     pub(crate) acknowledgement: RefCell<Histogram>,
-    /// Times from opening a connection (open loop: from the due time) to CONNACK.
+    /// The latencies from opening a connection (with `--rate`: from its scheduled time) to CONNACK.
     pub(crate) connect: RefCell<Histogram>,
     /// Times from the loss of a connection to the next CONNACK.
     pub(crate) away: RefCell<Histogram>,
-    /// Times of deliveries (or of opening connections) since the last line of progress.
+    /// The latencies of deliveries and connects since the last progress line.
     pub(crate) recent: RefCell<Histogram>,
-    /// Faults of clients.
+    /// The failures of clients, counted by kind.
     pub(crate) faults: RefCell<FaultCounts>,
     /// The state of each topic.
     pub(crate) topics: Vec<TopicState>,
@@ -66,16 +67,16 @@ pub(crate) struct TopicState {
     pub(crate) sent: Cell<u64>,
     /// Number of messages acknowledged or refused.
     pub(crate) finished: Cell<u64>,
-    /// Highest message number at the first subscriber.
+    /// The highest message number that the topic's first subscriber has received.
     pub(crate) arrived: Cell<u64>,
-    /// Wakes the publisher: at QoS 0 when a message arrives, in an open loop when a message is due, and at the end.
+    /// Wakes the topic's publisher: at QoS 0 when a message is delivered, with `--rate` when a message is due, and when the run ends.
     pub(crate) wake: Notify,
     /// The publisher did not start or lost its connection, so lost messages cannot be counted.
     pub(crate) broken: Cell<bool>,
 }
 
 impl LoadState {
-    /// The state of a load with this number of topics.
+    /// Creates the state for a run with this number of topics.
     pub(crate) fn new(topics: u32) -> Rc<Self> {
         Rc::new(Self {
             began: Instant::now(),
@@ -116,7 +117,8 @@ impl LoadState {
         self.topics.iter().for_each(|topic| topic.wake.notify_one());
     }
 
-    /// Whether a message that was sent or due at this nanosecond counts for latency.
+    /// Whether a message sent or scheduled at `time` (nanoseconds since the run began) falls within the measurement, so that its latency is
+    /// recorded.
     pub(crate) fn counts(&self, time: u64) -> bool {
         let (from, to) = self.span.get();
         (from..to).contains(&time)

@@ -1,18 +1,18 @@
-//! The user names and passwords of a load's clients.
+//! The user names and passwords of the benchmark's clients.
 
 use std::rc::Rc;
 
 use crate::Error;
 use crate::options::Options;
 
-/// What one client sends in CONNECT.
+/// The user name and password that one client sends in CONNECT.
 #[derive(Debug)]
 pub(crate) struct Login {
     pub(crate) name: Option<String>,
     pub(crate) password: Option<String>,
 }
 
-/// The lines of `--users`, or the one login of all clients. It is never empty.
+/// The logins from the file of `--users`, or else the single login that all clients share. The list is never empty.
 pub(crate) struct Logins(Vec<Rc<Login>>);
 
 impl Logins {
@@ -39,7 +39,8 @@ impl Logins {
         if logins.is_empty() { Err(wrong("it is empty".to_owned())) } else { Ok(Self(logins)) }
     }
 
-    /// The login of the client with this number in its part. The parts take the lines in turn, so that a divided load uses the same ones.
+    /// Returns the login for client number `client` of this thread or process. The threads or processes take the logins round-robin, so
+    /// that a divided run uses the same logins as an undivided one.
     pub(crate) fn of(&self, options: &Options, client: u32) -> Rc<Login> {
         let line = client * options.parts() + options.part.unwrap_or(0);
         Rc::clone(&self.0[line as usize % self.0.len()])

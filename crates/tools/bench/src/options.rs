@@ -1,4 +1,4 @@
-//! The command line of `quartet bench`. Its doc comments are the help.
+//! The command-line options of `quartet bench`. Their doc comments become the `--help` text.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::suite::Case;
 
-/// Most subscriptions of a broadcast. Each takes 60 bytes of the load's memory.
+/// The maximum number of subscriptions in the scenario `broadcast`. Each takes 60 bytes of the benchmark's memory.
 const BROADCAST: u64 = 10_000_000;
 
 /// Benchmark an MQTT broker, or compare two results
@@ -39,7 +39,7 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    /// Whether this process measures a load and prints its result.
+    /// Whether this process runs a benchmark and prints its report. It is false for subcommands, and for the children of `--processes`.
     #[must_use]
     pub fn reports_a_load(&self) -> bool {
         self.command.is_none() && self.options.part.is_none()
@@ -248,12 +248,12 @@ impl Options {
         options
     }
 
-    /// The number of parts of the load.
+    /// The number of threads or processes among which the clients are divided.
     pub(crate) fn parts(&self) -> u32 {
         self.threads.max(self.processes)
     }
 
-    /// Why the load cannot be run.
+    /// Explains why this combination of options is invalid. `None` if it is valid.
     pub(crate) fn problem(&self) -> Option<String> {
         if self.reconnect && self.scenario != Scenario::Connections {
             return Some(
@@ -284,7 +284,8 @@ impl Options {
         })
     }
 
-    /// The options of one part. Only the first measures the broker's processes.
+    /// Returns the options for one thread or process, with its share of the clients and the rate. Only part 0 measures the broker's
+    /// processes.
     pub(crate) fn of_part(&self, part: u32) -> Self {
         let share = |all: u32| all / self.parts() + u32::from(part < all % self.parts());
         let mut options = Self { clients: share(self.clients), hubs: share(self.hubs), ..self.clone() };
@@ -301,11 +302,11 @@ impl Options {
         options
     }
 
-    /// Most messages in flight of a publisher, or CONNECTs in flight.
+    /// The maximum number of messages in flight for each publisher, or of CONNECTs in flight.
     pub(crate) fn window(&self) -> u16 {
-        /// Default of a closed loop.
+        /// The default window without `--rate`, where each acknowledgement allows the next message.
         const CLOSED: u16 = 20;
-        /// Default of an open loop. It only bounds a publisher's table of messages in flight. Most brokers have a lower limit.
+        /// The default window with `--rate`. It only bounds a publisher's table of messages in flight. Most brokers have a lower limit.
         const OPEN: u16 = 1000;
         self.window.unwrap_or(if self.rate.is_some() { OPEN } else { CLOSED })
     }
@@ -358,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_load_and_a_comparison() {
+    fn benchmark_options_and_the_compare_subcommand_are_parsed() {
         let load = parse("--targets a:1,b:2 --scenario fan-in --qos 1 --window 5 --pid 1,2 --duration 5min");
         let load = load.expect("well").options;
         assert_eq!((load.targets.len(), load.scenario, load.qos), (2, Scenario::FanIn, 1));
@@ -369,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn a_factor_changes_the_clients_and_not_what_each_does() {
+    fn factor_scales_the_number_of_clients_and_keeps_the_rate_per_publisher() {
         let shape = |line| {
             let options = parse(line).expect(line).options.with_case();
             (options.scenario, options.clients, options.hubs, options.rate, options.qos)
@@ -389,7 +390,7 @@ mod tests {
     }
 
     #[test]
-    fn the_parts_add_up_to_the_load() {
+    fn clients_and_rate_are_split_among_threads_and_impossible_splits_are_rejected() {
         let whole = parse("--scenario fan-in --clients 10 --hubs 4 --rate 100 --pid 1 --threads 3")
             .expect("well")
             .options;
@@ -409,7 +410,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_options_are_wrong_usage() {
+    fn invalid_options_exit_with_usage_code_2() {
         for line in [
             "--targets nowhere",
             "--targets :1",

@@ -1,4 +1,4 @@
-//! The result of a part of a load, in a form that can be added up.
+//! The result of one benchmark thread or process, in a form that can be merged with the others.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,7 +7,7 @@ use crate::load_state::LoadState;
 use crate::options::Options;
 use crate::report::{Connections, Messages, Percentiles, Processor, Report};
 
-/// A report, with the times behind its percentiles.
+/// A report, with the raw histograms from which its percentiles are recomputed after merging.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Outcome {
     report: Report,
@@ -28,7 +28,7 @@ impl Outcome {
         }
     }
 
-    /// Adds a part that has run at the same time.
+    /// Merges in the result of another thread or process that ran at the same time.
     pub(crate) fn add(mut self, other: Self) -> Self {
         self.times.iter_mut().zip(&other.times).for_each(|(times, more)| times.add(more));
         let (report, other) = (&mut self.report, other.report);
@@ -47,7 +47,7 @@ impl Outcome {
         self
     }
 
-    /// The report of the whole load with these options.
+    /// Builds the final report of the whole run, with percentiles from the merged histograms.
     pub(crate) fn report(self, options: &Options) -> Report {
         let Report { mut connections, mut messages, mut processor, faults, interrupted, .. } = self.report;
         let [connect, delivery, acknowledgement, away] = self.times.each_ref().map(Percentiles::of);

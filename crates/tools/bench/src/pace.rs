@@ -1,4 +1,4 @@
-//! The clock of the open loop: it says when each message is due.
+//! The schedule of an open-loop benchmark (`--rate`), which says when each message is due.
 //!
 //! Messages are due at equal intervals, for one publisher after the other. A publisher that is late sends all due messages at
 //! once, each with the time at which it was due. So latency includes the whole delay (no coordinated omission). Tokio's timers
@@ -26,12 +26,12 @@ pub(crate) struct Pace {
 }
 
 impl Pace {
-    /// `rate` messages a second, from `start` on.
+    /// Creates a schedule of `rate` messages per second. `start` is in nanoseconds since the run began.
     pub(crate) fn new(start: u64, rate: f64) -> Self {
         Self { start, interval: 1e9 / rate }
     }
 
-    /// When a message is due. Messages of all publishers together are numbered from 0.
+    /// When message `number` is due, in nanoseconds since the run began. The messages of all publishers together are numbered from 0.
     pub(crate) fn due(self, number: u64) -> u64 {
         self.start + (number as f64 * self.interval) as u64
     }
@@ -44,13 +44,13 @@ impl Pace {
         }
     }
 
-    /// A timer that is fine enough for this pace.
+    /// Starts a timer that ticks once for each message, with a period between `SHORTEST` and `LONGEST`.
     pub(crate) fn ticks(self) -> io::Result<FineTimer> {
         FineTimer::new(Duration::from_nanos(self.interval as u64).clamp(SHORTEST, LONGEST))
     }
 }
 
-/// A timer. Its thread ends when this is dropped.
+/// A periodic timer that is finer than tokio's. It runs on its own thread, which ends when the timer is dropped.
 pub(crate) struct FineTimer(Arc<Notify>);
 
 impl FineTimer {
@@ -81,7 +81,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_number_is_due_at_its_time() {
+    fn messages_are_due_at_equal_intervals_from_the_start() {
         let pace = Pace::new(500, 1000.0);
         assert_eq!([pace.due(0), pace.due(1), pace.due(10)], [500, 1_000_500, 10_000_500]);
         assert_eq!([pace.due_by(499), pace.due_by(500), pace.due_by(1_000_499)], [0, 1, 1]);
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn the_timer_ticks() {
+    fn fine_timer_ticks_repeatedly_and_waits_between_ticks() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
         runtime.block_on(async {
             let began = Instant::now();

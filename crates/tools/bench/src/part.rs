@@ -1,4 +1,4 @@
-//! One part of a load: a thread or a process with its own clients and topics. It reports in lines of JSON.
+//! One *part* of a benchmark run: a thread or process with its own clients and topics. It reports to the main thread in lines of JSON.
 //!
 //! ```text
 //!   part ─► Progress, each second    Connected ─► ◄─ one byte, when all have connected    Done
@@ -19,7 +19,7 @@ use crate::outcome::Outcome;
 use crate::progress::Sample;
 use crate::run::LoadRun;
 
-/// What a part says.
+/// A message from a benchmark thread or process to the main thread.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum PartNews {
     Progress(Sample),
@@ -27,7 +27,7 @@ pub(crate) enum PartNews {
     Done(Result<Box<Outcome>, String>),
 }
 
-/// Lets all parts begin together.
+/// A barrier that lets all benchmark threads or processes begin together, once their clients have connected.
 #[derive(Default)]
 pub(crate) struct Start {
     connected: Notify,
@@ -42,7 +42,7 @@ impl Start {
     }
 }
 
-/// Runs a part on this thread. It ends at once when the other end of `socket` is closed.
+/// Runs one share of the benchmark on this thread, and reports over `socket`. Stops at once when the other end of `socket` is closed.
 pub(crate) fn run(options: &Options, socket: UnixStream) -> io::Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     socket.set_nonblocking(true)?;

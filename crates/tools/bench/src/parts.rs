@@ -1,4 +1,4 @@
-//! Starts the parts of a load, lets them begin together, and adds up what they report.
+//! Starts the benchmark's threads or processes (its *parts*), lets them begin together, and merges their results.
 
 use std::io;
 use std::os::fd::OwnedFd;
@@ -16,15 +16,15 @@ use crate::part::{self, PartNews};
 use crate::progress::{Progress, Sample};
 use crate::{Error, Report};
 
-/// A part that runs. It ends when this is dropped.
+/// A handle to a running benchmark thread or process. Dropping it closes the socket, which stops that thread or process.
 struct RunningPart {
     socket: OwnedWriteHalf,
     sample: Sample,
 }
 
-/// Runs the load. An error of one part ends all.
+/// Runs the benchmark in its threads or processes, and merges their results. An error in one stops all.
 pub(crate) async fn run(options: &Options) -> Result<Report, Error> {
-    // The parts get Ctrl-C themselves, and this waits for their results.
+    // Keep Ctrl-C from killing the process: each benchmark thread or process handles it itself, and still reports its result here.
     let _interrupt =
         signal(SignalKind::interrupt()).map_err(|source| Error::System { what: "signals", source })?;
     let (tell, mut news) = mpsc::channel(1);
@@ -52,7 +52,7 @@ pub(crate) async fn run(options: &Options) -> Result<Report, Error> {
             PartNews::Connected => {
                 connected += 1;
                 for part in parts.iter_mut().filter(|_| connected == options.parts()) {
-                    // The reader reports a part that has ended.
+                    // Ignore a write error: `listen` reports a thread or process that has ended.
                     part.socket.write_u8(0).await.ok();
                 }
             }
@@ -79,7 +79,7 @@ fn start(options: &Options, number: u32) -> io::Result<tokio::net::UnixStream> {
     tokio::net::UnixStream::from_std(ours)
 }
 
-/// Passes on what a part says. The last is always `Done`.
+/// Forwards the messages of benchmark thread or process `number` to `tell`. The last message is always `Done`.
 async fn listen(socket: OwnedReadHalf, number: usize, tell: mpsc::Sender<(usize, PartNews)>) {
     let mut lines = BufReader::new(socket).lines();
     loop {

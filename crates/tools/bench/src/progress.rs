@@ -11,7 +11,7 @@ use crate::histogram::Histogram;
 use crate::load_state::{LoadPhase, LoadState};
 use crate::options::{Options, Scenario};
 
-/// The counts of a load at one moment.
+/// The benchmark's counters at one moment, for the progress line.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Sample {
     phase: LoadPhase,
@@ -21,7 +21,7 @@ pub(crate) struct Sample {
     finished: u64,
     returned: u64,
     faults: u64,
-    /// The times since the sample before.
+    /// The latencies recorded since the previous sample.
     recent: Histogram,
 }
 
@@ -39,7 +39,7 @@ impl Sample {
         }
     }
 
-    /// Adds the sample of another part.
+    /// Merges in the sample of another benchmark thread or process.
     pub(crate) fn add(mut self, other: &Self) -> Self {
         self.phase = other.phase;
         self.opened += other.opened;
@@ -66,13 +66,13 @@ impl<'a> Progress<'a> {
         Self { options, spinner: ProgressBar::new_spinner(), seconds: 0, last: Sample::default() }
     }
 
-    /// Writes the line of the next second.
+    /// Prints the progress line for this sample. It is called once a second.
     pub(crate) fn show(&mut self, sample: Sample) {
         self.seconds += 1;
         let line = self.line(&sample);
         self.last = sample;
         if self.spinner.is_hidden() {
-            // A closed standard error needs no progress.
+            // Ignore a write error: if standard error is closed, nobody reads the progress.
             let _written = writeln!(std::io::stderr(), "{line}");
         } else {
             self.spinner.set_message(line);

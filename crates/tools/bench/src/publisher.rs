@@ -6,7 +6,7 @@
 //!   handle acknowledgements ──► send while the window allows (and messages are due) ──► one write
 //! ```
 //!
-//! QoS 0 has no acknowledgements: there the closed loop follows the deliveries to the topic's first subscriber.
+//! QoS 0 has no acknowledgements, so there each delivery to the topic's first subscriber allows the next message.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -23,34 +23,34 @@ use crate::sequence::MessageHeader;
 /// After this time without a delivery at QoS 0, all messages in flight count as lost and the window is open again.
 const LOST_AFTER: Duration = Duration::from_millis(200);
 
-/// Most bytes in one write. Acknowledgements are handled after it, even if an open loop is far behind and thousands of messages
-/// are due.
+/// The number of buffered bytes at which a publisher stops adding messages and writes. Acknowledgements are thus handled regularly, even if
+/// thousands of messages are overdue.
 const MAXIMUM_WRITE: usize = 256 * 1024;
 
-/// One publisher.
+/// A benchmark client that publishes to one topic.
 pub(crate) struct Publisher {
-    /// The connection.
+    /// The publisher's connection to the broker.
     pub(crate) connection: LoadConnection,
-    /// The state of the load.
+    /// The counters and histograms shared by all clients of this thread.
     pub(crate) state: Rc<LoadState>,
-    /// The common part of its messages.
+    /// The template for the publisher's PUBLISH packets.
     pub(crate) message: PublishTemplate,
-    /// Number of the publisher and its topic.
+    /// The index of the publisher, which is also the index of its topic.
     pub(crate) topic: u32,
     /// Number of all publishers.
     pub(crate) publishers: u32,
-    /// Most messages in flight.
+    /// The maximum number of messages in flight.
     pub(crate) window: u16,
-    /// The clock of an open loop.
+    /// The sending schedule with `--rate`. `None` sends as fast as the window allows.
     pub(crate) pace: Option<Pace>,
 }
 
 /// The messages in flight of one publisher, by packet identifier.
 #[derive(Default)]
 struct InFlightMessages {
-    /// When the message with each identifier (from 1 on) was sent or due.
+    /// The send time, or scheduled time, of each message in flight, in nanoseconds. Packet identifier n is at index n - 1.
     times: Vec<u64>,
-    /// Identifiers of `times` that are not in use.
+    /// The packet identifiers that were released and can be reused.
     free: Vec<u16>,
 }
 
@@ -59,7 +59,7 @@ impl InFlightMessages {
         self.times.len() - self.free.len()
     }
 
-    /// Chooses an identifier for a new message.
+    /// Allocates a packet identifier for a message sent at `time`.
     fn take(&mut self, time: u64) -> u16 {
         match self.free.pop() {
             Some(id) => {
@@ -73,7 +73,7 @@ impl InFlightMessages {
         }
     }
 
-    /// Frees an identifier and returns its time; `None` if it was not in use.
+    /// Frees a packet identifier, and returns the send time of its message. `None` if the identifier was not in use.
     fn release(&mut self, id: u16) -> Option<u64> {
         let time = self.times.get_mut(usize::from(id).checked_sub(1)?)?;
         if *time == u64::MAX {
@@ -85,7 +85,7 @@ impl InFlightMessages {
 }
 
 impl Publisher {
-    /// Publishes until the load ends, then waits for the messages in flight.
+    /// Publishes until the run ends, then waits for the messages in flight.
     pub(crate) async fn run(mut self) -> Result<(), ClientFault> {
         let done = match self.message.qos {
             0 => self.run_unacknowledged().await,
@@ -169,7 +169,7 @@ impl Publisher {
             }
             self.connection.flush().await?;
             if self.pace.is_some() && self.next_time().is_some() {
-                // The publisher is far behind: let the subscribers run.
+                // More messages are already due, so do not wait. Only yield, to let the subscribers on this thread run.
                 tokio::task::yield_now().await;
                 continue;
             }
@@ -190,7 +190,7 @@ impl Publisher {
         Ok(())
     }
 
-    /// The time of the next message, if it is due.
+    /// The timestamp for the next message: now, or with `--rate` its scheduled time. `None` if the message is not due yet.
     fn next_time(&self) -> Option<u64> {
         let now = self.state.now();
         let Some(pace) = self.pace else { return Some(now) };
@@ -213,7 +213,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identifier_is_released_once() {
+    fn packet_identifier_is_released_only_once_and_then_reused() {
         let mut in_flight = InFlightMessages::default();
         assert_eq!([in_flight.take(5), in_flight.take(6)], [1, 2]);
         assert_eq!(in_flight.release(1), Some(5));
