@@ -15,9 +15,9 @@ pub struct TargetUrl {
     pub tls: bool,
     /// Whether the scheme asks for a WebSocket.
     pub websocket: bool,
-    /// The user, decoded.
+    /// The user name, percent-decoded.
     pub user: Option<String>,
-    /// At least one, except for `local://`.
+    /// The target's hosts. There is at least one, except for `local://`.
     pub hosts: Vec<Host>,
     /// The path as written, without its first `/`.
     pub path: String,
@@ -30,7 +30,7 @@ pub struct TargetUrl {
 pub struct Host {
     /// A name or an address, without brackets.
     pub name: String,
-    /// The port.
+    /// The TCP port, from the URL or the scheme's default.
     pub port: u16,
 }
 
@@ -38,7 +38,7 @@ impl TargetUrl {
     /// Reads a URL. Errors do not repeat it, since it may have a password.
     ///
     /// # Errors
-    /// What is wrong with it.
+    /// The URL has an unknown scheme, a password, an unescaped character or an invalid host.
     pub fn parse(text: &str) -> Result<Self, UrlError> {
         let (scheme, rest) = text.split_once("://").unwrap_or_default();
         let websocket = scheme.to_ascii_lowercase().starts_with("ws");
@@ -60,7 +60,7 @@ impl TargetUrl {
         let (authority, behind) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
         let (user, hosts) = authority.rsplit_once('@').unwrap_or(("", authority));
         let (path, query) = behind.split_once('?').unwrap_or((behind, ""));
-        // A password with a `/` or a `?` moves the `@` behind the host.
+        // A password that contains `/` or `?` puts the `@` into what was parsed as the path or the query.
         let is_moved = query.split('&').any(|pair| pair.contains('@') && !pair.starts_with("user="));
         if user.contains(':')
             || (scheme != "http" && (path.contains('@') || is_moved))
@@ -68,7 +68,7 @@ impl TargetUrl {
         {
             return Err(UrlError::HasPassword);
         }
-        // A field in braces may have them.
+        // Only the text outside of braces must be printable ASCII without `#`. A field in braces may have any character.
         let outside = rest
             .split('{')
             .enumerate()
@@ -102,7 +102,7 @@ impl TargetUrl {
         pairs.map(|(name, value)| (decoded(name).to_ascii_lowercase(), decoded(value)))
     }
 
-    /// The value of the only parameter that this kind of target has.
+    /// Reads the query parameter `name`, and looks up its value in `values`. Any other parameter in the URL is an error.
     pub(crate) fn parameter<T: Copy>(&self, name: &str, values: &[(&str, T)]) -> Result<Option<T>, UrlError> {
         let value = |(found, value): (String, String)| match found == name {
             true => Ok(choice(&format!("?{name}="), &value, values)?),
@@ -147,7 +147,7 @@ impl fmt::Display for Host {
     }
 }
 
-/// The meaning of one of several words. `option` stands before each in the error.
+/// Looks up `word` in `values`, ignoring case. The error lists all allowed words, each prefixed with `option`.
 pub(crate) fn choice<T: Copy>(option: &str, word: &str, values: &[(&str, T)]) -> Result<T, UnknownChoice> {
     let found = values.iter().find(|(known, _)| known.eq_ignore_ascii_case(word));
     found.map(|(_, value)| *value).ok_or_else(|| UnknownChoice {

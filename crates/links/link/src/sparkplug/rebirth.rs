@@ -1,4 +1,4 @@
-//! Asks edge nodes for their births. All hosts get those, so the rate is bounded.
+//! Asks Sparkplug edge nodes to resend their births. Every host application receives those births, so the requests are rate-limited.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,19 +10,22 @@ use super::context::Doubt;
 use super::topics;
 use crate::{Record, note, read_note};
 
-/// The key of the note that has the last requests. So the bounds hold across restarts and failovers.
+/// The key of the link's replicated note that lists the recent rebirth requests, so that the rate limits hold across restarts and
+/// failovers.
 pub const NOTE: &str = "rebirths";
 
-/// An edge node is asked once in so many milliseconds. Older data asks for nothing: the birth may be in the link's queue.
+/// The minimum time in milliseconds between two rebirth requests to one edge node. Data older than this triggers no request, because the
+/// birth may already be in the link's queue.
 const INTERVAL: u64 = 30_000;
 
-/// Most edge nodes that are asked in that time.
+/// Maximum number of edge nodes that are asked for a rebirth per `INTERVAL`.
 const MOST: usize = 300;
 
-/// Most bytes for the names of the edge nodes that wait for their turn: some 100,000. Further ones are asked at their next data.
+/// Maximum bytes for the list of edge nodes that wait for a rebirth request: about 100,000 names. Further nodes are asked when they next
+/// send data.
 const WAITING_BYTES: usize = 16 << 20;
 
-/// The NCMD for the edge node `[TENANT/]GROUP/NODE`. `None` if that is no name of one.
+/// Builds the NCMD that asks the edge node `[TENANT/]GROUP/NODE` for a rebirth. `None` if the name is invalid.
 #[must_use]
 pub fn request(edge_node: &str, now: Timestamp) -> Option<Message> {
     let mut levels = edge_node.rsplitn(3, '/');
@@ -41,7 +44,8 @@ pub fn request(edge_node: &str, now: Timestamp) -> Option<Message> {
     })
 }
 
-/// The edge nodes that have to be asked. One that reports by exception may send nothing more, so its request must not be forgotten.
+/// The edge nodes that still have to be asked for a rebirth. A node that reports by exception may send nothing more, so its request must
+/// not be forgotten.
 #[derive(Debug, Default)]
 pub struct Rebirths {
     waiting: BTreeSet<String>,
@@ -53,13 +57,13 @@ fn size(edge_node: &str) -> usize {
 }
 
 impl Rebirths {
-    /// Whether no edge node waits for its turn.
+    /// Whether no rebirth request is pending.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 
-    /// Takes the link's next record.
+    /// Queues a rebirth request if this record shows that a birth may be missing. An NBIRTH cancels its edge node's request.
     pub fn follow(&mut self, record: &Record, now: Timestamp) {
         let live = record.context.as_ref().filter(|context| !context.is_late);
         let Some((context, topic)) = live.zip(record.sparkplug()) else {
@@ -79,7 +83,7 @@ impl Rebirths {
         }
     }
 
-    /// The step that asks those whose turn it is. `noted` is the value of [`NOTE`].
+    /// Returns the step that publishes as many pending rebirth requests as the rate limits allow. `noted` is the stored value of [`NOTE`].
     pub fn step(&mut self, noted: &[u8], now: Timestamp) -> Option<RelayStep> {
         let (mut asked, mut messages) =
             (read_note::<BTreeMap<u64, u64>>(noted).unwrap_or_default(), Vec::new());

@@ -1,4 +1,5 @@
-//! What a decoding link gets, and what it writes. It subscribes to all messages of its edge nodes, and writes those that its filters name.
+//! Tracks which messages a Sparkplug link receives and which it writes. It subscribes to all messages of its edge nodes, but writes only
+//! those that match its filters.
 
 use quartet_broker::{LinkEpoch, StreamRequest, Timestamp};
 use quartet_packet::covers;
@@ -6,7 +7,7 @@ use quartet_packet::sparkplug::certificate_of;
 
 use crate::{LinkDefinition, Record};
 
-/// The filters of a link over time. A message counts by those of the time at which it came.
+/// The history of a link's topic filters. Each message is checked against the filters that applied when it arrived.
 #[derive(Clone, Debug, Default)]
 pub struct Scope {
     epochs: Vec<Epoch>,
@@ -16,7 +17,7 @@ pub struct Scope {
 
 #[derive(Clone, Debug)]
 struct Epoch {
-    /// A message from the millisecond of a change belongs to both epochs.
+    /// The first and last millisecond in which these filters applied. A message from the millisecond of a change belongs to both epochs.
     dates: [u64; 2],
     first_message: u64,
     decodes: bool,
@@ -24,13 +25,13 @@ struct Epoch {
     subscriptions: Vec<String>,
 }
 
-/// Whether one of the filters matches all of a topic or a pattern.
+/// Whether one of `filters` matches `topic`. If `topic` has wildcards, the filter must match every topic that it stands for.
 fn any_covers(filters: &[String], topic: &str) -> bool {
     filters.iter().any(|filter| covers(filter, topic) && (filter.starts_with('$') || !topic.starts_with('$')))
 }
 
 impl Scope {
-    /// `stream` has the filters of the stream that the link reads, if it reads one.
+    /// Builds the scope from the link's successive definitions. `stream` has the filters of the stream that the link reads, if any.
     #[must_use]
     pub fn new(epochs: &[LinkEpoch], stream: Option<Vec<String>>) -> Self {
         let epoch = |(nth, epoch): (usize, &LinkEpoch)| {
@@ -64,12 +65,12 @@ impl Scope {
             .any(|epoch| epoch.decodes || self.stream.is_some() && epoch.subscriptions != epoch.filters)
     }
 
-    /// Whether the link's filters have named this topic at this date.
+    /// Whether the link's configured filters matched this topic at the given time.
     pub(super) fn names(&self, topic: &str, Timestamp(at): Timestamp) -> bool {
         self.between(at, at).any(|epoch| any_covers(&epoch.filters, topic))
     }
 
-    /// Whether a record has come only to explain others.
+    /// Whether the link has received this record only to decode others: it matches a subscription, but no configured filter.
     #[must_use]
     pub fn is_only_context(&self, record: &Record) -> bool {
         let (topic, at) = (record.message.topic.as_str(), record.delivery.time);
@@ -77,13 +78,13 @@ impl Scope {
             && self.between(at.0, at.0).any(|epoch| any_covers(&epoch.subscriptions, topic))
     }
 
-    /// Whether the link has subscribed to all of a topic or a pattern, for all the time between two dates.
+    /// Whether the link's subscriptions covered `topic`, which may have wildcards, for the whole time between `from` and `to`.
     pub(super) fn has_seen(&self, topic: &str, from: u64, to: u64) -> bool {
         self.stream.as_ref().is_none_or(|filters| any_covers(filters, topic))
             && self.between(from, to).all(|epoch| any_covers(&epoch.subscriptions, topic))
     }
 
-    /// The same for a birth or its certificate.
+    /// Whether the link was subscribed to the birth topic, or to its certificate's topic, for the whole time between `from` and `to`.
     pub(super) fn has_seen_births(&self, topic: &str, from: u64, to: u64) -> bool {
         self.has_seen(topic, from, to) || self.has_seen(&certificate_of(topic), from, to)
     }

@@ -1,4 +1,5 @@
-//! The last `seq` of each edge node. It is a note of the link, since a failover is just when messages get lost.
+//! Tracks the last `seq` of each Sparkplug edge node. It is stored in the link's replicated notes, because a failover is just when messages
+//! get lost.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -7,10 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Record, note, read_note};
 
-/// The keys of these notes begin with this.
+/// The key prefix of the link's notes that store the last `seq` of an edge node.
 pub(super) const PREFIX: &str = "seq/";
 
-/// The edge nodes of which a link has known a birth, by the topic of their NBIRTH. Each has an event in the timeline, which bounds them.
+/// The last `seq` of each edge node with a known birth, by its NBIRTH topic. Each node also has an event in the `Timeline`, which bounds
+/// their number.
 #[derive(Debug, Default)]
 pub(super) struct Sequences {
     by_node: HashMap<String, Cursor>,
@@ -24,16 +26,17 @@ pub(super) struct Cursor {
     pub(super) time: u64,
     pub(super) number: u64,
     seq: u8,
-    /// The messages since then without one. Each may have used up a number.
+    /// The number of later messages without a `seq`. Each may have used up a `seq` value.
     unnumbered: u8,
-    /// Whether `seq` has ever changed. Simple programs always send the same.
+    /// Whether the edge node's `seq` has ever changed. Simple programs always send the same value.
     counts: bool,
-    /// A hash of its topic and payload. A bridge may bring it twice.
+    /// A hash of the message's topic and payload, to recognise a duplicate that a bridge delivers.
     content: u64,
 }
 
 impl Sequences {
-    /// Notes that are not followed get stale, and are removed.
+    /// Loads the stored `seq` values. If the link does not check `seq` (`is_followed` is false), they would get stale, and are deleted
+    /// instead.
     pub(super) fn new(notes: &[LinkNote], is_followed: bool) -> Self {
         let read =
             |note: &LinkNote| Some((note.key.strip_prefix(PREFIX)?.to_owned(), read_note(&note.value)?));
@@ -49,7 +52,7 @@ impl Sequences {
         self.by_node.get(node)
     }
 
-    /// Takes the next message of an edge node. Returns the one before it, if others are missing between them.
+    /// Records the next message of an edge node. If its `seq` shows a gap, returns the last message before the gap.
     pub(super) fn follow(&mut self, node: &str, record: &Record, seq: Option<u8>) -> Option<Cursor> {
         let (before, position) = (self.get(node).copied(), record.position());
         if before.is_some_and(|before| before.position >= position) {

@@ -1,7 +1,7 @@
 //! [`Timeline`]: the births, deaths and breaks of a link, by their positions.
 //!
-//! An event becomes a note of the link before its record goes on. The note stays until a later event and all records before that one are
-//! acknowledged. So a record finds the same events, however often it is sent and by whichever runner.
+//! An event is committed to the link's replicated notes before its record is delivered. It stays there until a later event, and all records
+//! before that one, are acknowledged. So a redelivered record is decoded with the same births on any node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,42 +12,44 @@ use quartet_packet::sparkplug::SparkplugTopic;
 use quartet_sparkplug::Birth;
 use serde::{Deserialize, Serialize};
 
-/// The keys of its notes begin with this.
+/// The key prefix of the link's notes that store the timeline's events.
 pub(super) const PREFIX: &str = "birth/";
 
-/// Most bytes of memory for the births of one link: some two million metrics. Their notes, which every node has, take less.
+/// Maximum bytes of memory for the births of one link: about two million metrics. Their replicated form, which every node holds, is
+/// smaller.
 const MAX_BYTES: usize = 256 << 20;
 
-/// The cost of an event beside its topic and its metrics.
+/// The memory in bytes that an event is charged in addition to its topic and its metrics.
 const OVERHEAD: usize = 2048;
 
-/// The events that the open records of a link may need.
+/// The Sparkplug births, deaths and gaps in `seq` that a link may still need to decode its unacknowledged records.
 #[derive(Debug, Default)]
 pub(super) struct Timeline {
-    /// By topic and position.
+    /// The events, by birth topic and then by the position of their record.
     events: BTreeMap<String, BTreeMap<u64, Event>>,
-    /// Those whose predecessors are not forgotten yet.
+    /// The position and topic of each event whose outdated predecessors are not removed yet.
     recent: BTreeSet<(u64, String)>,
     bytes: usize,
     changes: Vec<LinkNote>,
 }
 
-/// Its note is a line of JSON, and then the birth.
+/// A birth, a death or a gap in `seq`. It is stored as a line of JSON, followed by the encoded birth.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Event {
-    /// The topic of the birth that it is or ends. The breaks of an edge node have one of their own.
+    /// The topic of the birth that this event is or ends. Gaps in `seq` use a pseudo-topic of the edge node, with the kind `BREAK`.
     pub(super) topic: String,
     pub(super) position: u64,
     pub(super) time: u64,
     #[serde(rename = "origin")]
     pub(super) kind: EventKind,
-    /// Its place in the order of publishing: a certificate with a higher message number is newer. 0 in the notes of 0.5.0.
+    /// The message number that orders this event: a certificate with a higher number is newer. 0 in events stored by 0.5.0.
     #[serde(default)]
     pub(super) number: u64,
     /// The `bdSeq` of an NBIRTH.
     #[serde(default)]
     pub(super) session: Option<u64>,
-    /// That of the session before, whose will may still come. An edge node that restarts may count from 0 again.
+    /// The `bdSeq` of the previous session, whose will may still arrive. It need not be lower: an edge node that restarts may count from 0
+    /// again.
     #[serde(default)]
     pub(super) former_session: Option<u64>,
     #[serde(skip)]
@@ -60,7 +62,7 @@ pub(super) enum EventKind {
     Birth,
     /// A birth that was retained, as a certificate or by its edge node. The link has not seen what followed it.
     Certificate,
-    /// A birth that cannot be used. It only ends the birth before it.
+    /// A birth that is unreadable or too large to keep. It only ends the birth before it.
     Unusable,
     Death,
     /// Messages of the edge node are missing, and a birth may be among them.
@@ -68,7 +70,7 @@ pub(super) enum EventKind {
 }
 
 impl Event {
-    /// Whether this event of an edge node ends that of one of its devices.
+    /// Whether this event of an edge node supersedes `device`, an event of one of the node's devices.
     pub(super) fn ends(&self, device: &Self) -> bool {
         if self.kind == EventKind::Death || self.number == 0 || device.number == 0 {
             self.kind != EventKind::Certificate && self.position > device.position
@@ -81,7 +83,8 @@ impl Event {
         OVERHEAD + 3 * self.topic.len() + self.birth.size()
     }
 
-    /// A DBIRTH behind a break makes two events at one position.
+    /// Builds the note that stores this event. A `Break` has a key suffix, because a DBIRTH after a gap in `seq` makes two events at one
+    /// position.
     fn note(&self, value: Bytes) -> LinkNote {
         LinkNote {
             key: format!(
@@ -111,12 +114,13 @@ impl Timeline {
         self.events.get(topic)?.range(..=position).next_back().map(|(_, event)| event)
     }
 
-    /// New topics leave an eighth, so that the known ones can be born again.
+    /// Whether there is memory for a birth on a new topic. An eighth of `MAX_BYTES` is reserved for rebirths on known topics.
     pub(super) fn takes_new_topics(&self) -> bool {
         self.bytes <= MAX_BYTES / 8 * 7
     }
 
-    /// Adds an event, unless its record has come before. One that `matters` to known births always has room.
+    /// Adds an event, unless its record is a redelivery. When memory is short, an event on a new topic is dropped, unless it `matters`,
+    /// that is, affects known births.
     pub(super) fn add(&mut self, mut event: Event, matters: bool) {
         let earlier = self.latest(&event.topic, event.position);
         if earlier.map_or(!matters && !self.takes_new_topics(), |earlier| earlier.position == event.position)
@@ -138,7 +142,7 @@ impl Timeline {
         self.events.entry(event.topic.clone()).or_default().insert(event.position, event);
     }
 
-    /// Forgets the events that no record from `first_open` on needs. Returns the changes of the notes.
+    /// Removes the events that no record from position `first_open` on needs. Returns the notes to write or delete.
     pub(super) fn take_changes(&mut self, first_open: u64) -> Vec<LinkNote> {
         let open = self.recent.split_off(&(first_open, String::new()));
         for (position, topic) in std::mem::replace(&mut self.recent, open) {

@@ -1,13 +1,13 @@
-//! The topics and filters of Sparkplug, with or without a tenant before them.
+//! Parses Sparkplug topics and widens Sparkplug filters, with or without a tenant prefix.
 
 use quartet_broker::Namespace;
 use quartet_packet::TopicFilter;
 use quartet_packet::sparkplug::{SparkplugTopic, certificates_of, whole_nodes_of};
 
-/// Says whether the first level of a filter may stand for a tenant. A wildcard is asked as `+`.
+/// A predicate for whether the first level of a filter may be a tenant's name. Either wildcard is passed as `+`.
 pub type IsTenant<'a> = &'a dyn Fn(&str) -> bool;
 
-/// Reads the topic of a message or of a certificate that belongs to this tenant, or to none.
+/// Parses the topic of a Sparkplug message or birth certificate. `tenant` is the tenant that owns the topic, if any.
 #[must_use]
 pub fn parse<'a>(topic: &'a str, tenant: Option<&'a str>) -> Option<SparkplugTopic<'a>> {
     let inside = |text: &'a str| tenant.map_or(Some(text), |name| text.strip_prefix(name)?.strip_prefix('/'));
@@ -28,7 +28,7 @@ pub(crate) fn whole_nodes(filter: &TopicFilter, is_tenant: IsTenant<'_>) -> Topi
     let level = |nth| filter.as_str().split('/').nth(nth).unwrap_or_default();
     let is_kind =
         |nth| matches!(level(nth).strip_prefix(['N', 'D']), Some("BIRTH" | "DATA" | "CMD" | "DEATH"));
-    // A first `+` may also stand for `spBv1.0`. The other levels tell.
+    // A leading `+` may stand for a tenant or for `spBv1.0`. The position of `spBv1.0` or of the message type in the other levels decides.
     let is_for_tenants = level(0) != "+" || (!is_kind(2) && (level(1) == "spBv1.0" || is_kind(3)));
     split(filter, is_tenant)
         .filter(|(_, seen)| is_for_tenants && seen.as_str() != "#")
@@ -46,7 +46,7 @@ pub fn certificates(filters: &[TopicFilter], is_tenant: IsTenant<'_>) -> Vec<Top
     filters.iter().filter_map(certificates_of).chain(of_tenants).collect()
 }
 
-/// The tenant or `+`, and the filter as that sees it.
+/// Splits a filter into its tenant level (a name or `+`) and the filter as that tenant sees it. `None` if the first level is no tenant.
 fn split<'a>(filter: &'a TopicFilter, is_tenant: IsTenant<'_>) -> Option<(Namespace<'a>, TopicFilter)> {
     let (first, seen) =
         if filter.pattern() == "#" { ("+", "#") } else { filter.pattern().split_once('/')? };

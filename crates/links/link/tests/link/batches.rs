@@ -1,4 +1,4 @@
-//! Whose fault it is, with targets that have transactions and with one that has none.
+//! Tests how `Batches` tells bad records from a failing target, for targets with and without transactions.
 
 use std::time::Duration;
 
@@ -10,18 +10,18 @@ use crate::record;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Kind {
-    /// As PostgreSQL.
+    /// Has transactions, and reports the outcome of each record, like PostgreSQL.
     TellsEach,
-    /// As Kafka.
+    /// Has transactions, and rejects a batch only as a whole, like Kafka.
     TellsNone,
-    /// As HTTP.
+    /// Has no transactions, and rejects a batch only as a whole, like an HTTP server.
     WithoutTransactions,
 }
 use Kind::{TellsEach, TellsNone, WithoutTransactions};
 
 const KINDS: [Kind; 3] = [TellsEach, TellsNone, WithoutTransactions];
 
-/// A target, and what has happened to it.
+/// A simulated target, with a record of the requests, writes, dead letters and acknowledgements.
 struct Trial {
     kind: Kind,
     hint: Hint,
@@ -40,7 +40,8 @@ impl Trial {
         Self { kind, hint, marks, history, position: 0, written, dead_letters, acknowledged, requests }
     }
 
-    /// One attempt with the records up to `last` that are not acknowledged. Returns why it has failed.
+    /// Runs one attempt with the unacknowledged records up to position `last`. `disposition` returns `None` for records that the target
+    /// rejects. Returns the error if the attempt fails.
     fn attempt(&mut self, last: u16, disposition: impl Fn(u64) -> Option<Disposition>) -> Option<String> {
         let stored = (self.kind != WithoutTransactions).then_some(self.position);
         let mut batches =
@@ -120,7 +121,7 @@ fn bad_records_are_dead_lettered_and_the_others_keep_their_order() {
 }
 
 #[test]
-fn while_all_fail_all_wait() {
+fn no_record_is_dead_lettered_while_the_target_rejects_all_records() {
     for (kind, hint) in KINDS.into_iter().flat_map(|kind| [(kind, Hint::Open), (kind, Hint::Message)]) {
         let mut trial = Trial::new(kind, hint);
         let why = trial.attempt(200, unless(|_| true)).expect("a failure");
@@ -131,7 +132,7 @@ fn while_all_fail_all_wait() {
 }
 
 #[test]
-fn a_long_run_of_bad_records_is_passed_after_some_attempts() {
+fn long_run_of_bad_records_is_dead_lettered_within_six_attempts() {
     for kind in KINDS {
         let mut trial = Trial::new(kind, Hint::Open);
         assert!((0..6).any(|_| trial.attempt(201, unless(|position| position <= 200)).is_none()), "{kind:?}");
@@ -140,7 +141,7 @@ fn a_long_run_of_bad_records_is_passed_after_some_attempts() {
 }
 
 #[test]
-fn a_target_with_transactions_finds_a_good_record_at_the_end_of_the_window() {
+fn transactional_target_gets_past_1500_bad_records_in_one_attempt() {
     for kind in [TellsEach, TellsNone] {
         let mut trial = Trial::new(kind, Hint::Open);
         assert_eq!(trial.attempt(1503, unless(|position| position <= 1500)), None, "{kind:?}");
@@ -152,7 +153,7 @@ fn a_target_with_transactions_finds_a_good_record_at_the_end_of_the_window() {
 }
 
 #[test]
-fn the_last_record_waits_for_a_later_success_or_an_operator() {
+fn rejected_last_record_is_not_dead_lettered_until_an_operator_skips_it() {
     for kind in KINDS {
         let mut trial = Trial::new(kind, Hint::Open);
         assert!(
@@ -167,7 +168,7 @@ fn the_last_record_waits_for_a_later_success_or_an_operator() {
 }
 
 #[test]
-fn only_one_record_is_dead_lettered_by_a_hint() {
+fn at_most_one_record_is_dead_lettered_without_a_later_success() {
     let mut trial = Trial::new(TellsEach, Hint::Message);
     assert_eq!(trial.attempt(1, unless(|_| true)), None);
     assert!(trial.attempt(2, unless(|_| true)).is_some());
@@ -175,7 +176,7 @@ fn only_one_record_is_dead_lettered_by_a_hint() {
 }
 
 #[test]
-fn filtered_records_do_not_count_as_successes_and_leave_the_window() {
+fn filtered_records_are_acknowledged_but_do_not_prove_that_the_target_works() {
     for kind in KINDS {
         let mut trial = Trial::new(kind, Hint::Open);
         let disposition = |position| match position {
@@ -201,7 +202,7 @@ fn filtered_records_do_not_count_as_successes_and_leave_the_window() {
 }
 
 #[test]
-fn what_an_earlier_runner_has_dead_lettered_is_neither_written_nor_dead_lettered_again() {
+fn existing_dead_letter_is_only_acknowledged_when_it_is_redelivered() {
     let mut trial = Trial::new(TellsEach, Hint::Open);
     (trial.position, trial.marks.dead_letters) = (2, [2, 3].into());
     assert_eq!(trial.attempt(4, unless(|_| false)), None);
@@ -209,18 +210,18 @@ fn what_an_earlier_runner_has_dead_lettered_is_neither_written_nor_dead_lettered
 }
 
 #[test]
-fn an_answer_that_points_to_the_target_repeats_the_batch_before_the_search() {
+fn batch_is_sent_three_times_after_a_server_error_before_it_is_split() {
     let mut trial = Trial::new(WithoutTransactions, Hint::Target);
     let is_bad = || unless(|position| position % 10 == 3);
     assert!([5, 20, 20].into_iter().all(|last| trial.attempt(last, is_bad()).is_some()));
     assert_eq!(trial.requests, [[1, 2, 3, 4, 5]; 3]);
-    // The second bad record gets all its tries too.
+    // The batch with the second bad record (13) is also tried three times before it is split.
     assert_eq!((0..9).position(|_| trial.attempt(20, is_bad()).is_none()), Some(3));
     assert_eq!(trial.dead_letters, [3, 13]);
 }
 
 #[test]
-fn a_batch_in_doubt_is_repeated_unchanged_until_it_has_timed_out_twice() {
+fn batch_is_repeated_unchanged_until_it_has_timed_out_twice() {
     let mut history = BatchHistory::default();
     for (last, count) in [(3, 3), (6, 3), (6, 1)] {
         let mut attempt = Batches::new(None, Default::default(), history, 8);
@@ -244,7 +245,7 @@ const HINTS: [Hint; 6] = [
 ];
 
 #[test]
-fn whatever_the_answer_bad_records_are_dead_lettered_and_hiccups_are_not() {
+fn only_records_that_always_fail_are_dead_lettered_for_every_kind_of_error() {
     for (kind, hint) in
         [TellsNone, WithoutTransactions].into_iter().flat_map(|kind| HINTS.map(|hint| (kind, hint)))
     {
@@ -261,7 +262,7 @@ fn whatever_the_answer_bad_records_are_dead_lettered_and_hiccups_are_not() {
 }
 
 #[test]
-fn one_success_in_an_outage_sets_nothing_aside() {
+fn single_success_during_an_outage_causes_no_dead_letters() {
     for (hint, lucky) in HINTS[..3].iter().flat_map(|hint| (0..80).map(move |lucky| (*hint, lucky))) {
         let (mut trial, calls) = (Trial::new(WithoutTransactions, hint), std::cell::Cell::new(0));
         (0..9).for_each(|_| drop(trial.attempt(10, unless(|_| calls.replace(calls.get() + 1) != lucky))));

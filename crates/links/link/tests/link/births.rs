@@ -1,4 +1,4 @@
-//! Each record of Sparkplug is read by the birth of its own position, or not at all.
+//! Tests that each Sparkplug record is decoded with the birth that was valid for it, or is refused.
 
 use std::collections::BTreeMap;
 
@@ -10,12 +10,13 @@ use serde_json::{Value, json};
 use crate::tenants::is_tenant;
 use crate::{plan, record_on};
 
-/// The notes of a link.
+/// An in-memory copy of a link's notes, the replicated key-value entries that outlive a runner.
 #[derive(Default)]
 pub(crate) struct Notes(BTreeMap<String, LinkNote>);
 
 impl Notes {
-    /// A new runner of a link with this filter, which was added before the message `first_message`.
+    /// Builds the `Births` with which a new runner would start from these notes. The link has `filter`, and was added just before message
+    /// number `first_message`.
     pub(crate) fn runner(&self, filter: &str, first_message: u64, checks_seq: bool) -> Births {
         let plan = plan("http://a", json!({ "decode": "sparkplug", "filters": [filter] })).expect("a link");
         let wide = plan.subscriptions(6, &is_tenant);
@@ -41,7 +42,8 @@ impl Notes {
     }
 }
 
-/// A payload. Its words are `#SEQ`, `bdSEQ`, `NAME=ALIAS` for an Int32 with both, and `ALIAS` alone.
+/// Builds a Sparkplug payload from words: `#N` sets `seq`, `bdN` sets `bdSeq`, `NAME=ALIAS` adds an Int32 metric with both, and `ALIAS` a
+/// metric with only an alias.
 pub(crate) fn payload(words: &str) -> bytes::Bytes {
     let number = |text: &str| text.parse::<u8>().expect("a number");
     let metric = |bytes: &[u8]| [&[0x12, bytes.len() as u8], bytes].concat();
@@ -54,7 +56,8 @@ pub(crate) fn payload(words: &str) -> bytes::Bytes {
     words.split_whitespace().flat_map(field).collect()
 }
 
-/// The message with this number. A topic is `KIND/NODE[/DEVICE]`, and has `$` before it for a certificate.
+/// Builds a Sparkplug record with this position and message number. `topic` is `KIND/NODE[/DEVICE]`, with a leading `$` for a birth
+/// certificate.
 pub(crate) fn message(position: u16, number: u64, topic: &str, words: &str) -> Record {
     let (prefix, topic) =
         topic.strip_prefix('$').map_or(("", topic), |topic| ("$sparkplug/certificates/", topic));
@@ -66,7 +69,7 @@ pub(crate) fn message(position: u16, number: u64, topic: &str, words: &str) -> R
     record
 }
 
-/// The names of its metrics, or why it is set aside.
+/// Decodes the record. Returns the concatenated names of its metrics, or the error that would make it a dead letter.
 pub(crate) fn names(record: &Record) -> Result<String, String> {
     let mut shape = quartet_link::Shape::default();
     shape.decodes = true;
@@ -81,7 +84,8 @@ pub(crate) fn explained(births: &mut Births, record: &mut Record) -> Result<Stri
     names(record)
 }
 
-/// Topic, payload, and the names or a word of the refusal. The link is added after the first two, which it gets in the order of their topics.
+/// A sequence of messages, each as topic, payload, and the expected metric names or part of the expected error. The link is added after the
+/// first two, and gets those as retained messages in topic order.
 pub(crate) const HISTORY: [(&str, &str, Result<&str, &str>); 23] = [
     ("$DBIRTH/n/d", "#1 a=1", Ok("a")),
     ("$NBIRTH/n", "#0 bd4 m=1", Ok("m")),
@@ -109,7 +113,7 @@ pub(crate) const HISTORY: [(&str, &str, Result<&str, &str>); 23] = [
 ];
 
 #[test]
-fn a_runner_may_die_anywhere() {
+fn records_decode_the_same_after_a_runner_restart_at_any_point() {
     let all = HISTORY.len();
     for (acknowledged, read) in
         (0..=all).flat_map(|read| (0..=read).map(move |acknowledged| (acknowledged, read)))
@@ -137,7 +141,7 @@ fn a_runner_may_die_anywhere() {
 }
 
 #[test]
-fn the_notes_of_0_5_0_stay_in_force() {
+fn births_stored_by_0_5_0_are_still_used_for_decoding() {
     let mut notes = Notes::default();
     let head = r#"{"topic":"spBv1.0/g/DBIRTH/n/d","position":1,"time":5,"origin":"birth"}"#;
     notes.apply([LinkNote {
@@ -148,7 +152,7 @@ fn the_notes_of_0_5_0_stay_in_force() {
     assert_eq!(explained(&mut births, &mut message(2, 2, "DDATA/n/d", "#77 1")).as_deref(), Ok("a"));
     assert!(explained(&mut births, &mut message(3, 3, "DDATA/n/d", "#79 1")).is_err());
 
-    // A link without the births in its filter has kept its first certificate.
+    // In 0.5.0, a link whose filter excluded births kept only its first certificate, so it must now ask for the current one.
     let subscriptions = vec!["$sparkplug/#".to_owned(), "spBv1.0/g/DDATA/#".to_owned()];
     let scope = Scope::new(&[LinkEpoch { subscriptions, ..LinkEpoch::default() }], None);
     let mut narrow = Births::new(scope, true, |_| notes.0.values().cloned().collect());
@@ -159,7 +163,7 @@ fn the_notes_of_0_5_0_stay_in_force() {
 }
 
 #[test]
-fn a_late_will_ends_nothing_and_that_of_a_missed_session_does() {
+fn ndeath_of_an_old_session_is_ignored_but_that_of_a_newer_session_ends_the_birth() {
     let mut births = Notes::default().runner("#", 0, true);
     let story = [
         ("NBIRTH/n", "bd2"),
@@ -177,7 +181,7 @@ fn a_late_will_ends_nothing_and_that_of_a_missed_session_does() {
 }
 
 #[test]
-fn a_retried_message_keeps_its_birth_and_its_doubt() {
+fn retried_dead_letter_is_decoded_with_its_original_birth_unless_seq_had_a_gap() {
     let story = [
         ("NDATA/n", "1"),
         ("NBIRTH/n", "#0 a=1"),
@@ -205,7 +209,7 @@ fn a_retried_message_keeps_its_birth_and_its_doubt() {
 }
 
 #[test]
-fn rebirths_are_asked_for_at_a_bounded_rate() {
+fn rebirth_requests_are_rate_limited() {
     let mut births = Notes::default().runner("#", 0, true);
     let mut records =
         Vec::from_iter((2..1000).map(|at| message(at, 200, &format!("NDATA/n{}", at / 2), "1")));

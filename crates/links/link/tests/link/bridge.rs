@@ -1,4 +1,4 @@
-//! Handshakes with another broker.
+//! Tests of `Bridge`, the state machine for a link's MQTT handshakes with another broker.
 
 use quartet_broker::{AckKind, PublishVerdict, ServerPacket};
 use quartet_link::error::BridgeError;
@@ -33,7 +33,7 @@ fn resumed() -> ConnAck {
     ConnAck { session_present: true, ..ConnAck::new(ReasonCode::Success) }
 }
 
-/// The packets and commands since the last call.
+/// Describes the bridge's packets, commands and dead letters since the last call, as comma-separated text.
 fn output(bridge: &mut Bridge) -> String {
     bridge.publish_waiting();
     let output = bridge.take_output();
@@ -54,7 +54,7 @@ fn output(bridge: &mut Bridge) -> String {
 }
 
 #[test]
-fn pubrel_waits_for_the_log_and_the_brokers_window_is_kept() -> Result<(), BridgeError> {
+fn pubrel_waits_for_the_commit_and_receive_maximum_is_respected() -> Result<(), BridgeError> {
     let mut bridge = bridge(json!({}), ConnAck { receive_maximum: 1.try_into().ok(), ..resumed() }, &[]);
     (1..=2).for_each(|position| bridge.session_event(SessionEvent::Record(record(position, ""))));
     assert_eq!(output(&mut bridge), "PUBLISH");
@@ -64,7 +64,7 @@ fn pubrel_waits_for_the_log_and_the_brokers_window_is_kept() -> Result<(), Bridg
     assert_eq!(output(&mut bridge), "PUBREL");
     bridge.packet(Packet::PubComp(PubComp::new(id(1))))?;
     assert_eq!(output(&mut bridge), "PUBLISH, Discard 1");
-    // A full broker does not cost the message.
+    // Quota Exceeded ends the connection without acknowledging the message, so the message is not lost.
     bridge.packet(Packet::PubRec(PubRec::with_reason(id(2), ReasonCode::QuotaExceeded)))?;
     assert_eq!(
         bridge.disconnect_reason(),
@@ -75,7 +75,7 @@ fn pubrel_waits_for_the_log_and_the_brokers_window_is_kept() -> Result<(), Bridg
 }
 
 #[test]
-fn a_broker_without_qos_2_gets_qos_1() -> Result<(), BridgeError> {
+fn message_is_downgraded_to_qos_1_for_a_broker_without_qos_2() -> Result<(), BridgeError> {
     let mut bridge = bridge(json!({}), ConnAck { maximum_qos: QoS::AtLeastOnce, ..resumed() }, &[]);
     bridge.session_event(SessionEvent::Record(record(1, "")));
     bridge.publish_waiting();
@@ -88,7 +88,7 @@ fn a_broker_without_qos_2_gets_qos_1() -> Result<(), BridgeError> {
 }
 
 #[test]
-fn identifiers_that_the_broker_has_forgotten_hide_no_new_message() -> Result<(), BridgeError> {
+fn packet_ids_that_the_other_broker_has_forgotten_are_released_for_new_messages() -> Result<(), BridgeError> {
     let inbound = json!({ "remote_filters": ["r/#"], "remote_prefix": "r/" });
     assert_eq!(
         output(&mut bridge(inbound.clone(), ConnAck::new(ReasonCode::Success), &[1, 2])),
@@ -113,7 +113,7 @@ fn identifiers_that_the_broker_has_forgotten_hide_no_new_message() -> Result<(),
 }
 
 #[test]
-fn a_repeated_message_that_no_longer_fits_frees_its_identifier() {
+fn resent_message_that_is_now_too_large_is_dead_lettered_and_frees_its_packet_id() {
     let mut bridge = bridge(json!({}), ConnAck { maximum_packet_size: 5.try_into().ok(), ..resumed() }, &[]);
     let mut repeated = record(1, "too large");
     repeated.delivery.dup = true;
@@ -124,7 +124,7 @@ fn a_repeated_message_that_no_longer_fits_frees_its_identifier() {
 }
 
 #[test]
-fn a_rejected_message_is_dead_lettered_after_a_later_one_and_a_last_try() -> Result<(), BridgeError> {
+fn rejected_message_is_dead_lettered_if_it_fails_again_after_a_later_success() -> Result<(), BridgeError> {
     let mut bridge = bridge(json!({ "maximum_qos": 1 }), resumed(), &[]);
     let reject = |bridge: &mut Bridge| {
         bridge.packet(Packet::PubAck(PubAck::with_reason(id(1), ReasonCode::UnspecifiedError)))
@@ -147,7 +147,8 @@ fn a_rejected_message_is_dead_lettered_after_a_later_one_and_a_last_try() -> Res
     Ok(())
 }
 
-/// The positions that arrive and that are set aside, at a broker that closes the connection at a bad message.
+/// Sends five messages to a simulated broker that closes the connection at each bad one. Returns the positions that were delivered, and
+/// those that became dead letters.
 fn with_closing_broker(connections: usize, is_bad: impl Fn(u16) -> bool) -> (Vec<u16>, Vec<u16>) {
     let (mut history, mut arrived, mut dead_letters) = (BridgeHistory::default(), Vec::new(), Vec::new());
     for _ in 0..connections {
@@ -176,13 +177,13 @@ fn with_closing_broker(connections: usize, is_bad: impl Fn(u16) -> bool) -> (Vec
 }
 
 #[test]
-fn a_message_at_which_the_broker_closes_is_found() {
+fn message_that_makes_the_broker_disconnect_is_dead_lettered_unless_all_do() {
     assert_eq!(with_closing_broker(6, |position| position == 2), (vec![1, 3, 4, 5], vec![2]));
     assert_eq!(with_closing_broker(100, |_| true), (vec![], vec![]));
 }
 
 #[test]
-fn filters_are_subscribed_in_small_packets_and_the_state_is_published() -> Result<(), BridgeError> {
+fn bridge_publishes_its_state_and_subscribes_to_eight_filters_per_packet() -> Result<(), BridgeError> {
     let filters: Vec<_> = (0..9).map(|number| format!("r/{number}")).collect();
     let mut bridge = bridge(json!({ "remote_filters": filters, "state_topic": "up" }), resumed(), &[]);
     assert_eq!(output(&mut bridge), "PUBLISH, SUBSCRIBE");

@@ -1,4 +1,4 @@
-//! Fields, jq and its bounds.
+//! Tests of message fields in templates, of jq expressions, and of the resource limits on jq.
 
 use quartet_broker::{Message, PublishedBy};
 use quartet_link::{Record, TargetPlan};
@@ -26,7 +26,7 @@ fn body(expression: &str, payload: &str) -> Result<String, String> {
 }
 
 #[test]
-fn a_template_reads_all_fields() {
+fn template_fills_in_topic_json_position_time_and_jq_fields() {
     let template = "{topic}|{topic.2}|{topic.3}|{json.a.1.b}|{json.n}|{json.none}|{position}|{time}";
     assert_eq!(
         key(template, r#" {"a": [0, {"b": "x\"y"}], "n": 1.10, "none": null}"#),
@@ -37,7 +37,7 @@ fn a_template_reads_all_fields() {
 }
 
 #[test]
-fn the_publisher_is_a_field() {
+fn client_and_user_fields_name_the_publisher() {
     let mut record = record(1, "{}");
     let template = json!({ "kafka_key": "{client}|{user}|{[$client, $user]}" });
     assert_eq!(made(template.clone(), &record).expect("a record")[0].0, "||[null,null]");
@@ -52,7 +52,7 @@ fn the_publisher_is_a_field() {
 }
 
 #[test]
-fn json_is_read_as_devices_write_it() {
+fn json_with_byte_order_mark_nan_and_trailing_nul_is_accepted() {
     let payload = "\u{feff}{\"t\": nan, \"s\": \"nan\", \"h\": -inf, \"n\": 12345678901234567890123}\0";
     assert_eq!(
         key("{json.t} {json.s} {json.h} {json.n}", payload),
@@ -64,7 +64,7 @@ fn json_is_read_as_devices_write_it() {
 }
 
 #[test]
-fn where_chooses_and_each_divides() {
+fn where_option_filters_messages_and_each_option_splits_arrays() {
     let options = json!({ "where": ".ok", "each": ".all", "kafka_key": "{json.id} {$message.ok}" });
     let of = |payload| made(options.clone(), &record(1, payload));
     assert_eq!(of(r#"{"ok": false}"#), Ok(Vec::new()));
@@ -82,7 +82,7 @@ fn where_chooses_and_each_divides() {
 }
 
 #[test]
-fn a_condition_on_the_topic_takes_any_payload() {
+fn condition_that_reads_only_the_topic_works_with_a_binary_payload() {
     let mut binary = record(1, "");
     binary.message = Message { payload: vec![0xff].into(), ..Message::clone(&binary.message) }.into();
     assert_eq!(
@@ -94,7 +94,7 @@ fn a_condition_on_the_topic_takes_any_payload() {
 }
 
 #[test]
-fn a_plain_path_gives_what_jq_gives() {
+fn fast_path_for_plain_jq_paths_gives_the_same_result_as_the_interpreter() {
     let payloads = [
         r#"{"a":{"b":1.50}}"#,
         r#"{"a":{"b":"x"}}"#,
@@ -111,7 +111,7 @@ fn a_plain_path_gives_what_jq_gives() {
 }
 
 #[test]
-fn the_meter_changes_no_result() {
+fn resource_metering_does_not_change_the_results_of_jq_expressions() {
     let payload = r#"{"a": [3, 1, [2]], "b": {"c": "x-y"}, "n": 1.5}"#;
     for (expression, result) in [
         (".a | flatten | sort | map(. * 2) | add", "12"),
@@ -132,7 +132,7 @@ fn the_meter_changes_no_result() {
 }
 
 #[test]
-fn no_program_runs_without_end_or_takes_all_memory() {
+fn endless_or_memory_hungry_jq_program_fails_at_its_limit() {
     for expression in [
         "last(repeat(1))",
         "[range(1e18)]",
@@ -161,7 +161,7 @@ fn no_program_runs_without_end_or_takes_all_memory() {
 }
 
 #[test]
-fn no_payload_overflows_the_stack() {
+fn deeply_nested_json_is_rejected_without_a_stack_overflow() {
     for (expression, payload) in [
         (".", "[".repeat(100_000)),
         (".a | fromjson", json!({ "a": "[".repeat(100_000) }).to_string()),
@@ -175,7 +175,7 @@ fn no_payload_overflows_the_stack() {
 }
 
 #[test]
-fn text_stays_text_in_a_line_for_influxdb() {
+fn influx_function_escapes_special_characters_and_rejects_newlines_in_tags() {
     let line = |payload: Value| {
         body(r#"influx("a b"; {tag, none: null}; {n: 1.50, text, none: null}; $time)"#, &payload.to_string())
     };
@@ -187,7 +187,7 @@ fn text_stays_text_in_a_line_for_influxdb() {
 }
 
 #[test]
-fn no_result_is_filtered_and_each_takes_a_stream_of_results() {
+fn body_without_a_result_filters_the_message_and_each_accepts_several_results() {
     let values = |options| {
         made(options, &record(1, r#"{"r": [{"a": [1]}, {"a": [2, 3]}]}"#))
             .map(|all| Vec::from_iter(all.into_iter().map(|(_, value)| value)).join(" "))
@@ -204,7 +204,7 @@ fn no_result_is_filtered_and_each_takes_a_stream_of_results() {
 }
 
 #[test]
-fn only_valid_json_leaves() {
+fn jq_output_is_valid_json_even_for_non_standard_input() {
     assert_eq!(
         body("[.]", r#"{1: +03.50, null: b"\xff", "n": -Infinity}"#).as_deref(),
         Ok("[{\"1\":3.50,\"null\":\"\u{fffd}\",\"n\":null}]")

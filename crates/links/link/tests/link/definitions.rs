@@ -1,4 +1,4 @@
-//! What operators write.
+//! Tests of parsing and validating link definitions.
 
 use quartet_link::TargetPlan;
 use quartet_link::message_json::MessageJson;
@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::{message, plan};
 
 #[test]
-fn a_wrong_definition_says_what_to_do_and_repeats_no_password() {
+fn error_for_an_invalid_definition_explains_it_and_omits_the_password() {
     for (to, more, words) in [
         ("db/plant", json!({}), "must begin with"),
         ("postgresql://app:sesame@db/plant", json!({}), "--password-secret"),
@@ -52,7 +52,7 @@ fn a_wrong_definition_says_what_to_do_and_repeats_no_password() {
 }
 
 #[test]
-fn the_urls_of_hosting_services_are_taken() {
+fn postgres_urls_of_hosting_services_are_accepted_with_the_right_sslmode() {
     for (rest, mode) in [
         ("owner@ep-1-pooler.eu.example/db?sslmode=require&channel_binding=require", SslMode::Require),
         ("owner@ep-1.example/db?options=endpoint%3Dep-1&connect_timeout=10", SslMode::Prefer),
@@ -74,7 +74,7 @@ fn the_urls_of_hosting_services_are_taken() {
 }
 
 #[test]
-fn a_definition_of_the_last_release_stays_as_it_is() {
+fn definition_with_only_old_options_needs_no_newer_cluster_version() {
     let old = json!({ "filters": ["a/#"], "batch": 5, "header_secrets": ["A=b"] });
     let definition = plan("http://a/in?q={\"a\":1}&r={x}", old).expect("a link").definition;
     assert_eq!((definition.new_option(), definition.fields().len()), (None, 4));
@@ -90,7 +90,7 @@ fn a_definition_of_the_last_release_stays_as_it_is() {
 }
 
 #[test]
-fn a_message_comes_back_from_its_json() {
+fn message_round_trips_through_json() {
     let properties = json!({
         "content_type": "a", "payload_is_utf8": false, "message_expiry": 5, "response_topic": "r",
         "correlation_data_base64": "AA==", "user": [["k", "2"], ["k", "1"]],

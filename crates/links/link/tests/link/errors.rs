@@ -1,4 +1,4 @@
-//! Errors have their cause as data, and keep the texts that releases have shown and stored.
+//! Tests that link errors carry their cause as typed data, and keep the texts that earlier releases have shown and stored.
 
 use quartet_link::TargetPlan;
 use quartet_link::error::{ContentError, DefinitionError, UrlError};
@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::{Outcome, plan, record};
 
 #[test]
-fn a_content_error_names_each_place_around_its_cause() -> Outcome {
+fn content_error_names_the_element_and_the_field_where_it_occurred() -> Outcome {
     let plan = plan("local://", json!({ "topic": "b/{json.to}", "each": "." }))?;
     let TargetPlan::Local(local) = &plan.target else { panic!("local") };
     let error = local.messages(&plan.shape, &record(1, r#"[{"to": "c"}, {}]"#)).expect_err("no field");
@@ -19,12 +19,12 @@ fn a_content_error_names_each_place_around_its_cause() -> Outcome {
 }
 
 #[test]
-fn a_url_with_a_password_is_refused_without_a_copy_of_it() {
+fn url_with_a_password_is_rejected() {
     assert!(matches!(plan("mqtt://u:sesame@a", json!({})), Err(DefinitionError::Url(UrlError::HasPassword))));
 }
 
 #[test]
-fn error_texts_keep_their_braces_and_lists() {
+fn error_texts_print_literal_braces_and_lists_of_choices() {
     for (to, more, text) in [
         ("local://", json!({}), "a link to local:// needs --topic, as in alarms/{topic.2}"),
         ("local://", json!({ "topic": "{a" }), r#""{a" has a `{` without a `}`"#),

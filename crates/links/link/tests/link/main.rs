@@ -1,4 +1,4 @@
-//! Definitions, content, batches and handshakes, without any I/O.
+//! Tests of the link logic without any I/O: definitions, content, batches and handshakes.
 
 mod batches;
 mod births;
@@ -49,7 +49,7 @@ fn record_on(topic: &str, position: u16, payload: &str) -> Record {
     record
 }
 
-/// Seeded chance.
+/// A deterministic pseudo-random number generator.
 struct Dice(u64);
 
 impl Dice {

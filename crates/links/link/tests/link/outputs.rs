@@ -1,4 +1,4 @@
-//! Requests, names of Kafka topics, republished messages, and the form in which a refused message is kept.
+//! Tests of what links produce: HTTP requests, Kafka records, republished messages and stored dead letters.
 
 use quartet_broker::{RelaySink, RelaySource, Timestamp};
 use quartet_link::http::HttpRequest;
@@ -20,7 +20,7 @@ fn requests(url: &str, more: Value, records: &[Record]) -> Outcome<Vec<HttpReque
 }
 
 #[test]
-fn a_batch_is_one_json_object() -> Outcome {
+fn http_batch_is_sent_as_one_json_object_with_an_idempotency_key() -> Outcome {
     let request = requests("http://a/in", json!({}), &[record(1, "x"), record(2, "y")])?.remove(0);
     let message = |position: u64, payload| {
         json!({ "idempotency_key": format!("s:{position}"), "position": position, "time": "1970-01-01T00:00:01.500Z", "topic": "a/b",
@@ -38,7 +38,7 @@ fn a_batch_is_one_json_object() -> Outcome {
 }
 
 #[test]
-fn text_stays_text_in_url_header_and_line() -> Outcome {
+fn message_content_cannot_inject_syntax_into_url_header_or_lines() -> Outcome {
     let (url, options) =
         ("http://a/{topic}/{json.a}?q={json.a}", json!({ "headers": ["Title=At {json.a}"] }));
     let request =
@@ -94,7 +94,7 @@ fn escaped_kafka_topics_never_collide() {
 }
 
 #[test]
-fn an_empty_payload_can_be_a_tombstone() {
+fn empty_payload_becomes_a_kafka_tombstone_only_if_enabled() {
     let value =
         |tombstones: bool, payload| kafka(json!({ "kafka_tombstones": tombstones }), "a/b", payload).value;
     assert_eq!(
@@ -104,7 +104,7 @@ fn an_empty_payload_can_be_a_tombstone() {
 }
 
 #[test]
-fn key_and_headers_of_a_record_become_properties() {
+fn kafka_key_and_headers_become_user_properties() {
     let headers = [("unit", &b"C"[..]), ("raw", &[0, 255]), ("kafka.key", b"forged")];
     let message = message_of("orders".try_into().expect("a topic"), Some(b"7"), headers.into_iter(), b"x");
     assert_eq!(
@@ -127,7 +127,7 @@ fn a_republished_message_is_not_republished_again() -> Outcome {
 }
 
 #[test]
-fn a_refused_message_comes_back_as_it_was() {
+fn retried_dead_letter_has_its_original_message_and_time() {
     let original = record(7, "two\nlines");
     let kept = Refusal::unreadable("no\nway").step(&original, RelaySource::Position(7)).messages.remove(0);
     assert_eq!(
@@ -146,7 +146,7 @@ fn republished(options: Value, message: Value) -> Outcome<Value> {
 }
 
 #[test]
-fn clearing_a_retained_message_clears_its_copy() -> Outcome {
+fn clearing_a_retained_message_also_clears_its_republished_copy() -> Outcome {
     let copy = republished(
         json!({ "topic": "b", "where": ".t > 1", "body": ".t" }),
         json!({ "topic": "a", "payload": "", "retain": true }),
@@ -156,7 +156,7 @@ fn clearing_a_retained_message_clears_its_copy() -> Outcome {
 }
 
 #[test]
-fn a_key_at_the_end_of_a_topic_may_have_levels() {
+fn kafka_key_may_contain_slashes_only_at_the_end_of_a_topic_template() {
     let topic = |template| {
         republished(
             json!({ "topic": template }),

@@ -1,4 +1,4 @@
-//! A webhook that says "later", is flaky or partly sick, with a clock that only the link's pauses advance.
+//! Tests how long a link waits for a webhook that is unavailable, fails at random, or fails for some devices. The clock is simulated.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,12 +13,13 @@ const PATIENCE: Duration = Duration::from_mins(15);
 struct Outcome {
     written: Vec<u64>,
     dead_letters: Vec<u64>,
-    /// The first position of each request.
+    /// The position of the first message in each request.
     requests: Vec<u64>,
     took: Duration,
 }
 
-/// Sends so many messages of ten devices. `status` answers a request at a time.
+/// Sends `count` messages from ten devices to a simulated webhook. `status` gives the HTTP status from a request's positions and the
+/// elapsed time.
 fn run(
     patience: Duration,
     count: u16,
@@ -76,10 +77,10 @@ fn rejection(code: u16) -> Rejection {
 }
 
 #[test]
-fn later_is_believed_again_after_each_outage() {
+fn link_waits_out_repeated_503_outages_without_losing_messages() {
     let status = |positions: &[u64], now: Duration| match now.as_secs() / 60 {
         ..14 if positions.contains(&3) => 503,
-        // Longer than the patience, but for all messages.
+        // This outage is longer than `PATIENCE`, but it affects all messages, so none is blamed.
         ..31 if positions.iter().any(|position| *position > 20) => 503,
         ..45 if positions.contains(&70) => 503,
         _ => 200,
@@ -92,7 +93,7 @@ fn later_is_believed_again_after_each_outage() {
 }
 
 #[test]
-fn a_flaky_target_gets_all_messages_in_order_and_a_bad_one_does_not_wait() {
+fn flaky_target_gets_good_messages_in_order_and_a_bad_message_causes_no_long_wait() {
     for seed in 0..40 {
         let mut dice = Dice(seed);
         let outcome = run(PATIENCE, 200, 1, |positions, _| match positions {
@@ -110,7 +111,7 @@ fn a_flaky_target_gets_all_messages_in_order_and_a_bad_one_does_not_wait() {
 }
 
 #[test]
-fn sick_devices_cost_the_patience_once() {
+fn devices_whose_messages_always_fail_delay_the_link_by_only_one_full_wait() {
     let is_sick = |position: &u64| [3, 7].contains(&(position % 10));
     for (seed, batch) in (0..10).zip([1, 20].into_iter().cycle()) {
         let mut dice = Dice(seed);
@@ -129,13 +130,13 @@ fn sick_devices_cost_the_patience_once() {
 }
 
 #[test]
-fn the_retry_after_of_a_sick_device_ends_with_the_patience() {
+fn retry_after_for_an_always_failing_device_is_ignored_after_the_maximum_wait() {
     let outcome = run(PATIENCE, 100, 1, |positions, _| if positions[0] % 10 == 3 { 429 } else { 200 });
     assert!(outcome.written.len() == 90 && outcome.took < PATIENCE * 3 / 2, "{:?}", outcome.took);
 }
 
 #[test]
-fn a_message_gets_its_tries_before_the_next_one() {
+fn failing_message_is_retried_before_the_next_one_is_sent() {
     let outcome = run(Duration::ZERO, 3, 1, |positions, _| if positions == [3] { 200 } else { 500 });
     assert_eq!(outcome.requests[..8], [1, 1, 1, 1, 2, 2, 2, 3]);
 }

@@ -1,4 +1,5 @@
-//! A seeded plant whose births, deaths and data are lost, dropped, retained and repeated, while runners die.
+//! A randomised test of Sparkplug decoding. Births, deaths and data are lost, dropped, retained and repeated, while the link's runner keeps
+//! restarting.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +15,11 @@ struct Sent {
     topic: String,
     words: String,
     seq: Option<u8>,
-    /// For data: the name that its alias has.
+    /// For a DDATA message: the metric name that its alias really stands for.
     truth: Option<char>,
 }
 
-/// An edge node with two devices. Each birth gives the alias 1 another name.
+/// Generates the messages of an edge node with two devices. Each DBIRTH gives the alias 1 a different name.
 fn edge_node(dice: &mut Dice) -> Vec<Sent> {
     let (mut all, mut letters, mut present) = (Vec::new(), ('a'..='z').cycle(), [' '; 2]);
     let (mut seq, mut session) = (0_u8, 0);
@@ -57,7 +58,7 @@ fn edge_node(dice: &mut Dice) -> Vec<Sent> {
     all
 }
 
-/// Loses or repeats runs of messages behind the first `safe`. No gap is just so long that `seq` hides it.
+/// Simulates a bridge that loses or repeats runs of messages after the first `safe` ones. Every such jump is visible in `seq`.
 fn bad_bridge(all: &[Sent], safe: usize, dice: &mut Dice) -> Vec<Sent> {
     let (mut through, mut next) = (Vec::new(), 0);
     while let Some(sent) = all.get(next) {
@@ -80,17 +81,18 @@ enum Trouble {
     DropOldest,
 }
 
-/// What the cluster has for a link.
+/// The simulated cluster state of a link: its queued records, its notes about dropped messages, and the birth certificates.
 #[derive(Default)]
 struct Queue {
     records: Vec<(Record, Option<char>)>,
-    /// The notes of its drops after each one, with the number of records before it.
+    /// For each dropped message: the number of records queued before it, and a snapshot of the notes about drops after it.
     drops: Vec<(usize, BTreeMap<String, Spans>)>,
     certificates: Vec<Record>,
 }
 
 impl Queue {
-    /// The link is added after so many messages. Each takes two numbers, since it may have a certificate.
+    /// Builds the queue of a link that is added after `added` messages. Each message takes two message numbers, because it may have a
+    /// certificate.
     fn of(all: &[Sent], added: usize, trouble: Trouble, dice: &mut Dice) -> Self {
         let (mut queue, mut is_dropping) = (Self::default(), false);
         for (nth, sent) in all.iter().enumerate() {
@@ -140,7 +142,7 @@ impl Queue {
     }
 }
 
-/// Returns how much of the data of one device a link has read, and how much there was.
+/// Runs one simulation. Returns how many data messages of device 0 the link has decoded, and how many it has received.
 fn play(seed: u64, trouble: Trouble) -> (u64, u64) {
     let dice = &mut Dice(seed);
     let (all, added, lag) = (edge_node(dice), dice.below(30) as usize, dice.below(10));
@@ -187,7 +189,7 @@ fn play(seed: u64, trouble: Trouble) -> (u64, u64) {
 }
 
 #[test]
-fn no_value_gets_a_wrong_name_and_few_are_set_aside() {
+fn lost_sparkplug_messages_never_cause_a_wrong_metric_name_and_most_data_is_decoded() {
     let seeds = if std::env::var_os("QUARTET_LONG").is_some() { 1000 } else { 20 };
     for (trouble, percent) in
         [(Trouble::Nothing, 100), (Trouble::Bridge, 60), (Trouble::FullQueue, 90), (Trouble::DropOldest, 95)]
