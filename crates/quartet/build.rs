@@ -1,4 +1,4 @@
-//! Tells the program whether it is the quick build (`src/build_kind.rs`).
+//! Sets `cfg(quick_build)` for the less optimised development profiles (see `src/build_kind.rs`).
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

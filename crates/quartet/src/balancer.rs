@@ -25,7 +25,8 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-/// Bytes for a client that wait in each socket. With megabytes, a node would not see that a slow client reads.
+/// Maximum bytes on their way to a client that each socket buffers. With megabytes of buffer, a node would not notice that a slow client is
+/// still reading.
 const MOST_BUFFERED: u32 = 16 << 10;
 
 /// Limit of open client connections; further clients wait in the listener's backlog. Each takes two sockets and two buffers, and larger
@@ -39,7 +40,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// which a reset would destroy.
 const LINGER: Duration = Duration::from_secs(1);
 
-/// Bytes read at once in one direction: some packets of a busy client, and small enough for thousands of idle ones.
+/// The size in bytes of the copy buffer for each direction. It holds several packets of a busy client, and is small enough for thousands of
+/// idle clients.
 const BUFFER: usize = 16 << 10;
 
 /// Pause after `accept` has failed for lack of file descriptors or memory. Both come back when connections end.
@@ -54,12 +56,12 @@ pub(crate) struct Backend {
     serving: AtomicBool,
 }
 
-/// Totals since the start.
+/// The balancer's connection counters.
 #[derive(Debug, Default)]
 pub(crate) struct BalancerCounts {
     pub(crate) accepted: AtomicU64,
     pub(crate) open: AtomicUsize,
-    /// Nodes skipped because they could not be reached.
+    /// How often a node was skipped because it could not be reached.
     pub(crate) skipped: AtomicU64,
     /// Clients disconnected because no node could be reached.
     pub(crate) disconnected: AtomicU64,
@@ -84,7 +86,7 @@ impl Balancer {
         }
     }
 
-    /// Records whether a node serves. `index` is its place in the list given to `new`.
+    /// Records whether a node serves clients. `index` is its position in the list given to `new`.
     pub(crate) fn set_serving(&self, index: usize, serving: bool) {
         if let Some(backend) = self.backends.get(index) {
             backend.serving.store(serving, Ordering::Relaxed);
@@ -158,7 +160,7 @@ async fn connect(address: SocketAddr) -> io::Result<TcpStream> {
 
 /// Copies bytes both ways until the connection ends.
 async fn relay(mut client: TcpStream, mut node: TcpStream) {
-    // Small packets are sent at once. A socket that refuses this option still works.
+    // Disable Nagle's algorithm, so that small packets are sent at once. A failure is ignored, because the socket still works.
     let _delayed = client.set_nodelay(true).and(node.set_nodelay(true));
     quartet_edge::system::limit_unsent(&client, MOST_BUFFERED);
     let (mut from_client, mut to_client) = client.split();
@@ -174,7 +176,7 @@ async fn relay(mut client: TcpStream, mut node: TcpStream) {
             },
         };
         match up_first {
-            // The client has ended its half; the node may still answer.
+            // The client has sent FIN; the node may still answer.
             Some(CopyEnd::Finished) => {
                 down.await;
             }
@@ -185,7 +187,7 @@ async fn relay(mut client: TcpStream, mut node: TcpStream) {
                     return;
                 }
             }
-            // The node has ended its half, and the client has received this end.
+            // The node has closed, and its FIN was forwarded. Give the client a moment to close too.
             None => {
                 if let Ok(CopyEnd::Finished | CopyEnd::ReadFailed) = timeout(LINGER, up).await {
                     return;
@@ -196,14 +198,14 @@ async fn relay(mut client: TcpStream, mut node: TcpStream) {
     // Reads until the client ends too: else the kernel would reset the connection and discard what the client has not read yet.
     let mut ignored = [0; 1024];
     let drain = async { while matches!(from_client.read(&mut ignored).await, Ok(1..)) {} };
-    // A client that does not end by then is dropped.
+    // A client that does not close within `LINGER` is dropped.
     let _ended = timeout(LINGER, drain).await;
 }
 
-/// How one direction ended.
+/// Why copying in one direction of a connection has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum CopyEnd {
-    /// The sender ended its half.
+    /// The sender has closed its side in an orderly way (FIN).
     Finished,
     /// The sender is gone.
     ReadFailed,
@@ -211,7 +213,7 @@ enum CopyEnd {
     WriteFailed,
 }
 
-/// Copies bytes one way, then ends the half of the receiver.
+/// Copies bytes in one direction until the sender closes, and then sends FIN to the receiver.
 async fn copy(from: &mut ReadHalf<'_>, to: &mut WriteHalf<'_>) -> CopyEnd {
     let mut buffer = vec![0; BUFFER];
     let end = loop {

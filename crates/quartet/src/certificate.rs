@@ -5,8 +5,8 @@
 //!             ──► operator   quartet:operator:NAME    the admin service only
 //!             ──► client     no such URI              MQTT listeners that ask for certificates
 //! ```
-//! Between nodes only a URI among the alternative names counts: host names and addresses may change, the identity of a node does not. So a
-//! CA that also signs other certificates gives them no access to the cluster.
+//! Nodes identify each other only by a URI among the subject alternative names, because host names and addresses may change. So other
+//! certificates from the same CA give no access to the cluster.
 
 pub(crate) mod authority;
 pub(crate) mod description;

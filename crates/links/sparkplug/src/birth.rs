@@ -11,19 +11,21 @@ use crate::error::DecodeError;
 use crate::value::text_of;
 use crate::{DataType, wire};
 
-/// The memory of a metric beside its name, in both maps.
+/// The estimated bytes of memory that a metric takes in both maps of `Birth`, in addition to its name.
 const OVERHEAD: usize = 96;
 
-/// What one NBIRTH or DBIRTH says about its metrics. Aliases are looked up for each device: not all edge nodes keep them unique.
+/// The metric names, types and aliases that one NBIRTH or DBIRTH declares. Aliases are kept per device, because not all edge nodes keep
+/// them unique across devices.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Birth {
     types: BTreeMap<Arc<str>, DataType>,
-    /// The name is empty if several metrics have this alias, or one without a name.
+    /// The name and type for each alias. The name is empty if several metrics share the alias, or if its metric has no name.
     aliases: BTreeMap<u64, (Arc<str>, DataType)>,
 }
 
 impl Birth {
-    /// Reads the payload of a birth, or the result of [`to_bytes`](Self::to_bytes). A bad value does not matter here.
+    /// Reads the payload of a birth, or the result of [`to_bytes`](Self::to_bytes). The metrics' values are ignored, so they may be
+    /// invalid.
     ///
     /// # Errors
     /// Why the payload is not Sparkplug B.
@@ -31,7 +33,7 @@ impl Birth {
         Self::found_by(Decoder::of_birth(&Self::default()), payload)
     }
 
-    /// The part of the birth that this payload needs.
+    /// Returns a birth with only the names, types and aliases that are needed to decode `payload`.
     ///
     /// # Errors
     /// Why the payload is not Sparkplug B.
@@ -68,7 +70,8 @@ impl Birth {
         self.aliases.contains_key(&alias)
     }
 
-    /// The name and type of a metric. What it says itself counts first. `prefix` names its template.
+    /// Resolves the name and type of a metric. Its own fields take precedence over the birth. `prefix` is the path of the template that
+    /// contains it.
     pub(crate) fn identify(
         &self,
         prefix: &str,
@@ -93,7 +96,7 @@ impl Birth {
         ))
     }
 
-    /// A payload of Sparkplug without values.
+    /// Encodes the birth as a Sparkplug payload with names, aliases and types, but no values.
     #[must_use]
     pub fn to_bytes(&self) -> Bytes {
         let (mut plain, mut metrics) = (self.types.clone(), Vec::new());
@@ -114,7 +117,7 @@ impl Birth {
         wire::Payload { metrics, ..wire::Payload::default() }.encode_to_vec().into()
     }
 
-    /// About the bytes of memory that it takes.
+    /// The approximate memory use of this birth, in bytes.
     #[must_use]
     pub fn size(&self) -> usize {
         let of_aliases = self.aliases.values().map(|(name, _)| name.len() + OVERHEAD).sum();

@@ -1,6 +1,6 @@
 //! The types of metrics.
 
-/// A type, by its number in the payload. Its name is that of the specification.
+/// A Sparkplug data type. The variants have the names and numbers of the specification.
 #[expect(missing_docs, reason = "the names say it")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, prost::Enumeration)]
 pub enum DataType {
@@ -53,7 +53,7 @@ impl DataType {
             .filter(|element| *element != Self::Unknown)
     }
 
-    /// The bytes of a number.
+    /// The size in bytes of a numeric type or of `DateTime`. `None` for all other types.
     pub(crate) fn width(self) -> Option<usize> {
         match self {
             Self::Int8 | Self::UInt8 => Some(1),

@@ -1,4 +1,4 @@
-//! Reads a payload, within bounds: any client may have written it.
+//! Decodes a Sparkplug B payload. Size, depth and memory are limited, because any client may have written it.
 
 use std::io::Read;
 use std::ops::Range;
@@ -15,31 +15,32 @@ use crate::value::text_of;
 use crate::wire::{self, Scalar};
 use crate::{Birth, DataType, Metric, Value};
 
-/// Most bytes of a payload, also after decompression: the largest packet that a node takes by default.
+/// Maximum size of a payload in bytes, also after decompression. This is the largest packet that a node accepts by default.
 const LARGEST: usize = 10 << 20;
-/// Most templates inside each other, and most property sets. Reading them is recursive.
+/// Maximum nesting depth of templates, and of property sets. Decoding them is recursive.
 const DEEPEST: usize = 16;
-/// Most bytes of memory for what a payload becomes. Two bytes can be a metric, and an alias can stand for a long name.
+/// Maximum bytes of memory for a decoded payload. It can be far larger than its encoding: a metric needs only two bytes, and an alias can
+/// stand for a long name.
 const BUDGET: usize = 128 << 20;
-/// The cost of each metric, cell and property beside its text.
+/// The bytes charged to `BUDGET` for each metric, cell and property, in addition to its text.
 const ITEM: usize = 128;
-/// The last millisecond of the year 9999. Later times have no text.
+/// The last millisecond of the year 9999, as Unix time. Later times cannot be formatted.
 const LATEST: u64 = 253_402_300_799_999;
-/// The years 2001 to 2286 in seconds. As milliseconds they would be in the spring of 1970.
+/// Timestamps in this range are read as seconds: the years 2001 to 2286. As milliseconds they would be in early 1970.
 const SECONDS: Range<u64> = 1_000_000_000..10_000_000_000;
 
-/// The name of the property, and its value for "bad".
+/// The name of the metric property that holds the quality code. `BAD` is the code for bad quality.
 const QUALITY: &str = "Quality";
 const BAD: i32 = 0;
 
 /// The `uuid` with which Tahu and Ignition mark a payload whose body is the real one, compressed.
 const COMPRESSED: &str = "SPBV1.0_COMPRESSED";
 
-/// The metrics of a payload. Definitions of templates have no values, and are left out. A value that cannot be read costs only
-/// itself: its metric is null, and has a [`problem`](Metric::problem).
+/// Decodes the metrics of a payload. Template definitions have no values, and are left out. An unreadable value does not affect other
+/// metrics: its metric is null, and has a [`problem`](Metric::problem).
 ///
 /// # Errors
-/// Why it is no Sparkplug B, or which metric the birth does not explain.
+/// The payload is not Sparkplug B, exceeds a limit, or has a metric whose alias or type `birth` does not define.
 pub fn decode(payload: &Bytes, birth: &Birth) -> Result<Vec<Metric>, DecodeError> {
     let mut metrics = Vec::new();
     Decoder::new(birth).walk(payload, &mut |decoder, found, metric| {
@@ -52,7 +53,7 @@ pub fn decode(payload: &Bytes, birth: &Birth) -> Result<Vec<Metric>, DecodeError
     Ok(metrics)
 }
 
-/// Gets each metric with its name and type, or with the reason why these are unknown.
+/// A callback that gets each metric with its name and type, or with the reason why these are unknown.
 type Visit<'v> = dyn FnMut(
         &mut Decoder<'_>,
         Result<(Arc<str>, DataType), DecodeError>,
@@ -63,7 +64,7 @@ type Visit<'v> = dyn FnMut(
 pub(crate) struct Decoder<'a> {
     birth: &'a Birth,
     left: usize,
-    /// Whether the payload is a birth, so that no other can give a missing type.
+    /// Whether the payload is itself a birth, so that there is no earlier birth in which to look up a missing type.
     is_birth: bool,
     /// The quality of the template whose members are being read.
     inherited_quality: Option<i32>,
@@ -78,7 +79,7 @@ impl<'a> Decoder<'a> {
         Self { is_birth: true, ..Self::new(empty) }
     }
 
-    /// The payload, or the one that it has in compressed form.
+    /// Parses the payload. If it is a compressed envelope, returns the decompressed inner payload.
     pub(crate) fn payload(&mut self, bytes: &Bytes) -> Result<wire::Payload, DecodeError> {
         let outer: wire::Payload = self.read(bytes)?;
         if outer.uuid() != COMPRESSED {
@@ -159,7 +160,7 @@ impl<'a> Decoder<'a> {
             Ok(read) => ((metric.properties, metric.quality), metric.value) = read,
             Err(why) => (metric.quality, metric.problem) = (Some(BAD), Some(why.to_string())),
         }
-        // This also fails if the problem was that the budget is used up.
+        // If the metric's problem was an exhausted memory budget, this charge fails too, and so fails the whole payload.
         self.charge(ITEM + metric.problem.as_ref().map_or(0, String::len)).map(|()| metric)
     }
 
@@ -185,7 +186,7 @@ impl<'a> Decoder<'a> {
         })
     }
 
-    /// The properties of a metric, and its quality among them.
+    /// Returns the metric's properties as a JSON object, and its `Quality` code, which it may inherit from its template.
     fn own_properties(&mut self, metric: &wire::Metric) -> Result<(Value, Option<i32>), DecodeError> {
         if metric.properties.is_none() && self.inherited_quality.is_none() {
             return Ok((Value::Null, None));
@@ -244,7 +245,7 @@ impl<'a> Decoder<'a> {
                     .collect::<Result<Vec<_>, _>>()
                     .map(Value::list)
             }
-            // An odd property is no reason to refuse the value.
+            // An invalid property becomes null, so that the metric's value is still delivered.
             wire::Property { data_type, int, long, float, double, boolean, text, .. } => {
                 Ok(DataType::of(data_type.unwrap_or(0))
                     .and_then(|data_type| {
@@ -269,7 +270,8 @@ impl<'a> Decoder<'a> {
     }
 }
 
-/// A time in milliseconds, and what was wrong with it.
+/// Converts a metric's timestamp to milliseconds, guessing its unit from its size. Also returns a warning if it had another unit or was out
+/// of range.
 fn milliseconds(sent: u64) -> (Option<u64>, Option<String>) {
     let units = [("seconds", 1), ("microseconds", 1_000_000), ("nanoseconds", 1_000_000_000)];
     match units.into_iter().find(|(_, in_a_second)| SECONDS.contains(&(sent / in_a_second))) {

@@ -1,4 +1,4 @@
-//! The payloads of Sparkplug B.
+//! Decodes Sparkplug B payloads into metrics with names and typed values.
 //!
 //! ```text
 //!   NBIRTH, DBIRTH ── decode ──► metrics ──► Birth: the name and type of each alias

@@ -7,10 +7,10 @@ use quartet_packet::sparkplug::SparkplugTopic;
 use crate::value::quoted;
 use crate::{DataType, Value};
 
-/// One value of a message.
+/// One decoded metric of a Sparkplug message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Metric {
-    /// A member of a template is `INSTANCE/MEMBER`.
+    /// The metric's name. A member of a template is named `INSTANCE/MEMBER`.
     pub name: Arc<str>,
     /// The metric's own time, or else that of its payload, in milliseconds since 1970.
     pub time: Option<u64>,
@@ -18,15 +18,15 @@ pub struct Metric {
     pub data_type: DataType,
     /// The metric's value.
     pub value: Value,
-    /// Whether the edge node had stored it while it was away.
+    /// Whether this is a past value that the edge node buffered while it was offline.
     pub is_historical: bool,
-    /// Whether the edge node thinks it not worth storing.
+    /// Whether the edge node has marked the value as not to be stored.
     pub is_transient: bool,
-    /// A JSON object, or null.
+    /// The metric's properties as a JSON object, or null if it has none.
     pub properties: Value,
-    /// Its property `Quality`, or that of its template.
+    /// The metric's `Quality` property, or else that of its template.
     pub quality: Option<i32>,
-    /// Why its value could not be read, or its time not as it was sent.
+    /// Why the metric's value could not be read, or why its timestamp was changed.
     pub problem: Option<String>,
 }
 

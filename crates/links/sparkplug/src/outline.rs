@@ -1,4 +1,4 @@
-//! What a host needs to follow an edge node: the numbers of a message, and the request for a rebirth.
+//! Reads the sequence numbers and aliases of a Sparkplug message without decoding its values, and builds rebirth requests.
 
 use bytes::Bytes;
 use prost::Message;
@@ -6,21 +6,21 @@ use prost::Message;
 use crate::decode::Decoder;
 use crate::{Birth, DataType, wire};
 
-/// A payload without its values.
+/// The sequence numbers and aliases of a Sparkplug payload, which can be read without knowing the birth.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Outline {
-    /// Its `seq`, which counts the messages of an edge node and all its devices.
+    /// The payload's `seq`, which counts the messages of an edge node and all its devices.
     pub seq: Option<u8>,
-    /// Its `bdSeq`, which pairs an NBIRTH with its NDEATH.
+    /// The payload's `bdSeq`, which pairs an NBIRTH with its NDEATH.
     pub session: Option<u64>,
-    /// The aliases of its metrics that have no name.
+    /// The aliases of the metrics that were sent without a name.
     pub aliases: Vec<u64>,
-    /// Whether one of its metrics has no type.
+    /// Whether a non-null metric was sent without a type.
     pub lacks_types: bool,
 }
 
 impl Outline {
-    /// Reads as much as it can. [`decode`](crate::decode()) tells what is wrong with the rest.
+    /// Reads as much of the payload as is valid, and ignores errors. [`decode`](crate::decode()) reports them.
     #[must_use]
     pub fn read(payload: &Bytes) -> Self {
         let empty = Birth::default();

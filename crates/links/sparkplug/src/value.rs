@@ -6,10 +6,10 @@ use crate::DataType;
 use crate::error::DecodeError;
 use crate::wire::Scalar;
 
-/// A value.
+/// The decoded value of a metric, a property or a data set cell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Value {
-    /// The metric has none.
+    /// No value.
     Null,
     /// A number as text, so that no type loses digits. A time is milliseconds since 1970. It may be `NaN`, `inf` or `-inf`.
     Number(String),
@@ -17,12 +17,13 @@ pub enum Value {
     Boolean(bool),
     /// Text, or bytes in Base64.
     Text(String),
-    /// An array or a data set.
+    /// An array, a data set or a property set, as JSON text.
     Json(String),
 }
 
 impl Value {
-    /// Encoders differ in the field that they use for a type, and in how far they extend a sign.
+    /// Converts a scalar to a value of `data_type`. This is lenient, because encoders differ in the protobuf field that they use for a
+    /// type, and in how far they extend the sign.
     pub(crate) fn of_scalar(data_type: DataType, scalar: Scalar) -> Result<Self, DecodeError> {
         let (is_empty, Scalar { int, long, float, double, boolean, text }) =
             (scalar == Scalar::default(), scalar);
@@ -56,7 +57,8 @@ impl Value {
         })
     }
 
-    /// Numbers are little-endian. Strings end with NUL. Booleans are a count of four bytes, and then bits, the highest first.
+    /// Decodes a packed array; `None` if it is malformed. Numbers are little-endian, and strings end with NUL. Booleans are a four-byte
+    /// count followed by bits, the highest first.
     pub(crate) fn of_array(element: DataType, bytes: &[u8]) -> Option<Self> {
         let number = |bytes: &[u8]| bytes.iter().rfold(0, |bits, byte| bits << 8 | u64::from(*byte));
         match (element.width(), element) {
@@ -96,7 +98,7 @@ impl Value {
         Self::Json(json)
     }
 
-    /// The value as JSON. A number that JSON lacks is `null`.
+    /// The value as JSON text. NaN and the infinities become `null`.
     #[must_use]
     pub fn json(&self) -> String {
         match self {

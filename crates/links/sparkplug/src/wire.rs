@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-/// A whole message.
+/// The top-level message of a Sparkplug B payload.
 #[derive(Clone, PartialEq, Message)]
 pub struct Payload {
     #[prost(uint64, optional, tag = 1)]
@@ -20,7 +20,7 @@ pub struct Payload {
     pub body: Option<Bytes>,
 }
 
-/// One value.
+/// One metric as it is encoded, with a field for each kind of value.
 #[derive(Clone, PartialEq, Message)]
 pub struct Metric {
     #[prost(bytes = "bytes", optional, tag = 1)]
@@ -59,7 +59,7 @@ pub struct Metric {
     pub template: Option<Bytes>,
 }
 
-/// A structure of metrics.
+/// A template definition or instance: a structure whose members are metrics.
 #[derive(Clone, PartialEq, Message)]
 pub struct Template {
     #[prost(bytes = "bytes", repeated, tag = 2)]
@@ -68,7 +68,7 @@ pub struct Template {
     pub is_definition: Option<bool>,
 }
 
-/// A table.
+/// A metric value that is a table, with named and typed columns.
 #[derive(Clone, PartialEq, Message)]
 pub struct DataSet {
     #[prost(bytes = "bytes", repeated, tag = 2)]
@@ -79,14 +79,14 @@ pub struct DataSet {
     pub rows: Vec<Bytes>,
 }
 
-/// A row of a table, or a list of property sets.
+/// A row of a `DataSet`, or a list of property sets.
 #[derive(Clone, PartialEq, Message)]
 pub struct List {
     #[prost(bytes = "bytes", repeated, tag = 1)]
     pub items: Vec<Bytes>,
 }
 
-/// A cell of a table. Metrics and properties have the same fields under other numbers.
+/// A cell of a `DataSet`. Metrics and properties have the same value fields under other field numbers.
 #[derive(Clone, PartialEq, Message)]
 pub struct Scalar {
     #[prost(uint32, optional, tag = 1)]

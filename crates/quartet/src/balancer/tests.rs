@@ -1,4 +1,4 @@
-//! The balancer over real sockets on loopback.
+//! Tests of the load balancer with real sockets on loopback.
 
 use std::time::Instant;
 
@@ -13,7 +13,7 @@ async fn listener() -> (TcpListener, SocketAddr) {
     (listener, address)
 }
 
-/// A balancer for nodes at these addresses, which all serve, and its own address.
+/// Starts a balancer for these nodes, all marked as serving. Returns it with its listening address.
 async fn balancer(addresses: &[SocketAddr]) -> (Arc<Balancer>, SocketAddr) {
     let balancer = Arc::new(Balancer::new(addresses.iter().copied()));
     for place in 0..addresses.len() {
@@ -48,7 +48,7 @@ async fn read_all(address: SocketAddr) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn nodes_are_taken_in_turn() {
+async fn connections_are_distributed_round_robin() {
     let (_balancer, address) =
         balancer(&[node_that_sends(b"1").await, node_that_sends(b"2").await, node_that_sends(b"3").await])
             .await;
@@ -60,7 +60,7 @@ async fn nodes_are_taken_in_turn() {
 }
 
 #[tokio::test]
-async fn a_dead_node_is_passed_over_within_the_same_connection() {
+async fn unreachable_node_is_skipped_without_disconnecting_the_client() {
     let (balancer, address) = balancer(&[closed_port().await, node_that_sends(b"2").await]).await;
     for _ in 0..4 {
         assert_eq!(read_all(address).await, b"2");
@@ -82,14 +82,14 @@ async fn a_node_that_does_not_serve_is_tried_last() {
 }
 
 #[tokio::test]
-async fn without_any_node_a_client_is_disconnected_and_counted() {
+async fn client_is_disconnected_and_counted_when_no_node_is_reachable() {
     let (balancer, address) = balancer(&[closed_port().await, closed_port().await]).await;
     assert_eq!(read_all(address).await, b"");
     assert_eq!(balancer.counts.disconnected.load(Ordering::Relaxed), 1);
 }
 
 #[tokio::test]
-async fn a_client_that_ends_its_half_still_gets_the_answer() {
+async fn client_that_half_closes_still_gets_the_answer() {
     let (nodes, node) = listener().await;
     let (_balancer, address) = balancer(&[node]).await;
     let mut client = TcpStream::connect(address).await.expect("accepted");
@@ -106,7 +106,7 @@ async fn a_client_that_ends_its_half_still_gets_the_answer() {
 }
 
 #[tokio::test]
-async fn the_last_bytes_of_a_node_that_dies_are_passed_on() {
+async fn reset_by_the_node_ends_the_client_connection_at_once() {
     let (nodes, node) = listener().await;
     let (balancer, address) = balancer(&[node]).await;
     let mut client = TcpStream::connect(address).await.expect("accepted");
@@ -140,7 +140,7 @@ async fn a_reset_by_the_client_ends_the_connection_to_the_node() {
 }
 
 #[tokio::test]
-async fn a_silent_client_of_a_dead_node_is_dropped() {
+async fn idle_client_is_dropped_after_its_node_has_closed_the_connection() {
     let (nodes, node) = listener().await;
     let (balancer, address) = balancer(&[node]).await;
     let _silent = TcpStream::connect(address).await.expect("accepted");

@@ -18,10 +18,10 @@ use super::files::{self, CertificateFiles};
 /// File name of the CA's certificate and key.
 const NAME: &str = "authority";
 
-/// The directory beside a CA's files with the CA that is going to replace it.
+/// During a CA rotation, the subdirectory that holds the future CA.
 pub(crate) const NEXT: &str = "next";
 
-/// The directory with the CA that it has replaced.
+/// After a CA rotation has switched, the subdirectory that holds the old CA.
 pub(crate) const PREVIOUS: &str = "previous";
 
 /// Certificates are valid from this long before they were made, since the clocks of machines differ.
@@ -43,7 +43,7 @@ pub(crate) struct Holder {
     pub(crate) role: HolderRole,
     /// The common name. Listeners identify a client by it.
     pub(crate) name: String,
-    /// Host names and addresses at which MQTT clients reach it; between nodes they do not matter.
+    /// Host names and addresses at which MQTT clients reach the node. Other nodes do not check them.
     pub(crate) hosts: Vec<String>,
 }
 
@@ -74,7 +74,7 @@ impl Authority {
         })?;
         let key = KeyPair::from_pem(&key)
             .with_context(|| format!("{}: it is no key in PEM", pair.key.display()))?;
-        // While a CA is replaced, the file has both.
+        // During a CA rotation the file has both CAs' certificates, so pick the one that matches the key.
         let has_key = |pem: &Pem| {
             pem.parse_x509()
                 .is_ok_and(|one| one.public_key().subject_public_key.data.as_ref() == key.der_bytes())
@@ -94,20 +94,20 @@ impl Authority {
         Ok(Self { pair, certificate, issuer })
     }
 
-    /// The CA in [`NEXT`] or [`PREVIOUS`], if it is there with its key and is not this one.
+    /// Opens the CA in the subdirectory `name`, [`NEXT`] or [`PREVIOUS`]. `None` if its key is not there, or if it is this same CA.
     pub(super) fn beside(&self, name: &str) -> anyhow::Result<Option<Self>> {
         let dir = self.certificate().with_file_name(name);
         let other = CertificateFiles::new(&dir, NAME).key.exists().then(|| Self::open(&dir)).transpose()?;
         Ok(other.filter(|other| other.certificate != self.certificate))
     }
 
-    /// Whether this CA is among those in `file`.
+    /// Whether the PEM file `file` contains this CA's certificate.
     pub(crate) fn is_in(&self, file: &Path) -> anyhow::Result<bool> {
         let text = files::read(file)?.unwrap_or_default();
         Ok(Pem::iter_from_buffer(&text).flatten().any(|pem| pem.contents == self.certificate))
     }
 
-    /// The certificate file, for all that are to trust this CA.
+    /// The path of the CA's certificate file, which nodes, operators and clients need in order to trust it.
     pub(crate) fn certificate(&self) -> &Path {
         &self.pair.certificate
     }
@@ -123,7 +123,7 @@ impl Authority {
         Ok(pair)
     }
 
-    /// Refuses a certificate that this CA has not made, and the CA's own.
+    /// Fails unless `certificate` names this CA as its issuer and is not itself a CA certificate.
     pub(super) fn check_made(&self, certificate: &X509Certificate<'_>, file: &Path) -> anyhow::Result<()> {
         if certificate.issuer().as_raw() == self.subject()? && !certificate.is_ca() {
             return Ok(());
@@ -137,7 +137,8 @@ impl Authority {
 
     /// Replaces the certificate in `file` by a new one for the same holder and key. A node also gets the `further_hosts`.
     ///
-    /// A client of the previous CA moves to this one. If that CA has revoked it, nothing changes and the result is false.
+    /// A client certificate from the previous CA is reissued by this CA. If the previous CA has revoked it, nothing changes and the result
+    /// is `false`.
     pub(crate) fn renew(&self, file: &Path, days: u32, further_hosts: &[String]) -> anyhow::Result<bool> {
         let pair = CertificateFiles::of_certificate(file);
         let old = der(file, &read(file, || "there is no such certificate".to_owned())?)?;
@@ -181,11 +182,12 @@ impl Authority {
         Ok((Holder::of(&certificate), self.check_made(&certificate, file).is_ok()))
     }
 
-    /// Gives the holder of another CA's certificate one of this CA, with a new key: the old one may have been stolen.
+    /// Replaces another CA's certificate in `file` with one from this CA for the same holder. The key is replaced too, because the old one
+    /// may have been stolen.
     pub(crate) fn take_over(&self, file: &Path, days: u32) -> anyhow::Result<()> {
         let (holder, false) = self.examine(file)? else { return Ok(()) };
         let (pair, key) = (CertificateFiles::of_certificate(file), KeyPair::generate()?);
-        // The certificate is last, so that a second run repeats both.
+        // Write the certificate last. After an interruption it is then still the old one, so a second run replaces both files.
         files::rewrite(&pair.key, &key.serialize_pem())?;
         pair.renew(&self.sign(&holder, &key, days)?.pem())
     }
@@ -199,7 +201,7 @@ impl Authority {
         &self.certificate
     }
 
-    /// The name and key that it signs with.
+    /// The name and key with which this CA signs.
     pub(super) fn issuer(&self) -> &Issuer<'static, KeyPair> {
         &self.issuer
     }
@@ -208,13 +210,13 @@ impl Authority {
         let mut params = named(&holder.name);
         set_validity(&mut params, days)?;
         let (_, own) = X509Certificate::from_der(&self.certificate).context("the CA's certificate")?;
-        // After the end of the CA the certificate would be refused.
+        // Do not outlive the CA: once the CA has expired, the certificate would be refused anyway.
         params.not_after = params.not_after.min(own.validity().not_after.to_datetime());
         params.is_ca = IsCa::ExplicitNoCa;
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = match holder.role {
-            // Nodes accept connections and open them.
+            // A node is both a TLS server and a TLS client.
             HolderRole::Node => {
                 vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth]
             }
@@ -274,7 +276,7 @@ fn named(common_name: &str) -> CertificateParams {
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, common_name);
     let mut serial = rand::random::<[u8; 16]>();
-    // The number has to be positive.
+    // Clear the sign bit: an X.509 serial number must be positive.
     serial[0] &= 0x7f;
     params.serial_number = Some(SerialNumber::from_slice(&serial));
     params

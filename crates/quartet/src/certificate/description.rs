@@ -1,4 +1,4 @@
-//! A certificate as readable text.
+//! Describes a certificate as readable text, for `quartet cert show`.
 
 use std::fmt::{self, Write as _};
 use std::path::Path;
@@ -20,12 +20,12 @@ pub(crate) struct CertificateDescription {
     subject: String,
     /// What the certificate can be used for in Quartet.
     good_for: Vec<String>,
-    /// Why every peer refuses the certificate, no matter who has signed it, and the uses for which it may have been made: each has its own
-    /// remedy.
+    /// A defect for which every peer refuses the certificate, whoever has signed it. The certificate's probable uses come with it, because
+    /// the remedy depends on the use.
     defect: Option<(CertificateDefect, Vec<CertificateUse>)>,
     /// Whether the certificate is signed with its own key.
     is_root: bool,
-    /// First and last day of its validity, as 2026-12-18.
+    /// The first and last day of the certificate's validity, formatted like 2026-12-18.
     days: (String, String),
     /// Full days until the certificate expires; negative after that.
     left: i64,
@@ -57,7 +57,7 @@ pub(crate) fn of_file(path: &Path, text: &[u8]) -> anyhow::Result<Vec<Certificat
     }
 }
 
-/// The last day of the first certificate in a file, as 2027-12-18.
+/// The expiry date of the first certificate in a file, formatted like 2027-12-18.
 pub(crate) fn end(path: &Path) -> anyhow::Result<String> {
     let first = of_file(path, &files::read(path)?.unwrap_or_default())?.into_iter().next();
     Ok(first.map(|description| description.days.1).unwrap_or_default())
@@ -108,7 +108,8 @@ fn good_for(certificate: &X509Certificate<'_>) -> Vec<String> {
     good_for
 }
 
-/// The uses that a certificate was probably made for. One with a host name is a server's. Version 1 has no host names.
+/// Guesses the intended uses of a certificate. One with a host name is for a server. An X.509 version 1 certificate cannot list host names,
+/// so it may be for either use.
 fn meant_for(certificate: &X509Certificate<'_>) -> Vec<CertificateUse> {
     let names_host = alternative_names(certificate).any(|name| host(name).is_some());
     match (names_host, CertificateDefect::of(certificate)) {

@@ -24,12 +24,12 @@ pub(crate) struct CertificateFiles {
 }
 
 impl CertificateFiles {
-    /// The files of `name` in `dir`.
+    /// The paths `NAME.pem` and `NAME.key` in `dir`.
     pub(crate) fn new(dir: &Path, name: &str) -> Self {
         Self { certificate: dir.join(format!("{name}.pem")), key: dir.join(format!("{name}.key")) }
     }
 
-    /// The files that belong to this certificate.
+    /// Derives both paths from the path of the certificate.
     pub(crate) fn of_certificate(certificate: &Path) -> Self {
         let stem = certificate.file_stem().unwrap_or_default().to_string_lossy();
         Self::new(certificate.parent().unwrap_or(Path::new("")), &stem)
@@ -57,13 +57,13 @@ impl CertificateFiles {
         new_file::write(&self.certificate, certificate, PUBLIC).with_context(|| unwritable(&self.certificate))
     }
 
-    /// Replaces the certificate, completely or not at all, since a node may read it at any time.
+    /// Replaces the certificate atomically, because a node may read it at any time.
     pub(crate) fn renew(&self, certificate: &str) -> anyhow::Result<()> {
         rewrite(&self.certificate, certificate)
     }
 }
 
-/// Writes a public file, completely or not at all. It may exist already.
+/// Atomically creates or replaces a file that anybody may read.
 pub(crate) fn replace(path: &Path, text: &str) -> anyhow::Result<()> {
     new_file::replace(path, text, PUBLIC).with_context(|| unwritable(path))
 }
@@ -80,7 +80,7 @@ fn unwritable(path: &Path) -> String {
     format!("{}: it cannot be written; choose another directory with --dir DIR", path.display())
 }
 
-/// One part of a PEM file.
+/// Encodes DER bytes as one PEM block with this label.
 pub(super) fn pem(label: &str, der: &[u8]) -> String {
     let lines = der.chunks(48).map(|line| BASE64_STANDARD.encode(line) + "\n");
     format!("-----BEGIN {label}-----\n{}-----END {label}-----\n", String::from_iter(lines))

@@ -1,7 +1,7 @@
-//! `authority.crl`: revocation lists in PEM, one for each CA.
+//! Reads and writes `authority.crl`, which holds one certificate revocation list in PEM for each CA.
 //!
-//! Its first line has an edition, which rises with each change. By that, `install` never puts an older file in place of a newer one.
-//! Readers of PEM skip the line.
+//! The file's first line has an edition number, which rises with each change. The `install` script uses it to never replace a newer file
+//! with an older one. PEM parsers skip the line.
 
 use std::path::PathBuf;
 
@@ -22,7 +22,7 @@ pub(super) struct ListFile {
 }
 
 impl ListFile {
-    /// A missing file has no lists.
+    /// Reads the revocation lists from `path`. A missing file counts as empty.
     pub(super) fn read(path: PathBuf) -> anyhow::Result<Self> {
         let (text, mut lists) = (files::read(&path)?.unwrap_or_default(), Vec::new());
         let wrong =
@@ -69,7 +69,7 @@ impl ListFile {
         if before == lists {
             return Ok(());
         }
-        // With the time it also rises after the file was lost, or written by an older release.
+        // The edition is at least the current Unix time, so that it also rises after the file was lost, or was written by an older release.
         let edition = edition.parse().unwrap_or(0_i64).saturating_add(1).max(ASN1Time::now().timestamp());
         files::replace(&self.path, &format!("{EDITION}{edition}\n{lists}"))
     }

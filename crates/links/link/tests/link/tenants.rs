@@ -1,4 +1,4 @@
-//! The fields of tenants, and their Sparkplug.
+//! Tests of links with tenants: the tenant fields, and the decoding of tenants' Sparkplug messages.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub(crate) fn is_tenant(level: &str) -> bool {
     ["+", "acme", "bolt"].contains(&level)
 }
 
-/// The record under this first level, if there is one.
+/// Moves the record's topic into the namespace `name`, as for a tenant. An empty name leaves the topic unchanged.
 fn under(name: &str, mut record: Record) -> Record {
     if !name.is_empty() {
         let topic = &mut Arc::make_mut(&mut record.message).topic;
@@ -27,7 +27,7 @@ fn under(name: &str, mut record: Record) -> Record {
 }
 
 #[test]
-fn fields_have_the_tenant_and_its_topic() -> Outcome {
+fn tenant_fields_give_the_tenant_name_and_the_topic_without_its_prefix() -> Outcome {
     let columns = [
         "a=tenant",
         "b=$tenant",
@@ -54,7 +54,7 @@ fn fields_have_the_tenant_and_its_topic() -> Outcome {
 }
 
 #[test]
-fn only_definitions_that_0_5_0_refuses_read_the_tenant() -> Outcome {
+fn reads_tenant_is_true_only_if_a_built_in_tenant_field_is_used() -> Outcome {
     for (to, more, expected) in [
         (DATABASE, json!({ "columns": ["tenant=topic.1", "a=.tenant"] }), false),
         (DATABASE, json!({ "where": ".a as $tenant | $tenant" }), false),
@@ -77,7 +77,7 @@ fn only_definitions_that_0_5_0_refuses_read_the_tenant() -> Outcome {
 }
 
 #[test]
-fn filters_are_widened_behind_their_tenant() -> Outcome {
+fn sparkplug_filter_is_widened_to_whole_edge_nodes_and_keeps_its_tenant_prefix() -> Outcome {
     for (filter, wide, last_certificates) in [
         ("acme/spBv1.0/g/DDATA/n/d", "acme/spBv1.0/g/+/n/#", Some("acme/certificates/spBv1.0/g/+/n/#")),
         ("+/spBv1.0/g/#", "+/spBv1.0/g/#", Some("+/certificates/spBv1.0/g/#")),
@@ -99,9 +99,9 @@ fn filters_are_widened_behind_their_tenant() -> Outcome {
 }
 
 #[test]
-fn edge_nodes_with_equal_names_each_have_their_own_history() {
+fn edge_nodes_with_the_same_name_in_different_tenants_have_separate_births() {
     let (mut notes, mut position) = (Notes::default(), 0);
-    // Each is some messages behind the one before, and each message has a new runner.
+    // Each tenant plays `HISTORY` three messages behind the previous tenant, and the runner restarts for each message.
     for step in 0..HISTORY.len() + 6 {
         for (tenant, lag) in [("", 0), ("acme", 3), ("bolt", 6)] {
             let Some(nth) = step.checked_sub(lag).filter(|nth| *nth < HISTORY.len()) else { continue };
@@ -121,7 +121,7 @@ fn edge_nodes_with_equal_names_each_have_their_own_history() {
 }
 
 #[test]
-fn a_new_tenant_inherits_no_birth_and_is_asked_for_its_own() {
+fn recreated_tenant_does_not_inherit_births_and_gets_a_rebirth_request() {
     let (mut births, mut rebirths) =
         (Notes::default().runner("+/spBv1.0/#", 0, true), rebirth::Rebirths::default());
     let mut follow = |mut record| {
@@ -143,7 +143,7 @@ fn a_new_tenant_inherits_no_birth_and_is_asked_for_its_own() {
 }
 
 #[test]
-fn a_table_of_metrics_takes_tenants_only_if_it_keeps_them_apart() -> Outcome {
+fn metrics_of_tenants_are_refused_if_the_table_cannot_tell_tenants_apart() -> Outcome {
     let mut birth = under("acme", message(1, 1, "NBIRTH/n", "a=1"));
     explained(&mut Notes::default().runner("#", 0, true), &mut birth)?;
     for (mut more, rows) in [

@@ -1,10 +1,10 @@
-//! No value is rounded or cut on its way into a column.
+//! Tests that no value is silently rounded or truncated for a PostgreSQL column.
 
 use quartet_link::FieldValue;
 use quartet_link::postgres::ColumnType;
 
 const TIMESTAMPTZ: &str = "timestamp with time zone";
-/// The modifier of `numeric(5, 2)`.
+/// PostgreSQL's type modifier (`typmod`) for `numeric(5, 2)`.
 const CENTS: i32 = (5 << 16 | 2) + 4;
 
 fn text(name: &str, modifier: i32, json: &str) -> Result<Option<String>, String> {
@@ -14,7 +14,7 @@ fn text(name: &str, modifier: i32, json: &str) -> Result<Option<String>, String>
 }
 
 #[test]
-fn values_that_fit_are_sent() {
+fn value_that_fits_its_column_type_is_converted_to_postgres_text() {
     for (name, modifier, json, sent) in [
         ("bigint", -1, "21.0", "21"),
         ("integer", -1, "-1.5e3", "-1500"),
@@ -45,7 +45,7 @@ fn values_that_fit_are_sent() {
 }
 
 #[test]
-fn values_that_would_change_are_refused() {
+fn value_that_its_column_cannot_store_exactly_is_refused() {
     for (name, modifier, json) in [
         ("integer", -1, "21.5"),
         ("integer", -1, r#""warm""#),

@@ -1,4 +1,4 @@
-//! Values as encoders write them, names by births, and the bounds.
+//! Tests of Sparkplug B decoding: value encodings, alias lookup in births, and resource limits.
 
 use std::io::Write;
 
@@ -42,7 +42,7 @@ fn shown(payload: &Bytes, birth: &Birth) -> std::string::String {
 }
 
 #[test]
-fn values_have_the_width_and_sign_of_their_type() {
+fn values_are_decoded_with_the_width_and_sign_of_their_data_type() {
     let int = |data_type, bits| Metric { int: Some(bits), ..named("m", data_type) };
     let long = |data_type, bits| Metric { long: Some(bits), ..named("m", data_type) };
     let array =
@@ -83,7 +83,7 @@ fn values_have_the_width_and_sign_of_their_type() {
 }
 
 #[test]
-fn a_birth_names_aliases_and_members_also_after_it_was_stored() {
+fn birth_resolves_aliases_and_template_members_also_after_serialization() {
     let with = |alias, metric| Metric { alias: Some(alias), ..metric };
     let birth = Birth::read(&payload([
         with(1, named("a", Int8)),
@@ -109,7 +109,7 @@ fn a_birth_names_aliases_and_members_also_after_it_was_stored() {
 }
 
 #[test]
-fn nesting_names_and_compression_are_bounded() {
+fn decoding_limits_nesting_depth_alias_expansion_and_decompressed_size() {
     let nested = |levels| {
         payload([(0..levels).fold(named("x", Int8), |inner, _| holding(inner, named("t", Template)))])
     };
@@ -135,7 +135,7 @@ fn nesting_names_and_compression_are_bounded() {
 }
 
 #[test]
-fn odd_text_types_and_times_cost_no_other_metric() {
+fn latin_1_text_unknown_types_and_wrong_time_units_do_not_fail_the_payload() {
     let latin =
         Metric { name: Some(b"\xb0C"[..].into()), text: Some(b"St\xf6rung"[..].into()), ..named("", String) };
     let sent = payload([latin, Metric { alias: Some(1), ..named("new", Unknown) }]);
@@ -154,7 +154,7 @@ fn odd_text_types_and_times_cost_no_other_metric() {
 }
 
 #[test]
-fn members_have_the_quality_of_their_template() {
+fn template_members_inherit_the_quality_of_their_template() {
     let stale = wire::Property { data_type: Some(Int32 as u32), int: Some(500), ..Default::default() };
     let properties =
         Some(bytes(wire::PropertySet { keys: vec!["Quality".into()], values: vec![bytes(stale)] }));
