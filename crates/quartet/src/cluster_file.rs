@@ -1,4 +1,4 @@
-//! The TOML file of `quartet apply` and `quartet export`. Only its outline is known here: the nodes check the values.
+//! The TOML file of `quartet apply` and `quartet export`. Only its structure is checked here; the nodes check the values.
 
 mod read;
 pub(crate) mod secrets;
@@ -13,26 +13,26 @@ use serde_json::{Value, json};
 
 use crate::commands::table::escaped;
 
-/// Bytes of a file: some hundred for each of a million users.
+/// Maximum size of a cluster file in bytes: a few hundred for each of a million users.
 const LARGEST: u64 = 256 << 20;
 
-/// Most mistakes that are shown. More usually have one cause.
+/// Maximum number of errors that are printed. A longer list usually has a single cause.
 const SHOWN: usize = 20;
 
-/// A file that is read, with the secrets that it names.
+/// A parsed cluster file, with the values of the secrets that it refers to.
 pub(crate) struct ClusterFile {
     pub(crate) path: PathBuf,
-    /// `--prune` removes only what a file of the same owner has made.
+    /// The file's `owner` label. `--prune` removes only resources that a file with the same owner has created.
     pub(crate) owner: String,
-    /// By kind and name.
+    /// The file's resources, sorted by kind and name.
     pub(crate) entries: Vec<Entry>,
 }
 
-/// One resource, and where it is written.
+/// One resource of a cluster file, with its line numbers for error messages.
 pub(crate) struct Entry {
     pub(crate) kind: Kind,
     pub(crate) resource: Resource,
-    /// Of the ACL, the line of its first rule; 0 if the file does not have the resource.
+    /// The line where the resource begins; for the ACL, the line of its first rule. 0 if the resource is not in the file.
     line: usize,
     fields: Vec<FieldPlace>,
 }
@@ -40,21 +40,21 @@ pub(crate) struct Entry {
 struct FieldPlace {
     name: String,
     line: usize,
-    /// The variable or the file that has its value.
+    /// The environment variable or file from which the field's value was read, if any.
     source: Option<String>,
 }
 
-/// A line, and what is wrong there.
+/// An error in a cluster file: its line number (0 if it has none) and its text.
 pub(crate) type Mistake = (usize, String);
 
 impl ClusterFile {
-    /// `-` is standard input.
+    /// Reads and parses a cluster file. The path `-` means standard input.
     pub(crate) fn load(path: &Path) -> anyhow::Result<Self> {
         let text = crate::input_file::read(path, LARGEST)?;
         read::parse(path, &text, &|source| source.fetch(path)).map_err(|mistakes| report(path, mistakes))
     }
 
-    /// The same for two files that ask for the same, however they are laid out.
+    /// A SHA-256 of the file's resources and the `--prune` flag. It does not depend on the file's layout.
     pub(crate) fn digest(&self, prunes: bool) -> String {
         let mut digest = Context::new(&SHA256);
         digest.update(&[prunes.into()]);
@@ -76,12 +76,12 @@ impl Entry {
         Self { kind, resource: Resource { name, value: Value::Null }, line: 0, fields: Vec::new() }
     }
 
-    /// Its name in the file, as `streams.orders`.
+    /// The resource's section name in the file, such as `streams.orders`.
     pub(crate) fn title(&self) -> String {
         write::title(self.kind, &self.resource.name)
     }
 
-    /// Places what a node has said. It stands at the field whose name or value it mentions first.
+    /// Assigns a line number to a node's error text about this resource: the line of the field whose name or value the text mentions first.
     pub(crate) fn mistakes(&self, said: &str) -> Vec<Mistake> {
         if self.kind == Kind::Acl {
             return said.lines().map(|problem| self.mistake_in_acl(problem)).collect();
@@ -100,7 +100,7 @@ impl Entry {
             ))
         };
         let line = self.fields.iter().filter_map(mentioned).min().map_or(self.line, |(_, line)| line);
-        // What the nodes say of users has no secret.
+        // Redact a link's secret values from the error. The nodes' errors about users never contain a secret.
         for secret in self
             .fields
             .iter()
@@ -136,7 +136,7 @@ impl<'a> AclProblem<'a> {
     }
 }
 
-/// The nodes speak of flags, such as `--dead-letters`.
+/// Replaces the command-line flags in a node's error text, such as `--dead-letters`, with the file's field names.
 fn with_field_names(said: &str, kind: Kind) -> String {
     let field = |word: &str| {
         let flag = word.strip_prefix("--")?.replace('-', "_");
@@ -166,7 +166,7 @@ fn find_word(text: &str, word: &str) -> Option<usize> {
         .find(|at| !text[..*at].ends_with(is_letter) && !text[at + word.len()..].starts_with(is_letter))
 }
 
-/// One error with a line for each mistake.
+/// Combines the mistakes into one error, with a `FILE:LINE: text` line for each of the first `SHOWN`.
 pub(crate) fn report(path: &Path, mut mistakes: Vec<Mistake>) -> anyhow::Error {
     mistakes.sort();
     let line = |(line, text): &Mistake| match line {

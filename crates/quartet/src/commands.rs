@@ -155,7 +155,7 @@ impl Arguments {
     pub(crate) fn of_process() -> Self {
         Self::try_parse().unwrap_or_else(|mut error| {
             match error.kind() {
-                // Only now is it worth the time to lay out the help of all commands.
+                // Laying out the help of all commands takes time, so do it only when help is requested.
                 ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
                     error = help::fitted(Self::command()).try_get_matches().err().unwrap_or(error);
                 }
@@ -217,7 +217,8 @@ impl Arguments {
     }
 }
 
-/// One thread is enough for commands that wait for answers, and for the balancer.
+/// Runs an async command on a single-threaded runtime. That is enough for commands that wait for answers, and for the balancer of `quartet
+/// dev`.
 fn block_on(command: impl Future<Output = anyhow::Result<ExitCode>>) -> anyhow::Result<ExitCode> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().context("the runtime")?;
@@ -229,13 +230,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_command_line_is_consistent() {
+    fn command_definitions_pass_the_debug_assertions_of_clap() {
         Arguments::command().debug_assert();
     }
 
-    /// Every flag that is a time has the same spellings. Only those that count seconds take a number alone.
+    /// Every flag that takes a duration accepts the same spellings. Only flags that count seconds accept a number without a unit.
     #[test]
-    fn all_commands_read_times_alike() {
+    fn all_duration_flags_accept_the_same_spellings() {
         let (mut commands, mut flags) = (vec![Arguments::command()], 0);
         while let Some(command) = commands.pop() {
             commands.extend(command.get_subcommands().cloned());
@@ -260,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_usage_is_exit_code_2() {
+    fn wrong_usage_exits_with_code_2() {
         for line in [
             &["quartet"][..],
             &["quartet", "serve"],
@@ -304,14 +305,14 @@ mod tests {
     }
 
     #[test]
-    fn help_and_version_are_exit_code_0() {
+    fn help_and_version_exit_with_code_0() {
         for line in [&["quartet", "--help"][..], &["quartet", "--version"], &["quartet", "pub", "--help"]] {
             assert_eq!(Arguments::try_parse_from(line).expect_err("help").exit_code(), 0, "{line:?}");
         }
     }
 
     #[test]
-    fn flags_of_mosquitto_are_accepted() {
+    fn pub_and_sub_accept_the_flags_of_the_mosquitto_clients() {
         for line in [
             "quartet pub -h localhost -p 1884 -t a/b -m hello -q 2 -i me -V 5",
             "quartet pub -t a -l",
@@ -324,7 +325,7 @@ mod tests {
         }
     }
 
-    /// clap checks that only with debug assertions.
+    /// clap itself detects duplicate flags only in builds with debug assertions.
     #[test]
     fn no_command_has_a_flag_twice() {
         let mut commands = vec![Arguments::command()];

@@ -1,7 +1,8 @@
 //! The revocation list of a CA: `authority.crl` beside its certificate, for listeners with `client_revocation_list`.
 //!
-//! A renewed certificate does not end the one before it, which may have been copied. So the CA keeps a list of replaced certificates
-//! (`authority.replaced`, a line each: serial number, end in seconds since 1970, holder), and revokes all certificates of a holder at once.
+//! Renewal does not invalidate the old certificate, which may have been copied. So the CA lists replaced certificates in
+//! `authority.replaced` (one per line: serial number, expiry in seconds since 1970, holder), and revokes all certificates of a holder at
+//! once.
 //!
 //! A node needs a list of each CA that it trusts. So while a CA is replaced, the file has the lists of both.
 
@@ -17,7 +18,7 @@ use super::authority::{Authority, NEXT, PREVIOUS, common_name};
 use super::files;
 use super::list_file::ListFile;
 
-/// A revocation list that was written.
+/// The path and the size of a revocation list that was just written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RevocationList {
     pub(crate) list: PathBuf,
@@ -46,7 +47,7 @@ impl Authority {
         let is_named = |earlier: &ReplacedCertificate| holders.contains(&earlier.holder);
         if let Some(previous) = &previous {
             of_previous.extend(previous.replaced()?.into_iter().filter(is_named));
-            // They end with their CA, which can sign no list after that.
+            // Skip expired certificates. The previous CA may have expired with them, and could then not sign a list.
             of_previous.retain(|one| one.end > ASN1Time::now().timestamp());
             if !of_previous.is_empty() {
                 previous.lists_with(&of_previous)?.write()?;
@@ -56,7 +57,7 @@ impl Authority {
         self.write_lists(self.lists_with(&own)?)
     }
 
-    /// Brings the file in step with the trusted CAs, and returns its path; `None` if no list was ever made.
+    /// Updates `authority.crl` so that it has a list for each trusted CA, and returns its path. `None` if no list was ever made.
     pub(crate) fn carry_lists(&self) -> anyhow::Result<Option<PathBuf>> {
         let is_used = self.beside(PREVIOUS)?.iter().chain([self]).any(|one| one.file_of_lists().exists());
         is_used.then(|| Ok(self.write_lists(self.lists()?)?.list)).transpose()
@@ -87,7 +88,7 @@ impl Authority {
         Ok(RevocationList { count: file.count(), list: file.path })
     }
 
-    /// The lists of this CA's file, with these certificates added to its own.
+    /// Reads `authority.crl`, and returns its lists with `certificates` added to this CA's list. Does not write the file.
     fn lists_with(&self, certificates: &[ReplacedCertificate]) -> anyhow::Result<ListFile> {
         let mut file = self.lists()?;
         let (mut revoked, number) = self.on_list(&file)?;
@@ -124,7 +125,7 @@ impl Authority {
         self.certificate().with_extension("crl")
     }
 
-    /// Keeps a certificate that is being replaced in the list of replaced ones until it ends.
+    /// Records a certificate that is being renewed in `authority.replaced`, where it stays until it expires.
     pub(super) fn keep_replaced(&self, certificate: &X509Certificate<'_>) -> anyhow::Result<()> {
         let now = ASN1Time::now().timestamp();
         let kept = self
@@ -151,7 +152,7 @@ impl Authority {
         self.certificate().with_extension("replaced")
     }
 
-    /// The entries of the revocation list, and its number.
+    /// Returns the entries of this CA's revocation list in `file`, and the list's CRL number.
     fn on_list(&self, file: &ListFile) -> anyhow::Result<(Vec<RevokedCertParams>, u64)> {
         let (_, list) = match file.get(self.subject()?) {
             Some(der) => CertificateRevocationList::from_der(der)?,
@@ -169,7 +170,7 @@ impl Authority {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct ReplacedCertificate {
     serial: Vec<u8>,
-    /// In seconds since 1970.
+    /// When the certificate expires, in seconds since 1970.
     end: i64,
     holder: String,
 }

@@ -1,4 +1,4 @@
-//! A CA on disk: its certificates have the right content, and no file is overwritten.
+//! Tests of the private CA: its certificates have the right content, and no file is overwritten.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -33,7 +33,7 @@ fn names(path: &Path) -> HolderNames {
 }
 
 #[test]
-fn each_kind_of_certificate_names_its_uses() {
+fn issued_certificate_names_its_role_and_hosts_and_does_not_outlive_the_ca() {
     let (dir, authority) = authority();
     let node = holder(HolderRole::Node, "node-1", &["10.0.0.1", "mqtt.example.org"]);
     let node = authority.issue(dir.path(), &node, 30).expect("a node's");
@@ -92,7 +92,7 @@ fn a_renewed_certificate_keeps_its_holder_and_its_key() {
 }
 
 #[test]
-fn errors_say_what_to_do() {
+fn errors_for_a_missing_ca_a_missing_key_or_a_wrong_file_explain_the_problem() {
     let dir = tempfile::tempdir().expect("a directory");
     let error = Authority::open(dir.path()).err().expect("none here").to_string();
     assert!(error.contains("quartet cert authority --dir"), "{error}");

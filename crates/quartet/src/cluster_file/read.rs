@@ -1,4 +1,4 @@
-//! From the text of a file to its resources, each with its lines.
+//! Parses the TOML of a cluster file into resources, and keeps their line numbers.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -12,7 +12,7 @@ use toml::de::{DeString, DeTable, DeValue};
 use super::secrets::{Source, may_hold_a_key, nameable};
 use super::{ClusterFile, Entry, FieldPlace, Mistake};
 
-/// The owner of a file that names none.
+/// The default for the file's `owner` key.
 const USUAL_OWNER: &str = "default";
 
 type Fetch<'a> = &'a dyn Fn(Source<'_>) -> Result<String, String>;
@@ -20,7 +20,7 @@ type Pair<'a> = (&'a Spanned<DeString<'a>>, &'a Spanned<DeValue<'a>>);
 
 struct Reader<'a> {
     text: &'a str,
-    /// Where each line ends.
+    /// The byte offset of each newline in `text`.
     line_ends: Vec<usize>,
     fetch: Fetch<'a>,
     file: ClusterFile,
@@ -33,7 +33,7 @@ pub(super) fn parse(path: &Path, text: &str, fetch: Fetch<'_>) -> Result<Cluster
     let mut reader = Reader { text, line_ends, fetch, file, mistakes: Vec::new() };
     let table = DeTable::parse(text).map_err(|error| vec![reader.syntax_mistake(&error)])?;
     if table.get_ref().is_empty() {
-        // With `--prune`, a program that has failed to write the file would remove everything.
+        // Reject an empty file: a generator may have failed to write it, and `--prune` would then remove everything.
         return Err(vec![(
             0,
             "it is empty; to ask for nothing, write an empty section such as [streams]".to_owned(),
@@ -56,7 +56,7 @@ impl Reader<'_> {
         let line = self.line(error.span().unwrap_or_default().start);
         let text = self.text.lines().nth(line - 1).unwrap_or_default();
         let lookalike = quartet_text_file::lookalike(text).map(|(_, found)| format!("here is {found}"));
-        // The likely cause may quote the line.
+        // Give no hint for a line that may hold a secret, because `likely_cause` may quote the line.
         let is_secret = [Kind::User, Kind::Link]
             .into_iter()
             .flat_map(nameable)
@@ -105,7 +105,7 @@ impl Reader<'_> {
                 "write one ACL: as text in acl = \"\"\"…\"\"\", or as acl_file = \"PATH\"".to_owned(),
             ));
         }
-        // TOML drops a line break behind the opening quotes.
+        // TOML drops a line break directly after the opening quotes, so the ACL then begins one line later.
         let line = place.line
             + usize::from(self.text[pair.1.span()].trim_start_matches(['"', '\'']).starts_with(['\r', '\n']));
         self.file.entries.push(Entry {
@@ -130,7 +130,7 @@ impl Reader<'_> {
                     }
                     fields.push(place);
                 }
-                // What looks like a key is hidden anyway.
+                // Mark a link's fields that came from a variable or a file as secret. Values that look like an API key are hidden anyway.
                 let secret = fields.iter().filter(|place| {
                     kind == Kind::Link
                         && place.source.is_some()
@@ -152,7 +152,7 @@ impl Reader<'_> {
         self.file.entries.push(Entry { kind, resource: Resource { name, value }, line, fields });
     }
 
-    /// `None` after a mistake.
+    /// Reads one field, resolving `FIELD_env` and `FIELD_file`. On an error, records it and returns `None`.
     fn field(&mut self, kind: Kind, (key, written): Pair<'_>) -> Option<(FieldPlace, Value)> {
         let (line, key, written) = (self.line(key.span().start), &**key.get_ref(), written.get_ref());
         let named = key

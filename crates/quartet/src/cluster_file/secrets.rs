@@ -1,4 +1,4 @@
-//! The values that a file names and does not hold: `FIELD_env = "VARIABLE"` and `FIELD_file = "PATH"`.
+//! Secrets that a cluster file refers to instead of containing them: `FIELD_env = "VARIABLE"` and `FIELD_file = "PATH"`.
 
 use std::path::Path;
 
@@ -6,22 +6,22 @@ use quartet_admin::resources::{Kind, SECRET_FIELDS};
 use quartet_text_file as text_file;
 use serde_json::Value;
 
-/// Bytes of a named file. The longest ACL has less.
+/// Maximum size in bytes of a file that `FIELD_file` refers to. The largest allowed ACL is smaller.
 const LARGEST: u64 = 16 << 20;
 
-/// A part of a URL with so many letters and digits is taken for a key, as in the webhooks of Slack and Teams.
+/// A URL segment with at least this many letters and digits is treated as an API key, as in the webhooks of Slack and Teams.
 const SHORTEST_KEY: usize = 20;
 
-/// Names of headers and parameters that carry keys have one of these.
+/// A header or query parameter whose name contains one of these words is assumed to hold a credential.
 const KEY_WORDS: [&str; 8] = ["key", "token", "secret", "sig", "pass", "auth", "code", "cookie"];
 
-/// Where a value is.
+/// The environment variable or file from which a field's value is read.
 pub(super) enum Source<'a> {
     Variable(&'a str),
     File(&'a str),
 }
 
-/// The fields whose value may be named.
+/// The fields of this kind of resource that may be given as `FIELD_env` or `FIELD_file`.
 pub(super) fn nameable(kind: Kind) -> &'static [&'static str] {
     match kind {
         Kind::User => &["password", "secret", "hash"],
@@ -32,7 +32,7 @@ pub(super) fn nameable(kind: Kind) -> &'static [&'static str] {
 }
 
 impl Source<'_> {
-    /// Paths start at the directory of `file`.
+    /// Reads the value. A relative path is resolved against the directory of `file`, the cluster file.
     pub(super) fn fetch(self, file: &Path) -> Result<String, String> {
         let (text, name) = match self {
             Self::Variable(name) => {
@@ -53,7 +53,7 @@ pub(crate) fn is_secret(resource: &Value, field: &str) -> bool {
         || resource[SECRET_FIELDS].as_array().is_some_and(|all| all.iter().any(|one| one == field))
 }
 
-/// Whether the URL or the headers of a link look as if they had a key. Some webhooks have no other place for theirs.
+/// Whether the URL or the headers of a link seem to contain a credential. Some webhooks accept their API key nowhere else.
 pub(super) fn may_hold_a_key(field: &str, value: &Value) -> bool {
     let is_random = |word: &str| {
         word.len() >= SHORTEST_KEY

@@ -1,4 +1,4 @@
-//! How a cluster file is read and written.
+//! Tests of parsing and exporting cluster files.
 
 use super::secrets::{Source, may_hold_a_key};
 use super::write::Export;
@@ -26,13 +26,13 @@ fn parse(text: &str) -> Result<ClusterFile, Vec<Mistake>> {
 }
 
 #[test]
-fn named_secrets_and_dates_become_values() {
+fn password_env_is_resolved_and_toml_date_becomes_a_string() {
     let Resource { name, value } = parse(FILE).expect("valid").entries.pop().expect("valid").resource;
     assert_eq!((&*name, value), ("ann.b", json!({ "password": "her password", "until": "2027-03-31" })));
 }
 
 #[test]
-fn a_file_means_the_same_however_an_editor_saves_it() {
+fn digest_ignores_encoding_line_endings_and_whitespace() {
     let windows = FILE.replace('\n', "\r\n");
     let utf16 = format!("\u{feff}{windows}").encode_utf16().flat_map(u16::to_le_bytes).collect();
     for bytes in [
@@ -46,7 +46,7 @@ fn a_file_means_the_same_however_an_editor_saves_it() {
 }
 
 #[test]
-fn each_mistake_has_its_line_and_shows_no_secret() {
+fn parse_error_has_its_line_number_and_shows_no_secret() {
     for (more, said) in [
         ("password = \"hunter2\"", "never written"),
         ("password = hunter2", "no TOML"),
@@ -67,7 +67,7 @@ fn each_mistake_has_its_line_and_shows_no_secret() {
 }
 
 #[test]
-fn what_a_node_says_is_placed_at_its_field() {
+fn error_from_a_node_gets_the_line_of_the_field_that_it_mentions() {
     let file = parse(FILE).expect("valid");
     for (entry, said, line) in [
         (0, "line 2, column 1: no", 3),
@@ -80,7 +80,7 @@ fn what_a_node_says_is_placed_at_its_field() {
 }
 
 #[test]
-fn any_text_is_read_as_it_was_exported() {
+fn special_characters_round_trip_through_export_and_parse() {
     for text in ["a.b", "\"'\"\"\"", "\\", "x]\n[users.evil", "\u{1b}\u{7f}\r\n", "“ü”\u{a0}", "# a "] {
         let (resource, mut export) =
             (Resource { name: text.to_owned(), value: json!({ "note": text }) }, Export::new());
@@ -91,7 +91,7 @@ fn any_text_is_read_as_it_was_exported() {
 }
 
 #[test]
-fn keys_in_webhooks_are_recognised() {
+fn credentials_in_webhook_urls_and_headers_are_detected() {
     for url in
         ["https://u@h/", "https://h/a?x=1&apiKey=abc", "https://h/services/T1/B2/aB3dE6gH9jK2mN5pQ8sT1vW4"]
     {

@@ -1,4 +1,4 @@
-//! From resources to the text of a file. Equal clusters give equal text.
+//! Writes resources as the TOML of a cluster file. Equal clusters give equal text.
 
 use quartet_admin::resources::{Kind, Resource, SECRET_FIELDS};
 use serde_json::Value;
@@ -7,13 +7,13 @@ use super::secrets::is_secret;
 
 const HEAD: &str = "# A Quartet cluster, for quartet apply. It has no secrets: only a backup moves those.\n";
 
-/// These fields say what a resource is, and so come first.
+/// The fields that are written first in a section, because they describe the resource best.
 const FIRST: [&str; 5] = ["to", "from", "filter", "filters", "groups"];
 
-/// A file that is being written.
+/// Builds the text of the cluster file for `quartet export`.
 pub(crate) struct Export {
     pub(crate) text: String,
-    /// The variables that it names in place of values.
+    /// The environment variables that the file refers to in place of secret values.
     pub(crate) variables: Vec<String>,
 }
 
@@ -22,9 +22,9 @@ impl Export {
         Self { text: HEAD.to_owned(), variables: Vec::new() }
     }
 
-    /// Call this once for each kind, in their order.
+    /// Appends all resources of one kind. Call this once for each kind, in the order of `Kind::ALL`.
     pub(crate) fn add(&mut self, kind: Kind, resources: impl IntoIterator<Item = Resource>) {
-        // Even without settings, so that no export is empty.
+        // Write the header even without settings, because `quartet apply` rejects an empty file.
         if kind == Kind::Setting {
             self.text += "\n[settings]\n";
         }
@@ -68,7 +68,7 @@ pub(crate) fn title(kind: Kind, name: &str) -> String {
         {
             format!("{}.{name}", kind.section())
         }
-        // A string of JSON is one of TOML too, and has a single line.
+        // Quote the name as JSON: that is also a valid TOML string once DEL is escaped, and it stays on one line.
         _ => format!("{}.{}", kind.section(), Value::from(name).to_string().replace('\u{7f}', "\\u007f")),
     }
 }

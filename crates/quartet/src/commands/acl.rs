@@ -1,4 +1,4 @@
-//! `quartet acl …`: the ACL of the cluster.
+//! The subcommands of `quartet acl`, which show, test and replace the cluster's ACL.
 
 mod clear;
 mod difference;
@@ -44,13 +44,14 @@ pub(crate) async fn run(command: Command) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Whether a node can load a list: it serves, or it only waits for a first list.
+/// Whether a node can load an ACL: it serves clients, or it only waits for its first ACL.
 fn can_load(member: &Member) -> bool {
     let waits = |status: &Node| status.not_serving_reason == Serving::AccessList.reason();
     member.serving() || member.status.as_ref().is_ok_and(waits)
 }
 
-/// The node that has applied most, of those that can load a list, and the list in force there.
+/// Fetches the current ACL from the node with the highest applied index among those that can load one. Returns the node, its reply and the
+/// parsed ACL.
 async fn in_force(target: &Target) -> anyhow::Result<(Member, access::AccessList, AccessList)> {
     let members = target.members().await?;
     let faults: Vec<String> = members.iter().filter_map(Member::fault).collect();
@@ -74,7 +75,7 @@ async fn in_force(target: &Target) -> anyhow::Result<(Member, access::AccessList
     Ok((member, reply, as_there.unwrap_or(list)))
 }
 
-/// Puts a list in the place of `old`, and returns the entry from which it is in force.
+/// Replaces the ACL `old` with `text`, and returns the log index from which the new ACL applies.
 async fn replace(member: &Member, old: &access::AccessList, text: &str) -> anyhow::Result<u64> {
     let request = ReplaceAccessList { text: text.to_owned(), replaces: old.loaded };
     let new = member.address.in_cluster(&old.cluster_id).ask(request).await;
@@ -85,7 +86,7 @@ fn count_rules(list: &AccessList) -> String {
     words::count(u64::try_from(list.len()).unwrap_or(u64::MAX), "rule")
 }
 
-/// Reads a list from a file. The error names every fault with its line and column.
+/// Reads an ACL from a file. The error lists every problem with its line and column.
 fn read(path: &Path) -> anyhow::Result<AccessList> {
     access_file::read(path).map(|written| written.list).map_err(|faults| anyhow::anyhow!(faults.join("\n")))
 }

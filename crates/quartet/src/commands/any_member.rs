@@ -1,4 +1,4 @@
-//! For long commands whose requests change nothing more if they are sent twice: when a node fails, another one gets them.
+//! Sends the idempotent requests of long-running commands to any serving node, and fails over to another node on an error.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,8 @@ use super::target::Target;
 const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(super) struct AnyMember {
-    /// The command may know only the address of the node that fails.
+    /// The nodes to try, the current one first. They are discovered at the start, because the command may have been given only the address
+    /// of a node that later fails.
     members: Vec<Member>,
 }
 

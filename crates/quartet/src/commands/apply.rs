@@ -1,4 +1,4 @@
-//! `quartet apply`.
+//! `quartet apply`: changes the cluster's ACL, settings, streams, queues, links, limits and users to match a TOML file.
 
 mod difference;
 pub(crate) mod follow;
@@ -110,7 +110,7 @@ impl Arguments {
 
     async fn serving(&self) -> anyhow::Result<AnyMember> {
         let (begun, most) = (Instant::now(), self.wait.map_or(Duration::ZERO, |wait| wait.0));
-        // Wrong flags do not get better.
+        // Fail at once on invalid address flags, because waiting would not fix them.
         self.target.addresses()?;
         loop {
             match AnyMember::of(&self.target).await {
@@ -122,7 +122,7 @@ impl Arguments {
         }
     }
 
-    /// Refuses changes that lack their flag. Returns the file for generated secrets, if it is needed.
+    /// Fails if a change needs `--force` or `--secrets` and that flag is missing. Returns the file for generated secrets, if one is needed.
     fn check(&self, changes: &[Change]) -> anyhow::Result<Option<SecretsFile>> {
         if let Some((entry, loss)) =
             changes.iter().find_map(|change| Some((&change.entry, change.difference.loss.as_ref()?)))
@@ -160,7 +160,7 @@ impl Arguments {
             }
             secrets.sync()?;
         }
-        // After an interruption, `--if-changed` must not take the earlier file for applied.
+        // Clear the stored digest first, so that after an interruption `--if-changed` does not treat the previous file as still applied.
         member.ask(NoteAppliedFile { owner: owner.to_owned(), digest: None }).await?;
         for (kind, batch) in batches(changes.into_iter().map(|change| change.entry)) {
             let resources = batch.into_iter().map(|entry| entry.resource).collect();
@@ -175,7 +175,8 @@ impl Arguments {
         Ok(())
     }
 
-    /// A reader that leaves, as `head` does, changes neither the work nor the exit code.
+    /// Prints a line, to stderr if stdout is used for secrets. Write errors are ignored, so that a closed pipe affects neither the changes
+    /// nor the exit code.
     fn say(&self, text: &str) {
         let prints_secrets = self.secrets.as_ref().is_some_and(|path| path.as_os_str() == "-");
         if prints_secrets {
@@ -187,7 +188,7 @@ impl Arguments {
     }
 }
 
-/// All resources of a kind, each with its owners.
+/// Fetches all resources of a kind from the cluster, each with the `owner` labels of the files that define it.
 pub(super) async fn listed(
     member: &mut AnyMember,
     kind: Kind,

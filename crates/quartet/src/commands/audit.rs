@@ -1,4 +1,4 @@
-//! `quartet audit`.
+//! `quartet audit`: lists the most recent changes that operators have made.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -46,7 +46,7 @@ pub(crate) async fn run(Arguments { last, search, target, json }: Arguments) -> 
         records.extend(page.records);
         next = page.next;
     }
-    // The newest is next to the prompt.
+    // Print the oldest record first, so that the newest ends up next to the shell prompt.
     records.reverse();
     let mut out = anstream::stdout().lock();
     match json {

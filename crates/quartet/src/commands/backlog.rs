@@ -1,4 +1,4 @@
-//! `quartet backlog …`.
+//! The subcommands of `quartet backlog`, which show the disk usage of queued messages and set limits on queues.
 
 pub(super) mod describe;
 mod limits;

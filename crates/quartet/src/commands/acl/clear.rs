@@ -1,4 +1,4 @@
-//! `quartet acl clear`.
+//! `quartet acl clear`: removes the cluster's ACL, so that clients may publish and receive everything.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -23,7 +23,8 @@ pub(crate) struct Arguments {
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let (member, reply, list) = super::in_force(&arguments.target).await?;
     let mut out = anstream::stdout();
-    // A node that waits for its first list lets clients in only after this command: so an empty list is loaded there too.
+    // Skip the change only if the node already serves. A node that waits for its first ACL admits clients only after an empty one is
+    // loaded.
     if !list.is_loaded() && member.serving() {
         writeln!(out, "there is no access list")?;
         return Ok(ExitCode::SUCCESS);

@@ -1,4 +1,4 @@
-//! The difference between two ACLs, as lines of the lists.
+//! Shows the difference between two ACLs as added and removed rules.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use quartet_acl::AccessList;
 
 use crate::commands::style::{BAD, FAINT, GOOD};
 
-/// Limit of the lines that are shown. Beyond it the list is a new one.
+/// Maximum number of changed rules that are printed. With more changes, the ACL is in effect a new one.
 const MOST: usize = 40;
 
 /// A line for each rule that is removed or added; empty if the lists have the same rules.

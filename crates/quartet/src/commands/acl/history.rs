@@ -1,4 +1,4 @@
-//! `quartet acl history` and `rollback`.
+//! `quartet acl history` and `quartet acl rollback`: list the earlier ACLs, and restore one of them.
 
 use std::io::Write;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `quartet acl load`.
+//! `quartet acl load`: checks an ACL file, prints the changes, and replaces the cluster's ACL.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -64,7 +64,7 @@ pub(super) async fn load(
         reply.loaded
     );
     if !list.undeclared_groups().is_empty() {
-        // A typing error in a group's name would deny nothing.
+        // Warn about groups without members: a deny rule with a misspelt group name would have no effect.
         let body = NewAccessList { text: list.text().to_owned(), replaces: None };
         for group in member
             .ask(LoadAccessList { dry_run: true, body })

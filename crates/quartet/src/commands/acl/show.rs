@@ -1,4 +1,4 @@
-//! `quartet acl show`.
+//! `quartet acl show`: prints the cluster's current ACL.
 
 use std::io::Write;
 use std::process::ExitCode;

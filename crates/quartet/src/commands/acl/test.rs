@@ -1,4 +1,4 @@
-//! `quartet acl test`.
+//! `quartet acl test`: checks whether the ACL allows a client's action, and prints the rule that decides.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -156,7 +156,7 @@ impl Arguments {
         }
     }
 
-    /// `jobs` is the filter of the cluster's work queue that the topic names.
+    /// Evaluates the ACL for the action and the topic. If the topic names a work queue, `jobs` is that queue's topic filter.
     fn ask(&self, rights: ClientRights<'_>, jobs: Option<TopicFilter>) -> anyhow::Result<Decision> {
         let topic =
             || Topic::try_from(self.topic.as_str()).with_context(|| format!("topic {:?}", self.topic));
@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_line_that_decides_is_printed() {
+    fn decision_names_the_matching_acl_line_or_the_default() {
         let list = AccessList::parse("allow user ann all a/#\ndeny everyone all a/secret\n").expect("a list");
         let ask = |user: &str, action, topic: &str| {
             let target = Target::default();

@@ -50,7 +50,7 @@ pub(super) fn lines(Change { entry, difference }: &Change) -> String {
     Vec::from_iter(all.map(|line| escaped(&line))).join("\n    ")
 }
 
-/// The lines of one ACL that the other lacks.
+/// Returns the lines of the ACL `one` that `other` lacks, each prefixed with `sign`.
 fn only_in(sign: char, one: &Value, other: &Value) -> Vec<String> {
     let [one, other] = [one, other].map(|text| text.as_str().unwrap_or_default().lines().map(str::trim));
     let known: HashSet<_> = other.chain([""]).collect();

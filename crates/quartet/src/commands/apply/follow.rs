@@ -11,10 +11,11 @@ use crate::cluster_file::ClusterFile;
 use crate::commands::style::BAD;
 use crate::commands::target::Target;
 
-/// A file counts when it is the same at two looks, since an editor may still write it.
+/// The polling interval. A file is applied only if it is the same in two consecutive polls, because an editor may still be writing it.
 const LOOK: Duration = Duration::from_millis(500);
 
-/// Follows the file, and the files that it names, for the cluster in `dir` until dropped.
+/// Watches the cluster file and the files that it refers to, and applies each change to the cluster in `dir`. Runs until the future is
+/// dropped.
 pub(crate) async fn run(file: PathBuf, dir: PathBuf) {
     let (secrets, wait) = (Some("-".into()), Some(Span(Duration::MAX)));
     let arguments = Arguments {
@@ -28,7 +29,7 @@ pub(crate) async fn run(file: PathBuf, dir: PathBuf) {
     let (mut seen, mut tried) = (None, None);
     loop {
         let path = arguments.file.clone();
-        // The balancer has this thread too.
+        // Read the file on a blocking thread, because the load balancer shares this runtime's only thread.
         let look = move || {
             let file = ClusterFile::load(&path);
             (Some(file.as_ref().map_or_else(ToString::to_string, |file| file.digest(false))), file)

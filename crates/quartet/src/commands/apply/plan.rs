@@ -1,4 +1,4 @@
-//! Finds all changes and all mistakes of a file, before anything is changed.
+//! Compares a cluster file with the cluster, to find all changes and all errors before anything is changed.
 
 use std::collections::{HashMap, HashSet};
 
@@ -13,14 +13,14 @@ use crate::cluster_file::{ClusterFile, Entry, Mistake, report};
 use crate::commands::any_member::AnyMember;
 use crate::commands::table::escaped;
 
-/// Most bytes of a request. Its users become one log entry.
+/// The size in bytes at which a request is full. All users in a request become one log entry.
 const BATCH_BYTES: usize = 512 << 10;
 
-/// Most resources of a request, if each takes log entries of its own.
+/// Maximum number of resources in a request, for the kinds where each resource needs its own log entries.
 const ONE_BY_ONE: usize = 20;
 
 pub(super) struct Plan {
-    /// In the order in which they are made. Removals come last, so that a renamed stream misses no message.
+    /// The changes, in the order in which they are applied. Removals come last, so that a renamed stream misses no message.
     pub(super) changes: Vec<Change>,
     pub(super) notes: Vec<String>,
 }
@@ -113,7 +113,8 @@ fn shares_room_with(kind: Kind) -> Kind {
     }
 }
 
-/// `others` are the resources of the cluster that stay, although the file lacks them.
+/// Finds references to tenants, streams, links and queues that would not exist after the file is applied. `others` are the cluster's
+/// resources that stay although the file lacks them.
 fn broken_references(file: &ClusterFile, others: &[(Kind, Resource)]) -> Vec<Mistake> {
     let staying: HashSet<_> = others.iter().map(|(kind, resource)| (*kind, resource.name.as_str())).collect();
     let missing = |kind: Kind, resource: &Resource| {
@@ -162,7 +163,7 @@ pub(super) fn batches(entries: impl Iterator<Item = Entry>) -> impl Iterator<Ite
             let is_slow = value["password"].is_string()
                 || (value["secret"].is_string() || value[GENERATED].is_string()) && value["scram"] == true;
             work += match own {
-                // A password is checked twice, and then hashed.
+                // Count three slow hash operations for each password: it is verified twice, and then hashed.
                 Kind::User if is_slow => 3 * MAX_EDITS / MAXIMUM_SLOW,
                 Kind::User | Kind::Setting => 1,
                 Kind::Tenant if !value.is_null() => 1,
