@@ -1,4 +1,4 @@
-//! `quartet backup …`.
+//! The subcommands of `quartet backup`, which create, check and restore backups.
 
 mod create;
 mod describe;

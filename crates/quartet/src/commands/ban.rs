@@ -1,4 +1,4 @@
-//! `quartet ban …`.
+//! The subcommands of `quartet ban`, which add, list and lift bans by client id, user name or IP address.
 
 use std::io::Write;
 use std::process::ExitCode;

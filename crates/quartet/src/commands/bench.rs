@@ -1,4 +1,4 @@
-//! `quartet bench`: the crate `quartet-bench` as a command.
+//! `quartet bench`: runs the MQTT load generator of the crate `quartet-bench`.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -21,7 +21,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
         error => anyhow::Error::from(error),
     })?;
     if IS_QUICK && arguments.reports_a_load() {
-        // If standard error is closed, nobody reads this.
+        // Ignore a write error: if stderr is closed, nobody would read the warning.
         let _written = writeln!(anstream::stderr(), "{WARNING}warning: {QUICK_BUILD}{WARNING:#}");
     }
     Ok(if clean { ExitCode::SUCCESS } else { ExitCode::FAILURE })

@@ -9,13 +9,13 @@ use quartet_units::words;
 /// Milliseconds of a day.
 const DAY: u64 = 86_400_000;
 
-/// `2026-12-18 14:02:05.123`.
+/// Formats milliseconds since 1970 like `2026-12-18 14:02:05.123`.
 pub(crate) fn date_and_time(milliseconds: u64) -> String {
     let time = i64::try_from(milliseconds).ok().and_then(|time| Timestamp::from_millisecond(time).ok());
     time.unwrap_or(Timestamp::MAX).strftime("%F %T%.3f").to_string()
 }
 
-/// `14:02:05.123`.
+/// Formats milliseconds since 1970 as a time of day, like `14:02:05.123`.
 pub(crate) fn time_of_day(milliseconds: u64) -> String {
     let (seconds, milliseconds) = (milliseconds / 1000, milliseconds % 1000);
     let (hours, minutes, seconds) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn times_are_read_as_they_are_written() {
+    fn formatted_date_and_time_parses_back_to_the_same_value() {
         for (at, text) in [
             (0, "1970-01-01 00:00:00.000"),
             (951_782_400_000, "2000-02-29 00:00:00.000"),
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn a_time_without_a_date_is_the_last_one() {
+    fn time_without_a_date_means_its_most_recent_occurrence() {
         let now = 1_797_602_525_123;
         let read = |text| parse(text, now).map(date_and_time);
         assert_eq!(read("14:02").as_deref(), Some("2026-12-18 14:02:00.000"));

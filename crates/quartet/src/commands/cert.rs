@@ -1,4 +1,4 @@
-//! `quartet cert …`: a small CA, for clusters without another one.
+//! The subcommands of `quartet cert`: a small private CA for operators who have no other.
 
 mod authority;
 mod issue;

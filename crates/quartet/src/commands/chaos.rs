@@ -1,4 +1,4 @@
-//! `quartet chaos`: the crate `quartet-chaos` as a command. Here is how it starts and inspects nodes of Quartet.
+//! `quartet chaos`: runs the fault tests of the crate `quartet-chaos`, and gives that crate the means to start and inspect Quartet nodes.
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
@@ -43,7 +43,7 @@ impl SessionInspector for AdminService {
     fn add_tenant(&self, node: SocketAddr, name: String) -> BoxFuture<'_, Result<(), String>> {
         Box::pin(async move {
             let node = Address::plain(node.to_string());
-            // The answer to an earlier try may have been lost.
+            // The tenant may exist already, if the answer to an earlier try was lost.
             if node.ask(GetTenant { name: name.clone() }).await.is_ok() {
                 return Ok(());
             }
@@ -80,7 +80,7 @@ impl SessionInspector for AdminService {
                     };
                     node.ask(AddWorkQueue { name, body }).await.map(drop)
                 }
-                // A new cluster gets the newest cluster version a moment after it serves.
+                // Delayed messages need a recent cluster version, which a new cluster activates only a moment after it begins to serve.
                 Passage::Delay => match node.ask(GetNode {}).await {
                     Ok(status) if status.cluster_version < Capability::Collectors.since().into() => {
                         return Err("it has no delayed messages yet".to_owned());

@@ -1,4 +1,4 @@
-//! `quartet client …`.
+//! The subcommands of `quartet client`, which list, show and disconnect MQTT clients.
 
 mod connections;
 mod kick;

@@ -1,4 +1,4 @@
-//! The backlog and the limits of queues as text for people.
+//! Formats the backlog (queued messages on disk) and the limits of queues as text for people.
 
 use quartet_admin::backlog::{Backlog, QueueLimits};
 use quartet_admin::name_of;
@@ -7,7 +7,7 @@ use quartet_units::words;
 
 use crate::commands::table::{Align, Cell, Table};
 
-/// One line for the status, while messages wait on disk or the room ends.
+/// The backlog's line in `quartet status`. `None` unless messages wait on disk, or the space is predicted to run out.
 pub(crate) fn summary(backlog: &Backlog) -> Option<String> {
     let longest = backlog
         .owners()
@@ -23,7 +23,7 @@ pub(crate) fn summary(backlog: &Backlog) -> Option<String> {
     ))
 }
 
-/// The facts, and a table of the longest queues.
+/// The output of `quartet backlog show`: totals, disk budget and growth, and a table of the longest queues.
 pub(super) fn details(backlog: &Backlog) -> String {
     let budget = match (backlog.budget_bytes.map(words::size), &backlog.budget_disk) {
         (None, _) => "none; see the settings backlog_disk_percent and backlog_budget. A share of the \
@@ -92,7 +92,7 @@ fn table(backlog: &Backlog) -> Table {
     table
 }
 
-/// The limits in force for a queue, and its rule.
+/// Describes a queue's limits, and what happens when the queue is full.
 pub(crate) fn limits(limits: &QueueLimits) -> String {
     format!("{}; when full: {}", amounts(limits), limits.when_full)
 }
@@ -107,7 +107,7 @@ fn amounts(limits: &QueueLimits) -> String {
     if set.is_empty() { "only the budget".to_owned() } else { set.join(", ") }
 }
 
-/// The end of a line about a queue, if part of it is on disk.
+/// The suffix ` (N messages on disk)` for a line about a queue. Empty if `messages` is 0.
 pub(crate) fn on_disk(messages: u64) -> String {
     if messages == 0 { String::new() } else { format!(" ({} on disk)", words::count(messages, "message")) }
 }
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_backlog_is_described() {
+    fn details_show_usage_budget_growth_and_the_longest_queues() {
         assert_eq!(
             anstream::adapter::strip_str(&details(&backlog())).to_string(),
             "waiting  9000 messages, 8000 of them on disk only, the others in memory too\n\
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn the_status_has_a_line_while_messages_wait_on_disk() {
+    fn status_has_a_backlog_line_while_messages_wait_on_disk() {
         let mut backlog = backlog();
         backlog.queues[0].name = "a\x1b[2J".into();
         let line = summary(&backlog).expect("a line");

@@ -1,4 +1,4 @@
-//! `quartet backlog limit`, `limits` and `reset`.
+//! `quartet backlog limit`, `limits` and `reset`: set, list and remove the queue limits of single users, sessions, links and work queues.
 
 use std::io::Write;
 

@@ -1,4 +1,4 @@
-//! `quartet backlog show`.
+//! `quartet backlog show`: prints the disk usage of queued messages, and the longest queues.
 
 use std::io::Write;
 

@@ -1,4 +1,4 @@
-//! `quartet backup create`.
+//! `quartet backup create`: streams a backup from a running node into a file, and verifies it on the way.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -26,12 +26,12 @@ use crate::new_file;
 /// How long a node may be silent: before it sends the next part it may have to write a large checkpoint.
 const PART_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// How long a backup waits for a node that serves. Nobody watches a nightly job, and a busy machine must not cost it.
+/// How long to wait for a serving node. It is long, so that an unattended nightly backup does not fail because a machine is busy.
 const NODE_TIMEOUT: Duration = Duration::from_secs(60);
 const NODE_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// How often old backups are deleted for one new backup. Once is enough unless the state grows meanwhile. If deleting frees nothing, as
-/// with snapshots, more rounds would only cost more backups.
+/// How many times old backups may be deleted to free space for one new backup. Once is enough unless the state grows meanwhile. If deleting
+/// frees nothing, as with file system snapshots, more rounds would only destroy more backups.
 const ROUNDS_OF_DELETING: usize = 2;
 
 /// Back up a running cluster into one file
@@ -85,7 +85,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
             redirected.sync_all().map_err(write_failed)?;
         }
         confirm(node, &contents).await;
-        // Standard output is the backup itself.
+        // The summary goes to stderr, because stdout carries the backup.
         write!(anstream::stderr(), "{}", describe::summary(&contents, json))?;
         return Ok(ExitCode::SUCCESS);
     }
@@ -114,14 +114,14 @@ async fn store(node: &Member, file: &Path) -> anyhow::Result<BackupContents> {
     part.finish(file).map(|()| contents)
 }
 
-/// Like [`store`], but old backups give way if the volume is full.
+/// Like [`store`], but deletes old backups and tries again if the volume is full.
 async fn store_in_series(
     node: &Member,
     file: &Path,
     series: &BackupSeries,
 ) -> anyhow::Result<BackupContents> {
     for _ in 0..ROUNDS_OF_DELETING {
-        // If the volume refuses the file or its sync, the amount is unknown.
+        // The number of missing bytes. It is unknown if creating or syncing the file fails, and 1 then frees as little as possible.
         let mut lacking = 1;
         let attempt = async {
             let part = PartialFile::begin(file)?;
@@ -150,7 +150,7 @@ async fn store_in_series(
 /// Tells the node that its backup is stored. The backup is good even if that fails.
 async fn confirm(node: &Member, contents: &BackupContents) {
     match node.address.ask(ConfirmBackup { bytes: contents.bytes }).await {
-        // A node before 0.6.0 has counted the backup already.
+        // A node before 0.6.0 does not know this request, and has already counted the backup in its metrics.
         Ok(_) | Err(quartet_admin::Error::Older) => {}
         Err(error) => {
             warn(&format!("the backup is complete, but the metrics may not show it: {} {error}", node.name))
@@ -158,7 +158,7 @@ async fn confirm(node: &Member, contents: &BackupContents) {
     }
 }
 
-/// A warning that cannot be written must not end the backup: its log may be on the same full volume.
+/// Prints a warning to stderr. A write error must not end the backup, because stderr may go to a file on the same full volume.
 fn warn(text: &str) {
     writeln!(anstream::stderr(), "warning: {text}").ok();
 }
@@ -212,7 +212,7 @@ async fn fetch(node: &Member, mut to: impl Write) -> anyhow::Result<BackupConten
     Ok(examiner.finish()?)
 }
 
-/// An error without its cause as a type: `main` would take a closed pipe for success, and here the backup is incomplete.
+/// Turns a write error into plain text. `main` treats an `io::Error` for a closed pipe as success, but here it means an incomplete backup.
 fn write_failed(error: io::Error) -> anyhow::Error {
     anyhow::anyhow!("writing the backup: {error}")
 }
@@ -276,7 +276,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backup_file_is_complete_and_private_or_absent() {
+    fn backup_file_appears_only_when_complete_is_private_and_overwrites_nothing() {
         let dir = tempfile::tempdir().expect("a directory");
         let names = || fs::read_dir(dir.path()).expect("it lists").count();
         let file = dir.path().join("monday.backup");
@@ -298,7 +298,7 @@ mod tests {
 
     /// A closed pipe ends other commands with success, but a backup that was cut off is no backup.
     #[test]
-    fn a_closed_pipe_is_an_error() {
+    fn closed_pipe_during_a_backup_is_not_treated_as_success() {
         let error = write_failed(io::ErrorKind::BrokenPipe.into());
         assert!(error.downcast_ref::<io::Error>().is_none(), "{error}");
     }

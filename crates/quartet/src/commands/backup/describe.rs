@@ -11,7 +11,7 @@ pub(super) fn summary(contents: &BackupContents, json: bool) -> String {
     if json { format!("{:#}\n", to_json(contents)) } else { text(contents) }
 }
 
-/// As text, with a line for each fact.
+/// Formats the summary of a backup for people, with one line for each fact.
 pub(super) fn text(contents: &BackupContents) -> String {
     let BackupContents {
         release,

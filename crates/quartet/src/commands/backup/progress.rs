@@ -2,12 +2,12 @@
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-/// Counts bytes, without a known end.
+/// Creates a progress bar that shows a byte count without a total.
 pub(super) fn progress_bar(doing: &'static str) -> ProgressBar {
     ProgressBar::no_length().with_style(style("{msg} {bytes}")).with_message(doing)
 }
 
-/// Shows how far it is to `all` bytes. 0 means that their number is not known.
+/// Sets the expected total of the progress bar to `all` bytes. Does nothing for 0, which means unknown.
 pub(super) fn expect_bytes(progress: &ProgressBar, all: u64) {
     if all > 0 {
         progress.set_style(style("{msg} {bar:30} {bytes} of about {total_bytes}"));

@@ -1,4 +1,4 @@
-//! `quartet backup restore`.
+//! `quartet backup restore`: creates the first node of a new cluster from a backup.
 
 use std::io::Write;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Finds out how much room a full volume lacks, so that no old backup is deleted in vain.
+//! Measures how many bytes of a backup do not fit on a full volume, so that no old backup is deleted in vain.
 
 use std::io::{self, ErrorKind, Write};
 
@@ -6,10 +6,10 @@ pub(super) fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
 }
 
-/// Writes until the volume is full, and only counts from then on.
+/// A writer that passes bytes on until the volume is full, and from then on only counts them.
 pub(super) struct Measuring<W> {
     pub(super) to: W,
-    /// The bytes that were not written.
+    /// The number of bytes that did not fit on the volume.
     pub(super) lacking: u64,
 }
 

@@ -12,7 +12,7 @@ use quartet_units::words;
 
 const NAME: &str = "quartet-%Y-%m-%dT%H%M%SZ.backup";
 
-/// A partial file that has not grown for so long is of a command that was killed.
+/// A partial file that has not changed for this long was left by a killed command, and is deleted.
 const ABANDONED: Duration = Duration::from_secs(3600);
 
 pub(super) struct BackupSeries {
@@ -35,7 +35,7 @@ impl BackupSeries {
         self.directory.join(Timestamp::now().strftime(NAME).to_string())
     }
 
-    /// The backup that was just made stays, even if the clock was wrong.
+    /// Deletes all but the newest `keep` backups. `new`, the backup that was just made, always stays, even if the clock was wrong.
     pub(super) fn prune(&self, new: &Path) -> anyhow::Result<()> {
         self.files(|name| Some(name))?
             .into_iter()
@@ -45,8 +45,8 @@ impl BackupSeries {
             .try_for_each(remove)
     }
 
-    /// Deletes the oldest backups to free `lacking` bytes, and returns them. The newest complete one stays, with all after it. If the others
-    /// are not enough, they stay too. But partial files that no command has locked go first, and alone.
+    /// Deletes the oldest backups to free `lacking` bytes, and returns their paths. The newest complete backup and all later files stay. If
+    /// the older ones would not free enough, fails without deleting any. If there are unlocked partial files, deletes only those instead.
     pub(super) fn make_room(
         &self,
         lacking: u64,
@@ -60,7 +60,8 @@ impl BackupSeries {
             return dead.into_iter().try_for_each(remove).map(|()| Vec::new());
         }
         let mut files = self.files(|name| Some(name))?;
-        // A newer release may have written these, so only the operator deletes them.
+        // Keep the unreadable files after the newest complete backup: a newer release may have written them, so only the operator deletes
+        // them.
         let unreadable =
             files.split_off(files.iter().rposition(|file| is_complete(file)).map_or(0, |newest| newest + 1));
         let unreadable = String::from_iter(unreadable.iter().map(|file| {
@@ -96,7 +97,7 @@ impl BackupSeries {
         self.files(|name| Some(name.strip_suffix(".part")?.rsplit_once('.')?.0))
     }
 
-    /// The files whose `stem` is the name of a backup, the oldest first.
+    /// Lists the files from whose name `stem` extracts a timestamped backup name, the oldest first.
     fn files(&self, stem: fn(&str) -> Option<&str>) -> anyhow::Result<Vec<PathBuf>> {
         let all = fs::read_dir(&self.directory)
             .with_context(|| format!("{}: with --keep it has to be a directory", self.directory.display()))?;
@@ -122,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn room_is_never_made_in_vain_or_from_the_last_complete_backup() -> anyhow::Result<()> {
+    fn old_backups_are_deleted_only_if_that_frees_enough_and_never_the_last_complete_one() -> anyhow::Result<()> {
         let directory = tempfile::tempdir()?;
         let series = BackupSeries::open(directory.path(), 7)?;
         let all =
@@ -146,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_oldest_of_the_series_are_removed() -> anyhow::Result<()> {
+    fn prune_deletes_only_the_oldest_timestamped_backups() -> anyhow::Result<()> {
         let directory = tempfile::tempdir()?;
         let series = BackupSeries::open(directory.path(), 2)?;
         let [old, newer, other] =

@@ -1,4 +1,4 @@
-//! `quartet backup show`.
+//! `quartet backup show`: verifies a backup file, and prints a summary of its contents.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -30,7 +30,7 @@ pub(crate) struct Arguments {
     json: bool,
 }
 
-/// Bytes read at once.
+/// The size of the read buffer in bytes.
 const READ: usize = 1 << 20;
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {

@@ -1,4 +1,4 @@
-//! `quartet cert authority`.
+//! `quartet cert authority`: creates the certificate and the key of a private CA.
 
 use std::io::Write;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `quartet cert renew`.
+//! `quartet cert renew`: reissues certificates with a new expiry date, for the same holders and keys.
 
 use clap::builder::ArgPredicate;
 

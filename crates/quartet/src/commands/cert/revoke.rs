@@ -1,4 +1,4 @@
-//! `quartet cert revoke`.
+//! `quartet cert revoke`: adds certificates to the CA's revocation list.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -55,7 +55,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// While the previous CA is still trusted, the nodes need the file of the new one, which has both lists.
+/// Returns the new CA's directory if `dir` holds the previous CA and that is still trusted, and otherwise `dir`. The nodes need the new
+/// CA's revocation file, which has the lists of both.
 fn directory_with_all_lists(dir: &Path) -> anyhow::Result<PathBuf> {
     let above = dir.parent().filter(|_| dir.ends_with(PREVIOUS));
     Ok(match above {

@@ -1,4 +1,4 @@
-//! `quartet cert rotate`.
+//! `quartet cert rotate`: replaces a cluster's CA in three steps, without an outage.
 
 use std::io::Write;
 use std::path::PathBuf;

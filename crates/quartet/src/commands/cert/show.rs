@@ -1,4 +1,4 @@
-//! `quartet cert show`.
+//! `quartet cert show`: prints the holder, the uses and the validity of certificates.
 
 use std::io::Write;
 use std::path::PathBuf;

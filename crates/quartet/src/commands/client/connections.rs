@@ -1,4 +1,4 @@
-//! `quartet client connections`.
+//! `quartet client connections`: lists the client connections of all nodes, or only the slow consumers.
 
 use std::io::Write;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `quartet client kick`.
+//! `quartet client kick`: closes a client's connection, on whichever node it is.
 
 use std::io::Write;
 use std::process::ExitCode;

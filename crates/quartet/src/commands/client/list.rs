@@ -1,4 +1,4 @@
-//! `quartet client list`.
+//! `quartet client list`: lists, searches and ranks the cluster's clients and sessions.
 
 use std::cmp::Reverse;
 use std::process::ExitCode;
@@ -59,13 +59,13 @@ enum Sort {
     Dropped,
 }
 
-/// The length of a sorted list: about a screen.
+/// The number of sessions that `--sort` prints: about one screen.
 const RANKED: u16 = 50;
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let member = arguments.target.newest().await?;
     let selects = arguments.search.is_some() || arguments.sort.is_some();
-    // An older node would ignore both, and list all.
+    // A node before 0.3.0 would ignore `--search` and `--sort`, and list all sessions.
     let is_older = member.status.as_ref().is_ok_and(|status| status.newest_cluster_version < 3);
     ensure!(!(selects && is_older), "--search and --sort need 0.3.0 on {}; upgrade it first", member.name);
     let wanted = ListSessions {
@@ -81,7 +81,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Merges the rankings of all pages.
+/// Returns the top `RANKED` sessions by `sort`, merged from all result pages.
 async fn ranking(member: &Member, mut request: ListSessions, sort: Sort) -> anyhow::Result<Sessions> {
     request.limit = RANKED.into();
     request.set_sort(match sort {
@@ -104,7 +104,7 @@ async fn ranking(member: &Member, mut request: ListSessions, sort: Sort) -> anyh
     }
 }
 
-/// With the columns by which sessions are searched and sorted.
+/// The table for `--search` and `--sort`. It has the columns by which sessions are searched and sorted.
 fn selection_table(page: &Sessions) -> Table {
     let mut table = Table::new(&[
         ("client", Align::Left),
@@ -152,7 +152,7 @@ fn table(page: &Sessions) -> Table {
     table
 }
 
-/// The node of a session. A stream or a work queue has none, and is no absent client either.
+/// The `node` cell of a session: its node's name, or `-` for a disconnected client. A stream or a work queue shows its kind instead.
 fn whereabouts(session: &SessionSummary) -> String {
     match (&session.node, &session.kind) {
         (Some(node), _) => node.clone(),

@@ -1,4 +1,4 @@
-//! `quartet cluster add`.
+//! `quartet cluster add`: adds a node to a running cluster, and waits until it serves clients.
 
 use std::io::Write;
 use std::process::ExitCode;

@@ -30,8 +30,8 @@ pub(super) async fn change_members(
     Ok(reply)
 }
 
-/// Does the same for a change that needs another node, and waits for that node. It may have been started only just now, or moved, and its
-/// name may resolve some seconds later.
+/// Asks the leader for a membership change that involves another node, and retries for up to `timeout` while that node is unreachable. It
+/// may have just started or moved, so that its name resolves only some seconds later.
 pub(super) async fn change_with_node(
     target: &Target,
     change: impl Operation<Answer = MembersChanged> + Clone,
@@ -49,14 +49,14 @@ pub(super) async fn change_with_node(
         }
         if !reported {
             reported = true;
-            // If standard error is closed, nobody reads this.
+            // Ignore a write error: if stderr is closed, nobody would read the message.
             let _written = writeln!(anstream::stderr(), "waiting for up to {timeout}: {error}");
         }
         sleep(PAUSE).await;
     }
 }
 
-/// Has the leader carry out an operation. Without a leader it tries again.
+/// Sends an operation to the leader. Retries for up to `FIND_LEADER` while no leader answers.
 pub(crate) async fn ask_leader<O: Operation + Clone>(
     target: &Target,
     request: O,
@@ -100,7 +100,7 @@ pub(super) fn leader(members: &[Member]) -> Option<(&Member, String)> {
 
 fn warn(warnings: &[String]) {
     for warning in warnings {
-        // If standard error is closed, nobody reads this.
+        // Ignore a write error: if stderr is closed, nobody would read the warning.
         let _written = writeln!(anstream::stderr(), "{WARNING}warning: {warning}{WARNING:#}");
     }
 }

@@ -1,4 +1,4 @@
-//! The cluster version in force, and why a newer one is not in force yet.
+//! Reports the active cluster version (the feature level that all nodes use), and why a newer one is not active yet.
 
 use quartet_admin::members::Member;
 use quartet_admin::nodes::Node;
@@ -8,25 +8,25 @@ use quartet_units::words;
 /// The cluster version as all nodes report it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ClusterVersion {
-    /// The newest that any node has in force.
+    /// The highest cluster version that is active on any node.
     pub(super) in_force: u32,
-    /// The newest that any node knows.
+    /// The highest cluster version that any node supports.
     pub(super) newest: u32,
-    /// The nodes that do not know the newest one: `node-3 runs 0.1.0`.
+    /// A text such as `node-3 runs 0.1.0` for each node that does not support `newest`.
     pub(super) old: Vec<String>,
     /// The nodes that do not answer.
     silent: Vec<String>,
-    /// Milliseconds until the leader puts the newest one in force.
+    /// Milliseconds until the leader activates the `newest` cluster version, if that is scheduled.
     within: Option<u64>,
 }
 
-/// The newest cluster version that a node knows. 0.1.0 knows 1, and does not report it.
+/// The newest cluster version that a node supports. Release 0.1.0 supports version 1, but does not report it.
 fn known(status: &Node) -> u32 {
     status.newest_cluster_version.max(1)
 }
 
 impl ClusterVersion {
-    /// `None` while no node answers.
+    /// Combines the cluster versions that the members report. `None` if no node answers.
     pub(super) fn of(members: &[Member]) -> Option<Self> {
         let answers = || members.iter().filter_map(|member| member.status.as_ref().ok());
         let newest = answers().map(known).max()?;
@@ -44,7 +44,7 @@ impl ClusterVersion {
         })
     }
 
-    /// The line of `cluster status`.
+    /// The `behaviour:` line of `quartet cluster status`: the active cluster version, and what delays a newer one.
     pub(super) fn sentence(&self) -> String {
         let Self { in_force, newest, old, silent, within } = self;
         let release = u16::try_from(*in_force).ok().and_then(release_with);
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sentence_says_why_a_newer_cluster_version_waits() {
+    fn status_line_says_why_a_newer_cluster_version_is_not_active_yet() {
         // 0.1.0 reports no cluster version.
         let old = knowing(3, Role::Follower, 0);
         assert_eq!(sentence(std::slice::from_ref(&old)), "behaviour: 1 (nodes need release 0.1.0 or newer)");
