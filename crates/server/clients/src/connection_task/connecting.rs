@@ -133,8 +133,8 @@ impl ClientContext {
         }
     }
 
-    /// Waits until other connections with this client id have proposed all their input. The timeout is extended while their commands are
-    /// still queued for proposal. Returns the last session owner that was waited for.
+    /// Waits until other connections with this client id have proposed all their input. The timeout is extended while their commands wait
+    /// in the fair queue, which paces publishes with many receivers. Returns the last session owner that was waited for.
     async fn finish_others(
         &self,
         client_id: &Utf8String,

@@ -26,12 +26,12 @@ const LARGEST_CONTROL_FRAME: usize = 131;
 /// Maximum socket reads in one loop. That many fill the read-ahead buffer, unless the WebSocket frames carry no MQTT data.
 const LOOKS: usize = 64;
 
-/// A client's socket is not read while more than this many bytes of its commands are queued for proposal. Otherwise it could fill the
-/// proposal window that all clients share.
+/// A client's socket is not read while more than this many bytes of its commands wait in the fair queue, which paces publishes with many
+/// receivers. Otherwise the client could use up the proposal capacity that all clients share.
 const AWAITING_TURN: usize = 256 << 10;
 
 /// The higher limit that replaces `AWAITING_TURN` while a new connection of the client waits for this one to drain. That wait lasts only
-/// while commands are queued for proposal, so one round of proposals must not empty the queue.
+/// while this connection has commands in the fair queue, so one scheduling round must not take them all.
 const LAST_AWAITING_TURN: usize = 4 << 20;
 
 /// How long to wait for data that TCP flow control has held back: one round trip to a distant client.
