@@ -10,7 +10,7 @@ use quartet_packet::{
     PublishProperty, QoS, Topic, Utf8String, Version, encode, encode_publish,
 };
 
-/// Packets in one read buffer, as on a busy connection.
+/// The number of packets in one read buffer, chosen to resemble a busy connection.
 const BATCH: usize = 64;
 const ROUNDS: usize = 20_000;
 
@@ -41,7 +41,7 @@ fn main() -> io::Result<()> {
     writeln!(out, "{:32} encode {header:6.1} ns", "publish 3.1.1, header only")
 }
 
-/// Median nanoseconds for a packet, including its drop but not the filling of the read buffer.
+/// Returns the median nanoseconds to decode and drop one packet. Filling the read buffer is not timed.
 fn time_decode(packet: &Packet, version: Version) -> f64 {
     let mut batch = BytesMut::new();
     for _ in 0..BATCH {
@@ -86,7 +86,7 @@ fn time_puts(mut put: impl FnMut(&mut BytesMut)) -> f64 {
     })
 }
 
-/// The median, because the mean is unreliable on a busy machine.
+/// Runs `round` many times, and returns the median nanoseconds per packet. The mean would be unreliable on a busy machine.
 fn median(mut round: impl FnMut() -> Duration) -> f64 {
     let mut rounds: Vec<Duration> = (0..ROUNDS).map(|_| round()).collect();
     rounds.sort_unstable();

@@ -1,14 +1,14 @@
 //! PUBACK, PUBREC, PUBREL and PUBCOMP, which have the same fields and the same bytes.
 //!
-//! They are four types, so that the compiler tells them apart. Before 5.0 only the packet identifier is sent. In 5.0 the reason may be left
-//! out if it is Success without properties, and the property length if there are no properties.
+//! The four packets are separate types, so that the compiler tells them apart. Before MQTT 5.0 only the packet identifier is sent. In 5.0
+//! the reason code may be omitted if it is Success without properties, and the property length if there are no properties.
 
 use crate::properties::{PropertyBlock, UserPropertiesReader, id};
 use crate::reader::PacketReader;
 use crate::writer::ByteSink;
 use crate::{PacketId, PacketProblem, PacketType, ReasonCode, UserProperties, Utf8String, Version};
 
-/// Defines one of the four packet types.
+/// Defines the struct and the codec of PUBACK, PUBREC, PUBREL or PUBCOMP.
 macro_rules! acknowledgement {
     ($(#[$doc:meta])* $name:ident) => {
         $(#[$doc])*
@@ -16,21 +16,21 @@ macro_rules! acknowledgement {
         pub struct $name {
             /// The identifier of the PUBLISH that is acknowledged.
             pub packet_id: PacketId,
-            /// Always Success before 5.0.
+            /// The reason code. Always Success before MQTT 5.0.
             pub reason: ReasonCode,
-            /// Explains the reason to a person; 5.0 only.
+            /// The human-readable Reason String; 5.0 only.
             pub reason_string: Option<Utf8String>,
             /// User Properties, in order; 5.0 only.
             pub user_properties: UserProperties,
         }
 
         impl $name {
-            /// Success, without properties.
+            /// Creates the acknowledgement with the reason code Success and no properties.
             pub fn new(packet_id: PacketId) -> Self {
                 Self::with_reason(packet_id, ReasonCode::Success)
             }
 
-            /// A reason, without properties.
+            /// Creates the acknowledgement with this reason code and no properties.
             pub fn with_reason(packet_id: PacketId, reason: ReasonCode) -> Self {
                 let user_properties = UserProperties::default();
                 Self { packet_id, reason, reason_string: None, user_properties }
@@ -47,7 +47,7 @@ macro_rules! acknowledgement {
                 Ok(packet)
             }
 
-            /// The packet identifier, if the packet says nothing else.
+            /// Returns the packet identifier if the packet has the short form: Success, and no properties.
             pub(crate) fn only_packet_id(&self) -> Option<PacketId> {
                 let bare = self.reason_string.is_none() && self.user_properties.is_empty();
                 (bare && self.reason == ReasonCode::Success).then_some(self.packet_id)
@@ -84,7 +84,7 @@ acknowledgement! {
     PubComp
 }
 
-/// Reads the properties of these four packets, of SUBACK and of UNSUBACK: Reason String and User Properties.
+/// Reads the Reason String and User Properties of a PUBACK, PUBREC, PUBREL, PUBCOMP, SUBACK or UNSUBACK.
 pub(crate) fn read_properties(
     reader: &mut PacketReader,
 ) -> Result<(Option<Utf8String>, UserProperties), PacketProblem> {
@@ -101,7 +101,7 @@ pub(crate) fn read_properties(
     Ok((reason_string, user_properties.finish(&block)))
 }
 
-/// Writes what [`read_properties`] reads.
+/// Writes a property block with a Reason String and User Properties; the inverse of [`read_properties`].
 pub(crate) fn put_properties(
     reason_string: Option<&Utf8String>,
     user_properties: &UserProperties,

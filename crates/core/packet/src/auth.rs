@@ -8,16 +8,16 @@ use crate::reader::PacketReader;
 use crate::writer::ByteSink;
 use crate::{EncodeError, PacketProblem, PacketType, ReasonCode, UserProperties, Utf8String};
 
-/// AUTH. Success without properties has no bytes after the fixed header.
+/// An AUTH packet. With the reason code Success and no properties, it is encoded as just the fixed header.
 #[derive(Clone, PartialEq, Eq, Hash, Default)]
 pub struct Auth {
-    /// Success, Continue authentication or Re-authenticate.
+    /// The reason code: Success, Continue authentication or Re-authenticate.
     pub reason: ReasonCode,
     /// Authentication Method; required if there are other properties.
     pub authentication_method: Option<Utf8String>,
     /// Authentication Data; never without a method.
     pub authentication_data: Option<Bytes>,
-    /// Explains the reason to a person.
+    /// The human-readable Reason String.
     pub reason_string: Option<Utf8String>,
     /// User Properties, in order.
     pub user_properties: UserProperties,
@@ -37,7 +37,7 @@ impl Auth {
         Ok(auth)
     }
 
-    /// Whether any field differs from the shortest form.
+    /// Whether the packet needs a body, because it has properties or a reason code other than Success.
     fn says_something(&self) -> bool {
         *self != Self::default()
     }

@@ -31,7 +31,7 @@ pub struct ConnAck {
     pub assigned_client_identifier: Option<Utf8String>,
     /// Topic Alias Maximum; 0, the default, allows none.
     pub topic_alias_maximum: u16,
-    /// Explains the reason to a person.
+    /// The human-readable Reason String.
     pub reason_string: Option<Utf8String>,
     /// User Properties, in order.
     pub user_properties: UserProperties,
@@ -47,7 +47,7 @@ pub struct ConnAck {
     pub response_information: Option<Utf8String>,
     /// Server Reference: another server to use.
     pub server_reference: Option<Utf8String>,
-    /// Authentication Method.
+    /// The Authentication Method of enhanced authentication, repeated from CONNECT.
     pub authentication_method: Option<Utf8String>,
     /// Authentication Data; never without a method.
     pub authentication_data: Option<Bytes>,

@@ -22,15 +22,15 @@ mod flag {
     pub(super) const USERNAME: u8 = 0x80;
 }
 
-/// The bit of the protocol level by which a bridge of Mosquitto makes itself known (`try_private`). No standard has it.
+/// The bit that a Mosquitto bridge sets in the protocol level to identify itself (`try_private`). It is not part of any MQTT standard.
 const BRIDGE: u8 = 0x80;
 
-/// CONNECT. Fields that a version does not have are `None` or have the default of 5.0.
+/// A CONNECT packet. Fields that its MQTT version lacks are `None` or have the MQTT 5.0 default.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Connect {
     /// Protocol version, from protocol name and level. It holds for the whole connection.
     pub version: Version,
-    /// Whether the client says that it is another broker. Only before 5.0, which has subscription options for that.
+    /// Whether the client identifies itself as a bridge from another broker. Only before MQTT 5.0, which uses subscription options instead.
     pub bridge: bool,
     /// Clean Start; called Clean Session before 5.0.
     pub clean_start: bool,
@@ -41,7 +41,7 @@ pub struct Connect {
     pub client_id: Utf8String,
     /// The message that is published if the connection ends without a normal DISCONNECT.
     pub will: Option<Will>,
-    /// User Name.
+    /// The User Name, if the client sent one.
     pub username: Option<Utf8String>,
     /// Password; before 5.0 only with a user name `[MQTT3-3.1.2-22]`.
     pub password: Option<Bytes>,
@@ -59,7 +59,7 @@ pub struct Connect {
     pub request_problem_information: bool,
     /// User Properties, in order.
     pub user_properties: UserProperties,
-    /// Authentication Method.
+    /// The Authentication Method, which requests enhanced authentication.
     pub authentication_method: Option<Utf8String>,
     /// Authentication Data; never without a method.
     pub authentication_data: Option<Bytes>,
@@ -103,7 +103,7 @@ impl Connect {
         version.map(|version| (version, bridge)).ok_or(PacketProblem::ProtocolLevel(level))
     }
 
-    /// Reads what follows the level.
+    /// Decodes the rest of a CONNECT, after the protocol name and level.
     pub(crate) fn decode(version: Version, reader: &mut PacketReader) -> Result<Self, PacketProblem> {
         let flags = reader.u8("connect flags")?;
         let will_qos = check_flags(flags, version)?;
@@ -119,7 +119,7 @@ impl Connect {
             let retain = flags & flag::WILL_RETAIN != 0;
             connect.will = Some(Will::decode(will_qos, retain, version, reader)?);
         }
-        // In 3.1 the Remaining Length has precedence: a flag may announce a field that is not there.
+        // MQTT 3.1 allows the packet to end even though a flag announces a user name or password: the Remaining Length takes precedence.
         let missing = |reader: &PacketReader| version == Version::V3_1 && reader.is_at_end();
         if flags & flag::USERNAME != 0 && !missing(reader) {
             connect.username = Some(reader.string("user name")?);

@@ -35,7 +35,7 @@ pub enum DecoderRole {
 #[derive(Debug, Clone)]
 pub struct Decoder {
     role: DecoderRole,
-    /// Known from CONNECT on (server), or from the start (client).
+    /// The connection's MQTT version. A server's decoder learns it from CONNECT; a client's decoder has it from the start.
     version: Option<Version>,
     /// Largest packet in bytes, fixed header included.
     limit: usize,
@@ -104,7 +104,7 @@ impl Decoder {
         }
     }
 
-    // A packet has 144 bytes and would be copied at each return without these inlines.
+    // This function and its helpers are inlined, because each return would otherwise copy a 144-byte packet.
     #[inline(always)]
     fn try_decode(
         &mut self,
@@ -136,20 +136,20 @@ impl Decoder {
         }
     }
 
-    /// Checks everything that the first byte alone can show.
+    /// Validates a packet's first byte: its type must be allowed now, and its flags must be valid.
     fn check_first_byte(&self, packet_type: PacketType, flags: u8) -> Result<(), PacketProblem> {
         self.check_turn(packet_type)?;
         if packet_type == PacketType::Publish {
             return publish_flags(flags, self.version);
         }
         match self.version {
-            // Checked when CONNECT has named its version.
+            // The valid flags depend on the MQTT version, so those of CONNECT are checked after its protocol level is read.
             None => Ok(()),
             Some(version) => check_flags(packet_type, flags, version),
         }
     }
 
-    /// Whether the other side may send this type now.
+    /// Checks that the peer may send this packet type, given its role, the MQTT version and whether CONNECT was read.
     fn check_turn(&self, packet_type: PacketType) -> Result<(), PacketProblem> {
         let is_v5 = self.version.is_none_or(Version::is_v5);
         match (packet_type, self.role) {
@@ -201,7 +201,7 @@ impl Decoder {
         };
         let mut reader = PacketReader::new(body);
         let Some(version) = self.version else {
-            // Set before the rest is read, so that an error in it is answered in the right version.
+            // Store the version before decoding the rest of CONNECT, so that an error there is answered in the client's MQTT version.
             let (version, bridge) = Connect::decode_version(&mut reader)?;
             self.version = Some(version);
             check_flags(PacketType::Connect, header.flags, version)?;
@@ -234,7 +234,7 @@ impl Decoder {
     }
 }
 
-/// Checks the low half of the first byte of every packet but PUBLISH. MQTT 3.1 uses only DUP and QoS there, in packets that have QoS 1 in
+/// Checks the fixed header flags of any packet but PUBLISH. MQTT 3.1 uses only DUP and QoS there, and only in packets that have QoS 1 in
 /// their header (section 2.1); its other bits may have any value.
 fn check_flags(packet_type: PacketType, flags: u8, version: Version) -> Result<(), PacketProblem> {
     let prescribed = packet_type.prescribed_flags();
@@ -262,8 +262,8 @@ fn publish_flags(flags: u8, version: Option<Version>) -> Result<(), PacketProble
     }
 }
 
-/// Reads the Remaining Length and the number of its bytes; `None` if it is not complete yet. An error as soon as a fourth byte announces a
-/// fifth, or the last byte adds nothing `[MQTT-1.5.5-1]`.
+/// Returns the Remaining Length and the number of bytes that encode it, or `None` if it is incomplete. Fails if it needs more than four
+/// bytes or is not in its shortest form `[MQTT-1.5.5-1]`.
 fn read_remaining_length(buffer: &[u8]) -> Result<Option<(usize, usize)>, PacketProblem> {
     const FIELD: &str = "remaining length";
     let mut value = 0_usize;
@@ -284,7 +284,8 @@ fn read_remaining_length(buffer: &[u8]) -> Result<Option<(usize, usize)>, Packet
     Ok(None)
 }
 
-/// Reads the most frequent form of the four acknowledgements, which is the same in all versions, without splitting the buffer.
+/// The fast path for a PUBACK, PUBREC, PUBREL or PUBCOMP that has only a packet identifier. This most frequent form is the same in all
+/// versions, and is read without splitting the buffer.
 fn short_acknowledgement(packet_type: PacketType, body: &[u8]) -> Result<Option<Packet>, PacketProblem> {
     let &[high, low, ..] = body else {
         return Ok(None);

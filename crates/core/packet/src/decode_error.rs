@@ -1,4 +1,4 @@
-//! The error for bytes that are refused, with everything needed to answer it.
+//! The decoder's error type, with the details needed to answer with CONNACK or DISCONNECT.
 
 use crate::{ConnAck, PacketProblem, PacketType, ReasonCode, Version};
 
@@ -7,7 +7,7 @@ use crate::{ConnAck, PacketProblem, PacketType, ReasonCode, Version};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{}: {problem}", packet_type.map_or("packet", PacketType::name))]
 pub struct DecodeError {
-    /// The reason code for the answer.
+    /// The reason code to send in CONNACK or DISCONNECT.
     pub reason: ReasonCode,
     /// The rule that is broken.
     pub problem: PacketProblem,

@@ -8,11 +8,11 @@ use crate::{DecoderRole, PacketProblem, PacketType, ReasonCode, UserProperties, 
 /// DISCONNECT. Before 5.0 only clients send it, and it has no fields.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Disconnect {
-    /// Success is a normal disconnection: the will is not published.
+    /// The reason code. Success means a normal disconnection, after which the will is not published.
     pub reason: ReasonCode,
     /// Session Expiry Interval in seconds; only from a client `[MQTT-3.14.2-2]`.
     pub session_expiry: Option<u32>,
-    /// Explains the reason to a person.
+    /// The human-readable Reason String.
     pub reason_string: Option<Utf8String>,
     /// Server Reference: another server to use; only from a server.
     pub server_reference: Option<Utf8String>,
@@ -21,7 +21,7 @@ pub struct Disconnect {
 }
 
 impl Disconnect {
-    /// A reason, without properties.
+    /// Creates a DISCONNECT with this reason code and no properties.
     pub fn new(reason: ReasonCode) -> Self {
         Self { reason, ..Self::default() }
     }

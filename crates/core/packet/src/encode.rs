@@ -20,7 +20,7 @@ pub const MAX_PACKET_SIZE: usize = 5 + MAX_VARIABLE_BYTE_INTEGER;
 /// Why a packet cannot be encoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EncodeError {
-    /// Larger than the receiver's limit, even without the optional properties.
+    /// The packet exceeds the receiver's size limit, even without its optional properties.
     #[error("{} of {size} bytes is over the limit of {limit}; it cannot be sent to this receiver", packet.name())]
     TooLarge {
         /// The packet's type.
@@ -30,7 +30,7 @@ pub enum EncodeError {
         /// The limit in bytes.
         limit: usize,
     },
-    /// AUTH before 5.0.
+    /// The packet type does not exist in this MQTT version: AUTH before 5.0.
     #[error("{} does not exist in this version", .0.name())]
     NotInVersion(PacketType),
     /// A PUBLISH of QoS 1 or 2 without a packet identifier.
@@ -39,7 +39,7 @@ pub enum EncodeError {
     /// A PUBLISH with neither topic nor alias, or without topic before 5.0.
     #[error("publish without a topic name")]
     NoTopic,
-    /// A list that may not be empty: topic filters, or the reason codes that answer them.
+    /// The packet's list of topic filters or of reason codes is empty, which MQTT forbids.
     #[error("{} with nothing in its payload", .0.name())]
     Empty(PacketType),
     /// The reason code is not allowed in this packet, or has no return code in an older CONNACK.
@@ -127,7 +127,7 @@ fn encode_up_to(
         out.extend_from_slice(&publish.payload);
         return Ok(());
     }
-    // Most packets are acknowledgements of four bytes.
+    // Fast path: most packets are plain acknowledgements of four bytes.
     let short = match packet {
         Packet::PubAck(ack) => ack.only_packet_id(),
         Packet::PubRec(ack) => ack.only_packet_id(),
@@ -184,7 +184,7 @@ fn fits(packet: PacketType, size: usize, limit: usize) -> Result<(), EncodeError
     Ok(())
 }
 
-/// Type and flags of all packets but PUBLISH.
+/// Returns the first byte of the fixed header (type and flags), for any packet type but PUBLISH.
 pub(crate) const fn first_byte(packet_type: PacketType) -> u8 {
     packet_type.value() << 4 | packet_type.prescribed_flags()
 }
@@ -233,7 +233,7 @@ fn check(packet: &Packet, version: Version) -> Result<(), EncodeError> {
     }
 }
 
-/// Before 5.0 these packets have no reason code, so every value is accepted.
+/// Checks that this packet type may carry `reason`. Before MQTT 5.0 any value is accepted, because it is not sent as such.
 fn check_reason(packet: PacketType, reason: ReasonCode, version: Version) -> Result<(), EncodeError> {
     if version.is_v5() && !reason.allowed_in(packet) {
         return Err(EncodeError::Reason { packet, reason });
@@ -262,7 +262,8 @@ pub(crate) fn check_subscription_identifier(value: u32) -> Result<(), EncodeErro
     if in_range { Ok(()) } else { Err(EncodeError::SubscriptionIdentifier(value)) }
 }
 
-/// The optional properties that only explain a packet.
+/// Returns the packet's Reason String and User Properties, which may be dropped to meet a size limit. `None` if its type has no such
+/// optional properties.
 fn expendable(packet: &mut Packet) -> Option<(&mut Option<Utf8String>, &mut UserProperties)> {
     match packet {
         Packet::ConnAck(p) => Some((&mut p.reason_string, &mut p.user_properties)),

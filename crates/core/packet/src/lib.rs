@@ -4,8 +4,8 @@
 //! [`Packet`]s. It refuses everything that the standard forbids, with the reason code to answer. [`encode()`] turns packets into bytes.
 //! Payloads, strings and property blocks are slices of the read buffer (`Bytes`); `detach` copies them for callers that keep them.
 //!
-//! The crate does not know which packet may follow which, what a session holds or when to answer: that is in the crates above. It checks
-//! two such rules all the same, because no later byte can be read without them: a client's first packet is CONNECT, and CONNECT comes once.
+//! Packet order, sessions and responses are left to the crates that use this one. The decoder checks only two ordering rules, because it
+//! needs them to parse further bytes: a client's first packet is CONNECT, and CONNECT comes only once.
 //!
 //! The codec is our own because the existing ones accept what the standard forbids (wildcards in topic names, U+0000, DUP at QoS 0, lengths
 //! in a longer form than needed), refuse what it allows, or reserve hundreds of megabytes for five bytes that come before CONNECT.

@@ -7,7 +7,7 @@ use crate::{
     Subscribe, UnsubAck, Unsubscribe,
 };
 
-/// An MQTT control packet. The two large, rare packets are boxed, so that PUBLISH costs no allocation.
+/// An MQTT control packet. The large and rare CONNECT and CONNACK are boxed, while PUBLISH needs no allocation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(missing_docs, reason = "each variant is documented by the type it holds")]
 pub enum Packet {
@@ -73,7 +73,7 @@ impl PacketType {
         })
     }
 
-    /// The number in the upper half of the first byte.
+    /// Returns the type's number, which is the upper four bits of a packet's first byte.
     #[expect(clippy::as_conversions, reason = "the discriminants are the numbers on the wire")]
     pub const fn value(self) -> u8 {
         self as u8
@@ -84,7 +84,7 @@ impl PacketType {
         if matches!(self, Self::PubRel | Self::Subscribe | Self::Unsubscribe) { 0b0010 } else { 0 }
     }
 
-    /// The standard's name, in capitals.
+    /// Returns the packet type's name as the standard writes it, such as `CONNECT`.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Connect => "CONNECT",

@@ -13,7 +13,7 @@ impl PacketId {
     /// The highest identifier.
     pub const MAX: Self = Self(NonZeroU16::MAX);
 
-    /// `None` for 0.
+    /// Creates a packet identifier. Returns `None` for 0, which MQTT does not allow.
     pub const fn new(value: u16) -> Option<Self> {
         match NonZeroU16::new(value) {
             Some(value) => Some(Self(value)),

@@ -1,4 +1,4 @@
-//! SUBSCRIBE and UNSUBSCRIBE (MQTT 5.0 sections 3.8 to 3.11).
+//! Tests the handling of SUBSCRIBE and UNSUBSCRIBE (MQTT 5.0 sections 3.8 to 3.11).
 
 use std::num::NonZeroU32;
 
@@ -35,7 +35,7 @@ fn subscribe(filters: &[&str], identifier: Option<u32>) -> Packet {
 /// [MQTT-3.8.4-1], [MQTT-3.8.4-5]: all filters are one command, in order, and SUBACK waits for the core. An invalid filter is refused
 /// alone: [MQTT-4.8.2-1], [MQTT-4.8.2-2] for shared ones.
 #[test]
-fn subscribe_is_proposed() {
+fn subscribe_becomes_one_command_in_which_only_invalid_filters_are_rejected() {
     for version in [Version::V3_1_1, Version::V5] {
         let mut pair = Pair::usual(version);
         let identifier = version.is_v5().then_some(77);
@@ -75,7 +75,7 @@ fn subscribe_is_proposed() {
 
 /// [MQTT-3.8.3-4]: No Local on a shared subscription is a protocol error.
 #[test]
-fn no_local_on_shared() {
+fn no_local_on_a_shared_subscription_is_a_protocol_error() {
     let mut pair = Pair::usual(Version::V5);
     pair.bytes(b"\x82\x10\x00\x01\x00\x00\x0a$share/g/t\x04");
     assert_eq!(pair.disconnect_code(), Some(0x82));
@@ -84,7 +84,7 @@ fn no_local_on_shared() {
 
 /// [MQTT-3.10.4-1], [MQTT-3.10.4-4]: UNSUBSCRIBE is proposed unaltered and answered by the core; 3.1.1 has no codes.
 #[test]
-fn unsubscribe_is_proposed() {
+fn unsubscribe_is_proposed_unchanged_and_acknowledged_after_the_broker_responds() {
     for version in [Version::V3_1_1, Version::V5] {
         let mut pair = Pair::usual(version);
         pair.send(Packet::Unsubscribe(Unsubscribe {
@@ -110,9 +110,9 @@ fn unsubscribe_is_proposed() {
 }
 
 /// [MQTT-3.8.4-6], [MQTT-3.11.3-2]: every filter gets a code, including those that are not processed. UNSUBACK of 3.1.1 has no codes, so
-/// there every filter must be processed.
+/// too many filters in an UNSUBSCRIBE end a 3.1.1 connection.
 #[test]
-fn filters_beyond_the_bound_are_answered() {
+fn filters_over_the_per_packet_limit_get_error_codes() {
     let count = MAX_FILTERS + 2;
     let packet = |first: u8, head: &[u8], one: &[u8]| {
         let body = [head, &one.repeat(count)].concat();
@@ -144,7 +144,7 @@ fn filters_beyond_the_bound_are_answered() {
     }
 }
 
-/// No Local is not allowed on a shared subscription [MQTT-3.8.3-4].
+/// A Mosquitto bridge gets both options implicitly, except that No Local is not allowed on a shared subscription [MQTT-3.8.3-4].
 #[test]
 fn a_bridge_subscribes_with_no_local_and_retain_as_published() {
     for version in [Version::V3_1, Version::V3_1_1] {

@@ -1,4 +1,4 @@
-//! `$SYS` for a client that may not read it.
+//! Tests that a client whose listener forbids `$SYS` can neither subscribe to those topics nor receive them.
 
 use std::sync::Arc;
 
@@ -12,9 +12,10 @@ fn denied(version: Version) -> Pair {
     Pair::connected(version, Config { system_topics: false, ..Config::default() }, client(version))
 }
 
-/// Only the filter is refused, shared or not, and it is reported once. Similar filters are accepted.
+/// A `$SYS` filter, shared or not, is rejected without ending the connection, and reported once. Filters that only look similar are
+/// accepted.
 #[test]
-fn filters_under_sys_are_refused() {
+fn sys_filters_are_rejected_if_the_listener_forbids_system_topics() {
     for version in [Version::V3_1, Version::V3_1_1, Version::V5] {
         let mut pair = denied(version);
         let filters = [
@@ -51,9 +52,10 @@ fn filters_under_sys_are_refused() {
     assert_eq!(pair.system_denied, 0);
 }
 
-/// A session that subscribed through another listener gets none of these messages: they count as delivered, through the log.
+/// The session may have subscribed to `$SYS` through another listener. Its `$SYS` messages are then not sent, but discarded through the
+/// log.
 #[test]
-fn messages_under_sys_are_discarded() {
+fn sys_messages_are_discarded_if_the_listener_forbids_system_topics() {
     for qos in 0..=2_u8 {
         let mut pair = denied(Version::V5);
         let other = message(b"1".to_vec());

@@ -1,4 +1,4 @@
-//! A tenant's client: the core gets the stored names, and the client sees no trace of them.
+//! Tests that the broker gets a client's id and topics with the tenant's prefix, and that the client never sees this prefix.
 
 use std::num::{NonZeroU32, NonZeroU64};
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use quartet_packet::{Connect, Packet, Publish, ReasonCode, UserProperties, Versi
 
 use crate::pair::{Pair, client, connack, delivery, message_to, publish, subscribe, text, topic};
 
-/// The longest name that fits behind `acme/`.
+/// The longest client id or topic, in bytes, that still fits an MQTT string after the prefix `acme/`.
 const LONGEST: usize = 65_530;
 
 fn acme(number: u32) -> Tenancy {
@@ -24,7 +24,7 @@ fn acme(number: u32) -> Tenancy {
     Tenancy { tenant, id_mask: Broker::new(7, Settings::default()).id_mask(id), rate: Arc::default() }
 }
 
-/// Sends CONNECT, which the core accepts if it is proposed.
+/// Sends CONNECT, and delivers a successful CONNACK if the connection has proposed it.
 fn connected(tenancy: Option<Tenancy>, connect: Connect) -> Pair {
     let response_information = ResponseInformation::new("replies/{client_id}").ok();
     let mut pair = Pair::new(connect.version, Config { response_information, ..Config::default() });
@@ -42,7 +42,8 @@ fn of_acme(connect: Connect) -> Pair {
     connected(Some(acme(1)), connect)
 }
 
-/// What the client gets of a stored message with so many bytes.
+/// Delivers a message with the prefixed topic `stored` and a payload of length `bytes`. Returns the PUBLISH that the client receives, if
+/// any.
 fn delivered(pair: &mut Pair, stored: &str, bytes: usize) -> Option<Publish> {
     pair.forget();
     pair.deliver_message(delivery(0, 0), &message_to(stored, vec![0; bytes]));
@@ -53,7 +54,7 @@ fn delivered(pair: &mut Pair, stored: &str, bytes: usize) -> Option<Publish> {
 }
 
 #[test]
-fn connack_has_the_assigned_id_without_the_tenant() {
+fn connack_shows_the_assigned_client_id_without_the_tenant_prefix() {
     let will = Some(Will::new(topic("gone"), "x".into()));
     let pair =
         of_acme(Connect { will, request_response_information: true, ..Connect::new(Version::V5, text("")) });
@@ -66,7 +67,7 @@ fn connack_has_the_assigned_id_without_the_tenant() {
 }
 
 #[test]
-fn aliases_stand_for_the_seen_topic_in_both_directions() {
+fn topic_aliases_stand_for_the_topic_without_tenant_prefix_in_both_directions() {
     let mut pair = of_acme(Connect { topic_alias_maximum: 1, ..client(Version::V5) });
     for named in [Some(topic("hall/1/heat")), None] {
         let seen = delivered(&mut pair, "acme/hall/1/heat", 1).expect("delivered");
@@ -77,7 +78,7 @@ fn aliases_stand_for_the_seen_topic_in_both_directions() {
 }
 
 #[test]
-fn the_maximum_packet_size_counts_the_seen_topic() {
+fn maximum_packet_size_does_not_count_the_tenant_prefix() {
     let mut pair = of_acme(Connect { maximum_packet_size: NonZeroU32::new(100), ..client(Version::V5) });
     // The header, the topic `t` and the length of the properties take six bytes.
     assert!(delivered(&mut pair, "acme/t", 94).is_some());
@@ -86,7 +87,7 @@ fn the_maximum_packet_size_counts_the_seen_topic() {
 }
 
 #[test]
-fn nothing_outside_the_tenant_is_sent_or_subscribed() {
+fn tenant_client_cannot_receive_or_subscribe_to_topics_outside_its_tenant() {
     let mut pair = of_acme(client(Version::V5));
     for stored in ["t", "acme", "acme-2/t", "acme/$x", "$x/other/t"] {
         assert!(delivered(&mut pair, stored, 1).is_none(), "{stored}");
@@ -98,7 +99,7 @@ fn nothing_outside_the_tenant_is_sent_or_subscribed() {
 }
 
 #[test]
-fn a_connect_without_room_for_the_tenant_is_refused() {
+fn client_id_or_will_topic_too_long_for_the_tenant_prefix_is_rejected() {
     for (bytes, codes) in [(LONGEST, [0, 0]), (LONGEST + 1, [0x85, 0x90])] {
         let name = "x".repeat(bytes);
         let with_will = Connect { will: Some(Will::new(topic(&name), "x".into())), ..client(Version::V5) };
@@ -110,7 +111,7 @@ fn a_connect_without_room_for_the_tenant_is_refused() {
 }
 
 #[test]
-fn a_topic_without_room_for_the_tenant_is_refused() {
+fn topic_or_filter_too_long_for_the_tenant_prefix_is_rejected() {
     let (mut pair, name) = (of_acme(client(Version::V5)), "x".repeat(LONGEST + 1));
     assert_eq!(subscribe(&mut pair, &[&name]), [FilterRequest::Refuse(ReasonCode::TopicFilterInvalid)]);
     pair.send(publish(1, 1, &name));
@@ -118,7 +119,7 @@ fn a_topic_without_room_for_the_tenant_is_refused() {
         panic!("nothing is proposed")
     };
     assert_eq!(refused.verdict, PublishVerdict::Refuse(ReasonCode::TopicNameInvalid));
-    // These have no answer that could refuse.
+    // QoS 0 and MQTT 3.1.1 have no reason code to reject a message, so the connection is closed.
     for (version, qos) in [(Version::V5, 0), (Version::V3_1_1, 0), (Version::V3_1_1, 1)] {
         let mut pair = of_acme(client(version));
         pair.forget();
@@ -128,7 +129,7 @@ fn a_topic_without_room_for_the_tenant_is_refused() {
 }
 
 #[test]
-fn each_tenant_has_its_own_id_for_a_message() {
+fn same_message_has_a_different_message_id_for_each_tenant() {
     let id_in = |tenancy| {
         let user_properties = UserProperties::new([(text(MESSAGE_ID), text("true"))]).expect("small");
         let mut pair = connected(tenancy, Connect { user_properties, ..client(Version::V5) });
@@ -142,7 +143,7 @@ fn each_tenant_has_its_own_id_for_a_message() {
 }
 
 #[test]
-fn the_clients_of_a_tenant_share_its_rate_and_lose_nothing() {
+fn clients_of_a_tenant_share_its_rate_limit_without_losing_messages() {
     let tenancies = [acme(1), acme(2)];
     tenancies.iter().for_each(|tenancy| tenancy.rate.set_quota(Some(10)));
     let mut pairs = [0, 0, 1].map(|nth| connected(Some(tenancies[nth].clone()), client(Version::V5)));

@@ -1,4 +1,4 @@
-//! The counters of packets and payloads.
+//! Tests a connection's counters of packets and payload bytes.
 
 use quartet_broker::ServerPacket;
 use quartet_connection::{Config, ConnectionTraffic};
@@ -22,7 +22,7 @@ fn packets_and_payloads_are_counted_both_ways() {
     pair.deliver(ServerPacket::PubComp(id(9), ReasonCode::Success));
     let expected = ConnectionTraffic {
         packets_received: 1,
-        // CONNACK, PINGRESP, PUBLISH twice, PUBCOMP.
+        // The five packets sent are CONNACK, PINGRESP, two PUBLISH packets and PUBCOMP.
         packets_sent: 5,
         publishes_sent: 2,
         payload_sent: 2005,
@@ -43,7 +43,7 @@ fn packets_and_payloads_are_counted_both_ways() {
 
 /// [MQTT-4.3.3-10]: while the handshake is open it is the same message, with DUP or without.
 #[test]
-fn a_publish_that_comes_again_is_a_duplicate_until_its_pubrel() {
+fn resent_qos_2_publish_counts_as_duplicate_until_its_pubrel() {
     let mut pair = Pair::connected(Version::V5, Config::default(), client(Version::V5));
     // PUBLISH "a" at QoS 2 with identifier 1, and PUBREL.
     let (publish, again, pubrel) =
@@ -58,7 +58,7 @@ fn a_publish_that_comes_again_is_a_duplicate_until_its_pubrel() {
 
 /// A message that is too large for the client is not counted as sent.
 #[test]
-fn dropped_messages_are_not_counted() {
+fn message_dropped_as_too_large_is_not_counted_as_sent() {
     let mut connect = client(Version::V5);
     connect.maximum_packet_size = std::num::NonZeroU32::new(100);
     let mut pair = Pair::connected(Version::V5, Config::default(), connect);
