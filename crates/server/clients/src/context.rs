@@ -1,4 +1,4 @@
-//! Shared by all client connections of this node.
+//! The state shared by all client connections of this node.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,18 +34,18 @@ use quartet_edge::limits::half_open::HalfOpenSockets;
 use quartet_edge::limits::memory::MemoryMark;
 use quartet_metrics::Metrics;
 
-/// The most CONNECTs that are held at once. Each keeps a socket, a task and up to 64 KiB of data that its client sent ahead, and all of
-/// them continue at the same moment. Further clients are closed and connect again.
+/// Maximum number of CONNECTs that wait for this node to be able to accept them. Each holds a socket, a task and up to 64 KiB of pipelined
+/// data, and all resume at the same moment. Further clients are disconnected and must retry.
 const HELD: usize = 1024;
 
-/// The most reads of messages for clients at once. Each takes a thread, and more do not make a disk faster.
+/// Maximum number of concurrent disk reads of messages for clients. Each takes a thread, and more would not make the disk faster.
 const DISK_READS: usize = 16;
 
-/// Shared by listeners and connection tasks.
+/// The services and limits shared by all listeners and connection tasks.
 pub struct ClientContext {
-    /// This node's member of the cluster.
+    /// This node's Raft replica, for proposing commands and reading the replicated state.
     pub replica: Replica,
-    /// The mailboxes of all connections.
+    /// The mailbox (queue of outgoing packets) of each connection.
     pub mailboxes: Arc<Mailboxes>,
     pub(crate) qos0: Arc<Qos0Router>,
     /// The node's counters.
@@ -62,38 +62,38 @@ pub struct ClientContext {
     pub(crate) half_open: Arc<HalfOpenSockets>,
     pub(crate) recent: RecentConnections,
     pub(crate) loans: Arc<Loans>,
-    /// Permits for reads of messages.
+    /// Limits the concurrent disk reads of messages to `DISK_READS`.
     pub(crate) disk_reads: Semaphore,
     pub(super) refusal_events: RefusalEvents,
     /// Counts the clients that this node could not admit.
     pub kept_out: KeptOut,
-    /// How fast each tenant publishes here.
+    /// Each tenant's publish rate on this node, for enforcing its quota.
     pub tenant_rates: TenantRates,
     /// Sampled traffic by topic, for operators.
     pub topics: Mutex<TopicTree>,
     /// Recent disconnects and refusals, for operators.
     pub client_events: Mutex<ClientEventMemory>,
-    /// Permits for CONNECTs that cannot be accepted now.
+    /// Limits how many CONNECTs may wait for this node to be able to accept them (`HELD`).
     pub(crate) held: Arc<Semaphore>,
-    /// Whether memory is short.
+    /// Tracks the node's memory use against its limit (`limits.memory_mark`).
     pub memory: Arc<MemoryMark>,
     pub(crate) cluster_overrides: ClusterOverrides,
     /// The clients that operators trace.
     pub traces: Arc<Traces>,
-    /// Whether disk space is short.
+    /// Tracks whether free disk space is below the configured reserve.
     pub disk: Arc<DiskReserve>,
-    /// All connection tasks, so that a stop can wait for them.
+    /// Tracks all connection tasks, so that shutdown can wait for them.
     pub tasks: TaskTracker,
     origin: watch::Receiver<Option<Origin>>,
     serving: watch::Receiver<Serving>,
-    /// The zero of the connections' clock.
+    /// The instant from which the connections' `MonotonicTime` counts.
     started: tokio::time::Instant,
-    /// The last serial given. It only grows in this process, so it is unique within a boot.
+    /// The serial number of the newest connection. It only grows, so serials are unique within this process.
     serials: AtomicU64,
 }
 
 impl ClientContext {
-    /// Joins the parts that all connections share.
+    /// Creates the context from the node's configuration and its shared services.
     pub fn new(
         replica: Replica,
         mailboxes: Arc<Mailboxes>,
@@ -153,7 +153,8 @@ impl ClientContext {
         self.reloadable.store(Arc::new(ReloadableConfig::new(config)));
     }
 
-    /// The id of a new connection. The boot may be missing now; it is set when the CONNECT is proposed.
+    /// Allocates the id of a new connection. Its node and boot (the number of this process run) may still be 0; they are set when the
+    /// CONNECT is proposed.
     pub(crate) fn next_id(&self) -> ConnectionId {
         let serial = self.serials.fetch_add(1, Ordering::Relaxed) + 1;
         let none = Origin { node: NodeId(0), boot: Boot(0) };
@@ -161,12 +162,13 @@ impl ClientContext {
         ConnectionId { node, boot, serial }
     }
 
-    /// This node and its live boot.
+    /// This node's id and its boot (the number of this process run). `None` while the cluster has no live boot registered for it.
     pub fn origin(&self) -> Option<Origin> {
         *self.origin.borrow()
     }
 
-    /// Whether a CONNECT can be acknowledged here: this node has a live boot and hears a leader (invariant 10).
+    /// Whether this node can acknowledge a CONNECT: the cluster has registered this process run, and the node is in contact with a leader
+    /// (invariant 10).
     pub fn serves(&self) -> bool {
         self.serving.borrow().is_yes() && self.origin().is_some()
     }
@@ -177,15 +179,15 @@ impl ClientContext {
         Utf8String::try_from(text).unwrap_or_default()
     }
 
-    /// Converts to the connections' clock.
+    /// Converts a tokio instant to `MonotonicTime`, the milliseconds since this context was created.
     pub fn instant(&self, at: tokio::time::Instant) -> MonotonicTime {
         let since = at.saturating_duration_since(self.started);
         MonotonicTime(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
     }
 
-    /// Converts to the runtime's clock.
+    /// Converts a connection's `MonotonicTime` to a tokio instant.
     pub(crate) fn at(&self, instant: MonotonicTime) -> tokio::time::Instant {
-        // A year is as good as never, and cannot overflow the clock.
+        // Cap the time at one year from now, which is as good as never and cannot overflow `Instant`.
         let milliseconds =
             instant.0.min(self.instant(tokio::time::Instant::now()).0.saturating_add(31_536_000_000));
         self.started + std::time::Duration::from_millis(milliseconds)

@@ -5,7 +5,7 @@
 //!   info      closed without DISCONNECT, taken over, disconnected by the node or an operator
 //!   debug     DISCONNECT; a socket that closes without a CONNECT, as of health checks and balancers
 //! ```
-//! Each line says which client, why, and what to do. `groups.rs` limits their number.
+//! Each log line names the client, the reason, and what to do. `groups.rs` limits the number of lines.
 
 mod advice;
 pub(crate) mod collector_filters;
@@ -29,39 +29,39 @@ use crate::http_publishers::HttpRefusal;
 use advice::advice;
 use groups::{LogDecision, LogGroups, WHILE};
 
-/// Characters of an id or a name that a line shows: a client may choose one of 65,535 bytes.
+/// Maximum characters of a client id, user name or topic in a log line. Clients can send up to 65,535 bytes.
 const SHOWN: usize = 100;
 
-/// The groups of logged disconnects. They are global to the process, like the log.
+/// The rate limiter for these log lines, and the hasher that identifies clients in it. Like the log, it is global to the process.
 static LOGGED: LazyLock<(Mutex<LogGroups<Reason>>, RandomState)> =
     LazyLock::new(|| (Mutex::new(LogGroups::new()), RandomState::new()));
 
-/// The client in the fields of a line.
+/// The details of a client that appear as fields of a log line.
 pub(crate) struct LoggedClient<'a> {
     pub(crate) serial: u64,
     pub(crate) address: SocketAddr,
-    /// Known from CONNECT on.
+    /// The client id, or `None` if no CONNECT was read yet.
     pub(crate) client_id: Option<&'a Utf8String>,
     /// The user name as sent in CONNECT.
     pub(crate) user_name: Option<&'a Utf8String>,
-    /// Known from CONNECT on.
+    /// The MQTT version, or `None` if no CONNECT was read yet.
     pub(crate) version: Option<Version>,
 }
 
-/// A refused request of a connected client. The client may not look at the answer, or receive none.
+/// A rejected request of a connected client. It is logged because the client may ignore the response, or get none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RefusedRequest {
-    /// Some filters of a SUBSCRIBE.
+    /// One or more topic filters of a SUBSCRIBE were rejected.
     Filters(ReasonCode),
-    /// The client's will, if the ACL still denies it when it is due.
+    /// The ACL denies the client's will, which is dropped if that is still so when it is due.
     Will,
-    /// A message that it published.
+    /// A message that the client published was rejected.
     Message(ReasonCode),
-    /// The same, for its idempotency key.
+    /// A published message was rejected because of its idempotency key.
     Key(ReasonCode, KeyRefusal),
     /// A message for the client that is larger than its maximum packet size.
     TooLarge,
-    /// A request over HTTP, or one of its messages.
+    /// An HTTP publish request, or one of its messages, was rejected.
     Http(HttpRefusal),
 }
 
@@ -81,7 +81,7 @@ impl<'a> RefusalDetail<'a> {
     }
 }
 
-/// Lines are grouped by this.
+/// The key by which log lines are grouped for rate limiting.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Reason {
     Complaint(ReasonCode),
@@ -125,7 +125,7 @@ pub(crate) fn log_ended(
     line(client, reason, level, None, || format!("{what}: {}", with_advice(disconnect_reason)));
 }
 
-/// Why a connection has ended, and what to do.
+/// Formats a disconnect reason, followed by advice on what to do if there is any.
 pub fn with_advice(disconnect_reason: DisconnectReason) -> String {
     advice(disconnect_reason)
         .map_or_else(|| disconnect_reason.to_string(), |advice| format!("{disconnect_reason}; {advice}"))
@@ -149,7 +149,7 @@ impl RefusedRequest {
         }
     }
 
-    /// The refusal behind a message that is dropped without an answer.
+    /// Maps the reason for a silently dropped message to the rejection to report. `None` if it is not reported here.
     pub(crate) fn of_dropped(dropped: DropReason) -> Option<Self> {
         Some(match dropped {
             DropReason::DollarTopic => Self::Message(ReasonCode::TopicNameInvalid),
@@ -188,7 +188,8 @@ impl RefusedRequest {
     }
 }
 
-/// Writes the line, unless there are too many of its group. The last one stands for those that are left out.
+/// Logs a line about a client, unless too many with the same reason were logged recently. The clients left out are counted in a later
+/// summary line.
 fn line(
     client: &LoggedClient<'_>,
     reason: Reason,
@@ -216,7 +217,7 @@ fn line(
             }
         }
         LogDecision::Nothing => {}
-        // Outside the runtime the process is about to end.
+        // Schedule the summary line. Without a tokio runtime the process is exiting, so it is skipped.
         LogDecision::Later => {
             if let Ok(runtime) = tokio::runtime::Handle::try_current() {
                 let why = why();
@@ -237,7 +238,7 @@ fn line(
     }
 }
 
-/// The log group and level of a disconnect reason; `None` if nothing is wrong.
+/// Returns the rate-limiting key and the log level for a disconnect reason. `None` for a normal disconnect.
 fn classify(disconnect_reason: DisconnectReason, has_connected: bool) -> Option<(Reason, Level)> {
     Some(match disconnect_reason {
         // The client reports an error in what it received.
@@ -258,7 +259,7 @@ fn classify(disconnect_reason: DisconnectReason, has_connected: bool) -> Option<
             );
             (Reason::Closed(reason), if usual { Level::Info } else { Level::Warning })
         }
-        // The node logs its own state elsewhere.
+        // This is only informational, because the node logs separately why it is not serving.
         DisconnectReason::Refused(ConnectRefusal::NotServing) => {
             (Reason::Refused(ConnectRefusal::NotServing), Level::Info)
         }
@@ -290,7 +291,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn health_checks_and_goodbyes_are_in_order() {
+    fn health_checks_and_clean_disconnects_are_not_logged_as_problems() {
         assert_eq!(classify(DisconnectReason::PeerClosed, false), None);
         assert_eq!(classify(DisconnectReason::Disconnected(ReasonCode::Success), true), None);
         assert_eq!(classify(DisconnectReason::PeerClosed, true), Some((Reason::PeerClosed, Level::Info)));
@@ -299,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_that_refuse_are_known() {
+    fn only_error_codes_in_acknowledgements_count_as_refused_requests() {
         let id = PacketId::MIN;
         let denied = ReasonCode::NotAuthorized;
         assert_eq!(RefusedRequest::of(&ServerPacket::PubAck(id, ReasonCode::NoMatchingSubscribers)), None);
@@ -313,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn long_names_are_cut() {
+    fn long_names_are_truncated_for_the_log() {
         let long = Utf8String::try_from("é".repeat(1000)).expect("text");
         assert_eq!(shown(Some(&long)), "é".repeat(SHOWN));
     }

@@ -7,8 +7,9 @@
 //! A client may disconnect and connect again at once. Two tasks then read its sockets, perhaps on two nodes, and the second may be faster.
 //! Without this wait the will would be published although the client had deleted it, and acknowledged messages would be sent again.
 //!
-//! `connection_task/reading.rs` reads the socket to its end; the replica asks other nodes (`Finish`). Only the order depends on this, not
-//! safety: the index in CONNECT refuses connections that were overtaken.
+//! `connection_task/reading.rs` drains the old socket; if that is on another node, the replica asks that node to do so (`Finish`). This
+//! affects only ordering, not safety: the log index in each CONNECT lets the state machine reject a connection that a newer one has
+//! overtaken.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::{BuildHasher, RandomState};
@@ -21,24 +22,24 @@ use tokio::sync::oneshot;
 
 use crate::signal::Signal;
 
-/// Clients whose last connection is remembered: those that connected in the last second of a storm. Older connections are found in the
+/// Number of clients whose latest connection is remembered: about one second of a reconnect storm. Older connections are found in the
 /// replicated state.
 const REMEMBERED: usize = 16_384;
 
-/// A client that sends more than so many bytes after a request is still at work. Fewer may have been on their way when it left:
-/// Linux gives a connection up to 10 MiB of buffers, and a proxy adds its own.
+/// A client that sends this many bytes after a request to drain its connection is considered still active. Fewer may just have been in
+/// transit when it left: Linux buffers up to 10 MiB per connection, and a proxy adds more.
 const BYTES_ON_THEIR_WAY: usize = 32 << 20;
 
-/// The same once its socket was found empty.
+/// The lower limit, in bytes, that replaces `BYTES_ON_THEIR_WAY` once the socket has been found empty.
 const LATE_BYTES: usize = 4 << 10;
 
-/// A socket whose sender has to wait holds at least so many bytes.
+/// If a socket held at least this many bytes, TCP flow control may have held back more from the sender.
 const FULL_SOCKET: usize = 32 << 10;
 
-/// One connection, as other connections of the same client see it.
+/// The handle through which a client's new connection asks the old one to drain its socket, and waits until it has.
 #[derive(Debug, Default)]
 pub(crate) struct FinishHandle {
-    /// The entry that accepted its CONNECT; 0 until then.
+    /// The index of the log entry that accepted this connection's CONNECT; 0 until then.
     connected_at: AtomicU64,
     requested: Signal,
     requests: Mutex<Requests>,
@@ -48,11 +49,11 @@ pub(crate) struct FinishHandle {
 struct Requests {
     /// The connection is over.
     over: bool,
-    /// The bytes that may still come before the client counts as still at work; `None` before the first request.
+    /// Bytes that may still arrive before the client is considered to be actively sending. `None` until the first drain request.
     allowance: Option<usize>,
     /// The bytes that have come since the socket was last found empty.
     recent: usize,
-    /// Each waits for a moment only.
+    /// The senders that answer pending drain requests. Requesters wait only briefly, so the list stays short.
     waiting: Vec<oneshot::Sender<()>>,
 }
 
@@ -67,7 +68,7 @@ impl FinishHandle {
             requests.allowance.get_or_insert(BYTES_ON_THEIR_WAY);
             self.requested.raise();
         }
-        // A dropped sender is an answer too.
+        // Requests are answered by dropping the sender, so a receive error means success.
         async move { answered.await.unwrap_or_default() }
     }
 
@@ -79,14 +80,15 @@ impl FinishHandle {
         self.requested.wait()
     }
 
-    /// Answers: all data in the socket is proposed.
+    /// Answers all pending drain requests. Call it once all data in the socket has been proposed.
     pub(crate) fn complete(&self) {
         let mut requests = self.requests.lock();
         requests.waiting.clear();
         requests.allowance = requests.allowance.min(Some(LATE_BYTES));
     }
 
-    /// Counts bytes that were read from a client, unless it is known to have closed.
+    /// Counts the bytes read after a drain request, to detect a client that keeps sending. Does nothing if the client has closed its
+    /// socket.
     pub(crate) fn count_read(&self, bytes: usize, has_closed: impl FnOnce() -> bool) {
         let requests = &mut *self.requests.lock();
         if let Some(allowance) = &mut requests.allowance
@@ -97,12 +99,12 @@ impl FinishHandle {
         }
     }
 
-    /// The socket is empty. Returns whether it was so full before that TCP has probably held more back.
+    /// Called when the socket is empty. Returns whether so much was just read that TCP flow control has probably held back more.
     pub(crate) fn may_have_more(&self) -> bool {
         std::mem::take(&mut self.requests.lock().recent) >= FULL_SOCKET
     }
 
-    /// Whether the client goes on sending, so that a wait for its last command would have no end.
+    /// Whether the client keeps sending after a drain request, so that waiting for its last command would never end.
     pub(crate) fn keeps_sending(&self) -> bool {
         let requests = self.requests.lock();
         !requests.over && requests.allowance == Some(0)
@@ -114,12 +116,12 @@ impl FinishHandle {
         requests.waiting = Vec::new();
     }
 
-    /// Notes the entry that accepted the CONNECT.
+    /// Records the index of the log entry that accepted the CONNECT.
     pub(crate) fn connected(&self, at: LogIndex) {
         self.connected_at.store(at.0, Ordering::Release);
     }
 
-    /// The entry that accepted the CONNECT; 0 if none has.
+    /// Returns the index of the log entry that accepted the CONNECT, or 0 if none has yet.
     pub(crate) fn connected_at(&self) -> LogIndex {
         LogIndex(self.connected_at.load(Ordering::Acquire))
     }
@@ -135,14 +137,14 @@ pub(crate) struct RecentConnections {
 #[derive(Debug, Default)]
 struct Table {
     by_client: HashMap<u64, RecentConnection>,
-    /// Oldest first.
+    /// Pairs of client id hash and connection serial, oldest first, for eviction.
     order: VecDeque<(u64, u64)>,
 }
 
-/// A connection whose CONNECT was read here.
+/// A connection whose CONNECT this node has recently read.
 #[derive(Clone, Debug)]
 pub(crate) struct RecentConnection {
-    /// Serials grow in the order of accepting.
+    /// The connection's serial number. Connections accepted later have higher numbers.
     pub(crate) serial: u64,
     pub(crate) finish: Arc<FinishHandle>,
 }
@@ -171,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn whoever_asks_is_answered_by_a_word_or_the_end() {
+    fn drain_request_resolves_on_completion_or_when_the_connection_ends() {
         let handle = FinishHandle::default();
         let (first, mut second) = (handle.request(), Box::pin(handle.request()));
         assert!(handle.requested().now_or_never().is_some());
@@ -186,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_seen_long_ago_is_forgotten() {
+    fn oldest_recent_connection_is_evicted_when_the_table_is_full() {
         let all = RecentConnections::default();
         let see = |client: usize, serial: usize| {
             let seen = RecentConnection { serial: serial as u64, finish: Arc::default() };

@@ -1,4 +1,4 @@
-//! What a node notes of programs that publish over HTTP: in its log, its metrics, its topic tree, `$events` and for `quartet why`.
+//! Records the activity of HTTP publishers in the node's log, metrics, topic tree and `$events`, and for `quartet why`.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -13,13 +13,14 @@ use crate::context::ClientContext;
 use crate::disconnects::{LoggedClient, RefusalDetail, RefusedRequest, log_refused};
 use crate::topic_tree::TopicSampler;
 
-/// The client id of users' requests, as the ACL and bans see it.
+/// The client id under which the ACL and bans check a user's HTTP publish requests.
 pub const HTTP_CLIENT_ID: &str = "$http";
 
-/// With the user's name behind it, this stands for a client id in the log and in the memory of events. So each user has its own share.
+/// The prefix of the pseudo client id, `$http/USER`, under which an HTTP publisher's events are logged and remembered. Per-client limits
+/// thus apply to each user separately.
 pub const HTTP_PUBLISHER: &str = "$http/";
 
-/// Why a request or one of its messages is refused.
+/// Why an HTTP publish request, or one of its messages, is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum HttpRefusal {
     /// The request has no credentials.
@@ -28,24 +29,24 @@ pub enum HttpRefusal {
     Login(&'static str),
     /// The sender may not publish here at all, for this reason.
     Forbidden(&'static str),
-    /// The node has no room for the request now, for this reason.
+    /// The node has no capacity for the request now. The string gives the reason.
     Busy(&'static str),
     /// The node cannot serve the request now, for this reason.
     Unavailable(&'static str),
-    /// The request is wrong. Its answer has this status, and the details.
+    /// The request is invalid. The value is the HTTP status of the response, whose body has the details.
     Invalid(u16),
     /// The ACL, a ban or the state of the user forbids the message.
     Denied,
     /// The user's tenant is disabled.
     TenantDisabled,
-    /// The key stands for another message.
+    /// The idempotency key was already used for a different message.
     KeyInUse,
     /// A limit of the cluster is reached.
     Limit(Limit),
 }
 
 impl HttpRefusal {
-    /// The status of the answer.
+    /// Returns the HTTP status code for this rejection.
     #[must_use]
     pub fn status(self) -> u16 {
         match self {
@@ -58,7 +59,7 @@ impl HttpRefusal {
         }
     }
 
-    /// Why, and what to do.
+    /// Returns a message that explains the rejection and what to do about it.
     #[must_use]
     pub fn text(self) -> String {
         match self {
@@ -74,12 +75,12 @@ impl HttpRefusal {
     }
 }
 
-/// The sender of one request.
+/// The sender of one HTTP publish request, for logging and metrics.
 pub struct HttpSender<'a> {
     context: &'a ClientContext,
-    /// Its user: as proved, or else as claimed.
+    /// The authenticated user name or, if authentication has not succeeded, the claimed one.
     pub user: String,
-    /// Its tenant.
+    /// The tenant of the sender's user, if any.
     pub tenant: Option<Arc<Tenant>>,
     address: SocketAddr,
     sampler: TopicSampler,
@@ -93,7 +94,7 @@ impl<'a> HttpSender<'a> {
         Self { context, user: String::new(), tenant: None, address, sampler }
     }
 
-    /// Counts a message like a PUBLISH, and shows it among the topics if it is published.
+    /// Counts a received message in the metrics like an MQTT PUBLISH and, if it was published, adds it to the topic statistics.
     pub fn has_sent(&mut self, message: &Message, is_published: bool) {
         let traffic = ConnectionTraffic {
             publishes_received: 1,
@@ -112,7 +113,7 @@ impl<'a> HttpSender<'a> {
         }
     }
 
-    /// Remembers that so many messages are published.
+    /// Records for `quartet why` that the sender has published this number of messages.
     pub fn has_published(&self, messages: u64) {
         if messages > 0 {
             self.remember(Happened::PublishedOverHttp, None, messages);

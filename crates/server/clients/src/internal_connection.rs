@@ -1,4 +1,5 @@
-//! A connection without a socket: the address at which a link's runner, or a request over HTTP, gets the effects of its commands.
+//! A connection without a socket, through which a link (a bridge to another system) or an HTTP request receives the results of its Raft
+//! commands.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,21 +12,21 @@ use quartet_packet::{PublishProperties, Topic, sparkplug};
 use crate::context::ClientContext;
 use crate::mailbox::{Mailbox, MailboxItem};
 
-/// A command without an answer is proposed again after this time: it may be lost with its leader.
+/// An unanswered command is proposed again after this time, because a leader change may have lost it.
 const PROPOSE_AGAIN: Duration = Duration::from_secs(1);
-/// Longest wait for an answer: it outlasts some elections.
+/// Total time to wait for a command's answer, long enough for several leader elections.
 pub const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A whole window of messages below so many bytes takes little memory.
+/// Messages smaller than this many bytes stay in memory while `pick` skips them. Even a full in-flight window of them takes little memory.
 const SMALL: u32 = 4 << 10;
 
 /// A connection without a socket, which the node itself drives.
 pub struct InternalConnection {
     context: Arc<ClientContext>,
-    /// Its name in the log.
+    /// The id that identifies this connection in Raft commands.
     pub id: ConnectionId,
     mailbox: Arc<Mailbox>,
-    /// Taken from the mailbox and not processed yet.
+    /// Items taken from the mailbox, but not processed yet.
     pub(crate) items: VecDeque<MailboxItem>,
 }
 
@@ -34,13 +35,14 @@ impl InternalConnection {
     pub fn new(context: &Arc<ClientContext>) -> Self {
         let (id, mailbox) =
             (context.next_id(), Arc::new(Mailbox::new(&quartet_connection::Config::default())));
-        // It has no socket to read, so nobody has to wait for that.
+        // Mark the connection as drained: it has no socket, so a takeover has no input to wait for.
         mailbox.finish.end();
         context.mailboxes.insert(id.serial, Arc::clone(&mailbox));
         Self { context: Arc::clone(context), id, mailbox, items: VecDeque::new() }
     }
 
-    /// Proposes a command until the first item comes. `None` if that is no packet, or if nothing comes in time.
+    /// Proposes a command, repeating it until the mailbox has an item, and returns that item's packet. `None` on a timeout, or if the item
+    /// is not a packet.
     pub async fn ask(&mut self, command: &ClusterCommand) -> Option<ServerPacket> {
         for _ in 0..ANSWER_TIMEOUT.as_millis() / PROPOSE_AGAIN.as_millis() {
             self.context.replica.propose_cluster(command);
@@ -54,7 +56,8 @@ impl InternalConnection {
         }
     }
 
-    /// Proposes a command until an answer comes that `pick` takes. `None` if none comes in time.
+    /// Proposes a command, repeating it until a packet arrives for which `pick` returns `Some`. `None` on a timeout, or if the connection
+    /// is closed.
     pub async fn ask_for<T>(
         &mut self,
         command: &ClusterCommand,
@@ -69,11 +72,12 @@ impl InternalConnection {
         None
     }
 
-    /// Waits for the first item that `pick` takes, and leaves the others. `None` if the connection is closed before.
+    /// Waits for the first packet for which `pick` returns `Some`, leaving other items queued. `None` if the connection is closed first.
     pub(crate) async fn pick<T>(&mut self, pick: impl Fn(&ServerPacket) -> Option<T>) -> Option<T> {
         let mut seen = 0;
         loop {
-            // The mailbox no longer bounds what is passed over here, so only the store keeps the larger messages.
+            // Skipped items no longer count against the mailbox's memory limit, so release their larger messages, which the store still
+            // has.
             let mut taken = VecDeque::new();
             self.mailbox.take(&mut taken);
             let is_small = |item: &MailboxItem| item.message().is_none_or(|message| message.size() < SMALL);
@@ -95,7 +99,7 @@ impl InternalConnection {
         }
     }
 
-    /// Takes everything from the mailbox, and waits until there is an item. Cancelling it loses nothing.
+    /// Moves all mailbox items into `items`, waiting until there is at least one. Cancel-safe.
     pub(crate) async fn fill(&mut self) {
         loop {
             let before = self.items.len();
@@ -115,7 +119,7 @@ impl Drop for InternalConnection {
     }
 }
 
-/// The rules for topic and properties that a connection checks for its client.
+/// Validates the topic and properties of a message from a link or an HTTP request, by the rules that apply to MQTT clients.
 pub fn check_message(
     context: &ClientContext,
     topic: &Topic,

@@ -1,4 +1,4 @@
-//! Counts the clients that this node keeps out through no fault of their own.
+//! Counts the clients that this node rejects through no fault of their own, such as at a shared limit.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
@@ -7,14 +7,14 @@ use quartet_packet::ReasonCode;
 
 use crate::context::ClientContext;
 
-/// Why a client was kept out: something that it shares with others. Limits of the replicated state are counted there.
+/// A shared limit or an outage that made this node reject a client. The replicated state counts rejections at its own limits separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Obstacle {
-    /// The node's rate of CONNECTs.
+    /// The node's limit on CONNECTs per second was exceeded.
     NodeRate,
-    /// The rate of CONNECTs from one address.
+    /// The limit on CONNECTs per second from one address was exceeded.
     AddressRate,
-    /// The limit of connections from one address.
+    /// The limit on connections from one address was reached.
     AddressFull,
     /// Too many packets are only partly read.
     UnfinishedPackets,
@@ -49,41 +49,41 @@ impl Obstacle {
     }
 }
 
-/// Why this node has no room for any new client.
+/// Why this node currently cannot accept new clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoRoom {
-    /// Memory is above its mark.
+    /// Memory use is above the configured limit (`limits.memory_mark`).
     Memory,
     /// The node has its maximum of connections.
     Connections,
 }
 
-/// The counts since the start of the process.
+/// The number of clients rejected for each `Obstacle` since the process started.
 #[derive(Debug, Default)]
 pub struct KeptOut {
     counts: [AtomicU64; Obstacle::ALL.len()],
-    /// Listeners that accept nothing until a connection ends.
+    /// Number of listeners that have stopped accepting because the connection limit is reached.
     full_listeners: AtomicUsize,
 }
 
 impl KeptOut {
-    /// Counts the end of a connection, if an obstacle has caused it.
+    /// Counts a closed connection, if its disconnect reason is an `Obstacle` and not the client's own fault.
     pub(super) fn ended(&self, disconnect_reason: Option<DisconnectReason>) {
         if let Some(obstacle) = disconnect_reason.and_then(Obstacle::of) {
             self.counts[obstacle as usize].fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    /// Counts a listener as full while it waits.
+    /// Awaits a free connection slot, counting the listener as full in the meantime.
     pub(super) async fn while_full<T>(&self, wait: impl Future<Output = T>) -> T {
         self.full_listeners.fetch_add(1, Ordering::Relaxed);
-        // A listener is cancelled only when the node stops.
+        // Cancellation would skip the decrement, but a listener is cancelled only when the node stops.
         let room = wait.await;
         self.full_listeners.fetch_sub(1, Ordering::Relaxed);
         room
     }
 
-    /// How many clients each obstacle has kept out.
+    /// Returns the number of rejected clients for each cause.
     pub fn counts(&self) -> impl Iterator<Item = (Obstacle, u64)> {
         Obstacle::ALL
             .into_iter()
@@ -92,7 +92,7 @@ impl KeptOut {
 }
 
 impl ClientContext {
-    /// Why a client without a session would have to wait now, whoever it is.
+    /// Returns why this node cannot accept any client without an existing session now, or `None` if it can.
     pub fn no_room(&self) -> Option<NoRoom> {
         let is_full = self.kept_out.full_listeners.load(Ordering::Relaxed) > 0;
         is_full.then_some(NoRoom::Connections).or(self.memory.refuses_connects().then_some(NoRoom::Memory))
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mistake_of_the_client_is_not_counted() {
+    fn rejection_caused_by_the_client_itself_is_not_counted() {
         let kept_out = KeptOut::default();
         for disconnect_reason in [
             DisconnectReason::Broken(Error::Authentication(ReasonCode::BadUserNameOrPassword)),

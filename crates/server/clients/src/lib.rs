@@ -1,4 +1,4 @@
-//! The clients of this node.
+//! Serves the MQTT clients that are connected to this node.
 //!
 //! ```text
 //!   accept ─► connection_task (one for each socket) ─► replica: propose ─► log ─► apply
@@ -6,10 +6,11 @@
 //!                   └── mailbox (one for each connection) ◄── replica_sink ◄─┘
 //!   qos0: QoS 0 goes beside the log, from node to node, into the same mailboxes
 //! ```
-//! The way of a PUBLISH: a transport of `quartet-edge` reads the bytes, `connection_task` decodes and proposes them, the replica commits
-//! and applies them. `replica_sink` puts the effects into the `mailbox` of each subscriber, whose `connection_task` writes them.
+//! A PUBLISH takes this path: a transport of `quartet-edge` reads the bytes, `connection_task` decodes and proposes them, and the replica
+//! commits and applies the command. `replica_sink` puts the resulting packets into each subscriber's `mailbox`, from which its
+//! `connection_task` writes them.
 //!
-//! A link is a client without a socket (`links`).
+//! A link (a bridge to another system) acts as a client without a socket; see `links`.
 
 pub mod accept;
 pub mod client_events;

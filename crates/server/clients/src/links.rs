@@ -1,9 +1,9 @@
-//! The links that this node runs.
+//! Runs this node's share of the cluster's links, which are bridges to other systems such as Kafka or PostgreSQL.
 //!
 //! ```text
 //!   supervisor ── placement: is it this node's turn? ──► a task for each link: session ◄─► quartet_link_runner ◄─► target
 //! ```
-//! The log decides which node owns a link (`TakeLink`). Placement only keeps nodes from trying all at once.
+//! The Raft log decides which node owns a link (the `TakeLink` command). `placement` only keeps the nodes from all trying at once.
 
 mod placement;
 mod secrets;
@@ -25,7 +25,7 @@ use quartet_configuration::for_node::NodeConfig;
 use quartet_metrics::links::LinkReport;
 use secrets::NodeSecrets;
 
-/// This node's runners.
+/// The progress of the links that run on this node, and the settings needed to start more.
 pub struct RunningLinks {
     /// The progress of each link, by the link's name.
     progress: Mutex<BTreeMap<String, Weak<LinkProgress>>>,
@@ -34,7 +34,7 @@ pub struct RunningLinks {
 }
 
 impl RunningLinks {
-    /// The links of a node that runs none yet.
+    /// Creates the state for a node that runs no link yet.
     pub fn new(config: &NodeConfig) -> Self {
         let secrets = Arc::new(NodeSecrets { directory: config.link_secrets.clone() });
         Self {
@@ -44,7 +44,7 @@ impl RunningLinks {
         }
     }
 
-    /// A runner with this node's secrets.
+    /// Builds a link's runner (the task that talks to the other system), with access to this node's secrets.
     pub fn runner(
         &self,
         name: String,
@@ -63,7 +63,7 @@ impl RunningLinks {
         }
     }
 
-    /// Why this node could not run a link for lack of a secret, if so. Blocks.
+    /// Returns an error message if this node cannot read a secret that the link needs. Does blocking file I/O.
     pub fn lacks_secret(&self, link: &LinkView) -> Option<String> {
         LinkDefinition::from_json(&link.link.definition)
             .ok()?
@@ -72,7 +72,7 @@ impl RunningLinks {
             .map(|why| why.to_string())
     }
 
-    /// The progress of a new runner. It is listed until it is dropped.
+    /// Creates the progress tracker for a link that is starting. `reports` includes it until it is dropped.
     fn begin(&self, name: &str) -> Arc<LinkProgress> {
         let (progress, mut all) = (Arc::new(LinkProgress::new(name)), self.progress.lock());
         all.retain(|_, progress| progress.strong_count() > 0);
@@ -106,13 +106,13 @@ impl RunningLinks {
     }
 }
 
-/// The name of a link's stream of positions. A restored cluster has another id, and a link that is added again has another entry: so
-/// neither mistakes an old position at the target for its own.
+/// Returns the name under which the target system stores a link's position. It includes the cluster id and the log index at which the link
+/// was added, so that a restored cluster or a re-added link does not resume from an old position.
 pub fn stream_name(cluster_id: Option<u128>, view: &LinkView) -> String {
     format!("quartet-{:016x}-{}-{}", cluster_id.unwrap_or(0) >> 64, view.name.as_str(), view.link.added_at.0)
 }
 
-/// What a link's target or source has lost.
+/// Reads the record of messages that a link's external target or source has lost.
 pub fn losses(replica: &Replica, link: &LinkView) -> Losses {
     replica.read(|broker| {
         Losses::read(|key| broker.receivers().notes().get(link.slot, key).cloned().unwrap_or_default())

@@ -1,6 +1,6 @@
-//! Applies the ACL to what the log does not check, and counts what is denied.
+//! Enforces the ACL on one connection where the replicated state machine does not, and counts denials.
 //!
-//! The replicated state checks everything in the log (`broker/stores/acl.rs`). This node's copy of the list is used for:
+//! The state machine checks every command in the Raft log (`broker/stores/acl.rs`). This node's copy of the ACL is used in these cases:
 //!
 //! ```text
 //!   PUBLISH at QoS 0 beside the log ──► dropped              if its publisher or its receiver may not
@@ -10,7 +10,7 @@
 //!                                                            and if the client's token denies it
 //!   SUBSCRIBE to a work queue ────────► proposed as refused  if the client may not receive all of the queue's topics
 //! ```
-//! Without a list this costs one comparison for each message.
+//! If no ACL is loaded, these checks cost one comparison per message.
 
 use std::sync::Arc;
 
@@ -29,12 +29,12 @@ use crate::disconnects::{RefusalDetail, RefusedRequest};
 use crate::trace::packet_text;
 use quartet_metrics::DeniedAction;
 
-/// The ACL in force on this node, and the client.
+/// What a connection needs for ACL checks: this node's current copy of the ACL, and the client's identity.
 pub(super) struct Rights {
     source: watch::Receiver<AccessState>,
     access: AccessState,
     client: Client,
-    /// The client is an operator who may publish nothing, whatever the list says.
+    /// Whether the client is a read-only operator, who may not publish regardless of the ACL.
     reads_only: bool,
 }
 
@@ -43,7 +43,7 @@ struct Client {
     /// The client's user and client id, known from CONNECT on.
     names: Option<(Principal, Utf8String)>,
     tenant: Option<TenantId>,
-    /// The groups of its user, once they were needed.
+    /// The groups of the client's user, looked up on first use.
     groups: Option<UserGroups>,
 }
 
@@ -67,13 +67,13 @@ impl Rights {
         Self { source, access, client: Client::default(), reads_only }
     }
 
-    /// Notes the identity of the client.
+    /// Records the client's user, client id and tenant from its CONNECT.
     pub(super) fn know(&mut self, connect: &Connect) {
         self.client.names = Some((connect.principal.clone(), connect.client_id.clone()));
         self.client.tenant = connect.login.tenant;
     }
 
-    /// The user that the client has proved.
+    /// The client's authenticated user name. `None` before its CONNECT is handled.
     pub(super) fn user(&self) -> Option<&Utf8String> {
         self.client.names.as_ref().map(|(principal, _)| &principal.0)
     }
@@ -90,7 +90,7 @@ impl Rights {
         !self.reads_only && self.ask(replica, |rights| rights.publish(topic))
     }
 
-    /// Asks the list about this client.
+    /// Evaluates `decide` for this client against the ACL, and returns whether the action is allowed. Without an ACL, everything is.
     fn ask(&mut self, replica: &Replica, decide: impl FnOnce(StoredRights<'_>) -> Decision) -> bool {
         if !self.now().list.is_loaded() {
             return true;
@@ -106,7 +106,8 @@ impl Rights {
 }
 
 impl Task {
-    /// Logs a denied will of a client that is let in with it: nobody would learn why it never comes.
+    /// Logs a warning if the client is admitted with a will that the ACL denies. Otherwise nobody would learn why the will is never
+    /// published.
     pub(super) fn check_will(&mut self, connect: &Connect) {
         if let Some(will) = &connect.will
             && self.context.replica.drops_denied_wills()
@@ -114,11 +115,11 @@ impl Task {
         {
             self.report_refused(RefusedRequest::Will, Some(will.message.topic.as_str()));
         }
-        // A change of groups is announced only once the user has a session.
+        // Discard the cached groups: connections are notified of group changes only once the user has a session.
         self.rights.client.groups = None;
     }
 
-    /// Whether the client may publish a QoS 0 message beside the log. Counts a denial.
+    /// Whether the ACL allows this QoS 0 message, which bypasses the Raft log. A denial is counted and logged.
     pub(super) fn may_publish(&mut self, message: &Message) -> bool {
         let may = self.rights.may_publish(&self.context.replica, &message.topic);
         if !may {
@@ -130,29 +131,29 @@ impl Task {
         may
     }
 
-    /// Removes the content of a PUBLISH that the state will refuse, so that the log does not carry it.
+    /// Checks a PUBLISH against the ACL. A denied one is marked as rejected and stripped of its content, to keep that out of the Raft log.
     pub(super) fn judge(&mut self, publish: &mut Publish) {
         let topic = &publish.message.topic;
         if publish.verdict != PublishVerdict::Admit || self.rights.may_publish(&self.context.replica, topic) {
             return;
         }
         publish.verdict = PublishVerdict::Refuse(ReasonCode::NotAuthorized);
-        // The state needs the content to tell a new message from that of an open handshake.
+        // If the packet id has an open handshake, keep the content: the state machine needs it to tell a retransmission from a new message.
         if !self.connection.was_open(publish) {
             publish.message.payload = bytes::Bytes::new();
             publish.message.properties = PublishProperties::default();
         }
-        // Before MQTT 5.0 the answer does not show the refusal.
+        // Trace and log the denial here, because before MQTT 5.0 the acknowledgement cannot show it.
         self.trace(|| packet_text::DENIED.to_owned());
         let detail = RefusalDetail { topic: Some(publish.message.topic.as_str()), cause: None };
         self.log_refused(RefusedRequest::Message(ReasonCode::NotAuthorized), detail);
         if publish.packet_id.is_none() {
-            // A QoS 0 message has no answer in which the denial would be counted.
+            // Denials are normally counted when the acknowledgement is sent, but QoS 0 has none.
             self.context.metrics.denied(DeniedAction::Publish, 1);
         }
     }
 
-    /// Refuses each filter that names a work queue of which the client may not receive every job.
+    /// Rejects each subscription to a work queue unless the client may receive all of that queue's topics.
     pub(super) fn judge_workers(&mut self, subscribe: &mut Subscribe) {
         for request in &mut subscribe.filters {
             if matches!(request, FilterRequest::Admit(filter, _) if self.refuses_worker(filter)) {
@@ -161,13 +162,14 @@ impl Task {
         }
     }
 
-    /// The state refuses no filter for a token. It asks the ACL by itself only from `Capability::WorkerRights` on.
+    /// Whether this node must reject `filter` as an unauthorized subscription to a work queue. The state machine never checks such a filter
+    /// against the client's token, and checks it against the ACL only since `Capability::WorkerRights`.
     fn refuses_worker(&mut self, filter: &TopicFilter) -> bool {
         let replica = &self.context.replica;
         let may_be_queue = filter.is_shared() || filter.as_str().starts_with(QUEUE_PREFIX);
         let asks_list =
             !Capability::WorkerRights.is_in(replica.cluster_version()) && self.rights.now().list.is_loaded();
-        // Reading the state waits for `apply`, so only clients that could be refused here pay for it.
+        // Reading the replicated state can block on `apply`, so return early if this client cannot be rejected here.
         if !may_be_queue || !(asks_list || self.connection.grants().is_loaded()) {
             return false;
         }
@@ -176,7 +178,7 @@ impl Task {
             || asks_list && !self.rights.ask(replica, |rights| rights.subscribe(filter, Some(&topics)))
     }
 
-    /// Passes a message through the gate out, and counts a denial by the ACL.
+    /// Checks that the ACL and the client's token allow the delivery of a message, and counts a denial by the ACL.
     pub(super) fn let_out(
         &mut self,
         packet: &ServerPacket,
@@ -193,7 +195,7 @@ impl Task {
         cleared
     }
 
-    /// Counts the denials in an answer of the state.
+    /// Counts the "Not authorized" reason codes in an outgoing PUBACK, PUBREC or SUBACK.
     pub(super) fn count_denied(&self, packet: &ServerPacket) {
         let is_denied = |reason: &&ReasonCode| **reason == ReasonCode::NotAuthorized;
         match packet {
@@ -211,7 +213,7 @@ impl Task {
         }
     }
 
-    /// Counts a CONNECT that the state denied.
+    /// Counts a denied CONNECT, if the state machine closed the connection as not authorized.
     pub(super) fn count_closed(&self, reason: CloseReason) {
         if matches!(reason, CloseReason::NotAuthorized | CloseReason::WillNotAuthorized) {
             self.context.metrics.denied(DeniedAction::Connect, 1);

@@ -1,7 +1,8 @@
-//! Finds the acknowledgements that nobody waits for.
+//! Decides which of a subscriber's acknowledgements are not urgent, so that their Raft proposal can wait to be batched with other commands.
 //!
-//! A subscriber's PUBACK or PUBCOMP has no answer. It only frees a place in the window of messages towards that client. While more than
-//! half of the window is free, no message waits for that place. The count is an estimate: an error costs milliseconds, never a message.
+//! A subscriber's PUBACK or PUBCOMP gets no response. It only frees a slot in that client's window of in-flight messages, and while more
+//! than half of the window is free, no message waits for the slot. The count is an estimate: an error delays a message by milliseconds, but
+//! never loses one.
 
 use quartet_broker::{AckKind, ConnectionCommand, Label, SMALLEST_READER_WINDOW, ServerPacket};
 use quartet_packet::QoS;
@@ -9,14 +10,16 @@ use quartet_packet::QoS;
 #[derive(Debug, Default)]
 pub(super) struct SendWindow {
     size: usize,
-    /// The limit for QoS 2, if that follows the reader. It counts once the client has got such a message.
+    /// The adaptive limit on in-flight QoS 2 messages, if `window_follows_reader` is on. It applies once the client has been sent a QoS 2
+    /// message.
     at_qos2: Option<usize>,
     has_qos2: bool,
-    /// Messages that the client has not finished.
+    /// Number of messages sent to the client whose handshake it has not completed.
     open: usize,
-    /// Finished messages whose acknowledgements may still be on this node.
+    /// Number of completed handshakes whose final acknowledgement may not have been proposed yet.
     delayed: usize,
-    /// The client has got a job, or frees identifiers. A message then waits for each of its acknowledgements.
+    /// Set once the client is sent a work queue's job, or a PUBREL that frees an old packet id. From then on, every acknowledgement is
+    /// urgent because a message may wait for it.
     is_always_awaited: bool,
 }
 
@@ -25,7 +28,7 @@ impl SendWindow {
         Self { size: size.into(), ..Self::default() }
     }
 
-    /// A packet of the replicated state has come for the client.
+    /// Updates the in-flight count for a packet that is sent to the client.
     pub(super) fn sent(&mut self, packet: &ServerPacket) {
         match packet {
             ServerPacket::Publish { packet_id: Some(_), label, qos, .. } => {
@@ -42,7 +45,8 @@ impl SendWindow {
         }
     }
 
-    /// Notes a command of this connection, and returns whether somebody may wait for it.
+    /// Updates the in-flight count for a command from the client. Returns `true` if the command is urgent and must be proposed without
+    /// delay.
     pub(super) fn is_awaited(&mut self, command: &ConnectionCommand) -> bool {
         let ConnectionCommand::Acknowledge(acknowledge) = command else { return true };
         let finishing = acknowledge.acks.iter().filter(|ack| match ack.kind {
@@ -51,11 +55,11 @@ impl SendWindow {
             AckKind::PubRel | AckKind::LeftOut | AckKind::Overdue | AckKind::Replayed => false,
         });
         let finished = finishing.count();
-        // A client may acknowledge what it has not got. If that waited, it could finish a new message with the same identifier.
+        // An acknowledgement without a matching message must not be delayed: it could then complete a new message with the same packet id.
         let is_stray = finished > self.open;
         self.open = self.open.saturating_sub(finished);
         self.delayed += finished;
-        // The core has the earlier limit until this command is applied.
+        // Use the previous QoS 2 limit, which the state machine keeps until this command is applied.
         let size = self.at_qos2.filter(|_| self.has_qos2).map_or(self.size, |most| most.min(self.size));
         self.at_qos2 = acknowledge.reader_window.map(|most| most.get().into()).or(self.at_qos2);
         let is_awaited = self.is_always_awaited
@@ -87,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn only_final_acknowledgements_in_a_window_with_room_may_wait() {
+    fn only_final_acknowledgements_are_delayed_and_only_below_half_of_the_window() {
         let is_awaited = |size, open, kind| {
             SendWindow {
                 at_qos2: None,
@@ -119,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn an_acknowledgement_without_a_message_does_not_wait() {
+    fn acknowledgement_without_a_message_in_flight_is_not_delayed() {
         assert!(SendWindow::new(20).is_awaited(&command(AckKind::PubAck)));
     }
 }

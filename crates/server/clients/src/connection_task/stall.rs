@@ -1,24 +1,26 @@
-//! Tells a slow client from a dead one, while its socket takes no more bytes.
+//! Distinguishes a slow client from a dead one while its socket's send buffer is full.
 //!
-//! Progress is a write, an acknowledgement, or bytes that TCP has delivered. A client without any for `write_timeout` is closed.
+//! A successful write, an MQTT acknowledgement, and bytes delivered by TCP all count as progress. A client without progress for
+//! `write_timeout` is disconnected.
 
 use std::time::Duration;
 
 use quartet_edge::limits::payloads::Charge;
 use tokio::time::Instant;
 
-/// How often within one time-out the system is asked for delivered bytes. So a dead client is closed at most a tenth late.
+/// Number of times per write timeout that the kernel's count of delivered bytes is polled. A dead client is thus closed at most a tenth of
+/// the timeout late.
 const LOOKS: u32 = 10;
 
-/// The time during which a socket takes less than is due.
+/// Tracks a client's progress while its socket cannot accept all pending output.
 #[derive(Debug)]
 pub(super) struct Stall {
     progress_at: Instant,
-    /// The last look or progress.
+    /// The time of the last progress or the last poll of delivered bytes, whichever is later.
     looked_at: Instant,
-    /// The system's count at the last look.
+    /// The kernel's count of bytes delivered to the client, as of the last poll.
     delivered: Option<u64>,
-    /// What waits for the socket, without the large payloads, which count as loans.
+    /// The memory reservation for the pending output. It excludes large payloads, which are shared and counted separately (`loans.rs`).
     pub(super) charge: Option<Charge>,
 }
 
@@ -35,8 +37,8 @@ impl Stall {
         self.looked_at + timeout / LOOKS
     }
 
-    /// Notes the count of delivered bytes, and returns whether the client counts as dead. The first count is progress, since nothing is
-    /// known of the time before it.
+    /// Records the kernel's count of delivered bytes, and returns whether the client has made no progress for `timeout`. The first count is
+    /// treated as progress, because there is no earlier one to compare with.
     pub(super) fn look(&mut self, now: Instant, delivered: Option<u64>, timeout: Duration) -> bool {
         if std::mem::replace(&mut self.delivered, delivered) != delivered {
             self.progress_at = now;
@@ -52,7 +54,8 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(30);
 
-    /// The second at which a client counts as dead, whose TCP has delivered `delivered(second)` bytes.
+    /// Simulates a stalled client, and returns the second at which it is declared dead. `delivered` gives TCP's count of delivered bytes
+    /// for each second.
     fn dead_at(acknowledges_until: u64, delivered: impl Fn(u64) -> Option<u64>) -> u64 {
         let start = Instant::now();
         let mut stall = Stall::new(start);
@@ -67,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn a_client_is_dead_one_time_out_after_its_last_progress() {
+    fn client_is_dead_one_timeout_after_its_last_progress() {
         assert_eq!(dead_at(0, |_| None), 30, "the system tells nothing");
         assert_eq!(dead_at(0, |_| Some(5)), 33, "nothing is delivered");
         assert_eq!(dead_at(0, |second| Some(second.min(300) / 25)), 330, "a few bytes every 25 s");

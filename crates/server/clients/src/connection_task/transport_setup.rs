@@ -4,9 +4,9 @@
 //!   accepted ─► PROXY header ─► TLS handshake ─► WebSocket upgrade ─► MQTT
 //!               └────────── each if the listener requires it ──────┘
 //! ```
-//! Until CONNECT the socket is half-open: all steps share the time-out for CONNECT, which counts from the accept, and the oldest sockets
-//! are closed when there are too many. There is no separate limit for handshakes: attackers could fill it and shut out all others. Plain
-//! MQTT skips this file.
+//! A socket counts as "half-open" until it has sent CONNECT. All setup steps share the CONNECT timeout, which starts at the accept, and the
+//! oldest half-open sockets are closed when there are too many. Handshakes have no limit of their own, because attackers could exhaust it
+//! and shut out everyone else. Plain MQTT listeners skip this module.
 
 use std::sync::Arc;
 
@@ -29,13 +29,13 @@ pub(super) enum Interrupted {
     Stopping,
     /// The time-out for CONNECT has passed.
     Timeout,
-    /// There are too many half-open sockets.
+    /// The socket was evicted because too many sockets have not sent CONNECT yet.
     CrowdedOut,
 }
 
 impl Task {
-    /// Performs each step that the listener requires, then MQTT until the socket is closed. Steps are boxed, so that their memory ends
-    /// with them.
+    /// Performs the PROXY, TLS and WebSocket steps that the listener requires, then runs MQTT until the socket closes. Each step's future
+    /// is boxed, so that its memory is freed when the step ends.
     pub(super) async fn enter(
         mut self: Box<Self>,
         mut socket: TcpStream,
@@ -59,7 +59,7 @@ impl Task {
         mut stream: impl Stream,
         listener: &Listener,
     ) -> Option<UnansweredConnect> {
-        // Boxed, so that a connection takes only the memory of its own transport.
+        // Box each branch, so that a connection's future is only as large as its own transport needs.
         match &listener.protocol {
             Protocol::Mqtt => Box::pin(self.run(Plain::new(stream))).await,
             Protocol::WebSocket(door) => {
@@ -83,7 +83,7 @@ impl Task {
         }
     }
 
-    /// Runs one step before CONNECT.
+    /// Runs one setup step, such as the TLS handshake. Aborts it if the node stops, the CONNECT timeout passes, or the socket is evicted.
     pub(super) async fn before_connect<T>(
         &mut self,
         step: impl Future<Output = T>,
@@ -92,7 +92,7 @@ impl Task {
         tokio::select! {
             biased;
             done = step => Ok(done),
-            // Before CONNECT the mailbox can only hold the stop of the node.
+            // Before CONNECT, the only item that can arrive in the mailbox is the node's request to stop.
             () = self.mailbox.arrived() => Err(Interrupted::Stopping),
             () = sleep_until(deadline) => Err(Interrupted::Timeout),
             () = evicted(&self.half_open), if self.half_open.is_some() => Err(Interrupted::CrowdedOut),
@@ -106,7 +106,8 @@ impl Task {
             Ok(Ok(client)) => {
                 if let Some(client) = client {
                     self.peer.address = client;
-                    // The old slot is released first: the socket must not count twice and push another one out.
+                    // Release the slot taken under the proxy's address first. Otherwise the socket would count twice, and could evict
+                    // another.
                     self.half_open = None;
                     self.half_open = Some(self.context.half_open.enter(client.ip()));
                 }
@@ -147,7 +148,8 @@ impl Task {
                         .proofs
                         .note_certificates(identity, tls.chain().iter().filter_map(SerialId::of).collect());
                 }
-                // Otherwise the credentials identify the client, and the certificate is only checked.
+                // Unless the listener takes client names from certificates and the client sent one, the CONNECT's credentials identify the
+                // client.
                 let (Some(wanted), Some(certificate)) = (secured.identity, tls.certificate()) else {
                     return Some(tls);
                 };
@@ -176,7 +178,7 @@ impl Task {
             Err(Interrupted::Stopping | Interrupted::CrowdedOut) => return None,
         };
         self.context.metrics.edge.handshake_failed(failed);
-        // Gives the client time to receive the alert with the reason.
+        // Give the client time to receive the TLS alert that explains the failure.
         timeout(LINGER, tls.leave()).await.ok();
         None
     }

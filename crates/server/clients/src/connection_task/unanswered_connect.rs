@@ -5,7 +5,7 @@ use quartet_broker::{Broker, ConnectionCommand, ConnectionId, Disconnect, Sessio
 use super::Task;
 use crate::context::ClientContext;
 
-/// A connection without a socket whose CONNECT is still in the log's way. Waits for its session and ends the connection.
+/// A connection whose socket closed while its CONNECT was proposed but not yet applied. It waits for the resulting session, to release it.
 pub(super) struct UnansweredConnect {
     pub(super) task: Box<Task>,
 }
@@ -30,8 +30,8 @@ impl UnansweredConnect {
         if task.connection.is_over() {
             return;
         }
-        // The snapshot may contain the CONNECT. If it does not, its session arrives later as an
-        // [`OrphanedSession`](crate::mailboxes::OrphanedSession).
+        // An installed snapshot may have included the CONNECT, so look for its session in the state. Otherwise the session arrives later as
+        // an [`OrphanedSession`](crate::mailboxes::OrphanedSession).
         if let Some(session) = owned(&task).await {
             disconnect(&task.context, task.id, session);
             return;

@@ -35,7 +35,7 @@ impl Task {
             Ok(request) => request,
             Err(Interrupted::Stopping) => Some(Err(UpgradeRefusal::Stopping)),
             Err(Interrupted::Timeout) => Some(Err(UpgradeRefusal::Timeout)),
-            // Closed without an answer, like any half-open socket.
+            // An evicted socket is closed without an HTTP response, like any other that has not sent CONNECT.
             Err(Interrupted::CrowdedOut) => None,
         };
         match request {
@@ -60,7 +60,7 @@ async fn refuse(stream: &mut impl Stream, refusal: &UpgradeRefusal) {
     }
 }
 
-/// Reads until the request is complete or refused; `None` if the client has closed.
+/// Reads the HTTP upgrade request until it is complete or rejected. `None` if the client closes the socket first.
 async fn request(
     stream: &mut impl Stream,
     rules: &UpgradeRules<'_>,
@@ -71,7 +71,7 @@ async fn request(
         stream.readable().await.ok()?;
         bytes.clear();
         match stream.read(&mut bytes, SMALLEST_READ) {
-            // The runtime limits the reads of one turn, while the socket stays readable.
+            // Yield to avoid a busy loop: tokio's per-task budget can refuse a read although the socket stays readable.
             ReadOutcome::Nothing => tokio::task::yield_now().await,
             ReadOutcome::Closed => return None,
             ReadOutcome::Bytes(_) => {

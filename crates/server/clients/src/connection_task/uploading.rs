@@ -11,10 +11,10 @@ use quartet_edge::limits::payloads::{Charge, Purpose};
 use quartet_edge::limits::uploads::{SMALL, Upload};
 use quartet_edge::transport::Transport;
 
-/// The state of the packet that is being read.
+/// The state of the memory reservation for the incoming packet.
 #[derive(Default)]
 pub(super) enum Uploading {
-    /// The packet is small, or there is none.
+    /// No packet is being read, or it is small enough to need no reservation.
     #[default]
     Small,
     /// The packet waits for memory, and the socket is not read.
@@ -24,7 +24,7 @@ pub(super) enum Uploading {
 }
 
 impl Uploading {
-    /// Whether the socket must not be read.
+    /// Whether the incoming packet waits for memory, in which case the socket must not be read.
     pub(super) fn waits(&self) -> bool {
         matches!(self, Self::Waits(_))
     }
@@ -34,7 +34,7 @@ impl Uploading {
     }
 }
 
-/// Waits until the memory is reserved, or taken away again; returns whether it was taken away.
+/// Waits until a pending memory reservation is granted (returns `false`), or a granted one is revoked (returns `true`).
 pub(super) async fn wait(uploading: &mut Uploading) -> bool {
     match uploading {
         Uploading::Small => std::future::pending().await,
@@ -51,20 +51,20 @@ pub(super) async fn wait(uploading: &mut Uploading) -> bool {
 }
 
 impl Task {
-    /// Updates the reservation from what was read of the next packet.
+    /// Requests, updates or releases the memory reservation, according to the size of the partly read packet.
     pub(super) fn follow_upload(&mut self, transport: &impl Transport) {
         let framed = transport.unfinished();
         let here = self.buffer.len() + framed;
         let size = match announced_size(&self.buffer) {
             Some(size) if size > self.buffer.len() => size,
-            // The length of the packet is in a frame that is not complete.
+            // The packet's length is hidden in an incomplete WebSocket frame, so assume the maximum.
             _ if framed > SMALL => self.largest_packet(),
             _ => 0,
         };
         if size <= SMALL {
             if self.uploading.is_large() {
                 self.uploading = Uploading::Small;
-                // The beginning of the next packet would keep the memory of this one.
+                // Copy the leftover bytes to a new buffer, so that they do not keep the large packet's allocation alive.
                 if self.buffer.len() <= SMALL {
                     self.buffer = self.buffer[..].into();
                 }
@@ -85,8 +85,8 @@ impl Task {
             Uploading::Waits(_) => {}
             Uploading::Flows(upload) => {
                 upload.0.has(here);
-                // In one step instead of by doubling. Pages are only used once data arrives.
-                // The last read also needs room for what follows the packet.
+                // Grow the buffer to the packet's size in one step instead of by doubling; pages use memory only once data arrives.
+                // `LARGEST_READ` leaves space for the bytes that follow the packet in the last read.
                 self.buffer.reserve(size.saturating_sub(here) + LARGEST_READ);
             }
         }

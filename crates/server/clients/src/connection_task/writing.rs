@@ -1,4 +1,4 @@
-//! Writes to the socket what is due to the client, and disconnects a client that makes no progress with it (`stall.rs`).
+//! Writes pending output to the client's socket, and disconnects a client that stops receiving it (`stall.rs`).
 
 use std::sync::atomic::Ordering;
 
@@ -31,7 +31,7 @@ impl Task {
             }
             Err(error) => {
                 tracing::trace!("write: {error}");
-                // Data that the client sent before may lie unread, so the socket is still read to its end.
+                // Stop only the writing. The socket is still read to its end, because it may hold unread data from the client.
                 self.outgoing.close();
                 self.stall = Some(Box::new(Stall::new(Instant::now())));
             }

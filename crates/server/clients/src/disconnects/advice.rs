@@ -1,10 +1,10 @@
-//! What to do about a client that was refused or disconnected, where the reason does not show it.
+//! Advice on what to do about a rejected or disconnected client, for reasons that are not self-explanatory.
 
 use quartet_broker::{CloseReason, Limit, Revocation};
 use quartet_connection::{ConnectRefusal, DisconnectReason, Error, StopReason};
 use quartet_packet::ReasonCode;
 
-/// For the operator of the node or the owner of the client.
+/// Returns advice on a disconnect reason for the node's operator or the client's owner, if there is any.
 pub(super) fn advice(disconnect_reason: DisconnectReason) -> Option<&'static str> {
     Some(match disconnect_reason {
         DisconnectReason::Broken(error) => return of_error(error),
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_credentials_that_were_checked_are_called_wrong() {
+    fn advice_blames_the_credentials_only_if_they_were_actually_checked() {
         let blames = |reason| {
             let disconnect_reason = DisconnectReason::Broken(Error::Authentication(reason));
             let advice = advice(disconnect_reason).expect("advice");

@@ -9,7 +9,7 @@ const OTHER_FILTER: &str = "the work queue has another filter; subscribe to $que
 const NO_STREAM: &str = "there is no stream of this name; see `quartet stream list`";
 const NO_POSITION: &str = "the stream has not reached this position; see `quartet stream show`";
 
-/// The cause, judged by the state right after the refusal.
+/// Explains why a subscription to `filter` was rejected, based on the replicated state just after the rejection.
 pub(crate) fn why_refused(broker: &Broker, filter: &TopicFilter, qos: QoS) -> Option<&'static str> {
     let receivers = broker.receivers();
     if let Some(request) = StreamRequest::parse(filter.as_str()) {

@@ -1,4 +1,4 @@
-//! Keeps repeated events from filling the log: of many clients, or of one client again and again.
+//! Rate-limits log lines about clients, both when many clients have the same problem and when one client repeats it.
 //!
 //! ```text
 //!   the same event of one client within AGAIN     counted, and shown in its next line
@@ -10,19 +10,19 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::time::{Duration, Instant};
 
-/// Clients with a line of their own within [`WHILE`] for the same reason: enough to see what they have in common.
+/// Maximum number of clients logged individually for one reason within [`WHILE`]. That is enough to see what they have in common.
 const LINES: u32 = 10;
 
-/// After this time the clients without a line are summed up.
+/// The rate-limiting period, after which one summary line reports the clients that were not logged individually.
 pub(super) const WHILE: Duration = Duration::from_secs(60);
 
-/// After this time a client gets another line for the same reason.
+/// Minimum time between two log lines for the same client and reason.
 const AGAIN: Duration = Duration::from_secs(600);
 
-/// Clients that are remembered. Only clients with a line are, so ten reasons can be logged at the full rate.
+/// Maximum number of logged clients remembered to suppress their repeats. It is enough for ten reasons logging at the full rate.
 const REMEMBERED: usize = 1000;
 
-/// The lines that were written, by reason.
+/// The rate limiter's state: the recently logged clients, and the remaining lines for each reason `K`.
 #[derive(Debug)]
 pub(super) struct LogGroups<K> {
     clients: HashMap<(K, u64), Told>,
@@ -45,11 +45,12 @@ struct Reason {
 /// What to log for one event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum LogDecision {
-    /// A line for this client, with the number of repetitions since its last line.
+    /// Log a line for this client. `again` is the number of repeats suppressed since its last line.
     TraceLine { again: u64 },
-    /// Nothing now. This is the first of the clients that [`together`](LogGroups::together) sums up after [`WHILE`].
+    /// Log nothing now, but schedule a summary: this is the first suppressed client, so call [`together`](LogGroups::together) after
+    /// [`WHILE`].
     Later,
-    /// Nothing: the event is counted.
+    /// Log nothing. The event was counted for a later line.
     Nothing,
 }
 
@@ -58,7 +59,7 @@ impl<K: Copy + Eq + Hash> LogGroups<K> {
         Self { clients: HashMap::new(), reasons: HashMap::new() }
     }
 
-    /// Notes an event of a client, which is identified by a hash.
+    /// Records an event, and decides whether to log it. `client` is a hash that identifies the client.
     pub(super) fn meets(&mut self, now: Instant, reason: K, client: u64) -> LogDecision {
         let told = self.clients.get_mut(&(reason, client));
         if let Some(told) = told
@@ -87,7 +88,7 @@ impl<K: Copy + Eq + Hash> LogGroups<K> {
         LogDecision::TraceLine { again: before.map_or(0, |told| told.again) }
     }
 
-    /// How many clients had no line of their own. Called once, [`WHILE`] after the first of them.
+    /// Returns the number of clients suppressed for `reason`, and starts a new period. Call it once, [`WHILE`] after `LogDecision::Later`.
     pub(super) fn together(&mut self, now: Instant, reason: K) -> u64 {
         let Some(of_reason) = self.reasons.get_mut(&reason) else { return 0 };
         std::mem::replace(of_reason, Reason { since: now, lines: 1, left_out: 0 }).left_out
@@ -99,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_client_that_repeats_an_event_has_few_lines() {
+    fn repeated_event_of_one_client_is_logged_every_ten_minutes_with_a_count() {
         let (mut groups, start) = (LogGroups::new(), Instant::now());
         let lines: Vec<_> = (0..1300)
             .filter_map(|second| match groups.meets(start + Duration::from_secs(second), 'a', 7) {
@@ -111,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn many_clients_share_one_line() {
+    fn clients_beyond_the_first_ten_are_summarized_in_one_log_line() {
         let (mut groups, now) = (LogGroups::new(), Instant::now());
         let said: Vec<_> = (0..10_000).map(|client| groups.meets(now, 'a', client)).collect();
         assert_eq!(said.iter().filter(|say| matches!(say, LogDecision::TraceLine { .. })).count(), 10);
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded() {
+    fn number_of_remembered_clients_is_bounded() {
         let (mut groups, now) = (LogGroups::new(), Instant::now());
         for reason in 0..1000 {
             for client in 0..10 {

@@ -1,15 +1,15 @@
-//! When this node tries to take a link that it does not run.
+//! Decides when this node tries to take over a link (a bridge to another system), so that the nodes do not all try at once.
 
 use std::time::Duration;
 
 use quartet_broker::{LinkView, NodeId, text_digest};
 use quartet_replica::{Role, Status};
 
-/// The time that each node has to take a free link, before the next one tries.
+/// The time that each node gets to claim an unowned link before the next node tries.
 const TURN: Duration = Duration::from_secs(1);
 
-/// How long the link has to stay as it is before this node takes it; `None` if it should not. `silence` is the time after which a node
-/// counts as gone. A node that `has_failed` with this link comes last.
+/// Returns how long this node should wait before it claims the link, or `None` if it should not claim it. `silence` is the time after which
+/// an unresponsive node counts as gone. With `has_failed`, this node recently failed to run the link, and so tries last.
 pub(super) fn wait(
     link: &LinkView,
     status: &Status,
@@ -20,7 +20,8 @@ pub(super) fn wait(
     let able = || status.members.iter().filter(|member| !member.placement.is_witness && !member.stands_by());
     able().find(|member| member.node == own.node)?;
     if let Some(runner) = link.runner.filter(|runner| runner.origin() != own) {
-        // Only the leader knows of a silent node, long before that node's boot is ended.
+        // Another node runs the link. Only the leader takes it over, because only the leader notices an unresponsive node long before it is
+        // declared down.
         let member = status.members.iter().find(|member| member.node == runner.node)?;
         return (status.role == Role::Leader && member.silent.is_none_or(|silent| silent > silence))
             .then_some(TURN);
