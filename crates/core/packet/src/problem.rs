@@ -2,13 +2,13 @@
 
 use crate::{MAX_USER_PROPERTIES, ReasonCode, StringProblem, TopicProblem};
 
-/// Why bytes are refused. Fields have the standard's names, properties their identifiers.
+/// Why the decoder rejects a packet. Variants refer to fields by their names in the standard, and to properties by their identifiers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PacketProblem {
-    /// Type 0, or AUTH before 5.0.
+    /// The packet type is reserved: 0, or 15 (AUTH) before MQTT 5.0.
     #[error("packet type {0} is reserved")]
     ReservedPacketType(u8),
-    /// A packet that only the other side sends.
+    /// The packet type is not allowed in this direction, such as a CONNACK from a client.
     #[error("a packet that only the other side may send")]
     WrongDirection,
     /// Another packet before CONNECT `[MQTT-3.1.0-1]`.
@@ -26,7 +26,7 @@ pub enum PacketProblem {
     /// QoS bits of value 3 `[MQTT-3.3.1-4]`.
     #[error("qos 3 in {0}")]
     Qos3(&'static str),
-    /// Larger than the connection's present limit.
+    /// The packet exceeds the connection's current size limit.
     #[error("a packet of {size} bytes is over the limit of {limit}; send less or raise the limit")]
     TooLarge {
         /// Size of the whole packet in bytes, fixed header included.
@@ -37,10 +37,10 @@ pub enum PacketProblem {
     /// The packet or property block ends inside a field.
     #[error("ends inside {0}")]
     CutShort(&'static str),
-    /// Bytes after the last field.
+    /// The packet has this many surplus bytes after its last field.
     #[error("{0} bytes after the last field")]
     TrailingBytes(usize),
-    /// More than four bytes, or more bytes than needed `[MQTT-1.5.5-1]`.
+    /// A Variable Byte Integer has more than four bytes, or is not in its shortest form `[MQTT-1.5.5-1]`.
     #[error("{0} is not a variable byte integer in its shortest form")]
     VariableByteInteger(&'static str),
     /// Not a valid MQTT string `[MQTT-1.5.4-1]` `[MQTT-1.5.4-2]`.
@@ -71,7 +71,7 @@ pub enum PacketProblem {
     /// A protocol level that this crate does not support `[MQTT-3.1.2-2]`.
     #[error("unknown protocol level {0}")]
     ProtocolLevel(u8),
-    /// Reserved bit of the connect flags `[MQTT-3.1.2-3]`.
+    /// The reserved bit of the connect flags is set `[MQTT-3.1.2-3]`.
     #[error("the reserved connect flag is set")]
     ReservedConnectFlag,
     /// Will QoS or Will Retain without Will Flag `[MQTT-3.1.2-11]` `[MQTT-3.1.2-13]`.
@@ -80,10 +80,10 @@ pub enum PacketProblem {
     /// Password without User Name before 5.0 `[MQTT3-3.1.2-22]`.
     #[error("a password without a user name")]
     PasswordWithoutUserName,
-    /// Reserved bits of the connect acknowledge flags `[MQTT-3.2.2-1]`.
+    /// A reserved bit of the connect acknowledge flags is set `[MQTT-3.2.2-1]`.
     #[error("connect acknowledge flags {0:#010b}")]
     ConnAckFlags(u8),
-    /// Session Present with an error `[MQTT-3.2.2-6]`.
+    /// A CONNACK sets Session Present together with an error code `[MQTT-3.2.2-6]`.
     #[error("session present with an error")]
     SessionPresentWithError,
     /// A return code above 5 in a CONNACK before 5.0.
@@ -122,10 +122,10 @@ pub enum PacketProblem {
     /// SUBACK or UNSUBACK without a reason code.
     #[error("no reason code")]
     NoReasonCode,
-    /// Reserved bits of the subscription options `[MQTT-3.8.3-5]`.
+    /// A reserved bit of the subscription options is set `[MQTT-3.8.3-5]`.
     #[error("reserved bits in subscription options {0:#010b}")]
     SubscriptionOptions(u8),
-    /// Retain Handling 3.
+    /// The Retain Handling option has the forbidden value 3.
     #[error("retain handling 3")]
     RetainHandling3,
     /// No Local on a shared subscription `[MQTT-3.8.3-4]`.

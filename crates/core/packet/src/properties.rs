@@ -55,25 +55,25 @@ pub(crate) mod id {
 #[derive(Debug)]
 pub(crate) struct PropertyBlock<'a> {
     reader: &'a mut PacketReader,
-    /// Where the reader ends after the block.
+    /// The reader's end offset outside this block, which is restored once the block is read.
     outer_end: usize,
     /// Bit `n` is set if property `n` has occurred.
     seen: u64,
     /// The identifier of the property being read, for errors.
     current: u8,
-    /// Offset of that property, identifier included.
+    /// The buffer offset at which the current property starts, at its identifier byte.
     start: usize,
 }
 
 impl<'a> PropertyBlock<'a> {
-    /// Reads a block: its length, then that many bytes.
+    /// Reads the length prefix of a property block, and limits the reader to that block.
     pub(crate) fn read(reader: &'a mut PacketReader) -> Result<Self, PacketProblem> {
         let length = reader.variable_byte_integer("property length")?;
         let outer_end = reader.enter(usize::try_from(length).unwrap_or(usize::MAX), "properties")?;
         Ok(Self { outer_end, ..Self::rest_of(reader) })
     }
 
-    /// Reads a block without a length: the rest of the reader.
+    /// Treats all remaining bytes of the reader as a property block without a length prefix.
     pub(crate) fn rest_of(reader: &'a mut PacketReader) -> Self {
         let outer_end = reader.end();
         Self { reader, outer_end, seen: 0, current: 0, start: 0 }

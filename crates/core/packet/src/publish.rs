@@ -21,7 +21,7 @@ mod flag {
     pub(super) const DUP: u8 = 0x08;
 }
 
-/// PUBLISH, in either direction.
+/// A PUBLISH packet, from a client or from a server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Publish {
     /// The message may have been sent before; never set with QoS 0 `[MQTT-3.3.1-2]`.
@@ -32,7 +32,7 @@ pub struct Publish {
     pub retain: bool,
     /// The topic name; `None` only if `topic_alias` replaces it.
     pub topic: Option<Topic>,
-    /// Present with QoS 1 and 2 only `[MQTT-2.2.1-2]`.
+    /// The packet identifier, present only at QoS 1 and 2 `[MQTT-2.2.1-2]`.
     pub packet_id: Option<PacketId>,
     /// Message Expiry Interval in seconds; 0 expires at once. 5.0 only.
     pub message_expiry: Option<u32>,
@@ -63,14 +63,14 @@ impl Publish {
         }
     }
 
-    /// Whether the payload is UTF-8 if the Payload Format Indicator says so. The decoder does not check it: the receiver may answer 0x99 in
-    /// PUBACK or PUBREC, or forward the message. It is no reason to close the connection (section 3.3.2.3.2).
+    /// Returns `false` if the Payload Format Indicator says UTF-8 but the payload is not. The decoder does not check this, because it is no
+    /// reason to close the connection: the receiver may answer 0x99 in PUBACK or PUBREC, or forward the message (section 3.3.2.3.2).
     pub fn payload_format_valid(&self) -> bool {
         !self.properties.payload_is_utf8() || str::from_utf8(&self.payload).is_ok()
     }
 
-    /// Decodes only the property block of a server's PUBLISH, with the length before it: the forwarded properties, and the Subscription
-    /// Identifiers. Bytes behind the block are ignored.
+    /// Decodes just the length-prefixed property block of a server's PUBLISH. Returns the forwarded properties and the Subscription
+    /// Identifiers. Bytes after the block are ignored.
     pub fn decode_properties(block: Bytes) -> Result<(PublishProperties, Vec<u32>), PacketProblem> {
         let read = ReadProperties::read(DecoderRole::Client, &mut PacketReader::new(block))?;
         Ok((read.forwarded, read.subscription_identifiers))
@@ -165,19 +165,19 @@ impl ReadProperties {
 /// after each of them.
 #[derive(Debug, Clone, Copy)]
 pub struct PublishHeader<'a> {
-    /// As in [`Publish`]; ignored with QoS 0.
+    /// The DUP flag, as in [`Publish`]. Ignored at QoS 0.
     pub dup: bool,
-    /// As in [`Publish`].
+    /// The QoS at which the message is sent.
     pub qos: QoS,
-    /// As in [`Publish`].
+    /// The RETAIN flag, as in [`Publish`].
     pub retain: bool,
-    /// `None` only in 5.0, with a topic alias.
+    /// The topic name. It may be `None` only in MQTT 5.0, if `topic_alias` is set.
     pub topic: Option<&'a Topic>,
-    /// Required with QoS 1 and 2; ignored with QoS 0.
+    /// The packet identifier: required at QoS 1 and 2, and ignored at QoS 0.
     pub packet_id: Option<PacketId>,
-    /// The rest of the Message Expiry Interval, in seconds `[MQTT-3.3.2-6]`.
+    /// The remaining Message Expiry Interval, in seconds `[MQTT-3.3.2-6]`.
     pub message_expiry: Option<u32>,
-    /// As in [`Publish`].
+    /// The Topic Alias; 5.0 only.
     pub topic_alias: Option<NonZeroU16>,
     /// Subscription Identifiers, each 1 to 268 435 455.
     pub subscription_identifiers: &'a [u32],
@@ -251,7 +251,7 @@ impl<'a> PublishHeader<'a> {
             + self.properties.as_bytes().len()
     }
 
-    /// Appends the header. [`packet_len`](Self::packet_len) has checked it before.
+    /// Appends the encoded header to `out`. The caller must have validated it with [`packet_len`](Self::packet_len).
     pub(crate) fn put(&self, version: Version, payload_length: usize, out: &mut BytesMut) {
         let length = self.header_len(version);
         out.reserve(5 + length);

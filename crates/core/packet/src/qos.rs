@@ -14,7 +14,7 @@ pub enum QoS {
 }
 
 impl QoS {
-    /// The level of a two bit field; `None` for 3, which is malformed `[MQTT-3.3.1-4]`.
+    /// Converts the two QoS bits to a level. Returns `None` for 3, which is malformed `[MQTT-3.3.1-4]`.
     pub const fn from_u8(value: u8) -> Option<Self> {
         match value {
             0 => Some(Self::AtMostOnce),

@@ -91,7 +91,7 @@ impl PacketReader {
         Ok(u32::from_be_bytes(self.array(field)?))
     }
 
-    /// Reads at most four bytes, in the shortest form (section 1.5.5) `[MQTT-1.5.5-1]`.
+    /// Reads a Variable Byte Integer, which must have at most four bytes and be in its shortest form (section 1.5.5) `[MQTT-1.5.5-1]`.
     #[inline]
     pub(crate) fn variable_byte_integer(&mut self, field: &'static str) -> Result<u32, PacketProblem> {
         let mut value = 0_u32;
@@ -109,7 +109,7 @@ impl PacketReader {
         Err(PacketProblem::VariableByteInteger(field))
     }
 
-    /// Skips binary data and returns it borrowed, without a new reference to the buffer.
+    /// Reads length-prefixed binary data as a borrowed slice, which avoids cloning the reference-counted buffer.
     pub(crate) fn peek_binary(&mut self, field: &'static str) -> Result<&[u8], PacketProblem> {
         let length = usize::from(self.u16(field)?);
         let start = self.at;

@@ -272,7 +272,7 @@ impl ReasonCode {
 
     /// The corresponding return code in a CONNACK of 3.1 or 3.1.1. `None`: close without a CONNACK.
     ///
-    /// Only 0 to 5 exist there. A failure of the server becomes 3, "server unavailable".
+    /// MQTT 3.x has only the return codes 0 to 5. Any failure of the server becomes 3, "server unavailable".
     pub const fn connect_return_code(self) -> Option<u8> {
         match self {
             Self::Success => Some(0),
@@ -291,7 +291,7 @@ impl ReasonCode {
             Self::NotAuthorized
             | Self::Banned
             | Self::BadAuthenticationMethod
-            // A will to a topic that no client may publish to.
+            // In CONNACK this code means that the will's topic is forbidden, so "not authorized" is the closest return code.
             | Self::TopicNameInvalid => Some(5),
             Self::GrantedQos1
             | Self::GrantedQos2

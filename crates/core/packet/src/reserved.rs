@@ -1,6 +1,6 @@
 //! The topics under `$` that the broker keeps for itself. Clients may publish to all others, such as `$aws/…`.
 
-/// The reserved first levels, for messages to people.
+/// The reserved first topic levels, as a text for error messages.
 pub const RESERVED_LEVELS: &str = "$SYS, $share, $events, $link, $stream, $queue, $delayed and $CONTROL";
 
 /// Whether a topic with these bytes is reserved. Only its first few bytes are read.
@@ -10,7 +10,7 @@ pub fn is_reserved(topic: impl Iterator<Item = u8> + Clone) -> bool {
         prefix.bytes().all(|byte| rest.next() == Some(byte)).then(|| rest.next())
     };
     let is_first_level = |level: &str| matches!(after(level), Some(None | Some(b'/')));
-    // Mosquitto keeps clients out of everything that begins like these two, so a move from there opens nothing.
+    // `$SYS` and `$share` match as plain prefixes, as in Mosquitto, so that migrating from it makes no further topics writable.
     after("$").is_some()
         && (["$SYS", "$share"].into_iter().any(|prefix| after(prefix).is_some())
             || ["$events", "$link", "$stream", "$queue", "$delayed", "$CONTROL"]
@@ -23,7 +23,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_levels_that_people_are_told_are_reserved() {
+    fn all_levels_listed_in_error_messages_are_reserved() {
         for level in RESERVED_LEVELS.split([',', ' ']).filter(|word| word.starts_with('$')) {
             assert!(is_reserved(level.bytes()) && is_reserved(level.bytes().chain(*b"/x")), "{level}");
         }
@@ -31,7 +31,7 @@ mod tests {
     }
 
     #[test]
-    fn other_topics_are_free() {
+    fn topics_that_only_resemble_reserved_ones_are_not_reserved() {
         for topic in
             ["$", "$aws/things/a", "$sys/x", "$linked/x", "$event/x", "$control", "a/$SYS", "SYS", "/$SYS"]
         {

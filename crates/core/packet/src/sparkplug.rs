@@ -6,33 +6,33 @@ use alloc::vec::Vec;
 
 use crate::{Topic, TopicFilter};
 
-/// A broker that is Sparkplug Aware retains each birth under this prefix.
+/// The topic prefix under which a "Sparkplug Aware" broker retains a copy (the *certificate*) of each NBIRTH and DBIRTH message.
 pub const CERTIFICATES: &str = "$sparkplug/certificates/";
 const NAMESPACE: &str = "spBv1.0/";
 
-/// The topic of a message that has metrics.
+/// The parsed topic of a Sparkplug B birth, data, command or death message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SparkplugTopic<'a> {
     /// The tenant whose name stands before `spBv1.0`.
     pub tenant: Option<&'a str>,
     /// The group of the edge node.
     pub group: &'a str,
-    /// `NBIRTH`, `DDATA` and so on.
+    /// The Sparkplug message type, such as `NBIRTH` or `DDATA`.
     pub kind: &'a str,
-    /// The edge node.
+    /// The id of the Sparkplug edge node.
     pub node: &'a str,
-    /// Present for the kinds that begin with `D`.
+    /// The device id. Present only for the message types that begin with `D`, such as `DDATA`.
     pub device: Option<&'a str>,
 }
 
 impl<'a> SparkplugTopic<'a> {
-    /// `None` for all other topics.
+    /// Parses `spBv1.0/GROUP/KIND/NODE[/DEVICE]`. Returns `None` for any other topic.
     #[must_use]
     pub fn parse(topic: &'a str) -> Option<Self> {
         Self::parse_with(topic, |_| false)
     }
 
-    /// Like [`parse`](Self::parse), also for `TENANT/spBv1.0/…`.
+    /// Like [`parse`](Self::parse), but also accepts `TENANT/spBv1.0/…` if `is_tenant` accepts the first level.
     pub fn parse_with(topic: &'a str, is_tenant: impl FnOnce(&str) -> bool) -> Option<Self> {
         let (tenant, topic) =
             split_tenant(topic, NAMESPACE).filter(|(tenant, _)| tenant.is_none_or(is_tenant))?;
@@ -60,7 +60,7 @@ impl<'a> SparkplugTopic<'a> {
         self.kind.ends_with("DEATH")
     }
 
-    /// The topic of a message of this kind for its edge node.
+    /// Returns the topic for the message type `kind` of the same edge node, without a device level.
     #[must_use]
     pub fn of_node(self, kind: &str) -> String {
         in_tenant(self.tenant, format!("{NAMESPACE}{}/{kind}/{}", self.group, self.node))
@@ -72,7 +72,7 @@ impl<'a> SparkplugTopic<'a> {
         self.kind.ends_with("DATA")
     }
 
-    /// The topic of the birth that names its metrics.
+    /// Returns the topic of the NBIRTH or DBIRTH message that declares this edge node's or device's metrics.
     #[must_use]
     pub fn birth(self) -> String {
         match self.device {
@@ -82,7 +82,7 @@ impl<'a> SparkplugTopic<'a> {
     }
 }
 
-/// The level before `prefix`, if there is one, and the text behind it.
+/// Splits `[TENANT/]{prefix}REST` into the optional tenant and the rest. `None` if `prefix` is in neither position.
 fn split_tenant<'a>(text: &'a str, prefix: &str) -> Option<(Option<&'a str>, &'a str)> {
     text.strip_prefix(prefix).map(|rest| (None, rest)).or_else(|| {
         let (tenant, text) = text.split_once('/')?;
@@ -94,7 +94,8 @@ fn in_tenant(tenant: Option<&str>, topic: String) -> String {
     tenant.map(|tenant| format!("{tenant}/{topic}")).unwrap_or(topic)
 }
 
-/// The topic of a birth's certificate. That of a tenant begins with `$sparkplug/TENANT/certificates/`.
+/// Returns the topic under `$sparkplug/` that holds the retained copy (certificate) of a birth message. For a tenant it begins with
+/// `$sparkplug/TENANT/certificates/`.
 #[must_use]
 pub fn certificate_of(birth: &str) -> String {
     match split_tenant(birth, NAMESPACE) {
@@ -103,32 +104,33 @@ pub fn certificate_of(birth: &str) -> String {
     }
 }
 
-/// The inverse of [`certificate_of`].
+/// Returns the NBIRTH or DBIRTH topic for a certificate topic under `$sparkplug/`; the inverse of [`certificate_of`].
 #[must_use]
 pub fn birth_of(certificate: &str) -> Option<String> {
     let (tenant, birth) = split_tenant(certificate.strip_prefix("$sparkplug/")?, "certificates/")?;
     Some(in_tenant(tenant, birth.into()))
 }
 
-/// Whether `topic` is that of an NBIRTH or a DBIRTH, if any first level may be a tenant.
+/// Whether `topic` is an NBIRTH or DBIRTH topic, assuming that any level before `spBv1.0` is a tenant's name.
 #[must_use]
 pub fn may_be_birth(topic: &Topic) -> bool {
     SparkplugTopic::parse_with(topic.as_str(), |_| true).is_some_and(SparkplugTopic::is_birth)
 }
 
-/// Whether a host says on this topic that it is online. Such a message has no metrics.
+/// Whether this is a Sparkplug `STATE` topic, on which a host application reports whether it is online. Such a message has no metrics.
 #[must_use]
 pub fn is_host_state(topic: &str) -> bool {
     topic.strip_prefix(NAMESPACE).unwrap_or(topic).starts_with("STATE/")
 }
 
-/// Whether the topic belongs to a broker that is Sparkplug Aware.
+/// Whether the topic is under `$sparkplug/`, where a "Sparkplug Aware" broker publishes birth certificates.
 #[must_use]
 pub fn is_of_broker(topic: &Topic) -> bool {
     topic.as_bytes().starts_with(b"$sparkplug/")
 }
 
-/// Widens a filter to all messages of its edge nodes: births and deaths explain the data, and `seq` counts the messages of all devices.
+/// Widens a Sparkplug filter to all messages of the edge nodes that it matches. Birth and death messages are needed to interpret the data,
+/// and the sequence number `seq` runs across all devices of a node.
 #[must_use]
 pub fn whole_nodes_of(filter: &TopicFilter) -> TopicFilter {
     let wide = match Vec::from_iter(filter.as_str().split('/'))[..] {
@@ -139,7 +141,7 @@ pub fn whole_nodes_of(filter: &TopicFilter) -> TopicFilter {
     TopicFilter::try_from(wide.as_str()).unwrap_or_else(|_| filter.clone())
 }
 
-/// A filter for the certificates of all edge nodes and devices whose messages match `filter`.
+/// Returns a filter under `$sparkplug/certificates/` for the retained birth messages of all edge nodes and devices that `filter` matches.
 #[must_use]
 pub fn certificates_of(filter: &TopicFilter) -> Option<TopicFilter> {
     let levels = filter
@@ -152,19 +154,19 @@ pub fn certificates_of(filter: &TopicFilter) -> Option<TopicFilter> {
     TopicFilter::try_from(format!("{CERTIFICATES}{pattern}").as_str()).ok().filter(|_| is_sparkplug)
 }
 
-/// The births whose certificates match `filter`: one filter for edge nodes, and one for devices.
+/// Translates a filter under `$sparkplug/` into filters for the original birth topics: at most one for NBIRTH, and one for DBIRTH.
 pub fn births_behind(filter: &TopicFilter) -> impl Iterator<Item = TopicFilter> {
     births_among(filter, ["certificates/spBv1.0/+/NBIRTH/+", "certificates/spBv1.0/+/DBIRTH/+/+"])
 }
 
-/// Like [`births_behind`], for the births of tenants.
+/// Like [`births_behind`], but for certificates under `$sparkplug/TENANT/`. The resulting birth filters begin with the tenant level.
 pub fn tenant_births_behind(filter: &TopicFilter) -> impl Iterator<Item = TopicFilter> {
     births_among(filter, ["+/certificates/spBv1.0/+/NBIRTH/+", "+/certificates/spBv1.0/+/DBIRTH/+/+"])
         .filter(|_| !filter.pattern().starts_with(CERTIFICATES))
 }
 
 fn births_among(filter: &TopicFilter, certificates: [&'static str; 2]) -> impl Iterator<Item = TopicFilter> {
-    // A wildcard does not match a first level with `$`.
+    // The filter must name `$sparkplug` literally, because a leading wildcard does not match a topic that begins with `$`.
     let rest = filter.pattern().strip_prefix("$sparkplug/");
     certificates.into_iter().filter_map(move |certificates| {
         let mut wanted = rest?.split('/').peekable();
@@ -187,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_filter_of_certificates_names_their_births() {
+    fn sparkplug_certificate_filter_translates_to_nbirth_and_dbirth_filters() {
         let all = ["spBv1.0/+/NBIRTH/+", "spBv1.0/+/DBIRTH/+/+"];
         for (filter, expected) in [
             ("$share/g/$sparkplug/#", &all[..]),

@@ -13,16 +13,16 @@ use crate::{PacketId, PacketProblem, PacketType, ReasonCode, UserProperties, Utf
 pub struct SubAck {
     /// The packet identifier of the SUBSCRIBE.
     pub packet_id: PacketId,
-    /// The granted QoS, or an error.
+    /// For each requested filter, the granted QoS or an error code.
     pub reasons: Vec<ReasonCode>,
-    /// Explains the reasons to a person; 5.0 only.
+    /// The human-readable Reason String; 5.0 only.
     pub reason_string: Option<Utf8String>,
     /// User Properties, in order; 5.0 only.
     pub user_properties: UserProperties,
 }
 
 impl SubAck {
-    /// Reasons, without properties.
+    /// Creates a SUBACK with these reason codes and no properties.
     pub fn new(packet_id: PacketId, reasons: Vec<ReasonCode>) -> Self {
         let user_properties = UserProperties::default();
         Self { packet_id, reasons, reason_string: None, user_properties }
@@ -57,7 +57,7 @@ impl SubAck {
     }
 }
 
-/// Before 5.0 all errors have the same code (MQTT 3.1.1 section 3.9.3).
+/// Returns the byte for a reason code in SUBACK. Before 5.0 every error becomes 0x80 (MQTT 3.1.1 section 3.9.3).
 fn wire_value(reason: ReasonCode, version: Version) -> u8 {
     if reason.is_error() && !version.is_v5() { ReasonCode::UnspecifiedError.value() } else { reason.value() }
 }

@@ -13,9 +13,9 @@ use crate::{
     EncodeError, PacketId, PacketProblem, PacketType, QoS, TopicFilter, UserProperties, Utf8String, Version,
 };
 
-/// Most filters of one SUBSCRIBE or UNSUBSCRIBE that are processed. Those [beyond](Subscribe::beyond) are only counted. The packet size
-/// alone is no bound: three bytes of a packet become about fifty in memory and one more trie operation in a single replicated command. A
-/// session may have fewer subscriptions than this unless its cluster is configured otherwise.
+/// The maximum number of filters processed in one SUBSCRIBE or UNSUBSCRIBE. Filters [beyond](Subscribe::beyond) it are only counted. The
+/// packet size alone is too weak a bound: a three-byte filter takes about fifty bytes in memory, and one trie operation within a single
+/// replicated command. The default limit on a session's subscriptions is lower than this.
 pub const MAX_FILTERS: usize = 131_072;
 
 /// SUBSCRIBE; at least one filter `[MQTT-3.8.3-2]`.
@@ -102,7 +102,7 @@ impl Subscribe {
     }
 }
 
-/// Filters that are well formed but not processed.
+/// The filters of a packet after the first `MAX_FILTERS`. They are validated and counted, but not processed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct UnreadFilters {
     /// The filters as they are encoded in the packet.
@@ -111,7 +111,7 @@ pub struct UnreadFilters {
 }
 
 impl UnreadFilters {
-    /// Reads the rest of the packet; `one` reads one filter with its options.
+    /// Validates and counts the remaining filters of a packet. The callback `one` consumes a single filter with its options.
     pub(crate) fn read(
         reader: &mut PacketReader,
         mut one: impl FnMut(&mut PacketReader) -> Result<(), PacketProblem>,
@@ -135,14 +135,14 @@ impl UnreadFilters {
     }
 }
 
-/// Reads a string that should be a topic filter.
+/// Reads a topic filter. A malformed string is the outer error; a valid string that is not a valid filter is the inner error.
 pub(crate) fn read_filter(
     reader: &mut PacketReader,
 ) -> Result<Result<TopicFilter, InvalidTopicFilter>, PacketProblem> {
     Ok(TopicFilter::from_utf8(reader.string("topic filter")?))
 }
 
-/// Writes what [`read_filter`] reads.
+/// Writes a topic filter's text, whether it is valid or not; the inverse of [`read_filter`].
 pub(crate) fn put_filter(filter: &Result<TopicFilter, InvalidTopicFilter>, out: &mut dyn ByteSink) {
     let text: &Utf8String = match filter {
         Ok(filter) => filter.as_utf8(),
@@ -154,7 +154,8 @@ pub(crate) fn put_filter(filter: &Result<TopicFilter, InvalidTopicFilter>, out: 
 /// One filter of a SUBSCRIBE with its options.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct SubscriptionRequest {
-    /// The filter, or an invalid string. That is answered with 0x8F (0x80 before 5.0); the connection stays open.
+    /// The topic filter, or its text if it is invalid. An invalid filter gets 0x8F in SUBACK (0x80 before 5.0), and the connection stays
+    /// open.
     pub filter: Result<TopicFilter, InvalidTopicFilter>,
     /// The subscription options.
     pub options: SubscriptionOptions,
@@ -187,7 +188,7 @@ pub struct SubscriptionOptions {
 }
 
 impl SubscriptionOptions {
-    /// The defaults with this QoS.
+    /// Creates the default subscription options with this maximum QoS.
     pub fn new(qos: QoS) -> Self {
         Self { qos, ..Self::default() }
     }
@@ -196,7 +197,7 @@ impl SubscriptionOptions {
         let (options, reserved) = match version {
             Version::V5 => (options, 0xC0),
             Version::V3_1_1 => (options, 0xFC),
-            // 3.1 does not use the other bits, and clients may set them.
+            // MQTT 3.1 uses only the two QoS bits, and clients may set the others.
             Version::V3_1 => (options & 0x03, 0),
         };
         if options & reserved != 0 {
@@ -227,17 +228,17 @@ impl SubscriptionOptions {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 #[repr(u8)]
 pub enum RetainHandling {
-    /// 0: at every SUBSCRIBE.
+    /// Send retained messages at every SUBSCRIBE.
     #[default]
     Send = 0,
-    /// 1: only if the subscription is new.
+    /// Send retained messages only if the subscription is new.
     SendIfNew = 1,
-    /// 2: never.
+    /// Send no retained messages at SUBSCRIBE.
     DoNotSend = 2,
 }
 
 impl RetainHandling {
-    /// The handling of a two bit field; `None` for 3.
+    /// Converts the two Retain Handling bits of the subscription options. Returns `None` for the invalid value 3.
     pub const fn from_u8(value: u8) -> Option<Self> {
         match value {
             0 => Some(Self::Send),

@@ -7,8 +7,9 @@ use bytes::Bytes;
 
 use crate::utf8_string::{self, StringProblem, Utf8String};
 
-/// Most levels of a topic name or filter, the same on every node. Each level is a step and a node in the subscription trie and in the store
-/// of retained messages; without a bound, one 64 KiB string of slashes would make 65 536 of them. Public brokers allow between 7 and 200.
+/// The maximum number of levels in a topic name or filter, the same on every node. Each level costs a step and a node in the subscription
+/// trie and in the store of retained messages; without a bound, one 64 KiB string of slashes would create 65 536 of them. Public brokers
+/// allow between 7 and 200.
 pub const MAX_LEVELS: usize = 128;
 
 /// A topic name: not empty, no wildcard, no U+0000, at most [`MAX_LEVELS`] levels. It may have [disallowed code points](Self::disallowed).
@@ -35,7 +36,7 @@ pub enum TopicProblem {
 impl Topic {
     /// Checks the bytes and takes them as a topic name without copying.
     pub fn from_bytes(bytes: Bytes) -> Result<Self, TopicProblem> {
-        // Every node checks each topic. For a short name of ordinary ASCII characters one pass is enough.
+        // Fast path, because every node validates every topic: a short name of plain ASCII characters needs only one pass.
         let is_special = |byte: &u8| matches!(byte, 0 | b'+' | b'#' | 0x80..);
         if (1..MAX_LEVELS).contains(&bytes.len())
             && !bytes.iter().fold(false, |found, byte| found | is_special(byte))
@@ -46,7 +47,7 @@ impl Topic {
         if bytes.is_empty() {
             return Err(TopicProblem::Empty);
         }
-        // Without an early end, the compiler can check many bytes at a time.
+        // Use `fold` instead of `any`: without an early exit, the compiler can vectorize the loop.
         if bytes.iter().fold(false, |found, byte| found | matches!(byte, 0 | b'+' | b'#')) {
             return Err(special_problem(&bytes));
         }
@@ -75,7 +76,7 @@ impl Topic {
         crate::is_reserved(self.as_bytes().iter().copied())
     }
 
-    /// The text; see [`Utf8String::as_str`] for its cost.
+    /// Returns the topic as `&str`. This is not free; see [`Utf8String::as_str`].
     pub fn as_str(&self) -> &str {
         self.0.as_str()
     }
@@ -85,7 +86,7 @@ impl Topic {
         self.0.as_bytes()
     }
 
-    /// See [`Utf8String::disallowed`].
+    /// Returns the first control character or non-character in the topic; see [`Utf8String::disallowed`].
     pub fn disallowed(&self) -> Option<char> {
         self.0.disallowed()
     }
@@ -101,7 +102,7 @@ impl Topic {
     }
 }
 
-/// Which of U+0000, `+` and `#` comes first.
+/// Returns the error for a topic that contains U+0000, `+` or `#`. U+0000 takes precedence over a wildcard.
 #[cold]
 fn special_problem(bytes: &[u8]) -> TopicProblem {
     let at = bytes.iter().position(|b| matches!(b, 0 | b'+' | b'#'));

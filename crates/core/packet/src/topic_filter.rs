@@ -55,7 +55,7 @@ pub enum FilterProblem {
 pub struct InvalidTopicFilter(Utf8String);
 
 impl InvalidTopicFilter {
-    /// The requested string.
+    /// Returns the invalid filter as the client sent it.
     pub fn as_utf8(&self) -> &Utf8String {
         &self.0
     }
@@ -108,7 +108,7 @@ impl TopicFilter {
         self.pattern().split('/')
     }
 
-    /// The text; see [`Utf8String::as_str`] for its cost.
+    /// Returns the filter as `&str`. This is not free; see [`Utf8String::as_str`].
     pub fn as_str(&self) -> &str {
         self.0.as_str()
     }
@@ -118,7 +118,7 @@ impl TopicFilter {
         self.0.as_bytes()
     }
 
-    /// See [`Utf8String::disallowed`].
+    /// Returns the first control character or non-character in the filter; see [`Utf8String::disallowed`].
     pub fn disallowed(&self) -> Option<char> {
         self.0.disallowed()
     }

@@ -14,14 +14,14 @@ pub struct UnsubAck {
     pub packet_id: PacketId,
     /// One reason code for each filter, in order; 5.0 only.
     pub reasons: Vec<ReasonCode>,
-    /// Explains the reasons to a person; 5.0 only.
+    /// The human-readable Reason String; 5.0 only.
     pub reason_string: Option<Utf8String>,
     /// User Properties, in order; 5.0 only.
     pub user_properties: UserProperties,
 }
 
 impl UnsubAck {
-    /// Reasons, without properties.
+    /// Creates an UNSUBACK with these reason codes and no properties.
     pub fn new(packet_id: PacketId, reasons: Vec<ReasonCode>) -> Self {
         let user_properties = UserProperties::default();
         Self { packet_id, reasons, reason_string: None, user_properties }

@@ -1,17 +1,17 @@
 //! Collects pieces of a buffer: as one slice while they are adjacent, as a copy otherwise.
 //!
-//! Other properties may stand between User Properties. That is rare, so mostly nothing is copied.
+//! This is used to keep User Properties as raw bytes. Other properties rarely stand between them, so usually nothing is copied.
 
 use core::ops::Range;
 
 use bytes::{Bytes, BytesMut};
 
-/// Pieces of one buffer, in order.
+/// Concatenates byte ranges of one buffer, and copies them only if they are not adjacent.
 #[derive(Debug, Default)]
 pub(crate) struct Gather {
-    /// The range of the first pieces, while they are adjacent.
+    /// The range that covers all pieces so far, as long as they are adjacent.
     run: Range<usize>,
-    /// All pieces, once they are not adjacent.
+    /// A copy of all pieces, made when the first non-adjacent piece is added.
     copy: Option<BytesMut>,
 }
 

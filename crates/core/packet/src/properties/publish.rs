@@ -16,16 +16,16 @@ use crate::{PacketProblem, Topic, Utf8String};
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct PublishProperties(Bytes);
 
-/// One of [`PublishProperties`].
+/// A single decoded property from [`PublishProperties`].
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum PublishProperty {
     /// Payload Format Indicator: whether the payload is UTF-8 text.
     PayloadFormatIndicator(bool),
-    /// Content Type.
+    /// Content Type: the publisher's description of the payload, such as a MIME type.
     ContentType(Utf8String),
     /// Response Topic: a topic name `[MQTT-3.3.2-14]`.
     ResponseTopic(Topic),
-    /// Correlation Data.
+    /// Correlation Data, with which a requester matches a response to its request.
     CorrelationData(Bytes),
     /// User Property: name and value.
     UserProperty(Utf8String, Utf8String),
@@ -45,8 +45,8 @@ impl PublishProperties {
         Self::from_bytes(bytes.freeze())
     }
 
-    /// Returns these properties, and User Properties of the server behind them. They may exceed the number that a client may send, so the
-    /// result is only for a packet that goes out. A pair that is no text of MQTT is left out.
+    /// Returns a copy with the server's User Properties `pairs` appended. The result may have more than a client may send, so use it only
+    /// for outgoing packets. A pair that is not a valid MQTT string is skipped.
     #[must_use]
     pub fn with_user_properties(&self, pairs: &[(&str, &str)]) -> Self {
         let added: usize = pairs.iter().map(|(name, value)| 5 + name.len() + value.len()).sum();
@@ -73,7 +73,7 @@ impl PublishProperties {
     #[must_use]
     pub fn last_user_property(&self, name: &str) -> Option<Utf8String> {
         let (mut reader, mut last) = (PacketReader::new(self.0.clone()), None);
-        // Each keyed PUBLISH passes here, so the other strings are not checked again.
+        // This runs for every PUBLISH with an idempotency key, so it skips the other strings without validating them again.
         while let Ok(id) = reader.u8("property identifier") {
             if id == id::PAYLOAD_FORMAT_INDICATOR {
                 reader.u8("property value").ok()?;
@@ -88,15 +88,15 @@ impl PublishProperties {
         last
     }
 
-    /// A copy without the user properties for whose names `is_left_out` is true. It sees the names in their order.
+    /// Returns a copy without the User Properties for whose name `is_left_out` returns `true`. The predicate is called in property order.
     #[must_use]
     pub fn without_user_properties(&self, mut is_left_out: impl FnMut(&str) -> bool) -> Self {
         let kept = self.iter().filter(|property| !matches!(property, PublishProperty::UserProperty(name, _) if is_left_out(name.as_str())));
-        // A part of valid properties is valid.
+        // This cannot fail, because a subset of valid properties is valid.
         Self::new(Vec::from_iter(kept)).unwrap_or_else(|_| self.clone())
     }
 
-    /// Validates bytes of [`as_bytes`](Self::as_bytes).
+    /// Validates encoded properties, in the form that [`as_bytes`](Self::as_bytes) returns, and wraps them.
     pub fn from_bytes(bytes: Bytes) -> Result<Self, PacketProblem> {
         let mut reader = PacketReader::new(bytes);
         let mut block = PropertyBlock::rest_of(&mut reader);
@@ -114,7 +114,7 @@ impl PublishProperties {
         &self.0
     }
 
-    /// Whether there are none.
+    /// Whether there are no properties.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -162,7 +162,7 @@ impl PublishProperties {
         Ok(None)
     }
 
-    /// A copy in a buffer of its own.
+    /// Copies the properties into a new buffer, so that they do not keep the read buffer in memory.
     pub fn detach(&self) -> Self {
         Self(Bytes::copy_from_slice(&self.0))
     }
@@ -258,7 +258,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_user_property_is_found_among_all_other_properties() {
+    fn last_user_property_returns_the_last_value_with_that_name() {
         let text = |text: &str| Utf8String::try_from(text).expect("a string");
         let properties = PublishProperties::new([
             PublishProperty::UserProperty(text("key"), text("first")),
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn disallowed_code_points_are_found_in_each_string() {
+    fn disallowed_code_points_are_found_in_every_string_property() {
         let text = |text: &str| Utf8String::try_from(text).expect("a string");
         let found = |property| {
             let format = PublishProperty::PayloadFormatIndicator(true);

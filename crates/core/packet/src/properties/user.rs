@@ -8,8 +8,8 @@ use super::{Gather, PropertyBlock, id};
 use crate::reader::PacketReader;
 use crate::{PacketProblem, Utf8String};
 
-/// Most User Properties in one property block; more are answered with 0x97. The packet size bounds their bytes, but an empty pair has only
-/// five, so one packet could carry a million pairs for every tool behind the broker to read.
+/// The maximum number of User Properties in one property block; more are rejected with 0x97. The packet size alone is a weak bound: an
+/// empty pair takes only five bytes, so one packet could make every downstream tool read a million pairs.
 pub const MAX_USER_PROPERTIES: usize = 1024;
 
 /// User Properties in their order `[MQTT-3.3.2-18]`, kept as bytes.
@@ -29,7 +29,7 @@ impl UserProperties {
         Self::from_bytes(bytes.freeze())
     }
 
-    /// Validates bytes of [`as_bytes`](Self::as_bytes).
+    /// Validates encoded User Properties, in the form that [`as_bytes`](Self::as_bytes) returns, and wraps them.
     pub fn from_bytes(bytes: Bytes) -> Result<Self, PacketProblem> {
         let mut reader = PacketReader::new(bytes);
         let mut block = PropertyBlock::rest_of(&mut reader);
@@ -52,7 +52,7 @@ impl UserProperties {
         &self.0
     }
 
-    /// Whether there are none.
+    /// Whether there are no User Properties.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -74,7 +74,7 @@ impl UserProperties {
         self.iter().any(|(name, value)| name.as_str() == wanted && value.as_str() == "true")
     }
 
-    /// A copy in a buffer of its own.
+    /// Copies the User Properties into a new buffer, so that they do not keep the read buffer in memory.
     pub fn detach(&self) -> Self {
         Self(Bytes::copy_from_slice(&self.0))
     }
@@ -107,7 +107,7 @@ impl UserPropertiesReader {
     }
 }
 
-/// Reads a pair and counts it.
+/// Validates and skips one User Property, and increments `count`. Fails above `MAX_USER_PROPERTIES`.
 pub(super) fn check_pair(block: &mut PropertyBlock<'_>, count: &mut usize) -> Result<(), PacketProblem> {
     block.skip_string("user property name")?;
     block.skip_string("user property value")?;
