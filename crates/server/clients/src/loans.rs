@@ -1,6 +1,7 @@
-//! Lends each large message once to all connections that are sending it. It is read once, and counts once in the node's account.
+//! Shares one in-memory copy (a "loan") of each large message among all connections that are sending it. The message is read once, and
+//! counts once against the node's memory budget.
 //!
-//! The payload that a connection gets keeps its loan alive. So the loan ends when the last socket has taken the last byte.
+//! Each connection's payload holds a reference to the shared copy, which is freed when the last socket has been given the last byte.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -11,24 +12,24 @@ use quartet_broker::{Message, MessageHandle};
 use quartet_edge::limits::payloads::Charge;
 use tokio::sync::OnceCell;
 
-/// What tells one message from the others.
+/// Identifies the message that a shared copy belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum LoanKey {
     Stored(MessageHandle),
-    /// The address of the payload. A QoS 0 message beside the log has no handle.
+    /// The payload's memory address, for a QoS 0 message that bypassed the Raft log and so has no handle.
     InMemory(usize),
 }
 
-/// The loans that are held or awaited. The account and the number of connections bound them.
+/// The shared copies of large messages that are in use or being loaded. The memory budget and the number of connections bound their number.
 #[derive(Debug, Default)]
 pub(crate) struct Loans(Mutex<HashMap<LoanKey, Weak<Loan>>>);
 
-/// One message for its readers.
+/// One large message in memory, shared by all connections that are sending it.
 #[derive(Debug)]
 pub(crate) struct Loan {
     all: Arc<Loans>,
     key: LoanKey,
-    /// The first reader fills it, and the others wait for that. It has `None` if the message cannot be read.
+    /// The message and its memory reservation. The first reader loads it while the others wait. `None` if the message cannot be read.
     pub(crate) content: OnceCell<Option<(Arc<Message>, Charge)>>,
 }
 
@@ -50,7 +51,8 @@ impl Loans {
 }
 
 impl Loan {
-    /// The message for one more reader, if it is here or `at_hand` has it.
+    /// Returns the message with a payload that keeps this shared copy alive. If the message is not loaded yet, it is taken from `at_hand`;
+    /// `None` if that has none either.
     pub(crate) fn lend(
         self: Arc<Self>,
         at_hand: impl FnOnce() -> Option<(Arc<Message>, Charge)>,
@@ -69,7 +71,7 @@ impl Loan {
 impl Drop for Loan {
     fn drop(&mut self) {
         let mut all = self.all.0.lock();
-        // Another loan may have the key by now.
+        // Remove only a dead entry: a new loan may have been created under the same key in the meantime.
         if all.get(&self.key).is_some_and(|known| known.strong_count() == 0) {
             all.remove(&self.key);
         }

@@ -1,16 +1,17 @@
-//! Holds packets for one connection until its task takes them.
+//! The mailbox: a queue of outgoing packets for one connection, from which the connection's task takes them.
 //!
 //! ```text
 //!   apply, QoS 0 of this node and of peers ──► push, never waits ──► mailbox ──► take, when the socket has room ──► task
 //! ```
-//! Packets of QoS 1 and 2, answers and the end always fit: the windows of both sides bound them (invariant 13). Only QoS 0 can find the
-//! mailbox full; the newest message is dropped and counted. `qos0_backlog.rs` limits QoS 0 in bytes.
+//! QoS 1 and 2 packets, responses and close requests always fit, because the in-flight windows of both sides bound their number (invariant
+//! 13). Only a QoS 0 message can find the mailbox full, and is then dropped and counted. `qos0_backlog.rs` limits the bytes of QoS 0
+//! messages.
 //!
-//! Windows count messages, not bytes. So beyond some bytes a mailbox keeps only the names of messages at QoS 1 and 2. The store has them
-//! until they are acknowledged, and may move them to disk.
+//! In-flight windows limit messages, not bytes. So above a byte limit, a mailbox holds only the handles of QoS 1 and 2 messages. The store
+//! keeps their content until they are acknowledged, and may move it to disk.
 //!
-//! Two kinds of items are urgent, and do not wait for a slow client: the end of its connection, and the notice that one of its QoS 0
-//! messages is routed.
+//! Two kinds of items are urgent, and do not wait behind the packets for a slow client: a request to close the connection, and the
+//! confirmation that one of the client's QoS 0 messages has been routed through the Raft log.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -29,33 +30,35 @@ use crate::qos0_backlog::{Qos0Backlog, SHARE};
 use crate::revoked::Proofs;
 use crate::signal::Signal;
 
-/// Bytes that are taken at once, some hundred small items. The connection task holds them and they are not counted any more.
+/// Bytes that the connection task takes from its mailbox at once, a few hundred small items. Taken items no longer count against the
+/// mailbox's limits.
 const TAKEN: usize = 64 << 10;
 
-/// Most bytes of messages at QoS 1 and 2 that a client's mailbox holds itself: a window of small ones.
+/// Maximum bytes of QoS 1 and 2 messages that a client's mailbox keeps in memory, enough for an in-flight window of small messages.
 const KEPT: usize = 128 << 10;
 
-/// The same for a link: some batches.
+/// Maximum bytes of messages that the mailbox of a link (a bridge to another system) keeps in memory, enough for several batches.
 const KEPT_FOR_LINK: usize = 8 << 20;
 
-/// What the allocator adds to a message: the blocks of the message and of its bytes, and their reference counts.
+/// Estimated bytes of overhead per message: the heap blocks of the message and its payload, and their reference counts.
 const BLOCKS: usize = 96;
 
-/// Items that an empty mailbox keeps room for.
+/// The capacity, in items, to which a mailbox's queue shrinks when it becomes empty.
 const ROOM: usize = 256;
 
-/// The capacity that a list gets with its first item. A quiet client never needs more, and gives even that back.
+/// The capacity that a `Vec` or `VecDeque` allocates for its first item. A list that never grew beyond it belongs to a quiet client, and is
+/// freed when empty.
 pub(super) const FIRST_CAPACITY: usize = 4;
 
-/// The most PUBLISH packets of QoS 1 and 2 in flight to one connection: all packet identifiers, whatever the settings and the client allow.
+/// Maximum number of QoS 1 and 2 messages in flight to one connection under any settings: the number of packet identifiers.
 const WINDOW: usize = 65_535;
 
-/// One item for the connection task.
+/// An item in a connection's mailbox: a packet to send, or a request to close.
 #[derive(Debug)]
 pub(crate) enum MailboxItem {
     /// A packet to write.
     Packet { packet: ServerPacket, message: Option<Arc<Message>> },
-    /// A PUBLISH to write, whose message has to be fetched first. Without `in_memory` it is on disk.
+    /// A PUBLISH whose message must be fetched before it is written. If `in_memory` is `None`, the message is on disk.
     Stored { packet: ServerPacket, handle: MessageHandle, in_memory: Option<Weak<Message>> },
     /// The replicated state ends the connection.
     Close(CloseReason),
@@ -69,51 +72,52 @@ pub(crate) enum PushOutcome {
     Kept,
     /// A QoS 0 message was dropped: the mailbox is full.
     Full,
-    /// More items than can be owed: a fault of this server. The connection ends; its session keeps everything.
+    /// The mailbox got more items than the in-flight windows allow, which is a server bug. The connection is closed, and its session loses
+    /// nothing.
     Overflowed,
 }
 
-/// The part of the backlog that a message has reserved, for the next mailbox that gets the same message.
+/// Caches a QoS 0 message's memory reservation during fan-out, so that all mailboxes that get the message share one reservation.
 #[derive(Debug, Default)]
 pub(crate) struct MessageReservation(Option<(Arc<Message>, Arc<Charge>)>);
 
-/// The items of one connection, in the order of the log.
+/// The queue of outgoing packets and close requests for one connection, in Raft log order.
 #[derive(Debug)]
 pub struct Mailbox {
-    /// The last entry with an item for this connection.
+    /// The index of the last log entry that produced an item for this connection.
     entry: AtomicU64,
     items: Mutex<MailboxItems>,
     arrived: Signal,
-    /// Used by other connections of the same client.
+    /// Lets a newer connection of the same client wait until this connection's input is drained.
     pub(crate) finish: Arc<FinishHandle>,
     pub(super) proofs: Proofs,
-    /// The most items other than QoS 0.
+    /// Maximum number of queued items, not counting QoS 0 messages.
     capacity: usize,
     /// For operators: the client's id, its address and the time of its CONNACK.
     pub(super) client: OnceLock<(Utf8String, SocketAddr, Instant)>,
-    /// The connection was made before cluster version 4, so the log lacks its address.
+    /// Whether the connection was made before cluster version 4, so that the Raft log lacks the client's address.
     pub(super) lacks_login: AtomicBool,
-    /// For operators: the socket takes no more bytes.
+    /// Whether the socket's send buffer is full. It is shown to operators.
     pub(super) blocked: AtomicBool,
     /// An operator waits for a report of this connection (`reports.rs`).
     pub(super) wants_report: AtomicBool,
 }
 
-/// A connection, for operators.
+/// A snapshot of one client connection, as shown to operators.
 pub struct ConnectionView<'a> {
     /// The client's id.
     pub client_id: &'a str,
     /// The client's network address.
     pub address: SocketAddr,
-    /// The time of its CONNACK.
+    /// When the client was sent its CONNACK.
     pub since: Instant,
-    /// Whether the log lacks its address, as before cluster version 4.
+    /// Whether the Raft log lacks the client's address, because it connected before cluster version 4.
     pub lacks_login: bool,
-    /// Whether its socket takes no more bytes.
+    /// Whether the socket's send buffer is full.
     pub blocked: bool,
-    /// The packets that wait in its mailbox.
+    /// Number of packets waiting in the connection's mailbox.
     pub unsent_packets: usize,
-    /// The QoS 0 messages that did not fit there.
+    /// Number of QoS 0 messages dropped because the connection's mailbox was full.
     pub dropped: u64,
 }
 
@@ -121,25 +125,26 @@ pub struct ConnectionView<'a> {
 struct MailboxItems {
     queue: VecDeque<Waiting>,
     qos0: usize,
-    /// The memory of the QoS 0 items.
+    /// Bytes of memory used by the queued QoS 0 items.
     qos0_bytes: usize,
-    /// The bytes of the other messages that the items hold.
+    /// Bytes of QoS 1 and 2 messages that the queued items keep in memory.
     kept_bytes: usize,
-    /// QoS 0 messages that did not fit.
+    /// Number of QoS 0 messages dropped because the mailbox was full.
     dropped: u64,
     overflowed: bool,
-    /// [`ServerPacket::Routed`] items. Their order does not matter, so they are only counted.
+    /// Number of pending [`ServerPacket::Routed`] confirmations. Their order does not matter, so they are counted instead of queued.
     routed: usize,
-    /// The items in `queue` that end the connection.
+    /// Number of items in `queue` that end the connection.
     ends: usize,
 }
 
 #[derive(Debug)]
 struct Waiting {
     item: MailboxItem,
-    /// The size of its message. Reading that from the message would keep the lock through a cache miss.
+    /// The size of the item's message in bytes, copied here to avoid a cache miss while the lock is held.
     size: usize,
-    /// Reserved beyond the connection's own share: for this item, and for its message, which other mailboxes may share.
+    /// Memory reserved from the node's QoS 0 budget once the connection exceeds its own allowance: for this item, and for its message,
+    /// which other mailboxes may share.
     parts: Option<(Charge, Option<Arc<Charge>>)>,
 }
 
@@ -161,7 +166,7 @@ impl Mailbox {
         }
     }
 
-    /// The mailbox's connection, if that is an accepted client.
+    /// Returns a snapshot of the connection for operators. `None` until the client has been accepted.
     pub fn view(&self) -> Option<ConnectionView<'_>> {
         let ((client_id, address, since), items) = (self.client.get()?, self.items.lock());
         Some(ConnectionView {
@@ -175,18 +180,19 @@ impl Mailbox {
         })
     }
 
-    /// Notes the entry whose item follows.
+    /// Records the index of the log entry whose item is about to be pushed.
     pub(crate) fn follows(&self, entry: LogIndex) {
-        // The lock of the items publishes this value to readers of the item.
+        // `Relaxed` is enough: the lock on `items` makes this store visible to whoever takes the item.
         self.entry.store(entry.0, Ordering::Relaxed);
     }
 
-    /// The last entry with an item for this connection.
+    /// Returns the index of the last log entry that produced an item for this connection.
     pub(crate) fn entry(&self) -> LogIndex {
         LogIndex(self.entry.load(Ordering::Relaxed))
     }
 
-    /// Adds an item; never waits. `reservation` is passed on to the next mailbox that gets the same message.
+    /// Adds an item without ever waiting. Pass the same `reservation` to every mailbox that gets the same message, so that its memory is
+    /// counted once.
     pub(crate) fn push(
         &self,
         item: MailboxItem,
@@ -196,7 +202,8 @@ impl Mailbox {
         self.push_without_waking(item, backlog, reservation, || self.wake())
     }
 
-    /// Like [`push`](Self::push), where more items follow. If it calls `was_empty`, the caller must [`wake`](Self::wake) the task after them.
+    /// Like [`push`](Self::push), but for a batch of items. If this calls `was_empty`, the caller must [`wake`](Self::wake) the task after
+    /// the batch.
     pub(crate) fn push_without_waking(
         &self,
         mut item: MailboxItem,
@@ -291,13 +298,13 @@ impl Mailbox {
         if !items.queue.is_empty() {
             return self.arrived.raise();
         }
-        // The ring begins at its first place again, which is still in the processor's cache.
+        // `clear` resets the empty ring buffer to its first slot, which is still in the CPU cache.
         items.queue.clear();
         let kept = if items.queue.capacity() <= FIRST_CAPACITY { 0 } else { ROOM };
         items.queue.shrink_to(kept);
     }
 
-    /// Takes the number of [`ServerPacket::Routed`] items, and says whether the end of the connection waits here.
+    /// Returns and resets the number of pending [`ServerPacket::Routed`] confirmations. Also returns whether a request to close is queued.
     pub(crate) fn take_urgent(&self) -> (usize, bool) {
         let mut items = self.items.lock();
         (std::mem::take(&mut items.routed), items.ends > 0)
@@ -335,7 +342,7 @@ impl MailboxItem {
         }
     }
 
-    /// Whether the item may be dropped.
+    /// Whether the item is a QoS 0 message, the only kind that may be dropped.
     fn is_qos0(&self) -> bool {
         match self {
             Self::Packet { packet, .. } | Self::Stored { packet, .. } => {
@@ -354,7 +361,7 @@ impl MailboxItem {
 }
 
 impl MessageReservation {
-    /// The reservation for the item's message, made at the first call.
+    /// Returns the memory reservation for the item's message, creating it for the first mailbox and reusing it for the others.
     fn part(&mut self, item: &MailboxItem, backlog: &Arc<Qos0Backlog>) -> Option<Arc<Charge>> {
         let message = item.message()?;
         match &self.0 {
@@ -368,7 +375,7 @@ impl MessageReservation {
     }
 }
 
-/// The memory of an item whose message has this size; 0 if it has none.
+/// Returns the bytes of memory used by an item whose message has `size` bytes. `size` is 0 for an item without a message.
 fn cost(size: usize) -> usize {
     size_of::<Waiting>() + if size > 0 { message_cost(size) } else { 0 }
 }
@@ -418,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_of_small_messages_fits_and_slow_readers_are_bounded() {
+    fn mailbox_holds_a_bounded_burst_of_qos0_and_still_accepts_other_items() {
         let (mailbox, backlog) = (Mailbox::new(&Config::default()), Qos0Backlog::new(1 << 30));
         let mut kept = 0;
         while mailbox.push(qos0(8), &backlog, &mut MessageReservation::default()) == PushOutcome::Kept {
@@ -437,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_for_many_takes_its_part_once() {
+    fn qos0_message_in_many_mailboxes_is_charged_once() {
         let backlog = Qos0Backlog::new(3 << 20);
         let (mailboxes, mut reservation) =
             ([(); 10].map(|()| Mailbox::new(&Config::default())), MessageReservation::default());
@@ -454,7 +461,7 @@ mod tests {
     }
 
     #[test]
-    fn a_window_of_messages_is_not_kept_in_memory() {
+    fn qos1_and_qos2_messages_stay_in_memory_only_if_small_and_within_the_limit() {
         for (size, expected) in [(LARGE, 0), (1023, KEPT / 1024)] {
             let mailbox = Mailbox::new(&Config::default());
             let push_one = |id| {
@@ -475,14 +482,14 @@ mod tests {
     }
 
     #[test]
-    fn qos_0_is_bounded_in_bytes() {
+    fn oversized_qos0_message_fits_an_empty_mailbox_and_the_next_is_dropped() {
         let mailbox = Mailbox::new(&Config::default());
         assert_eq!(push(&mailbox, qos0(80 << 20)), PushOutcome::Kept, "one always fits");
         assert_eq!(push(&mailbox, qos0(1)), PushOutcome::Full);
     }
 
     #[tokio::test]
-    async fn what_is_left_is_announced() {
+    async fn task_is_woken_again_if_items_remain_after_a_take() {
         let mailbox = Mailbox::new(&Config::default());
         for _ in 0..3 {
             push(&mailbox, qos0(TAKEN));
@@ -496,7 +503,7 @@ mod tests {
     }
 
     #[test]
-    fn urgent_items_do_not_wait_behind_packets() {
+    fn routed_confirmations_and_close_requests_can_be_taken_ahead_of_packets() {
         let (mailbox, mut items) = (Mailbox::new(&Config::default()), VecDeque::new());
         let routed = || MailboxItem::Packet { packet: ServerPacket::Routed, message: None };
         push(&mailbox, MailboxItem::Stop(StopReason::NotServing));
@@ -512,7 +519,7 @@ mod tests {
     }
 
     #[test]
-    fn more_than_can_be_owed_ends_the_connection() {
+    fn exceeding_the_mailbox_capacity_ends_the_connection() {
         let mailbox = Mailbox::new(&Config::default());
         let mut kept = 0;
         while push(&mailbox, answer(1)) == PushOutcome::Kept {

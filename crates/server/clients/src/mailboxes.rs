@@ -1,7 +1,7 @@
-//! The mailboxes of all connections of this node, by the connection's serial.
+//! The mailboxes (queues of outgoing packets) of all connections on this node, indexed by connection serial number.
 //!
-//! A CONNACK may come for a connection that is no longer known: it ended after a snapshot skipped its CONNECT. Its session must still be
-//! disconnected, and goes to the receiver of [`OrphanedSession`]s.
+//! A CONNACK can arrive for a connection that no longer exists, because installing a snapshot closed it while its CONNECT was pending. Its
+//! session must still be disconnected, so it is sent to the channel of [`OrphanedSession`]s.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -18,26 +18,26 @@ use crate::reports::ReportRequests;
 use quartet_edge::limits::memory::MemoryMark;
 use quartet_metrics::{MessageDropped, Metrics};
 
-/// The most sessions that wait to be disconnected. They exist only after a snapshot, one for each connection that it ended. Further
-/// sessions are counted, and stay attached until their client connects again or this boot ends.
+/// Maximum number of orphaned sessions waiting to be disconnected. They arise only when installing a snapshot closes connections, at most
+/// one per connection. Further ones are counted, and stay attached until their client reconnects or this run of the node ends.
 const ORPHANED: usize = 4096;
 
 /// A session that was given to a connection which no longer exists.
 #[derive(Clone, Copy, Debug)]
 pub struct OrphanedSession {
-    /// The serial of that connection.
+    /// The serial number of the connection that no longer exists.
     pub serial: u64,
-    /// The session.
+    /// The session that must be disconnected.
     pub session: SessionSlot,
 }
 
-/// Finds the mailbox of a connection.
+/// Maps each connection's serial number to its mailbox.
 #[derive(Debug)]
 pub struct Mailboxes {
     by_serial: RwLock<PagedMap<u64, Arc<Mailbox>>>,
-    /// Set together with the memory mark, before clients connect.
+    /// The memory budget for QoS 0 messages in all mailboxes. `bound` sets it before clients connect.
     backlog: OnceLock<Arc<Qos0Backlog>>,
-    /// Held while the items of an entry are delivered. `performed` is the last entry with all items delivered.
+    /// Locked while one log entry's items are put into mailboxes. `performed` is the index of the last entry for which that is complete.
     performing: Mutex<()>,
     performed: AtomicU64,
     orphaned: mpsc::Sender<OrphanedSession>,
@@ -63,7 +63,7 @@ impl Mailboxes {
         )
     }
 
-    /// Limits the payloads of all mailboxes together.
+    /// Sets the total memory budget for messages in mailboxes, from the node's memory limit.
     pub(crate) fn bound(&self, memory: &MemoryMark) {
         self.backlog.get_or_init(|| Qos0Backlog::within(Arc::clone(&memory.payloads), memory.backlog()));
     }
@@ -72,8 +72,8 @@ impl Mailboxes {
         self.backlog.get_or_init(|| Qos0Backlog::new(qos0_backlog::MOST))
     }
 
-    /// The last entry with an item for this connection. Waits until all items of that entry are delivered: a publisher may have its answer
-    /// before thousands of subscribers have the message, and its next message must not overtake it.
+    /// Returns the index of the last log entry with an item for this mailbox, after blocking until that entry's items are in all mailboxes.
+    /// A publisher may get its acknowledgement before thousands of subscribers have the message, and its next message must not overtake it.
     pub(crate) fn entry(&self, mailbox: &Mailbox) -> LogIndex {
         let entry = mailbox.entry();
         if self.performed.load(Ordering::Acquire) < entry.0 {
@@ -117,19 +117,19 @@ impl Mailboxes {
         self.send(serials.iter().map(|serial| (*serial, MailboxItem::Stop(stop))));
     }
 
-    /// Stops the connections that pass a test. The table is not locked meanwhile.
+    /// Stops the connections for which `test` is true. The table is not locked while `test` runs.
     pub fn stop_where(&self, stop: StopReason, test: impl Fn(&Mailbox) -> bool) {
         for mailbox in self.all().iter().filter(|mailbox| test(mailbox)) {
             self.push(mailbox, MailboxItem::Stop(stop), &mut MessageReservation::default());
         }
     }
 
-    /// The finish handle of a connection, if it is known.
+    /// Returns the handle for draining a connection's input before a takeover, or `None` if the connection no longer exists.
     pub(crate) fn finish(&self, serial: u64) -> Option<Arc<FinishHandle>> {
         self.by_serial.read().get(&serial).map(|mailbox| Arc::clone(&mailbox.finish))
     }
 
-    /// Delivers items to several connections, beside the log.
+    /// Puts items that do not come from the Raft log into the mailboxes with the given serial numbers.
     pub(crate) fn send(&self, items: impl IntoIterator<Item = (u64, MailboxItem)>) {
         let (by_serial, mut reservation) = (self.by_serial.read(), MessageReservation::default());
         for (serial, item) in items {
@@ -139,11 +139,12 @@ impl Mailboxes {
         }
     }
 
-    /// Delivers the items of an entry. Sessions of unknown connections are passed on as orphaned.
+    /// Puts the items of an applied log entry into their mailboxes. A CONNACK for an unknown connection is reported as an
+    /// `OrphanedSession`.
     pub(crate) fn perform(&self, entry: LogIndex, items: impl IntoIterator<Item = (u64, MailboxItem)>) {
         let performing = self.performing.lock();
         let (by_serial, mut reservation) = (self.by_serial.read(), MessageReservation::default());
-        // Tasks are woken at the end, so that each writes its packets of this entry at once.
+        // Wake the tasks only at the end, so that each can send all its packets from this entry in one write.
         let mut filled = Vec::new();
         for (serial, item) in items {
             match by_serial.get(&serial) {

@@ -1,4 +1,5 @@
-//! The places for connections. Their number follows the cluster's setting `limits_follow_machine`.
+//! The node's connection slots. Their number is fixed or derived from the machine's resources, depending on the cluster setting
+//! `limits_follow_machine`.
 
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -14,17 +15,17 @@ use quartet_edge::limits::{Limits, memory, open_files};
 
 const LOOK: Duration = Duration::from_secs(1);
 
-/// One permit for each connection that all listeners together may have.
+/// Limits the total number of connections across all listeners, with one semaphore permit per connection.
 pub struct Places {
     pub(super) free: Arc<Semaphore>,
     all: AtomicUsize,
     pub(super) fixed: Capacity,
     of_machine: Capacity,
-    /// Open files that neither the node nor its clients can need.
+    /// Permits for the file descriptors that remain after reserving enough for the node and its maximum number of clients.
     spare_files: Arc<Semaphore>,
 }
 
-/// The right to one socket of the HTTP port.
+/// A permit for one connection on the HTTP port.
 pub struct LentSocket {
     _permit: OwnedSemaphorePermit,
 }
@@ -47,24 +48,24 @@ impl Places {
         }
     }
 
-    /// Lends a spare file to the HTTP port, or else a client's place.
+    /// Takes a permit for an HTTP connection: a spare file descriptor, or else an MQTT connection slot. `None` if neither can be spared.
     pub fn lend(&self) -> Option<LentSocket> {
         let take = |from: &Arc<Semaphore>| Arc::clone(from).try_acquire_owned().ok();
         let permit = take(&self.spare_files).or_else(|| self.can_lend().then(|| take(&self.free))?)?;
         Some(LentSocket { _permit: permit })
     }
 
-    /// Whether clients can do without a socket. The last quarter of their places is never lent.
+    /// Whether a permit is available for an HTTP connection. The last quarter of the connection slots is reserved for MQTT clients.
     pub fn can_lend(&self) -> bool {
         self.spare_files.available_permits() > 0 || self.free.available_permits() > self.all() / 4
     }
 
-    /// The limit in force.
+    /// Returns the current maximum number of connections.
     pub fn all(&self) -> usize {
         self.all.load(Ordering::Relaxed)
     }
 
-    /// Places that are in use go when they are free.
+    /// Changes the number of connection slots to `wanted`. Slots in use are removed by later calls, once they are free.
     fn resize(&self, wanted: usize) {
         let all = self.all();
         self.free.add_permits(wanted.saturating_sub(all));
@@ -73,7 +74,7 @@ impl Places {
     }
 }
 
-/// Follows the setting until dropped.
+/// Keeps the connection limits in line with the cluster setting `limits_follow_machine`, until the future is dropped.
 pub async fn follow(context: Arc<ClientContext>) {
     let (places, mut serving) = (&context.places, context.replica.serving());
     let mut in_force = places.fixed;

@@ -1,13 +1,14 @@
-//! Routes QoS 0 beside the log: matched with this node's copy of the subscriptions, and sent once to each node that has a subscriber.
+//! Routes QoS 0 messages without the Raft log: each is matched against this node's copy of the subscriptions, and sent once to each node
+//! that has a subscriber.
 //!
 //! For a shared subscription the publisher's node chooses one connected consumer in turn, and tells the node of that consumer.
 //!
 //! Delivery is not guaranteed: a full mailbox or a full queue to a peer drops the message and counts it.
 //!
-//! A message takes the log if it has to wait for an offline session (`settings.queue_qos0_messages`), or has to stay behind messages that
-//! wait there. So messages of one publisher stay in order on both running. With that setting, one offline session with the filter `#` sends
-//! all QoS 0 of the cluster through the log. After a connection is dead and before its end is applied here, messages for its session are
-//! lost.
+//! A message goes through the Raft log instead if it must be queued for an offline session (`settings.queue_qos0_messages`), or must follow
+//! messages that are queued there. This keeps a publisher's messages in order across both paths. With that setting, one offline session
+//! with the filter `#` sends all QoS 0 traffic of the cluster through the log. Messages for a session are lost between the death of its
+//! connection and the moment this node applies the disconnect.
 
 use std::sync::{Arc, OnceLock};
 
@@ -30,7 +31,7 @@ pub struct Qos0Router {
     mailboxes: Arc<Mailboxes>,
     memory: Arc<MemoryMark>,
     metrics: Arc<Metrics>,
-    /// Set once the replica runs. No clients are connected before.
+    /// The replica and its routing table, set once the replica has started. No client is connected before then.
     running: OnceLock<RunningReplica>,
 }
 
@@ -48,7 +49,7 @@ impl std::fmt::Debug for RunningReplica {
 
 #[derive(Debug, Default)]
 struct Receivers {
-    /// Connections of this node, with their subscription identifiers.
+    /// The local subscribers: each connection's serial number, with its subscription identifiers.
     here: Vec<(u64, Vec<u32>)>,
     /// Other nodes, with the chosen consumers of shared subscriptions there. There are few, so a list is faster than a map.
     nodes: Vec<(NodeId, Vec<ChosenConsumer>)>,
@@ -81,7 +82,8 @@ impl Qos0Router {
         });
     }
 
-    /// Routes a message of a client on this node, whose connection has this serial number and mailbox. Returns the message if it has to take the log.
+    /// Routes a QoS 0 message from the local connection that has `serial` and `mailbox`. Gives the message back if it must go through the
+    /// Raft log instead.
     pub(crate) fn publish(
         &self,
         session: SessionSlot,
@@ -89,7 +91,8 @@ impl Qos0Router {
         mailbox: &Mailbox,
         message: Message,
     ) -> Option<Message> {
-        // Without a birth of Sparkplug, later data would get the names of an earlier one.
+        // Drop the message under severe memory pressure, unless it may be a Sparkplug birth: later data would then be decoded with outdated
+        // metric names.
         if self.memory.is_far_above() && !sparkplug::may_be_birth(&message.topic) && self.drops() {
             return None;
         }
@@ -97,7 +100,8 @@ impl Qos0Router {
         let own = (*origin.borrow())?;
         let receivers = {
             let routes = routes.read();
-            // A connection that the log has closed may not know it yet. The log fences its message.
+            // The connection may have lost its session without knowing it yet. In that case use the Raft log, which rejects messages from a
+            // former owner.
             let is_owner =
                 routes.owner(session).is_some_and(|owner| owner.serial == serial && owner.origin() == own);
             if !is_owner || routes.needs_log(&message.topic, Some(session)) {
@@ -107,8 +111,8 @@ impl Qos0Router {
             share(&routes, own, &message, &mut receivers);
             receivers
         };
-        // The entry of its CONNECT (which may have published a will) or of a later command. A peer that has not applied it holds the
-        // message back.
+        // `after` is the log entry of the publisher's CONNECT (which may have published a will) or of a later command. Peers hold this
+        // message back until they have applied that entry.
         let publisher = QoS0Publisher { serial, after: self.mailboxes.entry(mailbox) };
         for (node, chosen) in receivers.nodes {
             replica.send_qos0(node, &message, &chosen, publisher);
@@ -132,7 +136,7 @@ impl Qos0Router {
         self.deliver(here, message);
     }
 
-    /// Whether memory is far above its mark. Counts the dropped message.
+    /// Whether to drop a QoS 0 message because memory use is far above its limit. If so, counts the drop.
     fn drops(&self) -> bool {
         let drops = self.memory.is_far_above();
         if drops {
@@ -164,7 +168,7 @@ impl Qos0Router {
     }
 }
 
-/// Matches under a short read lock. Subscribers on other nodes are combined by node.
+/// Finds the subscribers of a message, apart from shared subscriptions: the local connections, and the other nodes that have any.
 fn receivers(routes: &Routes, own: Origin, publisher: Option<SessionSlot>, message: &Message) -> Receivers {
     let mut receivers = Receivers::default();
     routes.route(&message.topic, publisher, |_, merged, connection: ConnectionId| {

@@ -4,21 +4,22 @@
 //!   one mailbox:    ├─ SHARE, always available ─┼─ a part of the free backlog, 36 MiB at most ─┤
 //!   the node:       connections × SHARE         +  an eighth of the memory mark
 //! ```
-//! So one slow client may be far behind, or a thousand slow clients a little each, and clients that keep up always have room. A message
-//! that waits for many clients is stored once and counted once.
+//! With these limits, one slow client may fall far behind, or a thousand may each fall a little behind, and clients that keep up always
+//! have space. A message queued for many clients is stored and counted once.
 
 use std::sync::Arc;
 
 use quartet_edge::limits::payloads::{Charge, PayloadAccount, Purpose};
 
-/// What each connection may have waiting at any time: some fifty small messages. It is not counted here, so clients that keep up do not
-/// share a counter.
+/// Bytes of QoS 0 messages that each connection may always have queued, about fifty small messages. They are not charged to the node's
+/// budget, so clients that keep up do not contend on a shared counter.
 pub(crate) const SHARE: usize = 16 << 10;
 
-/// The most that waits for one connection: a burst of 100,000 small messages. A client that is further behind does not catch up.
+/// Maximum bytes of QoS 0 messages queued for one connection: a burst of 100,000 small messages. A client that is further behind would not
+/// catch up.
 pub(crate) const MOST: usize = 36 << 20;
 
-/// The bytes that wait beyond the shares.
+/// The node's memory budget for queued QoS 0 messages that exceed each connection's own allowance (`SHARE`).
 #[derive(Debug)]
 pub(crate) struct Qos0Backlog {
     pub(crate) account: Arc<PayloadAccount>,
@@ -26,17 +27,18 @@ pub(crate) struct Qos0Backlog {
 }
 
 impl Qos0Backlog {
-    /// A backlog of so many bytes of this account. One message may exceed it.
+    /// Creates a budget of `limit` bytes that is charged to `account`. A single message may exceed the limit.
     pub(crate) fn within(account: Arc<PayloadAccount>, limit: usize) -> Arc<Self> {
         Arc::new(Self { account, limit })
     }
 
-    /// The same with an account of its own.
+    /// Creates a budget of `limit` bytes with its own, unlimited memory account.
     pub(crate) fn new(limit: usize) -> Arc<Self> {
         Self::within(PayloadAccount::new(u64::MAX), limit)
     }
 
-    /// Whether a connection with `waiting` bytes may add `more`. The first message is always admitted while anything is free.
+    /// Whether a connection with `waiting` bytes queued may queue `more` bytes. An empty queue accepts a message of any size while any of
+    /// the budget is free.
     pub(crate) fn admits(&self, waiting: usize, more: usize) -> bool {
         let free = self.limit.saturating_sub(self.account.held(Purpose::Qos0));
         free > 0 && (waiting == 0 || waiting + more <= free.min(MOST))
@@ -52,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn slow_clients_share_it_and_leave_room() {
+    fn slow_clients_share_the_qos0_budget_and_leave_some_for_others() {
         let backlog = Qos0Backlog::new(1 << 20);
         let mut parts: Vec<Vec<Charge>> = (0..9).map(|_| Vec::new()).collect();
         for _ in 0..2000 {
@@ -70,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn one_message_may_be_larger_than_all_of_it() {
+    fn single_message_may_exceed_the_whole_qos0_budget() {
         let backlog = Qos0Backlog::new(1000);
         assert!(backlog.admits(0, 5000) && !backlog.admits(1, 5000));
         let part = backlog.part(5000);

@@ -1,4 +1,4 @@
-//! Reports refused clients for `$events/refused`.
+//! Publishes events about rejected clients on the topic `$events/refused`.
 
 use std::time::{Duration, Instant};
 
@@ -9,10 +9,11 @@ use quartet_packet::Utf8String;
 use crate::context::ClientContext;
 use crate::disconnects::{LoggedClient, shown};
 
-/// Most reports of a node in a second. Anybody who reaches the port can be refused, and must not be able to fill the log.
+/// Maximum rejection events per second from one node. Anybody who reaches the port can cause them, and must not be able to flood the Raft
+/// log.
 const EACH_SECOND: u32 = 100;
 
-/// The current second, and the number of its reports.
+/// The rate limiter for rejection events: the start of the current one-second window, and the number of events in it.
 #[derive(Default)]
 pub(crate) struct RefusalEvents(Mutex<Option<(Instant, u32)>>);
 
@@ -27,7 +28,7 @@ impl RefusalEvents {
 }
 
 impl ClientContext {
-    /// Reports that a client was refused, if events are on and it has sent a CONNECT.
+    /// Proposes a `$events/refused` event, if events are enabled and the client has sent a CONNECT.
     pub(super) fn report_refusal(&self, client: &LoggedClient<'_>, action: &str, reason: &str) {
         if !self.replica.has_events() || client.client_id.is_none() {
             return;

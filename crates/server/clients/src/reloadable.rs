@@ -1,6 +1,6 @@
-//! The part of the node's configuration for clients that a reload replaces, as one value.
+//! The client-related settings that a configuration reload replaces, held as one value.
 //!
-//! A connection keeps the value with which it was accepted: CONNACK has announced parts of it.
+//! A connection keeps the settings that applied when it was accepted, because its CONNACK has announced some of them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use quartet_configuration::for_node::NodeConfig;
 use quartet_edge::listener::Listener;
 
 pub struct ReloadableConfig {
-    /// For listeners with client certificates, with anonymous clients, and all others; each without `$SYS` and with it, and each of
-    /// those with the client's own id and with its user's name.
+    /// A connection configuration for each kind of listener, indexed by: admission (client certificates, anonymous allowed, or neither),
+    /// whether `$SYS` is visible, and whether the user name replaces the client id.
     connection: [[[Arc<Config>; 2]; 2]; 3],
-    /// For operators who connect through the HTTP API.
+    /// The connection configuration for operators who connect through the HTTP API.
     pub(crate) operator_connection: Arc<Config>,
     /// The server reference that MQTT 5.0 clients receive when this node stops.
     pub(crate) server_reference: Option<Utf8String>,
-    /// How long a client may leave due bytes untaken before it is disconnected.
+    /// How long a client may make no progress in receiving pending output before it is disconnected.
     pub(crate) write_timeout: Duration,
     /// How long clients are served as before after a stop was requested.
     pub drain_wait: Duration,
@@ -49,11 +49,11 @@ impl ReloadableConfig {
                 admission: AdmissionPolicy::Identified,
                 system_topics: true,
                 authentication_methods: Vec::new(),
-                // Browsers delay the timers of hidden tabs.
+                // Do not cap the Keep Alive of console connections, because browsers delay the timers of hidden tabs.
                 maximum_keep_alive: 0,
                 ..(*config.connection).clone()
             }),
-            // Checked with the configuration: short, without control characters.
+            // The conversion cannot fail: loading the configuration checked that the text is short and has no control characters.
             server_reference: config
                 .server_reference
                 .as_deref()
@@ -64,7 +64,7 @@ impl ReloadableConfig {
         }
     }
 
-    /// The configuration of a connection, for the limits that all listeners share.
+    /// Returns an arbitrary connection configuration, for reading the limits that are the same on all listeners.
     pub fn any_connection(&self) -> &Config {
         &self.connection[0][0][0]
     }

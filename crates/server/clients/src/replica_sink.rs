@@ -1,6 +1,6 @@
 //! Performs the effects of applied entries on the connections of this node.
 //!
-//! The replica calls this [`Sink`] from Raft's thread, in log order. Nothing here waits.
+//! The replica calls this [`Sink`] on Raft's thread, in log order, so its methods never wait.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::mailbox::MailboxItem;
 use crate::mailboxes::Mailboxes;
 use crate::qos0::Qos0Router;
 
-/// Receives effects and requests of the replica.
+/// Passes the replica's output (packets, close requests, and QoS 0 messages from peers) to the connections of this node.
 #[derive(Debug)]
 pub struct ReplicaSink {
     mailboxes: Arc<Mailboxes>,

@@ -1,6 +1,6 @@
-//! Lets an operator ask the task of a connection for a report.
+//! Lets an operator ask a connection's task for a report of its age and open handshakes.
 //!
-//! The requests wait in one list for the whole node, so that each connection pays only for a flag.
+//! Pending requests are kept in one list for the whole node, so that each connection needs only a flag.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -12,15 +12,15 @@ use tokio::sync::oneshot;
 use crate::mailbox::Mailbox;
 use crate::mailboxes::Mailboxes;
 
-/// A task that is closing its socket never answers. This is half of what the asking node waits.
+/// Timeout for a report, needed because a task that is closing its socket never answers. It is half of the requesting node's timeout.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The waiting requests, each with the serial of its connection. There is one for each running call of an operator.
+/// The pending report requests, each with its connection's serial number. There is one per operator request in progress.
 #[derive(Debug, Default)]
 pub(crate) struct ReportRequests(Mutex<Vec<(u64, oneshot::Sender<ConnectionReport>)>>);
 
 impl Mailboxes {
-    /// The report of a connection; `None` if it has ended.
+    /// Asks a connection's task for its report. `None` if the connection has ended, or does not answer in time.
     pub async fn report(&self, serial: u64) -> Option<ConnectionReport> {
         let (mailbox, (sender, receiver)) = (self.get(serial)?, oneshot::channel());
         {

@@ -1,4 +1,4 @@
-//! Closes connections that rest on this node's files and have lost their proof: a revoked certificate, a user gone from a password file.
+//! Closes connections whose credentials this node's files no longer accept: a revoked certificate, or a user removed from a password file.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -14,15 +14,16 @@ use quartet_edge::tls::{Certificates, SerialId, TlsIdentity};
 
 const LOOK: Duration = Duration::from_secs(1);
 
-/// How long connections are judged after a change. A handshake or a check that began before it ends within this time.
+/// How long connections keep being rechecked after a file changes. Any TLS handshake or login that began before the change finishes within
+/// this time.
 const AFTER_A_CHANGE: Duration = Duration::from_secs(60);
 
-/// What a connection has shown.
+/// The credentials with which a connection authenticated, kept to detect their revocation.
 #[derive(Default)]
 pub(super) struct Proofs {
     /// The TLS identity of the client's listener, and the certificates of the client's chain.
     certificates: OnceLock<(Arc<TlsIdentity>, Box<[SerialId]>)>,
-    /// The user that a source of this node has accepted, and when that check began.
+    /// The user name that one of this node's own sources, such as a password file, accepted, and when that check began.
     user: OnceLock<Box<(Utf8String, Instant)>>,
 }
 
@@ -49,7 +50,7 @@ impl fmt::Debug for Proofs {
     }
 }
 
-/// Judges this node's connections after each change of its files, until dropped.
+/// Closes connections with revoked credentials whenever a password file or revocation list changes. Runs until the future is dropped.
 pub async fn watch(context: Arc<ClientContext>, certificates: Arc<Certificates>) {
     let (mut gone, mut lists, mut lists_changed) = (HashMap::new(), certificates.revocation_lists(), None);
     loop {

@@ -1,6 +1,7 @@
-//! Wakes the one task of a connection.
+//! A lightweight wake-up signal for a connection's task.
 //!
-//! That task begins to wait again after every packet. tokio's `Notify` would lock a list to enter it, and again to leave it.
+//! The task starts a new wait after every packet. With tokio's `Notify`, each wait would lock the list of waiters twice, to join it and to
+//! leave it.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
@@ -20,7 +21,7 @@ impl Signal {
         self.task.wake();
     }
 
-    /// Waits until the signal is raised, and lowers it. A wait that is given up loses nothing.
+    /// Waits until the signal is raised, and resets it. Cancel-safe.
     pub(super) fn wait(&self) -> impl Future<Output = ()> + Send {
         let take = || self.is_raised.load(Ordering::Acquire) && self.is_raised.swap(false, Ordering::AcqRel);
         std::future::poll_fn(move |context| {
@@ -42,7 +43,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_is_kept_until_it_is_taken_once() {
+    fn signal_raised_twice_completes_exactly_one_later_wait() {
         let signal = Signal::default();
         assert!(signal.wait().now_or_never().is_none());
         signal.raise();

@@ -1,4 +1,4 @@
-//! The rate of each tenant on this node, for its connections and its requests over HTTP.
+//! Tracks each tenant's publish rate on this node, across its MQTT connections and HTTP requests.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,37 +9,38 @@ use quartet_broker::{Broker, Quota, Tenant, TenantId};
 use quartet_connection::{MonotonicTime, Tenancy, TenantRate};
 use quartet_replica::Replica;
 
-/// Milliseconds after which a changed quota reaches connected clients.
+/// Interval, in milliseconds, at which changed tenant quotas are applied to connected clients.
 const REFRESH: u64 = 1000;
 
-/// One entry for each tenant that has had a client here, until the tenant is removed.
+/// The publish rate limiter of each tenant that has had a client on this node. An entry stays until its tenant is removed.
 #[derive(Debug, Default)]
 pub struct TenantRates {
     rates: Mutex<HashMap<TenantId, Arc<TenantRate>>>,
     next_refresh: AtomicU64,
-    /// The digest of the registry at the last refresh.
+    /// The digest of the registry of users and tenants at the last refresh, to detect changes.
     registry: AtomicU64,
 }
 
 impl TenantRates {
-    /// What a client of this tenant needs.
+    /// Returns the tenant state for a new client of `tenant`, including the rate limiter that all the tenant's local clients share.
     pub fn tenancy(&self, broker: &Broker, tenant: &Arc<Tenant>) -> Tenancy {
         let rate = Arc::clone(self.rates.lock().entry(tenant.id).or_default());
         rate.set_quota(tenant.quota(Quota::PublishesPerSecond));
         Tenancy { tenant: Arc::clone(tenant), id_mask: broker.id_mask(tenant.id), rate }
     }
 
-    /// See [`TenantRate::counts`].
+    /// Returns how many messages the tenant has published on this node, and how often a publisher had to wait. See [`TenantRate::counts`].
     pub fn counts(&self, tenant: TenantId) -> (u64, u64) {
         self.rates.lock().get(&tenant).map(|rate| rate.counts()).unwrap_or_default()
     }
 
-    /// See [`TenantRate::slowed_ago`].
+    /// Returns the milliseconds since a publisher of the tenant last had to wait for its quota. See [`TenantRate::slowed_ago`].
     pub fn slowed_ago(&self, tenant: TenantId, now: MonotonicTime) -> Option<u64> {
         self.rates.lock().get(&tenant)?.slowed_ago(now)
     }
 
-    /// Follows the registry, if that is due. Clients of tenants call it, so an idle node does nothing.
+    /// Applies changed quotas and forgets removed tenants, at most once per `REFRESH`. Tenants' connections call this, so an idle node does
+    /// no work.
     pub fn refresh(&self, replica: &Replica, now: MonotonicTime) {
         let postpone = |due| (due <= now.0).then_some(now.0 + REFRESH);
         if self.next_refresh.fetch_update(Ordering::Relaxed, Ordering::Relaxed, postpone).is_err() {

@@ -1,36 +1,37 @@
 //! The topics that the clients of this node publish to, with their rates and last values.
 //!
-//! A message counts for each branch above its topic. When the tree is full, a new topic counts only for the branches that are there, and
-//! the quietest branches make room from time to time. So busy branches are found, whatever the number of topics.
+//! A message is counted for its topic and for each prefix of it (a "branch"). When the tree is full, a new topic is counted only for
+//! existing branches, and the quietest branches are periodically evicted. So busy branches are found however many topics there are.
 
 use std::collections::{HashMap, HashSet};
 
 use quartet_admin::traffic::{BRANCHES, Branch, LastValue, Topics};
 use quartet_connection::MonotonicTime;
 
-/// Most branches. Each has 550 bytes at most, and a third of that with usual topics.
+/// Maximum number of branches (topics and topic prefixes) in the tree. Each takes at most 550 bytes, and typically a third of that.
 const MOST_BRANCHES: usize = 12_000;
 
-/// Deeper or longer topics count for their branch of this depth and length.
+/// Maximum levels and bytes of a tracked topic. A deeper or longer topic is counted only for its prefixes within these limits.
 const DEEPEST: usize = 12;
 const LONGEST_PATH: usize = 256;
 
-/// Bytes of a last value.
+/// Number of bytes stored from the start of each topic's last payload.
 const VALUE: usize = 120;
 
-/// Milliseconds after which a message counts about a third for a rate.
+/// Time constant of the rates' exponential decay, in milliseconds: a message this old has about a third of its weight left.
 const MEMORY: f32 = 30_000.0;
 
-/// Milliseconds between two times at which a full tree makes room. That takes a millisecond.
+/// Minimum milliseconds between two evictions of quiet branches from a full tree. Each eviction takes about a millisecond.
 const PRUNING: u64 = 10_000;
 
-/// Messages of one connection that are all counted in a second.
+/// Number of messages per second and connection that are counted exactly, before sampling begins.
 const EXACT: u32 = 32;
 
-/// Beyond that, one of so many counts for all. A prime seldom shares a period with a client's topics.
+/// Beyond `EXACT`, one message in this many is counted, with this weight. It is prime, so that it rarely aligns with a client that cycles
+/// through topics.
 const SAMPLE: u32 = 61;
 
-/// Chooses the messages of one connection that are counted, so that a busy one does not pay for each.
+/// Samples one connection's messages for the topic statistics, so that a busy connection does not update the tree for each message.
 #[derive(Debug, Default)]
 pub(crate) struct TopicSampler {
     now: u64,
@@ -51,7 +52,7 @@ impl TopicSampler {
         MonotonicTime(self.now)
     }
 
-    /// The time, and the number of messages that the next one stands for.
+    /// Decides whether to count the next message. If so, returns the current time and the number of messages that the sample represents.
     pub(crate) fn next(&mut self) -> Option<(MonotonicTime, u32)> {
         if self.in_this_second < EXACT {
             self.in_this_second += 1;
@@ -62,7 +63,7 @@ impl TopicSampler {
     }
 }
 
-/// Sums in which older messages count less and less.
+/// Exponentially decaying sums of messages and bytes, as of the time `at`.
 #[derive(Clone, Copy, Debug, Default)]
 struct Traffic {
     at: u64,
@@ -85,7 +86,7 @@ impl Traffic {
 #[derive(Debug, Default)]
 struct TreeBranch {
     traffic: Traffic,
-    /// The time, the size and the first bytes.
+    /// The last message on exactly this topic: its time, its payload size, and the start of its payload.
     last: Option<(u64, usize, Box<[u8]>)>,
 }
 
@@ -106,15 +107,15 @@ impl TreeBranch {
     }
 }
 
-/// The time that the sums of [`Traffic`] cover. A young tree has not seen a whole period.
+/// Returns the seconds that the sums in [`Traffic`] cover, for converting them to rates. The period is shorter just after the node starts.
 fn period_seconds(now: u64) -> f32 {
     MEMORY * (1.0 - (-(now.max(1000) as f32) / MEMORY).exp()) / 1000.0
 }
 
-/// The tree of one node. Its clock begins with the node.
+/// This node's traffic statistics by topic. Times are milliseconds since the node started.
 #[derive(Debug, Default)]
 pub struct TopicTree {
-    /// The branches, by path.
+    /// The statistics of each topic and topic prefix.
     branches: HashMap<Box<str>, TreeBranch>,
     all: Traffic,
     pruned_at: u64,
@@ -151,7 +152,7 @@ impl TopicTree {
         }
     }
 
-    /// Removes the quietest quarter. A branch has at least the traffic of those below it, so they go first.
+    /// Evicts the quietest quarter of the branches. A branch has at least the traffic of its children, so children go before their parent.
     fn prune(&mut self, now: u64) {
         let rank = |path: &str, branch: &TreeBranch| {
             (branch.traffic.at(now).messages.to_bits(), usize::MAX - path.len())
@@ -180,7 +181,7 @@ impl TopicTree {
         (below.map(|(path, branch)| branch.view(path, now)).collect(), self.is_partial())
     }
 
-    /// The level under `prefix`, and all branches with a hundredth of the messages.
+    /// Returns the direct children of `prefix`, busiest first, and every branch of the tree with more than 1% of all messages.
     pub fn level(&self, prefix: &str, MonotonicTime(now): MonotonicTime) -> Topics {
         let seconds = period_seconds(now);
         let parents = HashSet::<&str>::from_iter(
@@ -205,7 +206,8 @@ impl TopicTree {
     }
 }
 
-/// The start of a payload of `size` bytes may end within a character.
+/// Decodes the stored `start` of a payload of `size` bytes as text, dropping a character that truncation cut in two. `None` if it is not
+/// UTF-8.
 fn text_of(start: &[u8], size: usize) -> Option<String> {
     let end = match str::from_utf8(start) {
         Ok(_) => start.len(),
@@ -220,7 +222,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_busy_topic_is_found_among_endless_others_and_its_rate_is_right() {
+    fn busy_topic_is_found_with_its_rate_even_when_the_tree_is_full() {
         let (mut tree, mut sampler) = (TopicTree::default(), TopicSampler::default());
         for now in 0..150_000 {
             tree.add(&format!("fleet/{now}/state"), b"on", (MonotonicTime(now), 1));
@@ -245,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_levels_and_endless_topics_have_their_places() {
+    fn empty_levels_are_tracked_and_deep_or_long_topics_are_truncated() {
         let mut tree = TopicTree::default();
         for topic in ["/a", &"x/".repeat(1000), &format!("y/{}", "z".repeat(1000))] {
             tree.add(topic, &[0xff], (MonotonicTime(0), 1));

@@ -4,7 +4,7 @@
 //!   connection task ── any trace active? ──► Traces ──► a bounded queue ──► gRPC stream ──► `quartet trace`
 //!                      (one relaxed load)
 //! ```
-//! Without a trace this costs one load for each packet. Payloads are never shown.
+//! While no trace is active, tracing costs one atomic load per packet. Payloads are never shown.
 
 pub mod packet_text;
 
@@ -16,10 +16,10 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use parking_lot::Mutex;
 use tokio::sync::mpsc::{self, error::TrySendError};
 
-/// Lines that wait for one operator. Further lines are left out and counted.
+/// Maximum number of lines buffered for one trace. Further lines are dropped and counted.
 const WAITING: usize = 1024;
 
-/// Traces at once on one node: each formats the packets of its client.
+/// Maximum number of concurrent traces on one node, because each formats every packet of its client.
 const MOST: usize = 16;
 
 /// One line of a trace.
@@ -27,13 +27,13 @@ const MOST: usize = 16;
 pub struct TraceEvent {
     /// The time of the event, in milliseconds since 1970 by this node's clock.
     pub at: u64,
-    /// What has happened.
+    /// The description of the packet or event.
     pub text: String,
-    /// Lines left out before this one.
+    /// Number of lines dropped just before this one because the trace's buffer was full.
     pub left_out: u64,
 }
 
-/// The traces on this node.
+/// The active packet traces on this node.
 #[derive(Debug, Default)]
 pub struct Traces {
     active: AtomicUsize,
@@ -47,7 +47,7 @@ struct Traced {
     left_out: u64,
 }
 
-/// A trace, which ends when dropped.
+/// The receiving end of one client's packet trace. Dropping it stops the trace.
 #[derive(Debug)]
 pub struct Trace {
     traces: Arc<Traces>,
@@ -56,7 +56,7 @@ pub struct Trace {
 }
 
 impl Traces {
-    /// Begins to trace a client, connected or not; `None` if there are `MOST` traces.
+    /// Starts tracing a client, which need not be connected. Returns `None` if the limit of `MOST` concurrent traces is reached.
     pub fn begin(self: &Arc<Self>, client_id: String) -> Option<Trace> {
         let (sender, lines) = mpsc::channel(WAITING);
         let mut by_number = self.by_number.lock();
@@ -118,7 +118,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_the_traced_client_is_shown() {
+    async fn trace_gets_only_its_clients_lines_and_counts_dropped_ones() {
         let traces = Arc::new(Traces::default());
         traces.tell(Some("alice"), || panic!("nobody is traced"));
         let mut trace = traces.begin("alice".to_owned()).expect("the first");

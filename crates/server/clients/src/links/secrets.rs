@@ -1,4 +1,5 @@
-//! The secrets of links. A link names one, and cannot name a path or any variable: it could send the node's own keys to its target.
+//! Looks up the secrets of links by name. A link cannot name an arbitrary path or environment variable, because it could then send the
+//! node's own keys to its target.
 
 use std::path::PathBuf;
 
@@ -11,7 +12,7 @@ use quartet_text_file as text_file;
 const LARGEST: u64 = 1 << 20;
 
 pub(super) struct NodeSecrets {
-    /// `links.secrets`.
+    /// The directory with one file per secret (configuration key `links.secrets`).
     pub(super) directory: Option<PathBuf>,
 }
 

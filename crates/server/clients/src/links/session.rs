@@ -1,4 +1,5 @@
-//! A link's session for its runner: commands go into this node's numbered stream, and effects come from a mailbox.
+//! Connects a link's runner (the task that talks to the other system) to the link's session: it proposes Raft commands, and receives their
+//! results in a mailbox.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -26,27 +27,29 @@ use crate::internal_connection::{InternalConnection, check_message};
 use crate::loans::LoanKey;
 use crate::mailbox::MailboxItem;
 
-/// Fewer acknowledgements wait for this node's next command, which saves an entry. More are needed to open the window.
+/// A batch of at least this many acknowledgements is proposed immediately, to free the link's window. A smaller one waits for this node's
+/// next command, which saves a log entry.
 const URGENT_ACKS: usize = 64;
 
-/// Most messages of one read from disk: the largest batch, since each costs the target a commit. The replica also bounds their bytes.
+/// Maximum messages per disk read. It matches a link's largest batch, because each batch costs the target a commit. The replica also limits
+/// the bytes per read.
 const READ: usize = 4096;
 
 type Reading = tokio::task::JoinHandle<Vec<Option<Arc<Message>>>>;
 
-/// A link that this node has taken. Dropping it frees the link.
+/// A link that this node currently owns. Dropping the value releases the link for other nodes.
 pub struct TakenLink {
     context: Arc<ClientContext>,
     link: LinkView,
     connection: InternalConnection,
-    /// The messages of the first stored items, while they are read from disk.
+    /// The running disk read of the next stored messages, if any.
     reading: Option<Reading>,
-    /// Whether its records get their tenants. Other links need not wait for the state.
+    /// Whether to look up each message's tenant. Links that do not need it avoid locking the replicated state.
     pub(super) finds_tenants: bool,
 }
 
 impl TakenLink {
-    /// Holds a link with a window of 0, if it is still as seen.
+    /// Claims the link for this node, with a window of 0 so that no messages flow yet. Fails if the link has changed since `link` was read.
     pub async fn hold(context: Arc<ClientContext>, link: LinkView) -> Result<Self, LinkLost> {
         let read_at = link.taken_at.max(link.link.changed_at);
         let mut taken = Self {
@@ -98,7 +101,7 @@ impl TakenLink {
         });
     }
 
-    /// The first steps, as far as one entry would take them.
+    /// Returns the leading `steps` that fit one log entry's limit on message copies (`MAX_COPIES_PER_ENTRY`).
     fn next_turn(&self, steps: &[RelayStep]) -> Vec<RelayStep> {
         let (routes, mut copies) = (self.context.replica.routes(), 0);
         let fits = |step: &&RelayStep| {
@@ -120,7 +123,7 @@ impl TakenLink {
         let relay = Relay { connection: self.connection.id, session: self.link.slot, steps };
         replica.propose(&mut permit, &ConnectionCommand::Relay(relay));
         drop(permit);
-        // The command is never lost: it is answered, or this connection is closed.
+        // No timeout is needed: either the command is answered, or this connection is closed.
         let answer = |packet: &ServerPacket| {
             if let ServerPacket::Relayed(relayed) = packet { Some(*relayed) } else { None }
         };
@@ -137,7 +140,8 @@ impl TakenLink {
     }
 }
 
-/// All links that hold a large message share one copy. A link bounds what it takes, so it does not wait for the account.
+/// Returns a large message as one copy shared by all its readers. A link limits how much it reads, so the memory is charged to the node's
+/// budget without waiting.
 fn shared(context: &ClientContext, handle: MessageHandle, message: Arc<Message>) -> Arc<Message> {
     let size = message.size() as usize;
     let at_hand = || Some((Arc::clone(&message), context.memory.payloads.charge(Purpose::Link, size)));
@@ -147,7 +151,7 @@ fn shared(context: &ClientContext, handle: MessageHandle, message: Arc<Message>)
         .unwrap_or(message)
 }
 
-/// Starts to read the messages of the first stored items.
+/// Starts reading the messages of the first `READ` stored items on a blocking thread.
 fn start_reading(context: &ClientContext, items: &VecDeque<MailboxItem>) -> Reading {
     let handles = items
         .iter()
@@ -173,7 +177,7 @@ impl LinkSession for TakenLink {
     fn receive(&mut self) -> BoxFuture<'_, Result<Vec<SessionEvent>, LinkLost>> {
         let is_stored = |item: &MailboxItem| matches!(item, MailboxItem::Stored { .. });
         Box::pin(async move {
-            // Until these are taken, the mailbox bounds the bytes of the later ones.
+            // Refill only when `items` is empty, so that later messages stay under the mailbox's memory limit.
             if self.connection.items.is_empty() {
                 self.connection.fill().await;
             }
@@ -184,7 +188,7 @@ impl LinkSession for TakenLink {
             let ready = std::iter::from_fn(|| self.connection.items.pop_front_if(|item| !is_stored(item)));
             let mut events: Vec<_> = ready
                 .map(|item| match item {
-                    // A message is gone only if a later runner has acknowledged it.
+                    // A message can be missing only if a newer owner of the link has acknowledged it, so this node has lost the link.
                     MailboxItem::Packet { packet: ServerPacket::Linked(delivery), message } => {
                         let mut message = message.ok_or(LinkLost)?;
                         if let (None, Some(era)) = (message.id, replica.era()) {
@@ -208,7 +212,7 @@ impl LinkSession for TakenLink {
             if self.finds_tenants {
                 self.find_tenants(&mut events);
             }
-            // The next ones are read while the target takes these.
+            // Prefetch the next messages from disk while the target processes this batch.
             if self.reading.is_none() && !self.connection.items.is_empty() {
                 self.reading = Some(start_reading(&self.context, &self.connection.items));
             }
@@ -278,7 +282,7 @@ impl LinkSession for TakenLink {
     }
 
     fn acknowledge(&mut self, acks: Vec<Ack>) {
-        // They have a few bytes, and the link's window bounds them: so they need not wait for room.
+        // Acknowledgements are small, and bounded by the link's window, so they use a permit that never waits.
         let replica = &self.context.replica;
         match acks.len() {
             0 => {}

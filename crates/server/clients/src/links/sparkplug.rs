@@ -1,4 +1,4 @@
-//! What a link that decodes Sparkplug needs of the cluster.
+//! Computes the subscriptions, and finds the birth certificates, for links that decode Sparkplug B.
 
 use quartet_broker::{Broker, Capability, ChangeLink, ClusterCommand, LinkChange, LinkView, MessageHandle};
 use quartet_link::LinkPlan;
@@ -6,7 +6,8 @@ use quartet_link::sparkplug::topics;
 use quartet_packet::sparkplug::{SparkplugTopic, certificate_of};
 use quartet_packet::{RetainHandling, SubscriptionOptions, TopicFilter};
 
-/// The certificate for the topic of a birth, unless its edge node was born again since.
+/// Returns the retained certificate for the Sparkplug birth topic `birth`. `None` if there is none, or if its edge node has sent a newer
+/// NBIRTH.
 #[must_use]
 pub fn certificate(broker: &Broker, birth: &str) -> Option<MessageHandle> {
     let find = |birth: &str| Some(broker.retained(&certificate_of(birth).as_str().try_into().ok()?)?.handle);
@@ -16,13 +17,13 @@ pub fn certificate(broker: &Broker, birth: &str) -> Option<MessageHandle> {
     find(birth).filter(|own| find(&node) <= Some(*own))
 }
 
-/// The filters of a link's session in this cluster, without those for certificates.
+/// Returns the topic filters that a link subscribes to, excluding those for Sparkplug birth certificates.
 #[must_use]
 pub fn subscriptions(broker: &Broker, plan: &LinkPlan) -> Vec<TopicFilter> {
     plan.subscriptions(broker.cluster_version(), &|level| is_tenant(broker, level))
 }
 
-/// All filters of a link that reads no stream.
+/// Returns a link's topic filters, including those for birth certificates if it decodes Sparkplug. Not for links that read from a stream.
 #[must_use]
 pub fn subscriptions_with_certificates(broker: &Broker, plan: &LinkPlan) -> Vec<TopicFilter> {
     let filters = subscriptions(broker, plan);
@@ -33,13 +34,14 @@ pub fn subscriptions_with_certificates(broker: &Broker, plan: &LinkPlan) -> Vec<
     }
 }
 
-/// A wildcard also stands for the tenants that are added later.
+/// Whether a filter level can name a tenant. `+` always can, because it also matches tenants that are added later.
 fn is_tenant(broker: &Broker, level: &str) -> bool {
     Capability::Tenants.is_in(broker.cluster_version())
         && (level == "+" || broker.registry().tenants().named(level).is_some())
 }
 
-/// The command that gives a link of 0.5.0 all messages of its edge nodes, if it lacks some.
+/// Returns the command that extends a Sparkplug link created by 0.5.0 to all messages of its edge nodes. `None` if it lacks no
+/// subscription.
 pub(super) fn widening(broker: &Broker, link: &LinkView, plan: &LinkPlan) -> Option<ClusterCommand> {
     if !plan.shape.decodes || plan.definition.from_stream.is_some() {
         return None;
@@ -50,7 +52,7 @@ pub(super) fn widening(broker: &Broker, link: &LinkView, plan: &LinkPlan) -> Opt
     let change = LinkChange::Define {
         definition: link.link.definition.clone(),
         filters: subscriptions_with_certificates(broker, plan),
-        // The link has had the retained messages.
+        // Do not send the retained messages again: the link received them when it first subscribed.
         options: SubscriptionOptions { retain_handling: RetainHandling::DoNotSend, ..plan.options() },
     };
     Some(ClusterCommand::ChangeLink(ChangeLink {

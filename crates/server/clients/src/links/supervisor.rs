@@ -1,4 +1,4 @@
-//! Starts and stops this node's runners. It sleeps while the cluster has no links.
+//! Starts and stops the tasks that run links (bridges to other systems) on this node. It sleeps while the cluster has no links.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,8 @@ use crate::context::ClientContext;
 use quartet_configuration::for_node::NodeConfig;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// A node that has given a link up lets others go first for this long: more than one runner tries, so that a third node gets its turn.
+/// After giving up on a link, a node lets other nodes go first for this long. That is longer than one node keeps trying, so a third node
+/// also gets a turn.
 const FAILED_FOR: Duration = Duration::from_secs(100);
 
 /// Starts and stops the links that this node should run.
@@ -27,16 +28,16 @@ pub struct Supervisor {
     context: Arc<ClientContext>,
     running: Arc<RunningLinks>,
     silence: Duration,
-    /// Runners have their own threads, so that a large batch does not delay clients. They start with the first runner.
+    /// A separate runtime for the links' tasks, so that a large batch does not delay clients. It is created when the first link starts.
     runtime: Option<Runtime>,
 }
 
-/// This node's part in one link.
+/// The supervisor's local state for one link.
 #[derive(Default)]
 struct Supervised {
-    /// The runner, and when the link had last been taken before it started.
+    /// The task that runs the link, and the link's `taken_at` log index from before that task started.
     task: Option<(AbortOnDropHandle<Result<(), LinkLost>>, LogIndex)>,
-    /// Since when this node waits for its turn.
+    /// When this node began waiting for its turn to claim the link.
     waits_since: Option<Instant>,
     gave_up_at: Option<Instant>,
 }
@@ -47,15 +48,16 @@ impl Supervisor {
         Self { context, running, silence: config.replica.timing.election_max, runtime: None }
     }
 
-    /// Follows the cluster's links until the future is dropped.
+    /// Starts and stops local link tasks as the cluster's links change, until the future is dropped.
     pub fn run(self) -> futures::future::BoxFuture<'static, ()> {
-        // The box makes this crate compile the links' tasks. The caller's crate is not optimised in the quick build.
+        // Boxing makes the links' tasks compile as part of this crate, instead of the caller's, which the quick build does not optimise.
         Box::pin(self.supervise())
     }
 
     async fn supervise(mut self) {
         let mut has_links = self.context.replica.has_links();
-        // A link that is changed gets another key, which drops its runner. So does an upgrade, for a link that decodes.
+        // Changing a link changes its key in this map, which restarts its task. A cluster upgrade does the same for links that decode
+        // Sparkplug.
         let mut supervised: BTreeMap<(Utf8String, LogIndex, Option<u16>), Supervised> = BTreeMap::new();
         while !supervised.is_empty() || has_links.wait_for(|has| *has).await.is_ok() {
             let (status, mut before) = (self.context.replica.status(), std::mem::take(&mut supervised));
@@ -77,7 +79,7 @@ impl Supervisor {
 
     fn check(&mut self, link: LinkView, part: &mut Supervised, status: &Status) {
         if let Some((task, taken_before)) = &mut part.task {
-            // A runner that waits for its target does not notice that by itself.
+            // Check whether the link was taken from this node. A task that is waiting for its target would not notice.
             let is_lost =
                 link.taken_at != *taken_before && link.runner.map(|runner| runner.origin()) != status.origin;
             match task.now_or_never() {
