@@ -1,4 +1,4 @@
-//! `[access]`: an ACL in a file.
+//! The `[access]` section of the configuration, which names an ACL file.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ pub(crate) struct Config {
 }
 
 impl Config {
-    /// Reads the section.
+    /// Reads the `[access]` section.
     #[rustfmt::skip]
     pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let file = reader.section("access").key("file", Restart,

@@ -1,4 +1,4 @@
-//! An ACL in a file. It is in force before this node serves clients, and is loaded for the whole cluster whenever it changes.
+//! Watches the ACL file, and loads it for the whole cluster whenever it changes. This node serves no clients until an ACL is in force.
 //!
 //! ```text
 //!   start with a good file ─► the replica is ready ─► handled ─► clients are served ─► checked each second ─► changed: handled
@@ -6,11 +6,12 @@
 //!                                                        ▼
 //!                     a new version: loaded for the cluster; otherwise the list in force stays
 //! ```
-//! The cluster owns the list. A file gives it its first one, and after that only an edit counts: a version that differs from the last one
-//! that this node's disk has noted. So a restart, a new disk and a restore change nothing. A file with a fault changes nothing either, and
-//! the log has each fault with line and column.
+//! The ACL is replicated state. A file provides the cluster's first ACL, and after that replaces it only when edited, that is, when it
+//! differs from the last version recorded on this node's disk. So a restart, a new disk or a restore changes nothing. Neither does an
+//! invalid file, whose errors are logged with line and column.
 //!
-//! It is an edit too if a node that has served without a file gets the first file of its cluster, with a list that the cluster never had.
+//! Adding a file to a node that has served without one also counts as an edit, if it is the cluster's first ACL file and holds an ACL that
+//! the cluster never had.
 
 use std::future::pending;
 use std::path::{Path, PathBuf};
@@ -32,24 +33,24 @@ pub(crate) const SETTING: &str = "access.file";
 /// How often the file is checked. A check costs one system call.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Most bytes of the file. A list in UTF-16 has twice its length.
+/// Maximum size of the ACL file in bytes: twice the text limit plus a byte order mark, to allow for UTF-16.
 const MAXIMUM_FILE: u64 = 2 * MAXIMUM_TEXT as u64 + 2;
 
-/// What a disk notes in place of a digest when its node serves without a file.
+/// The value recorded on disk instead of a file digest when the node serves without an ACL file.
 const NO_FILE: u64 = 0;
 
-/// The content of an access file.
+/// The text of an ACL file, and its parsed rules.
 #[derive(Debug)]
 pub struct AccessText {
     text: String,
-    /// The rules.
+    /// The parsed ACL rules.
     pub list: AccessList,
 }
 
-/// Reads a file.
+/// Reads and parses an ACL file.
 ///
 /// # Errors
-/// All faults, each with file, line and column.
+/// Returns all errors, each with file, line and column.
 pub fn read(path: &Path) -> Result<AccessText, Vec<String>> {
     let text = text_file::read(path, MAXIMUM_FILE).map_err(|fault| vec![fault.at(path)])?;
     let shown = path.display();
@@ -62,36 +63,37 @@ pub fn read(path: &Path) -> Result<AccessText, Vec<String>> {
     }
 }
 
-/// What the status says of the file.
+/// The state of the ACL file, as reported in the node's status.
 #[derive(Default)]
 pub struct AccessFileState {
-    /// The text of the last good version, to be compared with the list in force.
+    /// The text of the file's last valid version, for comparison with the ACL in force.
     pub text: ArcSwapOption<String>,
-    /// Has the faults of a later version.
+    /// Detects changes to the file, and holds the errors of a newer version that was rejected.
     pub watch: FileWatch,
 }
 
-/// The file that a node watches.
+/// The watcher of a node's ACL file.
 pub struct AccessFile {
     path: PathBuf,
     replica: Replica,
     state: Arc<AccessFileState>,
-    /// No version was handled yet: loaded, found in force, or found faulty.
+    /// True until the file has been handled once since start-up: loaded, found to need no loading, or found invalid.
     is_start: bool,
-    /// The cluster did not take the list at the last try.
+    /// Whether the last attempt to load the ACL into the cluster failed.
     has_failed: bool,
 }
 
 impl AccessFile {
-    /// Follows the ACL file at `path`.
+    /// Creates a watcher for the ACL file at `path`.
     pub fn new(path: PathBuf, replica: Replica, state: Arc<AccessFileState>) -> Self {
         Self { path, replica, state, is_start: true, has_failed: false }
     }
 
-    /// Watches the file while the node runs. Returns the faults of the file if no list is in force that the node could serve clients with.
+    /// Watches the file for as long as the node runs. Returns, with the errors, only if the file is invalid at start-up and the cluster has
+    /// no ACL to fall back on.
     pub async fn watch(mut self) -> String {
         let mut serving = self.replica.serving();
-        // Before that, the state of this node may be old.
+        // Wait until the node has caught up, because its copy of the ACL may be outdated before then.
         let could_serve = |now: &Serving| matches!(now, Serving::AccessList | Serving::Yes);
         if serving.wait_for(could_serve).await.is_err() {
             return pending().await;
@@ -129,7 +131,7 @@ impl AccessFile {
         read.unwrap_or_else(|error| Err(vec![error.to_string()]))
     }
 
-    /// Handles the version that has these stamps.
+    /// Loads a freshly read version of the file, or logs its errors. `stamps` is the file's metadata from before the read.
     async fn handle(&mut self, read: Result<AccessText, Vec<String>>, stamps: FileStamps) {
         let (faults, has_failed) = match read {
             Ok(written) => match self.load(&written).await {
@@ -139,7 +141,7 @@ impl AccessFile {
             Err(faults) => (faults, false),
         };
         self.is_start &= has_failed;
-        // One failure is usual: another node may have loaded the same edit first. The next check tries again.
+        // Do not report a first failure: another node may just have loaded the same edit. The next check tries again.
         if !std::mem::replace(&mut self.has_failed, has_failed) && has_failed {
             return;
         }
@@ -151,7 +153,7 @@ impl AccessFile {
         }
     }
 
-    /// Puts a list in force if it is new.
+    /// Loads the file's ACL for the cluster if it is a new edit, and records the file's digest on this node's disk.
     async fn load(&self, written: &AccessText) -> Result<(), quartet_replica::Error> {
         let (shown, text) = (self.path.display(), written.list.text());
         let access = self.replica.access().borrow().clone();
@@ -163,7 +165,7 @@ impl AccessFile {
         let in_force = plain(access.list.text());
         if in_force != text {
             let is_old = is_old(digest, seen, self.is_start, &access);
-            // 0.2.0 misread a list with tabs.
+            // Release 0.2.0 misparsed ACLs that contain tabs, so reload such an ACL even though the file is unchanged.
             let was_misread = in_force == written.text;
             if is_old && !was_misread {
                 tracing::warn!(
@@ -186,8 +188,8 @@ impl AccessFile {
     }
 }
 
-/// For a node without a file: notes that on its disk, which tells it from a new disk when it gets one. While the cluster has no list, a
-/// file counts anyway.
+/// Records on disk that this node serves without an ACL file, so that adding one later can be told apart from starting with a new disk.
+/// This is needed only once the cluster has an ACL, because until then a file is loaded anyway.
 pub async fn note_absence(replica: Replica) {
     let has_list = replica.access().wait_for(|access| access.list.is_loaded()).await.is_ok();
     let serves = replica.serving().wait_for(|serving| serving.is_yes()).await.is_ok();
@@ -200,7 +202,8 @@ pub async fn note_absence(replica: Replica) {
     }
 }
 
-/// Whether the version with this digest is no edit. `seen` is the last one that this disk has noted.
+/// Whether the file with this digest is not a new edit, and so must not replace the ACL. `seen` is the last digest recorded on this node's
+/// disk.
 fn is_old(digest: u64, seen: Option<u64>, is_start: bool, access: &AccessState) -> bool {
     let Some(seen) = seen else { return access.list.is_loaded() || access.file.is_some() };
     // While this node was down, the same edit may have come into force through another node, and may have been replaced since.
@@ -211,7 +214,7 @@ fn is_old(digest: u64, seen: Option<u64>, is_start: bool, access: &AccessState) 
     is_further_file || seen == digest || access.file == Some(digest) || is_overtaken
 }
 
-/// The text with the line ends that files get when they are read.
+/// Converts CRLF to LF, as reading a file does, so that the texts can be compared.
 fn plain(text: &str) -> String {
     text.replace("\r\n", "\n")
 }
@@ -223,7 +226,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn line_ends_and_tabs_are_made_plain() {
+    fn reading_an_acl_file_normalizes_line_endings_and_the_tab_before_a_topic() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("acl");
         fs::write(&path, "user ann\r\ntopic\tdeny\tsecret\r\n").expect("written");
@@ -232,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn every_fault_has_its_file_line_and_column() {
+    fn acl_file_errors_report_file_line_and_column() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("acl");
         let said = |text: &[u8]| {
@@ -248,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_edit_replaces_a_list() {
+    fn acl_file_replaces_the_cluster_acl_only_if_it_was_edited() {
         use quartet_broker::{AccessHistory, EarlierAccess};
         let earlier = ["second", "first"]
             .map(|text| EarlierAccess::new(text.into(), Default::default(), Default::default()));

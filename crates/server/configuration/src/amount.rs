@@ -1,4 +1,5 @@
-//! A count or size that may be `unlimited`. The number behind that word fits neither TOML nor JavaScript.
+//! A count or size setting that may be `unlimited`. The word stands for the type's maximum, which can be too large for TOML and JavaScript
+//! numbers.
 
 use quartet_units::ByteSize;
 
@@ -7,9 +8,9 @@ use super::layers::Value;
 
 const UNLIMITED: &str = "unlimited";
 
-/// A kind of limit.
+/// A numeric type whose maximum value means "unlimited".
 pub(super) trait Limit: Field + Copy + PartialEq {
-    /// What to write instead, for errors.
+    /// The hint on valid values that ends an error message.
     const EXPECTED: &'static str;
 
     /// The value that stands for no limit.
@@ -32,7 +33,7 @@ impl Limit for ByteSize {
     const MOST: Self = Self(u64::MAX);
 }
 
-/// A limit, or none.
+/// A limit in the configuration: a number, or `unlimited`, which is stored as `T::MOST`.
 pub(super) struct Amount<T>(pub(super) T);
 
 impl<T: Limit> Field for Amount<T> {

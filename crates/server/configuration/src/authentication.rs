@@ -13,7 +13,7 @@ use quartet_authentication::jwt::claims::RequiredClaim;
 use quartet_authentication::jwt::{self, KeyFile, KeySource, TopicClaims, key_server};
 use quartet_authentication::{Config, IdentitySource, Url, UrlError};
 
-/// What has to be written before a source knows any user.
+/// Returns the configuration that `source` needs to work, as a hint for an error message.
 fn needs(source: IdentitySource) -> &'static str {
     match source {
         IdentitySource::Jwt => "key = \"FILE\" and algorithms = [\"…\"] under [authentication.jwt]",
@@ -22,7 +22,7 @@ fn needs(source: IdentitySource) -> &'static str {
     }
 }
 
-/// In the default order: what is cheap and certain comes first.
+/// `NAMES` is also the default order of the sources, with the cheapest and most reliable first.
 impl Choice for IdentitySource {
     const EXPECTED: &'static str = "write \"jwt\", \"password_file\" or \"http\"";
     const NAMES: &'static [(&'static str, Self)] =
@@ -69,7 +69,7 @@ impl Field for Url {
     }
 }
 
-/// One audience, or a list. A variable has one, since an audience may have a comma.
+/// One JWT audience, or a list of them. An environment variable always gives just one, because an audience may contain a comma.
 struct Audiences(Vec<String>);
 
 impl Field for Audiences {
@@ -97,7 +97,7 @@ impl Field for RequiredClaim {
     }
 }
 
-/// Reads the sections.
+/// Reads `[authentication]` and its subsections.
 #[rustfmt::skip]
 pub(super) fn read(reader: &mut ConfigReader) -> Config {
     let mut section = reader.section("authentication");

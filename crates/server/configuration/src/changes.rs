@@ -13,7 +13,7 @@ pub struct Change {
     pub path: String,
     /// The running value, in TOML; `None` if there is none.
     pub from: Option<String>,
-    /// The new value.
+    /// The new value, in TOML; `None` if the key no longer has one.
     pub to: Option<String>,
     /// When the change takes effect.
     pub applies: Applies,
@@ -32,7 +32,7 @@ impl fmt::Display for Change {
     }
 }
 
-/// All differences, by path.
+/// Returns the keys whose values differ between the two configurations, sorted by path.
 pub fn changes(running: &Config, read: &Config) -> Vec<Change> {
     let mut changes = BTreeMap::new();
     for (key, is_new) in

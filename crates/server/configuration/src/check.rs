@@ -1,4 +1,4 @@
-//! Rules about more than one section.
+//! Validation rules that involve more than one section of the configuration.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -22,7 +22,7 @@ pub(super) fn all(reader: &mut ConfigReader, config: &Config) {
     standby(reader, node);
 }
 
-/// A port that any machine could use is only allowed on loopback, or with `insecure`.
+/// Rejects an unauthenticated listener or cluster port, unless it is on loopback or `insecure` is set.
 fn exposure(
     reader: &mut ConfigReader,
     node: &node::Config,
@@ -63,7 +63,7 @@ fn loopback(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(host, address.port())
 }
 
-/// Whoever can change the keys on their way can make tokens.
+/// Rejects a remote `jwks_url` without TLS, unless `insecure` is set: whoever can alter the keys in transit can forge tokens.
 fn key_server(reader: &mut ConfigReader, node: &node::Config, authentication: &authentication::Config) {
     if let Some(KeySource::Server(server)) = authentication.jwt.as_ref().map(|jwt| &jwt.key)
         && server.url.is_exposed()
@@ -75,7 +75,8 @@ fn key_server(reader: &mut ConfigReader, node: &node::Config, authentication: &a
     }
 }
 
-/// Tokens must not cross the network without TLS. Probes and metrics may.
+/// Rejects a configuration that accepts API tokens from other machines without TLS, unless `insecure` is set. Probes and metrics need no
+/// TLS.
 fn tokens(reader: &mut ConfigReader, node: &node::Config, http: &http::Config) {
     let open = http.address.is_some_and(|address| !address.ip().is_loopback());
     if open
@@ -91,7 +92,7 @@ fn tokens(reader: &mut ConfigReader, node: &node::Config, http: &http::Config) {
     }
 }
 
-/// The second socket on a port could not listen.
+/// Rejects two listening addresses that use the same port, because the second could not be bound.
 fn ports(
     reader: &mut ConfigReader,
     listeners: &[listener::Config],
@@ -110,13 +111,13 @@ fn ports(
     }
 }
 
-/// Whether two addresses are one port. IPv4 and IPv6 never are: a node has separate sockets for them.
+/// Whether two listening addresses conflict. An IPv4 and an IPv6 address never do, because the node binds separate sockets for them.
 fn collide(a: SocketAddr, b: SocketAddr) -> bool {
     let same_address = a.ip() == b.ip() || a.ip().is_unspecified() || b.ip().is_unspecified();
     a.port() == b.port() && a.is_ipv4() == b.is_ipv4() && same_address
 }
 
-/// The seeds have to name this node, at the address where it listens.
+/// Checks that `cluster.seeds` lists this node at the address where it listens. A joining node need not be listed.
 fn membership(reader: &mut ConfigReader, node: &node::Config, cluster: &cluster::Config) {
     if cluster.seeds.is_empty() {
         return; // A missing list is reported already.
@@ -137,7 +138,8 @@ fn membership(reader: &mut ConfigReader, node: &node::Config, cluster: &cluster:
         reader.problem("cluster.seeds", text);
         return;
     };
-    // Host names, mapped ports and wildcard addresses may differ from the seed. Two plain addresses may not.
+    // A seed may differ from the listening address because of a host name, port mapping or a wildcard. Report a mismatch only if both are
+    // IP addresses of the same machine.
     if let Ok(seed) = own.address.parse::<SocketAddr>()
         && same_machine(seed.ip(), cluster.address.ip())
         && seed != cluster.address
@@ -163,7 +165,8 @@ fn same_machine(seed: IpAddr, own: IpAddr) -> bool {
     seed == own || (seed.is_loopback() && own.is_loopback())
 }
 
-/// A packet larger than a batch, a message or the window is sent alone, so these sizes need not fit each other.
+/// Checks the publish byte rate and the proposal window. The limits for batches, peer messages and the window need not fit the largest
+/// packet, because a larger packet is sent on its own.
 fn sizes(reader: &mut ConfigReader, cluster: &cluster::Config, limits: &limits::Config) {
     let (rate, packet) = (limits.publish_bytes_per_second, limits.maximum_packet_size);
     if rate.0 > 0 && rate.0.saturating_mul(limits::MAXIMUM_PAUSE) < packet.0 {
@@ -183,5 +186,5 @@ fn sizes(reader: &mut ConfigReader, cluster: &cluster::Config, limits: &limits::
     }
 }
 
-/// The replica's own minimum.
+/// The smallest `cluster.proposal_window` that the replica accepts.
 const MINIMUM_WINDOW: ByteSize = ByteSize::kib(256);

@@ -4,9 +4,9 @@ use super::field::{Field, FieldError, text};
 use super::layers::Value;
 use super::nearest::nearest;
 
-/// A kind of value with a name for each.
+/// A setting type with a fixed set of values, each written as a name.
 pub trait Choice: Copy + PartialEq + 'static {
-    /// What to write instead, for errors.
+    /// The hint on valid values that ends an error message.
     const EXPECTED: &'static str;
 
     /// All values with their names.
@@ -18,7 +18,7 @@ pub trait Choice: Copy + PartialEq + 'static {
     }
 }
 
-/// The value whose name is written.
+/// Looks up the configured name in `names`. For an unknown name, the error suggests a similar one if there is any.
 pub(super) fn named<T: Copy>(names: &[(&str, T)], value: &Value) -> Result<T, FieldError> {
     let text = text(value)?.trim();
     if let Some((_, value)) = names.iter().find(|(name, _)| *name == text) {

@@ -1,4 +1,4 @@
-//! `[cluster]`: the other nodes, and the times and sizes of replication.
+//! The `[cluster]` section of the configuration: the other nodes, and the timeouts and size limits of replication.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use quartet_edge::tls::ClusterFiles;
 pub struct Seed {
     /// The node's name.
     pub name: String,
-    /// Host name or IP address, and port, where its peers reach it.
+    /// The `host:port` at which peers reach the node.
     pub address: String,
 }
 
@@ -43,11 +43,11 @@ pub struct Config {
     pub(crate) proposal_window: ByteSize,
 }
 
-/// Most seeds: Raft voters beyond a handful only slow each commit.
+/// Maximum number of seeds. More than a handful of Raft voters only slow down each commit.
 const MAXIMUM_SEEDS: usize = 9;
 
 impl Config {
-    /// Reads the section; `None` if a required key is missing.
+    /// Reads the `[cluster]` section. Returns `None` if the required `address` is missing.
     #[rustfmt::skip]
     pub(super) fn read(reader: &mut ConfigReader) -> Option<Self> {
         let mut section = reader.section("cluster");
@@ -89,7 +89,7 @@ impl Config {
             election_timeout_minimum: section.key("election_timeout_minimum", Restart,
                 "The shortest election timeout. A follower that hears nothing from the leader starts an election after a random timeout.")
                 .or(Span::milliseconds(500)),
-            // The lease of a dead leader has to run out first. With 750 ms the gap stays well below 3 s.
+            // A new election must wait for the dead leader's lease to expire. With 750 ms, a failover still takes well under 3 s.
             election_timeout_maximum: section.key("election_timeout_maximum", Restart,
                 "The longest election timeout. A dead leader is replaced after this time plus one random election timeout.")
                 .or(Span::milliseconds(750)),
@@ -188,7 +188,7 @@ impl Config {
     }
 }
 
-/// The files of `[cluster]`: all three, or none.
+/// Combines the three TLS files of `[cluster]`, and reports a problem if only some of them are set.
 fn certificates(
     reader: &mut ConfigReader,
     certificate: Option<PathBuf>,

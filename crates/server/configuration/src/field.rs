@@ -10,9 +10,9 @@ use super::layers::Value;
 /// Why a value cannot be read.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum FieldError {
-    /// The value is of another kind. [`Field::EXPECTED`] says all that there is to say.
+    /// The value has the wrong type or form. [`Field::EXPECTED`] is explanation enough.
     WrongKind,
-    /// The value has this fault.
+    /// The value is invalid for the given reason.
     Invalid(String),
 }
 
@@ -26,22 +26,22 @@ impl FieldError {
     }
 }
 
-/// A kind of value.
+/// A type that a configuration key can have, with its conversion from and to TOML.
 pub(crate) trait Field: Sized {
-    /// What to write instead, with an example: the end of an error's line.
+    /// The hint on valid values, with an example, that ends an error message.
     const EXPECTED: &'static str;
 
     /// Whether the field is a list of values.
     const IS_LIST: bool = false;
 
-    /// Reads what was written.
+    /// Parses a raw value from the file, the environment or a flag.
     fn read(value: &Value) -> Result<Self, FieldError>;
 
-    /// The value as TOML has it.
+    /// Formats the value as TOML.
     fn toml(&self) -> String;
 }
 
-/// The text of a text value, from any layer.
+/// Returns the string in a TOML string, an environment variable or a flag. Other kinds of value are an error.
 pub(super) fn text(value: &Value) -> Result<&str, FieldError> {
     match value {
         Value::Text(text) | Value::Untyped(text) => Ok(text),
@@ -51,7 +51,7 @@ pub(super) fn text(value: &Value) -> Result<&str, FieldError> {
     }
 }
 
-/// The text of a number with a unit, which may be left out.
+/// Returns the text of a size or duration, which is either a string with a unit or a bare integer.
 fn quantity(value: &Value) -> Result<&str, FieldError> {
     if let Value::Integer(digits) = value { Ok(digits) } else { text(value) }
 }
@@ -101,7 +101,7 @@ impl Field for bool {
     }
 }
 
-/// Unsigned integers; the error says their range.
+/// Implements `Field` for an unsigned integer type. `$expected` is the error hint that states its range.
 macro_rules! integer {
     ($kind:ty, $expected:literal) => {
         impl Field for $kind {
@@ -169,7 +169,7 @@ impl Field for SocketAddr {
     }
 }
 
-/// A TOML array, or text of the environment or a flag that is split at commas.
+/// A list is written as a TOML array, or as comma-separated text in an environment variable or a flag.
 impl<T: Field> Field for Vec<T> {
     const EXPECTED: &'static str = T::EXPECTED;
 

@@ -33,7 +33,7 @@ impl FileSet {
         matches!(self, Self::Tls(_))
     }
 
-    /// Whether a node reads the files only when it needs them, so that their faults do not show by themselves.
+    /// Whether the node reads these files only on demand, so that errors in them go unnoticed without an explicit check.
     pub(crate) fn is_read_late(&self) -> bool {
         matches!(self, Self::Tokens(_) | Self::Acl(_) | Self::Oidc(_))
     }
@@ -49,7 +49,7 @@ impl FileSet {
         }
     }
 
-    /// Reads the files.
+    /// Reads the files, and returns all errors found in them.
     pub(crate) fn faults(&self) -> Vec<RefusedFile> {
         match self {
             Self::Tls(config) => TlsConfigs::read(config).err().iter().map(Into::into).collect(),
@@ -65,7 +65,7 @@ impl FileSet {
     }
 }
 
-/// Adds the setting to faults that begin with their file.
+/// Converts error messages that start with a file's path into `RefusedFile` values, prefixing each with the configuration key.
 pub(crate) fn refused(
     setting: &str,
     path: &Path,

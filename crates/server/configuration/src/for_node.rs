@@ -1,4 +1,4 @@
-//! The configuration in the types of the running node.
+//! Converts the parsed configuration into the types that the running node uses.
 
 use std::net::SocketAddr;
 use std::num::NonZeroU16;
@@ -17,10 +17,10 @@ use quartet_edge::limits::{Limits, connects, memory};
 use quartet_edge::listener::Listener;
 use quartet_edge::tls;
 
-/// The checked settings of a running node. `clients::terms::ReloadableConfig` has those that a reload replaces.
+/// The validated configuration of a running node. The part that a reload replaces is copied into `ReloadableConfig` of the `clients` crate.
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
-    /// At least one, unless the node is a witness.
+    /// The MQTT listeners. There is at least one, unless the node is a witness, which votes but serves no clients.
     pub listeners: Vec<Listener>,
     /// How clients prove who they are.
     pub authentication: authentication::Config,
@@ -32,7 +32,7 @@ pub struct NodeConfig {
     pub cluster: SocketAddr,
     /// The HTTP port, if there is one.
     pub http: Option<HttpConfig>,
-    /// How long a node that stops still serves clients, until balancers have noticed the stop.
+    /// How long a stopping node keeps serving clients, so that load balancers can notice the stop.
     pub drain_wait: Duration,
     /// The certificates of the cluster's port. Without them every machine that reaches the port may do everything.
     pub cluster_certificates: Option<tls::Config>,
@@ -42,7 +42,7 @@ pub struct NodeConfig {
     pub limits: Limits,
     /// The node's name.
     pub name: String,
-    /// The interval of reports for `$SYS`; zero: none.
+    /// The interval at which `$SYS` statistics are reported. Zero disables them.
     pub system: Duration,
     /// An ACL that the node watches and loads for the cluster.
     pub access_file: Option<PathBuf>,
@@ -57,11 +57,11 @@ pub struct NodeConfig {
 pub struct HttpConfig {
     /// The address to listen on.
     pub address: SocketAddr,
-    /// A second address, for the node's own machine.
+    /// An additional loopback address for local API access, if `address` does not cover loopback.
     pub on_loopback: Option<SocketAddr>,
-    /// The files for HTTPS.
+    /// The certificate and key for HTTPS, if configured.
     pub tls: Option<tls::Config>,
-    /// `None`: there is no API.
+    /// Who may use the API and the console on this port.
     pub api: ApiConfig,
 }
 
@@ -70,16 +70,16 @@ pub struct HttpConfig {
 pub struct ApiConfig {
     /// The file of operators and their tokens.
     pub tokens: Option<PathBuf>,
-    /// The provider at which people sign in.
+    /// The OpenID Connect provider for signing in to the console, if any.
     pub oidc: Option<quartet_authentication::oidc::Config>,
-    /// Whether other machines may use it.
+    /// Whether other machines may use the API.
     pub from_anywhere: bool,
     /// Whether the port speaks TLS, which other machines then have to use.
     pub has_tls: bool,
 }
 
 impl Config {
-    /// The settings for the running node.
+    /// Converts the parsed configuration into the form that the running node uses.
     pub fn for_node(&self) -> NodeConfig {
         let limits = &self.limits;
         if limits.maximum_packet_size.0 > u64::from(limits.packet_size()) {
@@ -108,20 +108,20 @@ impl Config {
                 topic_alias_maximum: limits.topic_alias_maximum,
                 outbound_alias_maximum: limits.outbound_alias_maximum,
                 payload_format_check: limits.payload_format_check,
-                // The text was checked, so only an empty one fails.
+                // The text was validated when it was read, so this fails, giving `None`, only if it is empty.
                 response_information: ResponseInformation::new(&limits.response_information).ok(),
                 authentication_methods: authentication::methods(),
-                // `ReloadableConfig` sets it for each listener.
+                // A placeholder: `ReloadableConfig` sets the real admission policy for each listener.
                 admission: AdmissionPolicy::Everyone,
                 mutants: quartet_broker::Mutants::default(),
                 publish_rate: PublishRate {
                     messages: limits.publishes_per_second,
-                    // The reader has checked that it fits.
+                    // Reading the configuration has checked that the rate fits in a `u32`.
                     bytes: u32::try_from(limits.publish_bytes_per_second.0).unwrap_or(u32::MAX),
                     excess: limits.publish_excess,
                 },
                 maximum_properties_size: u32::try_from(limits.maximum_properties_size.0).unwrap_or(u32::MAX),
-                // `ClusterOverrides` sets these three from the cluster's settings.
+                // The next three fields are placeholders, which `ClusterOverrides` sets from the cluster's settings.
                 drops_reserved_wills: false,
                 control_characters_in_properties: false,
                 events: false,
@@ -155,7 +155,7 @@ impl Config {
 
     fn replica(&self) -> quartet_replica::Config {
         let cluster = &self.cluster;
-        // Other nodes pass this address on to clients, most of which speak plain MQTT.
+        // Prefer a listener without WebSocket: other nodes pass this address on to clients, most of which use plain MQTT.
         let plain = self.listeners.iter().find(|listener| listener.websocket.is_none());
         let own_client_address =
             plain.or(self.listeners.first()).map(|listener| listener.address.to_string());
@@ -184,7 +184,7 @@ impl Config {
         };
         replica.settings = self.settings.clone();
         replica.access_list = self.access.file.is_some();
-        // Nodes of 0.2.0 accept no larger message.
+        // Keep a batch and its headers within `maximum_message_size`, because 0.2.0 nodes reject larger messages.
         let gathered =
             cluster.maximum_batch_size.0.min(cluster.maximum_message_size.0.saturating_sub(HEADERS));
         replica.limits.batch_bytes = count(gathered);
@@ -192,7 +192,7 @@ impl Config {
         replica.limits.window = count(cluster.proposal_window.0);
         replica.limits.message_memory = self.storage.message_memory.0;
         replica.limits.memory = memory::mark_or_usual(self.limits.memory_mark.map(|size| size.0));
-        // It follows the mark too, but the largest QoS 0 message has to fit.
+        // Cap the QoS 0 queue for peers at a sixteenth of the memory limit, but keep it large enough for the largest packet.
         let packet = count(u64::from(self.limits.packet_size()).saturating_add(2 * HEADERS));
         replica.limits.qos0_queue =
             replica.limits.qos0_queue.min(count(replica.limits.memory / 16)).max(packet);
@@ -210,10 +210,10 @@ impl Config {
     }
 }
 
-/// Most bytes that headers of segments, entries and messages add to their content.
+/// Maximum bytes that the headers of segments, log entries and peer messages add to their content.
 const HEADERS: u64 = 64 << 10;
 
-/// The number, or the largest that this machine has.
+/// Converts to `usize`, saturating at its maximum.
 fn count(number: u64) -> usize {
     usize::try_from(number).unwrap_or(usize::MAX)
 }

@@ -9,7 +9,7 @@ use super::key::Applies::Restart;
 use super::reader::ConfigReader;
 use quartet_edge::tls::{self, ClientCertificate, PemFile, Purpose};
 
-/// Settings of HTTP.
+/// The `[http]` section of the configuration, with its subsections.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     pub address: Option<SocketAddr>,
@@ -22,7 +22,7 @@ pub struct Config {
 /// The machines that may use the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ApiClients {
-    /// This machine alone.
+    /// Only the node's own machine may use the API.
     Loopback,
     /// Every machine that reaches the port.
     Anywhere,
@@ -35,7 +35,7 @@ impl Choice for ApiClients {
 }
 
 impl Config {
-    /// Reads the sections.
+    /// Reads `[http]`, `[http.api]` and `[http.oidc]`.
     #[rustfmt::skip]
     pub(super) fn read(reader: &mut ConfigReader) -> Self {
         let mut section = reader.section("http");
@@ -79,8 +79,8 @@ impl Config {
         Self { address, tls, tokens, from, oidc }
     }
 
-    /// Where the API also listens if `address` leaves out loopback. Only there is a request known to come from this machine: address
-    /// translation and balancers make those of other machines come from its network address.
+    /// Returns the extra loopback address for the API, if there is a tokens file and `address` does not cover loopback. Only requests over
+    /// loopback are known to be local: NAT and load balancers can make remote requests appear to come from this machine's network address.
     pub fn on_loopback(&self) -> Option<SocketAddr> {
         self.loopback().filter(|_| self.tokens.is_some())
     }
@@ -94,7 +94,8 @@ impl Config {
 
     /// Converts this section to the form that the running node uses.
     pub(super) fn for_node(&self, insecure: bool) -> Option<HttpConfig> {
-        // With a file of tokens this is a fault of the configuration. The cluster may get its first token at any time.
+        // Never open the API to other machines without protection. Validation rejects that if there is a tokens file, but the cluster
+        // itself may get its first token at any time.
         let is_protected = self.tls.is_some() || insecure || self.address?.ip().is_loopback();
         let from_anywhere = self.from == ApiClients::Anywhere && is_protected;
         let api = ApiConfig {
@@ -112,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_api_always_has_an_address_on_loopback() {
+    fn api_gets_an_extra_loopback_address_only_if_the_http_address_lacks_one() {
         let second = |address: &str, tokens: Option<&str>| {
             let (address, tokens) = (address.parse().ok(), tokens.map(PathBuf::from));
             let config = Config { address, tls: None, tokens, from: ApiClients::Loopback, oidc: None };

@@ -1,4 +1,4 @@
-//! A configuration key: its description, which the call that reads it gives, and its value.
+//! The description and current value of a configuration key. The code that reads a key also supplies its description.
 
 use std::fmt;
 
@@ -7,13 +7,14 @@ use super::layers::{Origin, PREFIX, join};
 /// When a changed key takes effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Applies {
-    /// With the next reload.
+    /// The change takes effect at the next reload.
     AtOnce,
-    /// With the next reload, for connections accepted from then on. Others keep the old value, which their CONNACK may have announced.
+    /// The change applies to connections accepted after the next reload. Existing ones keep the old value, which their CONNACK may have
+    /// announced.
     NextConnection,
-    /// With the next start of the node.
+    /// The change takes effect at the next start of the node.
     Restart,
-    /// Never: the cluster is formed with it, and `quartet settings set` changes the value in force.
+    /// The key is used only when the cluster is first formed. Afterwards, only `quartet settings set` changes the value.
     Formation,
 }
 
@@ -28,10 +29,10 @@ impl fmt::Display for Applies {
     }
 }
 
-/// One key.
+/// A configuration key, with its documentation, default and current value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Key {
-    /// The path of its section: `limits`, `listener.0`.
+    /// The path of the key's section, such as `limits` or `listener.0`.
     pub section: String,
     /// The key's name in the section.
     pub name: &'static str,
@@ -39,7 +40,7 @@ pub struct Key {
     pub text: &'static str,
     /// When a change takes effect.
     pub applies: Applies,
-    /// What may be written.
+    /// A description of the valid values.
     pub expected: String,
     /// The default in TOML; `None` if there is none.
     pub default: Option<String>,
@@ -55,12 +56,12 @@ impl Key {
         join(&self.section, self.name)
     }
 
-    /// The environment variable that sets it.
+    /// Returns the name of the environment variable that sets this key.
     pub fn environment(&self) -> String {
         format!("{PREFIX}{}", self.path().replace('.', "__").to_uppercase())
     }
 
-    /// The key's section as the file has it: `[limits]`, `[[listener]]`.
+    /// Returns the TOML header of the key's section, such as `[limits]` or `[[listener]]`.
     pub fn header(&self) -> String {
         match self.section.rsplit_once('.') {
             Some((name, index)) if index.parse::<usize>().is_ok() => format!("[[{name}]]"),

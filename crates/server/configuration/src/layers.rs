@@ -22,21 +22,21 @@ use quartet_text_file as text_file;
 /// The prefix of environment variables that are settings.
 pub(crate) const PREFIX: &str = "QUARTET__";
 
-/// The place where something was written.
+/// Where a configuration value or key came from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// The value is the program's default.
     Default,
-    /// In a file. Line and column count from 1, and columns are characters.
+    /// A position in the configuration file. Lines and columns start at 1, and columns count characters.
     File {
-        /// The file, as the command line has it.
+        /// The file's path, as given on the command line.
         path: Arc<Path>,
         line: usize,
         column: usize,
     },
-    /// In the environment variable of this name.
+    /// The value comes from the environment variable with this name.
     Environment(String),
-    /// In a `--set` flag with this text.
+    /// The value comes from the `--set` flag with this argument.
     Flag(String),
 }
 
@@ -51,7 +51,7 @@ impl fmt::Display for Origin {
     }
 }
 
-/// A value as it was written, before its kind is known.
+/// A raw configuration value, before it is parsed into its key's type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Value {
     /// A TOML string.
@@ -62,14 +62,14 @@ pub(crate) enum Value {
     Boolean(bool),
     /// A TOML array of values.
     List(Vec<Value>),
-    /// Text of the environment or of a flag, which may stand for any of the above. Lists are split at commas.
+    /// Text from an environment variable or a flag, which can be parsed as any type. Lists are split at commas.
     Untyped(String),
-    /// A float, a date or a table, which no setting has.
+    /// A TOML float, date or table, which no setting accepts.
     Other(String),
 }
 
 impl fmt::Display for Value {
-    /// The value in TOML.
+    /// Formats the value in TOML syntax.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Text(text) | Self::Untyped(text) => write!(f, "{text:?}"),
@@ -83,24 +83,24 @@ impl fmt::Display for Value {
     }
 }
 
-/// A written value.
+/// A raw configuration value, with its source location for error messages.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Setting {
     pub(crate) value: Value,
-    /// The place of the value.
+    /// Where the value was written.
     pub(crate) origin: Origin,
-    /// The place of its key: the same outside files.
+    /// Where the key was written. It differs from `origin` only in a file.
     pub(crate) key: Origin,
 }
 
-/// All layers so far. A later one replaces values of an earlier one.
+/// The merged settings from the file, the environment and the flags. A layer added later overrides earlier ones.
 #[derive(Debug, Default)]
 pub(crate) struct Layers {
     /// Settings by their dotted paths.
     pub(crate) settings: BTreeMap<String, Setting>,
-    /// The dotted path of each table in the file, with the place of its header: an unknown section is wrong even if it is empty.
+    /// The dotted path of each table in the file, with the position of its header, so that even an empty unknown section can be reported.
     pub(crate) sections: BTreeMap<String, Origin>,
-    /// Faults of the layers themselves.
+    /// Errors found while adding the layers, such as invalid TOML or a malformed flag.
     pub(crate) problems: Vec<Problem>,
 }
 
@@ -110,7 +110,7 @@ impl Layers {
         let source = Source { path: path.into(), text };
         let (table, errors) = DeTable::parse_recoverable(text);
         let is_of_mosquitto = match errors.is_empty() {
-            // The file that comes with Mosquitto has only comments.
+            // Mosquitto's default `mosquitto.conf` has only comments, so it parses as empty TOML.
             true => table.get_ref().is_empty() && path.ends_with("mosquitto.conf"),
             false => syntax::is_mosquitto_conf(text),
         };
@@ -161,7 +161,7 @@ impl Layers {
             if let Some(rest) = name.strip_prefix(PREFIX) {
                 let path = rest.to_lowercase().replace("__", ".");
                 let origin = Origin::Environment(name.clone());
-                // A value from a file of variables or secrets may end with its line break.
+                // Strip the trailing line break that a value from an env file or a secret file may have.
                 let value = Value::Untyped(value.trim_end_matches(['\r', '\n']).to_owned());
                 let setting = Setting { value, key: origin.clone(), origin };
                 self.settings.insert(path, setting);
@@ -201,7 +201,8 @@ impl Source<'_> {
         Origin::File { path: Arc::clone(&self.path), line, column }
     }
 
-    /// The first error, and further lines whose cause is known. Other errors may only follow from the first.
+    /// Reports the first TOML syntax error, and later ones only if their cause is recognized. The rest may be mere consequences of the
+    /// first.
     fn syntax_problems(&self, errors: &[toml::de::Error]) -> Vec<Problem> {
         let mut errors: Vec<_> =
             errors.iter().map(|error| (error.span().map_or(0, |span| span.start), error)).collect();
@@ -246,7 +247,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn later_layers_win_and_remember_where_they_were_written() {
+    fn later_layers_override_earlier_ones_and_each_value_keeps_its_origin() {
         let mut layers = Layers::default();
         layers.file(Path::new("q.toml"), "[limits]\nreceive_maximum = 0x10\n\n[log]\n  level = \"info\"\n");
         layers.environment([("QUARTET__LOG__LEVEL".into(), "debug".into()), ("PATH".into(), "/bin".into())]);
@@ -261,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn arrays_of_tables_are_numbered() {
+    fn array_of_tables_gets_indexed_paths_that_flags_can_override() {
         let mut layers = Layers::default();
         layers.file(Path::new("q.toml"), "[[listener]]\naddress = \"a\"\n[[listener]]\naddress = \"b\"\n");
         layers.flag("listener.1.address=c");
@@ -292,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_without_a_path_is_refused() {
+    fn set_flag_without_a_section_is_rejected() {
         let mut layers = Layers::default();
         layers.flag("level=debug");
         assert_eq!(layers.problems[0].to_string(), "--set level=debug: write it as --set section.key=value");

@@ -7,7 +7,7 @@ use quartet_broker::{
 use quartet_connection::DropReason;
 use quartet_packet::{PacketId, ReasonCode};
 
-/// The command that a packet of the client became.
+/// Formats a command as the client's packet that caused it.
 pub fn of_command(command: &ConnectionCommand) -> String {
     match command {
         ConnectionCommand::Connect(connect) => {
@@ -76,12 +76,12 @@ fn of_publish(Publish { packet_id, message: sent, verdict, .. }: &Publish) -> St
     let PublishVerdict::Refuse(reason) = verdict else {
         return format!("← PUBLISH{} {}", id(*packet_id), message(sent));
     };
-    // The node may have removed the payload, so that the log does not carry it.
+    // Omit the size of an empty payload: the node may have stripped the real one to keep it out of the Raft log.
     let what = if sent.payload.is_empty() { heading(sent) } else { message(sent) };
     format!("← PUBLISH{} {what} (refused {})", id(*packet_id), code(*reason))
 }
 
-/// A message from the client or for it that goes no further.
+/// Formats the trace line for a dropped incoming or outgoing message.
 pub(crate) fn of_dropped(reason: DropReason) -> String {
     let why = match reason {
         DropReason::DollarTopic => "clients may not publish to its topic",
@@ -96,12 +96,12 @@ pub(crate) fn of_dropped(reason: DropReason) -> String {
     format!("· a message is dropped: {why}")
 }
 
-/// A QoS 0 message that goes beside the log.
+/// Formats an incoming QoS 0 PUBLISH that bypasses the Raft log.
 pub(crate) fn of_qos0(sent: &Message) -> String {
     format!("← PUBLISH {}", message(sent))
 }
 
-/// A packet for the client, with the `content` of a PUBLISH where it is at hand.
+/// Formats an outgoing packet. For a PUBLISH, `content` adds the topic and payload size if the message is available.
 pub fn of_packet(packet: &ServerPacket, content: Option<&Message>) -> String {
     let answer = |name: &str, of: &PacketId, reason: &ReasonCode| {
         format!("→ {name}{} {}", id(Some(*of)), code(*reason))
@@ -168,6 +168,6 @@ fn message(message: &Message) -> String {
 
 fn heading(message: &Message) -> String {
     let retain = if message.retain { " RETAIN" } else { "" };
-    // Quoted, so that a topic cannot control the terminal.
+    // `{:?}` escapes control characters, so that a topic cannot inject terminal escape sequences.
     format!("QoS {}{retain} {:?}", message.qos.value(), message.topic.as_str())
 }
