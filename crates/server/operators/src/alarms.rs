@@ -1,11 +1,11 @@
-//! The present alarms of this node, for its status. `quartet_admin::members` makes one verdict of those of all nodes.
+//! Collects this node's current alarms for its status. `quartet_admin::members` combines the alarms of all nodes into the cluster's health.
 //!
 //! ```text
 //!   conditions   hold now, or do not: memory, connections, disk, files, links that fail ───────────────┐
 //!   readings     counts of refusals and drops, positions of links ─► recent: has risen, stands still ──┴─► status
 //! ```
-//! What one client does wrong raises no alarm: a wrong password, a denied topic, its own rate or packet size. Nor does what clients have
-//! asked for, such as the expiry of a message. No probe and no command that waits depends on alarms.
+//! A single client's mistakes raise no alarm: a wrong password, a denied topic, or exceeding its rate or packet size. Nor does anything
+//! that clients asked for, such as message expiry. Alarms affect neither health probes nor CLI commands that wait for the cluster.
 
 mod conditions;
 pub(crate) mod files;
@@ -29,27 +29,28 @@ use quartet_replica::{Status, tick};
 use crate::handle::Handle;
 use recent::{Reading, Recent};
 
-/// Pause between two looks at the counters: the time of a refusal or a drop is known this exactly.
+/// The interval at which the counters are sampled. It is the precision with which the time of a refusal or drop is known.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// What this node remembers of its counters.
+/// The state from which this node derives its alarms: earlier counter values, and the results of background checks.
 pub struct Alarms {
     node: String,
     recent: Mutex<Recent>,
-    /// The section `[settings]` at the start.
+    /// The `[settings]` section of the configuration that this node was started with.
     configured: Settings,
-    /// The state of `access.file`.
+    /// The state of the ACL file that `access.file` names.
     pub access_file: Arc<AccessFileState>,
-    /// Has the faults that only the next start would show.
+    /// Records the faulty files that would make the node's next start fail.
     pub(crate) next_start: FileWatch,
-    /// The stalled work queues, each with a position. Naming a key reads the disk, which a status must not wait for.
+    /// The alarm and the progress position of each stalled work queue. They are cached because building an alarm reads the disk, which a
+    /// status request must not wait for.
     stalls: Mutex<Vec<(Alarm, u64)>>,
-    /// The secrets that a standby lacks. They are files too.
+    /// The alarms for link secrets that this standby node lacks. They are cached because the check reads files.
     missing_secrets: Mutex<Vec<Alarm>>,
 }
 
 impl Alarms {
-    /// For the node of this name.
+    /// Creates the alarm state of the node named `node`. `configured` is its `[settings]` section.
     pub fn new(node: String, configured: Settings) -> Self {
         Self {
             node,
@@ -62,7 +63,7 @@ impl Alarms {
         }
     }
 
-    /// All alarms that this node has or sees now, and all notices.
+    /// Returns the current alarms, and the notices (findings that leave the cluster healthy).
     pub(crate) fn present(&self, handle: &Handle, status: &Status, backlog: &Backlog) -> [Vec<Alarm>; 2] {
         let (mut notices, mut alarms): (Vec<_>, _) = self
             .look(handle)
@@ -106,7 +107,7 @@ impl Alarms {
     }
 }
 
-/// Looks at the counters and the work queues until dropped.
+/// Periodically checks the counters, the work queues and the link secrets, until the future is dropped.
 pub async fn watch(handle: Handle) {
     tokio::join!(watch_counters(&handle), watch_queues(&handle), watch_secrets(&handle));
 }
@@ -146,7 +147,7 @@ async fn watch_counters(handle: &Handle) {
         handle.alarms.look(handle);
         tokio::select! {
             () = tick(LOOK) => {}
-            // What is counted from the first client on is news.
+            // Take a baseline as soon as the node begins to serve, so that anything counted afterwards can raise an alarm.
             Ok(()) = serving.changed() => {}
         }
     }

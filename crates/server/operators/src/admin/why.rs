@@ -1,4 +1,5 @@
-//! Explains one client: from the replicated state, and from what each node remembers of it.
+//! Implements `quartet why`, which explains why a client gets or misses messages. It uses the replicated state, and the recent events that
+//! each node remembers of the client.
 
 mod obstacles;
 pub(crate) mod restarts;
@@ -29,13 +30,14 @@ use quartet_clients::disconnects::{RefusedRequest, with_advice};
 use quartet_clients::http_publishers::{HTTP_CLIENT_ID, HTTP_PUBLISHER, HttpRefusal};
 use sentences::ClientFacts;
 
-/// Filters for which the refused messages of others are searched. Each is compared with all of them.
+/// The maximum number of a client's filters that are matched against other clients' refused messages. Each filter is compared with every
+/// such message.
 const MOST_FILTERS: usize = 20;
 
-/// Refused messages of others that one node names.
+/// The maximum number of other clients' refused messages that one node reports.
 const MOST_OF_OTHERS: usize = 3;
 
-/// Clients of one user that are explained. A fleet may share its user.
+/// The maximum number of clients explained for one user name. A whole fleet may share a user.
 const MOST_CLIENTS: usize = 3;
 
 impl Perform<ExplainClient> for Service {
@@ -151,7 +153,7 @@ impl Perform<ClientEventsHere> for Service {
             let dropped = connected.as_ref().map_or(0, |view| view.dropped);
             let connected =
                 connected.map(|view| (milliseconds(view.since.elapsed()), view.address.to_string()));
-            // Copied, so that no connection waits while they are matched.
+            // Copy the events out of the lock, so that connections are not blocked while the events are matched against the filters.
             let (since, own, mut others, clients_of_user) = {
                 let memory = context.client_events.lock();
                 let others = memory.refused_messages(&client_id).filter(|_| !filters.is_empty());
@@ -238,7 +240,7 @@ fn in_words((client_id, event): (String, RememberedEvent)) -> Option<ClientEvent
                 | RefusedRequest::Message(ReasonCode::NotAuthorized)
         )
     );
-    // The token is gone with its connection, so nobody can ask it later.
+    // The client's token was discarded with its connection, so it is no longer known whether the token or the ACL denied the action.
     let why = if is_denial && had_grants { format!("{why}, by its token or the ACL") } else { why };
     let (ago, address) = (milliseconds(at.elapsed()), address.ip().to_string());
     Some(ClientEvent {

@@ -20,7 +20,8 @@ use quartet_units::words;
 
 const KIND: CollectorKind = CollectorKind::Queue;
 
-/// With dead letters. Without them a job is tried for ever, so that its key keeps its order.
+/// The default number of attempts per job in a queue with a dead-letter topic. Without that topic a job is retried for ever, so that jobs
+/// with the same key stay in order.
 const USUAL_ATTEMPTS: u32 = 5;
 
 /// The default number of jobs in flight to one worker. It equals Mosquitto's in-flight window.
@@ -52,7 +53,8 @@ impl Perform<GetWorkQueue> for Service {
 
 impl Perform<AddWorkQueue> for Service {
     async fn perform(&self, AddWorkQueue { name, body }: AddWorkQueue) -> Result<WorkQueue, Status> {
-        // A request that is repeated after an upgrade must find the rules that it has made.
+        // The default of `one_in_doubt` depends on the cluster version. Use an existing queue's value, so that a request repeated after an
+        // upgrade yields the same rules.
         let one_in_doubt = self.replica().read(|broker| {
             broker
                 .receivers()
@@ -94,7 +96,7 @@ impl Perform<RemoveWorkQueue> for Service {
     }
 }
 
-/// The rules of a new queue.
+/// Builds a new work queue's rules from `body`, with defaults for omitted values.
 pub(super) fn of_new(body: &WorkValues, one_in_doubt: bool) -> Result<CollectorRules, Status> {
     let filter = body
         .filter
@@ -117,7 +119,7 @@ pub(super) fn of_new(body: &WorkValues, one_in_doubt: bool) -> Result<CollectorR
     changed(usual, body, one_in_doubt)
 }
 
-/// The rules with the values that are written.
+/// Returns `rules` with the fields that `values` specifies replaced. The others are unchanged.
 fn changed(
     mut rules: WorkRules,
     values: &WorkValues,

@@ -1,4 +1,4 @@
-//! The alarms that end with their cause.
+//! Alarms for conditions that hold right now. Each ends as soon as its cause does.
 
 use std::time::Duration;
 
@@ -13,13 +13,13 @@ use crate::handle::Handle;
 use quartet_clients::kept_out::NoRoom;
 use quartet_units::words;
 
-/// A sync that takes this long hangs. Disks that need a second work.
+/// An fsync of the Raft log that takes this long raises the alarm that the disk hangs. A slow but working disk may need a second.
 const HANGS_AFTER: Duration = Duration::from_secs(5);
 
-/// Room for waiting messages that lasts less than this needs somebody now.
+/// An alarm is raised if the disk budget for queued messages will run out within this time.
 const ROOM_ENDS_SOON: Duration = Duration::from_secs(3600);
 
-/// A message that waits so long for memory is not just behind a burst.
+/// An alarm is raised if a message has waited this long for memory, which is more than a burst explains.
 const STARVED_AFTER: Duration = Duration::from_secs(30);
 
 pub(super) fn of(handle: &Handle, status: &Status, backlog: &Backlog) -> Vec<Alarm> {
@@ -142,7 +142,8 @@ fn no_room(handle: &Handle) -> Option<Alarm> {
     })
 }
 
-/// Only a node that serves has a recent entry, and so knows the date.
+/// Returns an alarm if this node's clock differs too much from the cluster's date. Only a serving node is checked, because others may lack
+/// a recent log entry with the date.
 pub(super) fn of_clock(handle: &Handle) -> Option<Alarm> {
     let date = (handle.context.serves() && Capability::Calendar.is_in(handle.replica.cluster_version()))
         .then(|| handle.replica.date())?;
@@ -173,7 +174,7 @@ pub(super) fn of_access_file(handle: &Handle) -> Option<Alarm> {
     })
 }
 
-/// The certificates whose end is urgent, or else those whose end is only near.
+/// Returns alarms for certificates that expire soon. `is_urgent` selects either the imminent expiries, or the less urgent ones.
 pub(super) fn of_certificates(handle: &Handle, is_urgent: bool) -> Vec<Alarm> {
     let remedy = "put a renewed one in its place; for those of quartet init see quartet cert renew \
         --help, and for its CA quartet cert rotate --help";
@@ -191,7 +192,8 @@ pub(super) fn of_certificates(handle: &Handle, is_urgent: bool) -> Vec<Alarm> {
         .collect()
 }
 
-/// Only values that the file has chosen are compared.
+/// Returns a notice if the configuration's `[settings]` differ from the settings in force. Values that the file leaves at their default are
+/// ignored.
 pub(super) fn of_settings(handle: &Handle, configured: &Settings) -> Option<Alarm> {
     let others = [
         handle.context.serves().then(|| handle.replica.read(|broker| broker.settings().clone()))?,
@@ -212,7 +214,8 @@ pub(super) fn of_settings(handle: &Handle, configured: &Settings) -> Option<Alar
     })
 }
 
-/// The losses of links that no operator has dismissed: those with a count, or else those in which perhaps nothing was lost.
+/// Reports the message losses of links that no operator has dismissed. `is_counted` selects either the losses with a count, or those where
+/// perhaps nothing was lost.
 pub(super) fn of_losses(handle: &Handle, is_counted: bool) -> impl Iterator<Item = Alarm> {
     handle.links.reports(&handle.replica).into_iter().filter_map(move |link| {
         let (name, loss) =

@@ -1,4 +1,5 @@
-//! Health is about the cluster. What a client does to itself, and what is kept for later, is a *notice* beside the verdict.
+//! Separates notices from alarms. Problems that a client causes for itself, and failures whose messages are kept, are *notices*: they are
+//! shown, but leave the cluster healthy.
 
 use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_broker::{Capability, Limit, Undelivered};
@@ -13,11 +14,11 @@ const OF_CLIENTS: [Undelivered; 6] = [
     Undelivered::Refused,
 ];
 
-/// Whether a reading leaves the cluster healthy.
+/// Whether `alarm` is only a notice, which leaves the cluster healthy.
 pub(super) fn is_notice(alarm: &Alarm, cluster_version: u16) -> bool {
     let subject = alarm.subject.as_str();
     match alarm.kind() {
-        // Earlier cluster versions drop a dead letter that nobody takes.
+        // Failed jobs are only a notice if the cluster keeps them. Earlier cluster versions drop a dead letter that nobody receives.
         AlarmKind::MessagesDropped if subject == Undelivered::DeadLetter.name() => {
             Capability::CommonGates.is_in(cluster_version)
         }
@@ -27,7 +28,7 @@ pub(super) fn is_notice(alarm: &Alarm, cluster_version: u16) -> bool {
         AlarmKind::ClientsRefused => {
             [Limit::UserSessions, Limit::UserConnections].map(Limit::name).contains(&subject)
         }
-        // Those of one node were refused by the target of a link, which keeps them.
+        // A refusal reported for one node comes from a link's target. The link keeps those messages, so it is only a notice.
         AlarmKind::MessagesRefused => alarm.node.is_some(),
         kind => [AlarmKind::JobsFailed, AlarmKind::TenantQuota, AlarmKind::TenantIsolation].contains(&kind),
     }

@@ -1,4 +1,4 @@
-//! The numbers that show refusals, drops and stuck links, each with its words.
+//! Reads the counters and positions that reveal refusals, drops and stuck links, and pairs each with its alarm text.
 
 use quartet_admin::alarms::AlarmKind::{
     ClientsRefused, LinkStuck, LoginServerDown, LoginsBusy, MessagesDropped, MessagesRefused, TenantQuota,
@@ -17,17 +17,17 @@ use quartet_clients::kept_out::Obstacle;
 use quartet_metrics::links::LinkReport;
 use quartet_packet::Utf8String;
 
-/// A kind, a subject, what is counted, and the remedy.
+/// The parts of an alarm: its kind, its subject, a description of what is counted, and the remedy.
 type Words = (AlarmKind, &'static str, &'static str, &'static str);
 
 const LONGEST_QUEUES: &str = "quartet backlog show has the longest queues, their limits and the budget";
-/// Most stuck clients that the status names. A whole fleet may have the same program.
+/// The maximum number of stuck clients that the status lists. A whole fleet may run the same faulty program.
 const NAMED_STUCK: usize = 5;
 const SETTINGS: &str = "quartet settings shows the limit and changes it";
 const QUOTAS: &str = "quartet tenant list shows who is full, and quartet tenant change raises a quota";
 const CONFIGURATION: &str = "raise that limit, or add a node";
 
-/// The readings of the cluster, and those of this node.
+/// Reads all counters and positions that can raise an alarm, both cluster-wide and of this node.
 pub(super) fn of(handle: &Handle, node: &str) -> Vec<Reading> {
     let statistics = handle.replica.read(Broker::statistics);
     let alarm = |(kind, subject, cause, remedy): Words| Alarm::new(kind, subject, cause, remedy);
@@ -57,7 +57,8 @@ pub(super) fn queue_names(replica: &Replica) -> Vec<String> {
         .read(|broker| broker.receivers().collector_names(CollectorKind::Queue).map(str::to_owned).collect())
 }
 
-/// The alarm of a stalled work queue, with its position, so that a worker which reconnects soon raises no alarm. This may read the disk.
+/// Returns the alarm for a stalled work queue, and the queue's position. The alarm is raised only if the position stays unchanged, so a
+/// worker may reconnect first. May read the disk.
 pub(super) fn stalled(replica: &Replica, name: &str) -> Option<(Alarm, u64)> {
     let queue = replica.read(|broker| broker.inspect().work_view(name))?;
     let (cause, remedy) = stalls::in_words(replica, name, &queue)?;
@@ -90,7 +91,8 @@ fn failed_jobs(replica: &Replica, name: &str) -> Option<Reading> {
     ))
 }
 
-/// Most dead letters are acknowledged at once, and raise no alarm.
+/// Tracks a work queue's oldest unacknowledged dead letter. It is reported only if it stays the oldest for a while, since most are
+/// acknowledged at once.
 fn untaken_letters(replica: &Replica, name: &str) -> Option<Reading> {
     let place = replica.read(|broker| broker.receivers().work_queue(name)?.oldest_awaiting())?;
     let cause = format!("the work queue {name} keeps failed jobs whose dead letters nobody has acknowledged");
@@ -98,7 +100,8 @@ fn untaken_letters(replica: &Replica, name: &str) -> Option<Reading> {
     Some(Reading::Position(Alarm::new(AlarmKind::JobsFailed, name, cause, remedy), place))
 }
 
-/// The position is the connection, so a client that answers soon after it has connected raises no alarm.
+/// Tracks clients whose in-flight window is full of unanswered PUBRELs. The connection's serial serves as the position, so the alarm comes
+/// only if one connection stays stuck.
 fn stuck_clients(broker: &Broker) -> Vec<Reading> {
     let reading = |(client_id, connection): (&Utf8String, ConnectionId)| {
         let client_id = stalls::cut(client_id.as_str());
@@ -137,12 +140,12 @@ fn streams_giving_way(broker: &Broker) -> Vec<Reading> {
     streams.filter(|stream| stream.evicted > 0).map(reading).collect()
 }
 
-/// Messages that the replicated state did not deliver, though nobody had asked for that.
+/// Counts undelivered messages by reason. Intended drops, such as message expiry, are left out.
 fn undelivered(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
     let counters = statistics.counters;
     Undelivered::ALL.into_iter().filter_map(move |reason| {
         let counted = counters.accounts.undelivered.of(reason);
-        // The first two have counters from before the accounts.
+        // `QueueFull` and `NoMember` also have older counters, which predate `accounts.undelivered`.
         let (cause, total) = match reason {
             Undelivered::QueueFull => ("messages dropped by full queues", counters.overflowed),
             Undelivered::NoMember => (
@@ -179,7 +182,7 @@ fn without_room_for_keys(statistics: &Statistics) -> (Words, u64) {
     ((MessagesRefused, "idempotency_key_memory", cause, remedy), statistics.keys.counts.refused)
 }
 
-/// What the replicated state has refused at limits that clients share.
+/// Counts the clients and messages refused at replicated limits that several clients share.
 fn at_limits(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
     let counters = &statistics.counters;
     let reached = counters.reached.iter().filter_map(|(limit, total)| {
@@ -199,9 +202,9 @@ fn at_limits(statistics: &Statistics) -> impl Iterator<Item = (Words, u64)> {
                 (TenantQuota, "times that a tenant has reached its quota of stored bytes")
             }
             Limit::TenantRetained => (TenantQuota, "messages not retained at their tenant's quota"),
-            // A session's own.
+            // These limits affect only a single session, so they raise no alarm.
             Limit::Subscriptions | Limit::SharedSubscriptions => return None,
-            // Their messages are counted, and a short disk shows while it lasts.
+            // These limits are reported elsewhere: full queues by their dropped or refused messages, and a disk shortage while it lasts.
             Limit::SessionQueue | Limit::SharedQueue | Limit::UserQueue | Limit::DiskReserve => return None,
             Limit::BacklogBudget => {
                 let cause = "times that the budget of all queues made one refuse or drop messages";
@@ -278,7 +281,8 @@ fn kept_out(handle: &Handle) -> impl Iterator<Item = (Words, u64)> {
     counts.chain([(failed, handle.metrics.accept_failures.get())])
 }
 
-/// Every node sees the position of a link, whichever node runs it, or none. A paused link is meant to stand still.
+/// Tracks a link's progress, and the messages that its target refused. Every node can detect a stuck link, whichever node runs it. A paused
+/// link does not count as stuck.
 fn of_link(link: &LinkReport, node: &str) -> impl Iterator<Item = Reading> {
     let (view, name) = (&link.view, link.view.name.as_str());
     let alarm = |kind, cause| Alarm::new(kind, name, cause, format!("see quartet link show {name}"));

@@ -1,4 +1,4 @@
-//! Turns numbers into alarms that end by themselves: a count that has risen lately, and a position that stands still.
+//! Raises alarms for counters that have risen recently, and for positions that have stopped advancing. These alarms clear by themselves.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,30 +8,31 @@ use quartet_admin::alarms::Alarm;
 /// An alarm is shown for this long after it last happened, so that a check each minute sees it.
 const SHOWN_FOR: Duration = Duration::from_secs(60);
 
-/// A position that has not moved for this long is stuck. A link gives its target as long for an answer.
+/// A position, such as a link's, counts as stuck if it has not advanced for this long. It equals the time that a link waits for its
+/// target's answer.
 pub(super) const STUCK_AFTER: Duration = Duration::from_secs(30);
 
-/// A number, and the alarm that it may raise.
+/// A sampled counter or position, and the alarm that it may raise.
 pub(super) enum Reading {
     /// How often something has happened. The recent count is appended to the alarm's cause.
     Count(Alarm, u64),
-    /// How far something has come that has to move on now.
+    /// The progress of something that has work to do. The alarm is raised if the value stays unchanged for `STUCK_AFTER`.
     Position(Alarm, u64),
 }
 
 type Key = (i32, Option<String>, String);
 
-/// The readings before. It has an entry for each reading, and for a while for those that have gone: a few dozen, and two for each link.
+/// The previous counters and positions, with which new ones are compared. It stays small: a few dozen entries, plus two per link.
 #[derive(Default)]
 pub(super) struct Recent {
     totals: BTreeMap<Key, u64>,
     episodes: BTreeMap<Key, Episode>,
     positions: BTreeMap<Key, (u64, Instant)>,
-    /// Until a node has served, it replays the past of the cluster.
+    /// Whether the node has served clients yet. Until then it is replaying old log entries, so rising cluster counters raise no alarm.
     has_served: bool,
 }
 
-/// Occurrences with less than [`SHOWN_FOR`] between them.
+/// A run of increases of one counter, less than [`SHOWN_FOR`] apart, which are reported as one alarm.
 struct Episode {
     alarm: Alarm,
     count: u64,
@@ -39,7 +40,8 @@ struct Episode {
 }
 
 impl Recent {
-    /// Takes new readings, and returns the present alarms. `serves`: the node served before they were taken.
+    /// Compares `readings` with the previous ones, and returns the active alarms. `serves` says whether the node was serving clients before
+    /// they were taken.
     pub(super) fn look(&mut self, readings: Vec<Reading>, serves: bool, now: Instant) -> Vec<Alarm> {
         self.episodes.retain(|_, episode| now < episode.ends);
         let (totals, positions) = (std::mem::take(&mut self.totals), std::mem::take(&mut self.positions));
@@ -48,7 +50,7 @@ impl Recent {
             match reading {
                 Reading::Count(alarm, total) => {
                     let key = alarm.key();
-                    // A count that has fallen has begun again, with a new runner of a link.
+                    // A counter that has fallen was reset, as when a link's task restarts. Its whole value is then new.
                     let risen = total.checked_sub(totals.get(&key).copied().unwrap_or(0)).unwrap_or(total);
                     if risen > 0 && (self.has_served || alarm.node.is_some()) {
                         let count = risen + self.episodes.get(&key).map_or(0, |episode| episode.count);
@@ -56,7 +58,7 @@ impl Recent {
                     }
                     self.totals.insert(key, total);
                 }
-                // A node that does not serve may not see the position move.
+                // Ignore positions while this node is not serving: its state may lag, so they could wrongly look stuck.
                 Reading::Position(..) if !serves => {}
                 Reading::Position(alarm, position) => {
                     let key = alarm.key();
@@ -87,7 +89,8 @@ mod tests {
         Alarm::new(AlarmKind::MessagesDropped, "full", "dropped", "")
     }
 
-    /// The causes and the seconds left, after each reading at its second. The node serves from second 10 on.
+    /// Feeds in each reading at its time in seconds, and returns the alarm text and remaining seconds after each. The node serves from
+    /// second 10 on.
     fn shown<const N: usize>(readings: [(u64, Option<Reading>); N]) -> [String; N] {
         let (mut recent, start) = (Recent::default(), Instant::now());
         readings.map(|(second, reading)| {
@@ -100,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_is_shown_for_a_minute_after_it_last_rose() {
+    fn alarm_is_shown_for_a_minute_after_its_counter_last_rose() {
         let readings = [(10, 0), (11, 2), (41, 3), (100, 3), (101, 3), (102, 4), (103, 1)];
         assert_eq!(
             shown(readings.map(|(second, total)| (second, Some(Reading::Count(dropped(), total))))),
@@ -117,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_past_that_a_start_replays_is_no_alarm() {
+    fn counts_replayed_from_the_log_at_startup_raise_no_alarm() {
         let readings = [(0, 500), (5, 700), (10, 800), (11, 801)];
         let of = |alarm: Alarm| {
             shown(readings.map(|(second, total)| (second, Some(Reading::Count(alarm.clone(), total)))))
@@ -127,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn a_position_is_stuck_while_it_has_to_move_and_does_not() {
+    fn position_raises_an_alarm_after_30_seconds_without_progress() {
         let readings = [
             (0, Some(1)),
             (31, Some(1)),

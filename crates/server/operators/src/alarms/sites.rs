@@ -1,4 +1,4 @@
-//! What a promotion has left undone, and what would fail after the next one.
+//! Alarms about standby sites: work left undone after a site was promoted, and what would fail after the next promotion.
 
 use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_replica::Status;
@@ -6,7 +6,8 @@ use quartet_units::words;
 
 use crate::handle::Handle;
 
-/// The paused links: those that a promotion has paused and for which messages wait, or else all others.
+/// Reports paused links. With `is_forgotten`, those that have been paused since a site promotion and have messages waiting. Without it, all
+/// the others.
 pub(super) fn paused_links(
     handle: &Handle,
     status: &Status,
@@ -35,7 +36,8 @@ pub(super) fn paused_links(
     )
 }
 
-/// The links that a standby could not run. Elsewhere such a link fails, which is an alarm of its own. Blocks.
+/// Reports the links whose secrets this standby node lacks. On a serving node such a link fails, which raises a different alarm. Blocks on
+/// file I/O.
 pub(super) fn missing_secrets(handle: &Handle) -> Vec<Alarm> {
     let lacks = |link: quartet_metrics::links::LinkReport| {
         let (name, remedy) = (link.view.name.as_str(), handle.links.lacks_secret(&link.view)?);
@@ -55,7 +57,8 @@ pub(super) fn missing_secrets(handle: &Handle) -> Vec<Alarm> {
         .collect()
 }
 
-/// A main site that has lost all its disks may have formed a new cluster while its standby was down.
+/// Returns an alarm if a node of another cluster treats this node as its member. This can happen when a main site lost all its disks, and
+/// formed a new cluster while its standby was down.
 pub(super) fn stranger(status: &Status) -> Option<Alarm> {
     let has_sites = status.members.iter().any(|member| !member.placement.site.is_empty());
     (has_sites && status.is_called_by_stranger && status.lineage.predecessors.is_empty()).then(|| Alarm::new(AlarmKind::OtherCluster, "", "a node of another cluster takes it for its member",

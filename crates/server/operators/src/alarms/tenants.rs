@@ -1,4 +1,4 @@
-//! Says when one tenant can disturb another: the quotas do not fit the cluster's limits, or a receiver of the operator is full.
+//! Reports when one tenant can disturb another: the quotas do not fit the cluster's limits, or a queue that belongs to no tenant is full.
 
 use quartet_admin::alarms::{Alarm, AlarmKind};
 use quartet_broker::{Broker, LEFT_FOR_OTHERS, Quota};
@@ -8,7 +8,7 @@ use quartet_units::{grouped, words};
 use crate::handle::Handle;
 
 pub(super) fn not_isolated(handle: &Handle, status: &Status) -> Vec<Alarm> {
-    // The others take the clients of a node that fails.
+    // Count one node fewer, because the remaining nodes must be able to take the clients of a failed one.
     let nodes = status.members.iter().filter(|member| !member.stands_by()).count().saturating_sub(1).max(1);
     let connections = (handle.context.places.all() as u64).saturating_mul(nodes as u64);
     handle.replica.read(|broker| {

@@ -1,4 +1,5 @@
-//! What keeps messages from a client although nothing is refused: a full window, a filter outside its stream, its tenant's state or rate.
+//! Finds what holds up a client's messages although nothing is refused: a full in-flight window, a filter that matches nothing in its
+//! stream, or a disabled or throttled tenant.
 
 use quartet_admin::sessions::{SessionState, Step};
 use quartet_admin::why::{ClientEvents, Finding, FindingLevel};
@@ -8,10 +9,11 @@ use quartet_units::words::count;
 
 use super::sentences::{NAMED, finding, span};
 
-/// Milliseconds for which a slowed tenant is a problem, and not only a note: time to hear of a delay and to ask.
+/// For this many milliseconds after a tenant was throttled, that is reported as a problem rather than a note. It gives an operator time to
+/// notice the delay and ask.
 const RECENT: u64 = 60_000;
 
-/// Subscriptions that are compared with their streams. The state is locked meanwhile.
+/// The maximum number of stream subscriptions that are compared with their streams' filters. The state is locked during the comparison.
 const MOST_READERS: usize = 100;
 
 pub(super) fn findings(
@@ -55,7 +57,8 @@ fn slowed(tenant: &Tenant, nodes: &[(String, Option<ClientEvents>)]) -> Option<F
     Some(finding(if ago < RECENT { FindingLevel::Problem } else { FindingLevel::Note }, text))
 }
 
-/// A window that is full of handshakes of earlier connections has its own remedy, in `restarts.rs`.
+/// Reports a connected client whose unacknowledged messages hold up further ones. A window filled by handshakes from earlier connections is
+/// reported in `restarts.rs` instead.
 fn full_window(session: &SessionState, maximum_inflight: u16) -> Option<Finding> {
     let listed =
         session.handshakes.iter().filter(|handshake| handshake.step() != Step::AwaitingPubrel).count();

@@ -1,10 +1,11 @@
-//! What QoS 2 handshakes that have crossed a reconnect mean for a client. The broker cannot see whether its program has restarted.
+//! The findings of `quartet why` about QoS 2 handshakes that spanned a reconnect. The broker cannot tell whether the client's program
+//! restarted and forgot them.
 
 use quartet_admin::sessions::SessionState;
 use quartet_admin::why::{Finding, FindingLevel};
 use quartet_units::words::count;
 
-/// What to do about a client that gets no message, since it does not answer the PUBRELs of earlier connections.
+/// The advice for a client that gets no messages because it does not answer the PUBRELs from its earlier connections.
 pub(crate) const REMEDY_WHEN_STUCK: &str = "let its program answer each PUBREL, raise its Receive Maximum, or delete its session with quartet session delete";
 
 pub(super) fn findings(session: &SessionState) -> impl Iterator<Item = Finding> {

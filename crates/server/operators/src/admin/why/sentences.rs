@@ -11,10 +11,10 @@ use super::restarts;
 use FindingLevel::{Fine, Note, Problem};
 use quartet_units::words::{self, count};
 
-/// Filters that one sentence names.
+/// The maximum number of topic filters listed in one sentence.
 pub(super) const NAMED: usize = 5;
 
-/// Decides for a user, a client id, an action and a topic.
+/// An access check, given a user name, a client id, an action and a topic.
 type Decide<'a> = dyn Fn(&str, &str, Action, &str) -> Option<Decision> + 'a;
 
 /// All that is known of one client.
@@ -22,14 +22,14 @@ pub(super) struct ClientFacts<'a> {
     pub(super) client_id: &'a str,
     pub(super) topic: Option<&'a Topic>,
     pub(super) session: Option<&'a SessionState>,
-    /// Each member, with its answer.
+    /// Each member's name, with the events it remembers of the client. `None` if it did not answer.
     pub(super) nodes: Vec<(String, Option<ClientEvents>)>,
     pub(super) queues_qos0: bool,
     /// False if no subscription of anybody matches the topic.
     pub(super) has_receivers: bool,
     /// Whether the node that has read the session has a leader, and does not lag.
     pub(super) is_current: bool,
-    /// The findings of `obstacles.rs`.
+    /// The findings about what holds up the client's messages, from `obstacles.rs`.
     pub(super) obstacles: Vec<Finding>,
     pub(super) decide: &'a Decide<'a>,
 }
@@ -86,7 +86,7 @@ impl ClientFacts<'_> {
         self.client_events().into_iter().filter(|(_, event)| event.client_id == self.client_id)
     }
 
-    /// For how long, and from where.
+    /// If the client is connected: for how many milliseconds, and from which address.
     fn connected(&self) -> Option<&(u64, String)> {
         self.nodes.iter().find_map(|(_, answer)| answer.as_ref()?.connected.as_ref())
     }
@@ -181,7 +181,8 @@ impl ClientFacts<'_> {
         })
     }
 
-    /// The counts of missed messages are deleted with their session, so only the logs still have them.
+    /// Points the operator to the nodes' logs if the client's session is gone, because the counts of missed messages are deleted with the
+    /// session.
     fn deleted_session(&self) -> Option<Finding> {
         let was_connected = self
             .own_events()
@@ -359,13 +360,13 @@ impl ClientFacts<'_> {
         ))
     }
 
-    /// What the ACL and its token say of the topic, or of the session's filters.
+    /// Reports whether the ACL and the client's token allow the topic in question, or the session's filters.
     fn rules(&self) -> Vec<Finding> {
         let remembered = || self.own_events().next().map(|(_, event)| event.user.as_str());
         let Some(user) = self.session.map(SessionState::user).or_else(remembered) else { return Vec::new() };
         let decide = |action, topic: &str| (self.decide)(user, self.client_id, action, topic);
         let topic = self.topic.map(Topic::as_str);
-        // A member or a worker that lacks any topic of its filter gets none.
+        // A member of a shared subscription or work queue gets no messages at all if any topic of its filter is denied.
         let takes_all_or_none = |filter: &str, topic| {
             filter.starts_with(QUEUE_PREFIX) || filter.starts_with("$share/") && filter_matches(filter, topic)
         };
@@ -387,7 +388,7 @@ impl ClientFacts<'_> {
         decided.chain(denied).collect()
     }
 
-    /// Where this answer may be incomplete.
+    /// Notes why the explanation may be incomplete: a node did not answer, or this node's state may be stale.
     fn gaps(&self) -> Vec<Finding> {
         let silent = self.nodes.iter().filter(|(_, answer)| answer.is_none());
         let silent = silent.map(|(name, _)| {
@@ -444,7 +445,7 @@ fn matching_subscription(subscription: &Subscription, topic: &Topic) -> Finding 
     }
 }
 
-/// The small difference that keeps a filter from matching.
+/// Names the likely typo that keeps `filter` from matching `topic`, such as a space or the letter case.
 fn near_miss(filter: &str, topic: &str) -> Option<&'static str> {
     let alike = |change: fn(&str) -> String| filter_matches(&change(filter), &change(topic));
     if alike(|text| text.chars().filter(|letter| !letter.is_whitespace()).collect()) {
@@ -462,7 +463,7 @@ fn near_miss(filter: &str, topic: &str) -> Option<&'static str> {
     }
 }
 
-/// The accounts of the session and of its shared subscriptions.
+/// Reports the undelivered messages of the session and of its shared subscriptions, by reason.
 fn missed(session: &SessionState) -> impl Iterator<Item = Finding> {
     let shares = session.subscriptions.iter().filter_map(|one| {
         Some((format!("The members of {:?} have", one.filter), &one.share.as_ref()?.undelivered))
@@ -482,7 +483,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_on_a_silent_node_is_not_called_fine() {
+    fn connection_on_an_unresponsive_node_is_not_reported_as_fine() {
         let connection = Some(Connection { node: "node-1".to_owned(), ..Connection::default() });
         let session = SessionState { connection, ..SessionState::default() };
         let level = |answer| {
@@ -503,7 +504,7 @@ mod tests {
     }
 
     #[test]
-    fn a_near_miss_is_named() {
+    fn typo_that_keeps_a_filter_from_matching_is_identified() {
         for (filter, topic, how) in [
             ("orders/7 ", "orders/7", "a space"),
             ("orders/7", "orders/7\u{a0}", "a space"),
