@@ -1,5 +1,5 @@
-//! The backlog for operators: its use of the budget, the longest queues, and how long their room lasts at the rates that this node has
-//! seen.
+//! Reports on the backlog (the queued messages): its use of the disk budget, the longest queues, and when they will be full at the growth
+//! rates that this node has observed.
 
 mod forecast;
 pub(super) mod lowering;
@@ -17,16 +17,16 @@ use quartet_replica::{MemberStatus, Replica, tick};
 
 use forecast::{Trend, lasts};
 
-/// The most queues that are followed and shown.
+/// How many of the longest queues are tracked and shown.
 pub(crate) const LONGEST: usize = 10;
 
-/// Pause between two samples.
+/// The interval at which the queue sizes are sampled.
 const LOOK: Duration = Duration::from_secs(1);
 
-/// The most characters of a name in a sentence. A client id may have 65,535 bytes.
+/// Names are cut to this many characters in messages to operators. A client id may have 65,535 bytes.
 const LONGEST_NAME: usize = 100;
 
-/// The recent history of the use, and of the queues that are now the longest.
+/// Recent samples of the disk budget's usage, and of the sizes of the longest queues.
 pub struct BacklogHistory {
     began: Instant,
     trends: Mutex<Trends>,
@@ -51,11 +51,12 @@ impl Default for BacklogHistory {
 }
 
 impl BacklogHistory {
-    /// Takes samples until dropped.
+    /// Periodically samples the queue sizes, until the future is dropped.
     pub async fn watch(self: Arc<Self>, replica: Replica) {
         loop {
             tick(LOOK).await;
-            // A node that replays or catches up sees hours pass in seconds.
+            // Discard the history while the node is not serving. A node that replays the log sees hours of growth in seconds, which would
+            // distort the rates.
             if !replica.serving().borrow().is_yes() {
                 *self.trends.lock() = Trends::default();
                 continue;
@@ -75,7 +76,7 @@ impl BacklogHistory {
         }
     }
 
-    /// The backlog now, with up to `most` queues.
+    /// Reports the current size and forecast of all queued messages, and lists up to `most` of the longest queues.
     pub(crate) fn report(&self, replica: &Replica, members: &[MemberStatus], most: usize) -> Backlog {
         let (all, longest, messages, budget_disk) = replica.read(|broker| {
             let all = broker.ledger().usage();
@@ -115,7 +116,7 @@ impl BacklogHistory {
     }
 }
 
-/// What is left of the budget, if there is one, and how fast it is used.
+/// The free bytes of the disk budget (`None` without a budget), and the bytes per second at which it fills.
 #[derive(Clone, Copy)]
 struct Budget {
     room: Option<u64>,
@@ -123,19 +124,20 @@ struct Budget {
 }
 
 impl Budget {
-    /// The time until it stops a queue of this size and growth, in bytes.
+    /// The time until the budget stops a queue that has `size` bytes and grows by `growth` bytes per second.
     fn lasts(self, size: u64, growth: f64) -> Option<Duration> {
         lasts(self.room?.saturating_sub(size / LEFT_FOR_OTHERS), self.rate + growth / LEFT_FOR_OTHERS as f64)
     }
 }
 
-/// A queue that grows by so many messages and bytes each second, and the time until the budget stops it.
+/// Makes the forecast for a queue that grows by `messages` and `bytes` per second. Returns its description, and the time until the disk
+/// budget stops it.
 fn outlook(queue: &Holding, (messages, bytes): (f64, f64), budget: Budget) -> (LongQueue, Option<Duration>) {
     // A queue is full when its next message does not fit, a little before the limit.
     let next = queue.bytes / queue.messages.max(1) + ITEM_BYTES;
     let for_next = Budget { room: budget.room.map(|room| room.saturating_sub(next)), ..budget };
     let (kind, name) = key(&queue.owner);
-    // A stream leaves no room for others: it gives way when they need it.
+    // Unlike a queue, a stream need not leave part of the budget free, because its messages are evicted when others need the space.
     let by_budget = match kind {
         ReceiverKind::Stream => for_next.lasts(0, 0.0),
         _ => for_next.lasts(queue.weight(), bytes + messages * ITEM_BYTES as f64),
@@ -179,7 +181,7 @@ fn milliseconds(left: Duration) -> u64 {
     left.as_secs() * 1000
 }
 
-/// The limits of a queue, without the numbers that stand for none.
+/// Converts a queue's limits for the admin API, with `None` in place of the maximum values that mean unlimited.
 pub(crate) fn limits(limits: quartet_broker::QueueLimits) -> QueueLimits {
     QueueLimits {
         messages: Some(limits.messages).filter(|most| *most < u64::MAX),
@@ -189,7 +191,7 @@ pub(crate) fn limits(limits: quartet_broker::QueueLimits) -> QueueLimits {
     }
 }
 
-/// The name that `quartet backlog limit` has for a rule.
+/// The name of a full-queue policy, as used by `quartet backlog limit`.
 pub fn rule_name(rule: WhenQueueFull) -> &'static str {
     match rule {
         WhenQueueFull::Drop => "drop-newest",
@@ -199,7 +201,7 @@ pub fn rule_name(rule: WhenQueueFull) -> &'static str {
     }
 }
 
-/// Whose queue it is, for a sentence: `the link "db"`. The name is quoted, and cut if it is long.
+/// Describes a queue's owner for use in a sentence, such as `the link "db"`. The name is quoted, and cut if it is long.
 pub fn receiver(queue: &LongQueue) -> String {
     named(queue.kind(), &queue.name)
 }
@@ -244,13 +246,13 @@ mod tests {
     }
 
     #[test]
-    fn a_queue_is_full_at_the_first_of_its_limits() {
+    fn queue_is_forecast_to_be_full_at_whichever_limit_it_reaches_first() {
         const NONE: u64 = u64::MAX;
         assert_eq!(seconds(NONE, NONE, None), [None, None]);
         assert_eq!(seconds(1500, NONE, None), [Some(50), None]);
         assert_eq!(seconds(1000, NONE, None), [Some(0), None]);
         assert_eq!(seconds(NONE, 92_050, None), [Some(0), None], "the next message does not fit");
-        // Of a budget of 900,000 it gets 800,000: 700 s more.
+        // Of a budget of 900,000 bytes one queue may use 800,000, which this queue reaches in 700 s.
         assert_eq!(seconds(NONE, NONE, Some(800_100)), [Some(700), Some(700)]);
         assert_eq!(seconds(1500, NONE, Some(800_100)), [Some(50), Some(700)]);
         assert_eq!(seconds(NONE, NONE, Some(12_500)), [Some(0), Some(0)]);

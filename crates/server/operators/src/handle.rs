@@ -21,29 +21,29 @@ use quartet_metrics::collectors::CollectorReport;
 /// The parts of the running node that operators can read or change.
 #[derive(Clone)]
 pub struct Handle {
-    /// The Raft member.
+    /// This node's Raft replica.
     pub replica: Replica,
     /// The node's counters.
     pub metrics: Arc<Metrics>,
-    /// The start of this process.
+    /// When this process started.
     pub started: Instant,
-    /// The clients' side of the node.
+    /// The state shared by this node's client connections.
     pub context: Arc<ClientContext>,
     /// The node's certificates.
     pub certificates: Arc<Certificates>,
     /// The phase of the process. A stop is requested here.
     pub life: Arc<Life>,
-    /// The links that run on this node.
+    /// The links (bridges to other systems) that run on this node.
     pub links: Arc<RunningLinks>,
-    /// How the backlog has grown.
+    /// The recent growth of the queued messages.
     pub backlog: Arc<BacklogHistory>,
     /// The recent rates of messages.
     pub rates: Arc<RateHistory>,
-    /// What is wrong on this node.
+    /// The state behind this node's alarms.
     pub alarms: Arc<Alarms>,
-    /// No listener takes a client without a certificate.
+    /// Whether all listeners require a client certificate. If so, a password is not enough to publish over HTTP either.
     pub needs_certificates: bool,
-    /// No listener lets a client from another machine in without a tenant. HTTP must not be a way around that.
+    /// Whether every listener for remote clients is bound to a tenant. If so, users without a tenant may not publish over HTTP either.
     pub needs_tenant: bool,
     /// Where the node answers HTTP.
     pub http: Option<SocketAddr>,

@@ -6,11 +6,11 @@
 //!   /api/v1/…                          for operators with a token                   api.rs, described in /openapi.json
 //!   GET /console/                      a web page that uses the API                 console.rs
 //! ```
-//! HTTP has its own thread: ten thousand clients that reconnect must not make a node look dead, and a scrape must not delay heartbeats of
-//! Raft. It starts before the state is read from the disk, so that a long start is seen as one, and answers until the process ends.
+//! HTTP has its own thread: ten thousand reconnecting clients must not make a node look dead, and a scrape must not delay Raft's
+//! heartbeats. The server starts before the state is loaded, so that probes can report a slow start, and runs until the process ends.
 //!
-//! `room.rs` keeps sockets for probes and operators, and `connection.rs` moves TLS and publishers to other threads.
-//! Probes and metrics contain nothing that clients publish, so the port may be open to other machines. The API has its own checks.
+//! `room.rs` reserves sockets for probes and operators, and `connection.rs` moves TLS connections and publishers to other threads. Probes
+//! and metrics contain nothing that clients publish, so the port may be open to other machines. The API has its own access checks.
 
 mod answer;
 pub(crate) mod api;
@@ -40,31 +40,32 @@ use api::Api;
 use connection::{Connection, Port};
 use room::PortRoom;
 
-/// Most threads for TLS and publishers. The log takes no more than they can read.
+/// The maximum number of worker threads for TLS connections and HTTP publishers. That many can read messages as fast as the Raft log
+/// accepts them.
 const WORKERS: usize = 4;
 
-/// Pause after a failed accept, as for clients.
+/// The pause before `accept` is retried after an error.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The name of the address in errors.
+/// What the HTTP port is called in error messages.
 const NAME: &str = "HTTP address";
 
-/// The sources of the answers.
+/// What the HTTP handlers need to answer requests: the probes, the node, the API and the TLS identity.
 pub struct Sources {
     probes: Arc<Probes>,
-    /// The node, once its state is read.
+    /// The running node. It is set once the state has been loaded from disk.
     node: OnceLock<Handle>,
     api: OnceLock<Api>,
     identity: Option<Arc<TlsIdentity>>,
 }
 
 impl Sources {
-    /// For a process that begins.
+    /// Creates the sources at startup, when only probes can be answered. `attach` adds the node later.
     pub fn new(probes: Arc<Probes>, identity: Option<Arc<TlsIdentity>>) -> Self {
         Self { probes, node: OnceLock::new(), api: OnceLock::new(), identity }
     }
 
-    /// The API, if there are tokens for it.
+    /// The API, if it is enabled: there must be a token, or single sign-on.
     fn api(&self) -> Option<&Api> {
         self.api.get().filter(|api| api.is_on())
     }
@@ -78,11 +79,11 @@ impl Sources {
     }
 }
 
-/// The port, bound and not yet served.
+/// The HTTP port after it is bound, and before the server starts on it.
 #[derive(Debug)]
 pub struct Http {
     listeners: Vec<TcpListener>,
-    /// Bound once the cluster has a token.
+    /// An additional loopback address for the API, which is bound only once the cluster has an API token.
     later: Option<SocketAddr>,
     address: SocketAddr,
 }
@@ -97,7 +98,7 @@ impl Http {
     /// Binds the port, also on loopback if the API needs that.
     ///
     /// # Errors
-    /// [`ListenError`].
+    /// [`ListenError`] if the configured address cannot be bound.
     pub fn bind(config: &HttpConfig) -> Result<Self, ListenError> {
         let address = config.address;
         let listener = tcp::bind(address).map_err(|source| ListenError { what: NAME, address, source })?;
@@ -106,14 +107,15 @@ impl Http {
         Ok(Self { listeners: [listener].into_iter().chain(now).collect(), later, address })
     }
 
-    /// Starts the thread that answers.
+    /// Starts the HTTP server on its own thread.
     ///
     /// # Errors
     /// [`ListenError`]: the system gives no thread.
     pub fn start(self, sources: Arc<Sources>) -> Result<Serving, ListenError> {
         let Self { listeners, later, address } = self;
         let failed = |source| ListenError { what: NAME, address, source };
-        // Only a worker can hand over the probes while a request waits for the state.
+        // Use a multi-thread runtime even for one thread: only its workers can hand the probes to another thread while a request blocks on
+        // the state.
         let runtime = |name, threads| {
             tokio::runtime::Builder::new_multi_thread()
                 .worker_threads(threads)
@@ -143,7 +145,7 @@ impl Http {
 }
 
 fn bind_loopback(loopback: SocketAddr) -> Option<TcpListener> {
-    // Several nodes may share a machine, each with an address of its own.
+    // A failure is only a warning: several nodes on one machine may use this port at different addresses, and only one gets it on loopback.
     let warn = |error: &_| {
         tracing::warn!(
             "{NAME} {loopback}: {error}; this machine cannot use the API and the console there: give http.address another port"
@@ -152,7 +154,7 @@ fn bind_loopback(loopback: SocketAddr) -> Option<TcpListener> {
     tcp::bind(loopback).inspect_err(warn).ok()
 }
 
-/// Waits until the API is on.
+/// Waits until the API is enabled, as happens when the first token is added.
 async fn when_on(sources: &Sources) {
     while sources.api().is_none() {
         quartet_replica::tick(Duration::from_secs(1)).await;
@@ -171,7 +173,7 @@ async fn accept(
     let port = Arc::new(Port { sources: Arc::clone(&sources), routes, room: PortRoom::new(), workers });
     loop {
         let Some(own) = port.room.own_place().await else { return Ok(()) };
-        // They take turns, so that a busy one does not keep the other waiting.
+        // Rotate the listeners, so that a busy one cannot starve the other.
         listeners.rotate_left(1);
         let next = tokio::select! {
             (accepted, ..) = select_all(listeners.iter().map(|listener| Box::pin(listener.accept()))) => Some(accepted),
@@ -210,7 +212,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn silent_connections_make_room_for_probes() {
+    async fn idle_connections_are_evicted_so_that_probes_are_answered() {
         let listener = tcp::bind(SocketAddr::from(([127, 0, 0, 1], 0))).expect("a free port");
         let address = listener.local_addr().expect("bound");
         let sources = Sources::new(Arc::new(Probes::new(Arc::default())), None);
@@ -222,7 +224,7 @@ mod tests {
             socket.write_all(b"GET /livez HTTP/1.1\r\n\r\n").expect("sent");
             socket
         };
-        // All connections are made before the first is served. That one is the oldest, but it has a request.
+        // Open all connections before the server runs. The first is the oldest, but must not be evicted, because it has sent a request.
         let first = probe();
         let silent: Vec<_> = (0..room::OWN_SOCKETS).map(|_| open()).collect();
         for socket in [first, probe()] {

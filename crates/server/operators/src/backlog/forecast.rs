@@ -1,27 +1,27 @@
-//! How fast a number grows, and when it reaches a limit. It reads no clock.
+//! Estimates how fast a sampled value grows, and when it will reach a limit. The caller supplies the sample times.
 //!
-//! The rate is the median of three neighbouring spans. So one burst, or one jump when the use of disk is measured anew, is no trend, and
-//! an outage shows after two spans.
+//! The rate is the median of the rates in three consecutive intervals. So a single burst, or a jump when disk usage is measured again, is
+//! ignored, while the growth during a receiver's outage shows after two intervals.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-/// The three spans of the present rate together.
+/// The window over which the current growth rate is measured. It is split into three intervals.
 const SHORT: Duration = Duration::from_secs(30);
 
-/// The window for messages that come in bursts, up to two minutes apart. It also bounds the samples that are kept.
+/// The longer window that measures growth which comes in bursts, up to two minutes apart. Older samples are discarded.
 const LONG: Duration = Duration::from_secs(360);
 
-/// A shorter history shows no rate.
+/// The minimum history needed to estimate a rate. With less, the rate is 0.
 const SHORTEST: Duration = Duration::from_secs(3);
 
-/// Samples that are closer than this are not kept.
+/// The minimum time between two stored samples.
 const CLOSEST: Duration = Duration::from_millis(500);
 
-/// A longer time is no forecast, and would not fit the numbers of JavaScript.
+/// No forecast is given beyond this time. It would be meaningless, and might not fit a JavaScript number.
 const HORIZON: Duration = Duration::from_secs(10 * 365 * 86_400);
 
-/// The recent values of a number, with their times on any steady clock.
+/// The recent samples of a value, each with its time on a monotonic clock.
 #[derive(Debug, Default)]
 pub(super) struct Trend(VecDeque<(Duration, u64)>);
 
@@ -35,12 +35,12 @@ impl Trend {
         }
     }
 
-    /// The growth each second; below 0 while it shrinks.
+    /// The value's growth per second. Negative while it shrinks.
     pub(super) fn rate(&self) -> f64 {
         let Some(((first, _), (last, _))) = self.0.front().zip(self.0.back()) else { return 0.0 };
         let known = last.saturating_sub(*first);
         let present = if known < SHORTEST { 0.0 } else { self.median(*last, known.min(SHORT)) };
-        // What has not grown in the last span has stopped, and does not just pause between bursts.
+        // A rate of zero may be a pause between bursts. Use the long window then, unless the value did not grow in its last third either.
         let pauses =
             present == 0.0 && known >= LONG && self.between(last.saturating_sub(LONG / 3), *last) > 0.0;
         if pauses { self.median(*last, LONG) } else { present }
@@ -53,7 +53,7 @@ impl Trend {
         rates[1]
     }
 
-    /// The rate between the last samples up to these two times.
+    /// The growth per second between `from` and `to`, using the latest sample at or before each time.
     fn between(&self, from: Duration, to: Duration) -> f64 {
         let sample = |at| self.0[self.0.partition_point(|(time, _)| *time <= at).saturating_sub(1)];
         let ((begin, before), (end, after)) = (sample(from), sample(to));
@@ -65,7 +65,8 @@ impl Trend {
     }
 }
 
-/// How long `room` lasts if it shrinks by `rate` each second: zero only if there is none, and `None` if no end is in sight.
+/// How long the free capacity `room` lasts if it shrinks by `rate` per second. Zero only if `room` is 0, and `None` if it does not run out
+/// within `HORIZON`.
 pub(super) fn lasts(room: u64, rate: f64) -> Option<Duration> {
     if room == 0 {
         return Some(Duration::ZERO);
@@ -78,7 +79,7 @@ pub(super) fn lasts(room: u64, rate: f64) -> Option<Duration> {
 mod tests {
     use super::*;
 
-    /// The rate after a sample each second up to `until`.
+    /// Samples `value` once a second up to second `until`, and returns the estimated rate.
     fn rate(until: u64, value: impl Fn(u64) -> u64) -> i64 {
         let mut trend = Trend::default();
         (0..=until).for_each(|second| trend.add(Duration::from_secs(second), value(second)));
@@ -87,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn steady_growth_shows_soon_and_ends_soon() {
+    fn rate_follows_the_start_and_the_end_of_steady_growth() {
         let outage = |second: u64| (second.clamp(1000, 2000) - 1000) * 500;
         assert_eq!([1000, 1020, 1999].map(|until| rate(until, outage)), [0, 500, 500]);
         assert_eq!(rate(2121, outage), 0);
@@ -96,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn one_burst_or_correction_is_no_trend() {
+    fn single_jump_in_the_value_does_not_affect_the_rate() {
         for until in 500..900 {
             assert_eq!(rate(until, |second| if second < 500 { 0 } else { 1 << 30 }), 0);
             assert_eq!(rate(until, |second| 9000 + second * 10 - if second < 500 { 0 } else { 9000 }), 10);
@@ -104,14 +105,14 @@ mod tests {
     }
 
     #[test]
-    fn regular_bursts_are_one() {
+    fn regular_bursts_give_their_average_rate() {
         for until in 400..520 {
             assert_eq!(rate(until, |second| second / 60 * 6000), 100);
         }
     }
 
     #[test]
-    fn room_lasts_while_it_shrinks() {
+    fn time_left_is_free_space_divided_by_rate_and_none_without_growth() {
         let seconds = |room, rate| lasts(room, rate).map(|left| left.as_secs());
         assert_eq!([seconds(1000, 10.0), seconds(1, 10.0), seconds(0, 0.0)], [Some(100), Some(1), Some(0)]);
         assert_eq!([seconds(1000, 0.0), seconds(1000, -1.0), seconds(u64::MAX, 1.0)], [None; 3]);

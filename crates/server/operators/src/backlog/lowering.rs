@@ -1,4 +1,4 @@
-//! What a lower budget or lower limits would delete. An operator is told before the change.
+//! Works out which messages a lower disk budget or lower queue limits would delete, so that the operator can be warned before the change.
 
 use std::collections::HashMap;
 
@@ -7,13 +7,13 @@ use quartet_broker::{Broker, QueueRules, Settings};
 use super::{key, named};
 use quartet_units::words;
 
-/// The most queues and streams that the sentence names.
+/// The maximum number of queues and streams that a warning lists.
 const NAMED: usize = 5;
 
-/// The largest queues that are asked whether lower limits cut them. That takes some milliseconds.
+/// How many of the largest queues are checked against lower limits. Checking that many takes a few milliseconds.
 const ASKED: usize = 10_000;
 
-/// What other limits would make a queue drop when its next message comes, in words.
+/// Returns a warning if, under the proposed `settings` and `rules`, some queue would drop stored messages when its next message arrives.
 pub(crate) fn loss_by_limits(broker: &Broker, settings: &Settings, rules: &QueueRules) -> Option<String> {
     let (now, then) = (broker.ledger(), broker.ledger().with(settings));
     let cut_already = HashMap::<_, _>::from_iter(now.over_limits(broker.receivers().queue_rules(), ASKED));
@@ -25,7 +25,8 @@ pub(crate) fn loss_by_limits(broker: &Broker, settings: &Settings, rules: &Queue
     Some(format!("{} would drop some of its {}", named(kind, &name), words::count(loser.messages, "message")))
 }
 
-/// The loss in words; `None` if these settings do not lower the budget, or if it costs no stored message.
+/// Describes the stored messages that the disk budget in `wanted` would delete. `None` if the budget is not lowered, or nothing would be
+/// deleted.
 pub(crate) fn loss(broker: &Broker, wanted: &Settings) -> Option<String> {
     let now = broker.ledger().usage();
     let budget = broker

@@ -1,4 +1,4 @@
-//! Answers over HTTP: a status, a content type, and a text or the parts of a file.
+//! Builds HTTP responses: a status, headers, and a text or streamed body.
 
 use axum::response::IntoResponse;
 
@@ -19,11 +19,12 @@ const TEXT: &str = "text/plain; charset=utf-8";
 
 const JSON: &str = "application/json";
 
-/// A page loads only its own files, cannot be framed, and cannot turn a string into HTML or code.
+/// The Content Security Policy of all responses: a page loads only its own files, cannot be framed, and cannot turn a string into HTML or
+/// code.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
                       base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'";
 
-/// An answer.
+/// An HTTP response.
 #[derive(Debug)]
 pub(super) struct Answer {
     status: StatusCode,
@@ -31,21 +32,22 @@ pub(super) struct Answer {
     body: Body,
 }
 
-/// Parts of a file. After an error the connection ends without the end mark of HTTP, so that the client knows that the file is incomplete.
+/// The chunks of a streamed body. After an error the connection closes without the final chunk, so that the client knows that the body is
+/// incomplete.
 pub(super) type Parts = BoxStream<'static, Result<Bytes, tonic::Status>>;
 
-/// Whether a method changes nothing.
+/// Whether an HTTP method is read-only.
 pub(super) fn reads(method: &Method) -> bool {
     matches!(*method, Method::GET | Method::HEAD | Method::OPTIONS)
 }
 
 impl Answer {
-    /// An answer without content.
+    /// A response without a body.
     pub(super) fn empty(status: StatusCode) -> Self {
         Self { status, headers: Vec::new(), body: Body::empty() }
     }
 
-    /// A text of this content type.
+    /// A response with `body`, whose content type is `content`.
     pub(super) fn new(status: StatusCode, content: &str, body: String) -> Self {
         Self { body: body.into(), ..Self::empty(status) }.with(CONTENT_TYPE, content)
     }
@@ -64,7 +66,8 @@ impl Answer {
         Self::new(status, TEXT, body)
     }
 
-    /// Content that is made while it is sent. Proxies must not collect it first, or compress it, which holds it back too.
+    /// A response whose body is produced while it is sent. Its headers tell proxies not to buffer or compress it, since either would delay
+    /// it.
     pub(super) fn stream(content: &str, parts: Parts) -> Self {
         Self { body: Body::from_stream(parts), ..Self::empty(StatusCode::OK) }
             .with(CONTENT_TYPE, content)
@@ -92,8 +95,8 @@ impl Answer {
         Self::text(status, body)
     }
 
-    /// The answer to a readiness probe. On request it is 404 for a node that is only full: HAProxy then sends no new clients, and keeps the
-    /// existing connections.
+    /// The response to a readiness probe. With `full_is_404`, a node that is healthy but at capacity answers 404: HAProxy then sends no new
+    /// clients, but keeps the existing connections.
     pub(super) fn readiness(checks: &[Check], verbose: bool, full_is_404: bool) -> Self {
         let answer = Self::probe(checks, verbose);
         if full_is_404 && is_only_full(checks) {
@@ -103,12 +106,12 @@ impl Answer {
         }
     }
 
-    /// A JSON value.
+    /// A response with `value` as its JSON body.
     pub(super) fn json(status: StatusCode, value: &Value) -> Self {
         Self::json_text(status, format!("{value}\n"))
     }
 
-    /// The same as text. Where a request may pass later, it says when to repeat it.
+    /// A response with JSON that is already serialized. Statuses 429 and 503 get a `Retry-After` header.
     pub(super) fn json_text(status: StatusCode, json: String) -> Self {
         let answer = Self::new(status, JSON, json);
         match status {
@@ -117,12 +120,12 @@ impl Answer {
         }
     }
 
-    /// An error with its reason.
+    /// A JSON error response that gives the reason.
     pub(super) fn error(status: StatusCode, why: &str) -> Self {
         Self::json(status, &json!({ "error": why }))
     }
 
-    /// The token is missing or unknown. The console offers `login_url` in its place.
+    /// The 401 response for a missing or unknown token. If there is a `login_url`, the web console offers single sign-on there.
     pub(super) fn unauthorized(login_url: Option<String>) -> Self {
         let why = "send `Authorization: Bearer TOKEN` with a token of quartet token add, or of http.api.tokens; a user's password counts \
                    only for POST /api/v1/publish";
@@ -130,23 +133,23 @@ impl Answer {
         Self::json(StatusCode::UNAUTHORIZED, &fields.collect()).with(WWW_AUTHENTICATE, "Bearer")
     }
 
-    /// The description of the API.
+    /// The response with the API's OpenAPI description.
     pub(super) fn description(text: &str) -> Self {
         Self::new(StatusCode::OK, JSON, text.to_owned())
     }
 
-    /// There are no metrics yet.
+    /// The 503 response to a metrics request while the node is still loading its state.
     pub(super) fn not_yet() -> Self {
         Self::text(StatusCode::SERVICE_UNAVAILABLE, "the state is being read from the disk\n".to_owned())
     }
 
-    /// The method would change something, and the path can only be read.
+    /// The 405 response for a modifying method on a read-only path.
     pub(super) fn only_reads(path: &str) -> Self {
         Self::text(StatusCode::METHOD_NOT_ALLOWED, format!("{path} is read with GET\n"))
             .with(ALLOW, "GET, HEAD, OPTIONS")
     }
 
-    /// There is no such path.
+    /// The 404 response for an unknown path. It lists the paths that exist.
     pub(super) fn unknown(path: &str) -> Self {
         let known = "there are /livez, /startupz, /readyz (each with ?verbose) and /metrics; with a token (quartet token add) also /console/";
         Self::text(StatusCode::NOT_FOUND, format!("there is no {}; {known}\n", path.escape_debug()))

@@ -4,8 +4,9 @@
 //!   this machine, or TLS? ─► a token or its cookie? ─► a route? ─► the role for it? ─► its handler ─► JSON
 //!          403                       401             400, 404, 405       403           409, 500, 502
 //! ```
-//! It checks each request, since the port may be open to all machines for probes and metrics. Web pages of other origins cannot use it:
-//! there is no CORS, no browser sends the `Authorization` header by itself, and their cookies do not count (`own_page.rs`).
+//! Every API request is checked, because the port may be open to all machines for probes and metrics. Web pages of other origins cannot use
+//! the API: there is no CORS, no browser sends the `Authorization` header by itself, and cookies in their requests are ignored
+//! (`own_page.rs`).
 
 mod body;
 mod cookie;
@@ -45,20 +46,21 @@ use sign_in::{Credential, SignIns};
 use single_sign_on::SingleSignOn;
 use streams::Streams;
 
-/// Names the method of a POST that has its query in the body. An id or topic may be longer than proxies and hyper allow for a URL.
+/// The header that lets a POST stand for a GET or DELETE, with the query in the body. A client id or topic may be longer than proxies and
+/// hyper allow in a URL.
 const METHOD_OVERRIDE: &str = "x-http-method-override";
 
-/// Most characters of such a query in the log.
+/// The maximum number of characters logged of a query that was sent in the request body.
 const LOGGED_QUERY: usize = 1000;
 
-/// The API.
+/// The state of the HTTP API under `/api/v1`.
 pub(super) struct Api {
     config: ApiConfig,
     sign_ins: Arc<SignIns>,
     streams: Streams,
     forbidden: forbidden::ForbiddenRequests,
     publishers: publish::Publishers,
-    /// For the requests of operators.
+    /// Limits the memory for the request bodies of operators. Publishers have a separate limit.
     bodies: BodyRoom,
     admin: Arc<Service>,
 }
@@ -84,7 +86,7 @@ impl Requester {
 }
 
 impl Api {
-    /// Creates the API. Call this on the clients' runtime.
+    /// Creates the API. Call this on the runtime that serves MQTT clients, because the console's MQTT connections are spawned there.
     pub(super) fn new(config: ApiConfig, admin: Arc<Service>) -> Self {
         let sign_ins = Arc::new(SignIns::new(&config, Arc::clone(&admin)));
         Self {
@@ -98,7 +100,7 @@ impl Api {
         }
     }
 
-    /// Whether there is an API: there are tokens for it, or a provider.
+    /// Whether the API is enabled: there must be tokens, or a single sign-on provider.
     pub(super) fn is_on(&self) -> bool {
         self.sign_ins.is_possible()
     }
@@ -157,7 +159,7 @@ impl Api {
         }
     }
 
-    /// The two routes that need no credential.
+    /// Handles the OpenID Connect login and callback routes, which need no credential.
     async fn sign_on(&self, people: &SingleSignOn, peer: HttpPeer, head: &Parts) -> Result<Answer, Answer> {
         if let Some(why) = refusal(&self.config, peer, true) {
             return Err(Answer::error(StatusCode::FORBIDDEN, why));
@@ -171,12 +173,13 @@ impl Api {
         })
     }
 
-    /// Records a request that its operator may not make.
+    /// Records a forbidden request in the log and the audit trail.
     async fn forbid(&self, actor: Actor, request: String) {
         Actor::run(Some(actor.clone()), self.forbidden.record(&self.admin, &actor.who, request)).await;
     }
 
-    /// The operator of the first credential that is known. Others may be a proxy's, or those of another cluster.
+    /// Authenticates a request by its first valid cookie or token. Unknown ones are skipped, since they may be meant for a proxy or another
+    /// cluster. `None` if none is valid.
     async fn requester(&self, peer: HttpPeer, head: &Parts) -> Result<Option<Requester>, HttpRefusal> {
         let is_sign_in = head.uri.path() == "/api/v1/sign-in";
         let headers = &head.headers;
@@ -248,7 +251,7 @@ fn allows(role: TokenRole, about: &About) -> bool {
     }
 }
 
-/// Why a role other than `write` is refused.
+/// The error message for an operator whose role does not allow the request.
 fn only_for(operator: &Operator) -> &'static str {
     match operator.role {
         _ if operator.identity.is_some() => "your role does not allow this; see http.oidc",
@@ -263,7 +266,8 @@ fn status_code(why: HttpRefusal) -> StatusCode {
     StatusCode::from_u16(why.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)
 }
 
-/// The method that a POST with its query in the body stands for. Only these two have no body of their own.
+/// Returns the method that a POST names in `X-HTTP-Method-Override`. Only GET and DELETE are accepted, because their body is free to carry
+/// the query.
 fn overriding(request: &Request<Body>) -> Option<Method> {
     let named = request.headers().get(METHOD_OVERRIDE).filter(|_| request.method() == Method::POST)?;
     [Method::GET, Method::DELETE].into_iter().find(|method| named == method.as_str())
@@ -273,7 +277,7 @@ fn failed(status: Status) -> Answer {
     Answer::error(code(status.code()), status.message())
 }
 
-/// The answer to a request without an operation.
+/// The error response for a request that matches no route.
 fn missed(miss: Miss) -> Answer {
     match miss {
         Miss::Path => Answer::error(StatusCode::NOT_FOUND, "there is no such path; see /openapi.json"),
@@ -287,7 +291,7 @@ fn missed(miss: Miss) -> Answer {
     }
 }
 
-/// Why a peer is refused, whatever its token.
+/// Returns the reason if the peer's address or lack of TLS bars it from the API, whatever its token.
 fn refusal(config: &ApiConfig, peer: HttpPeer, uses_cookie: bool) -> Option<&'static str> {
     match peer {
         _ if peer.address.ip().is_loopback() => None,
@@ -319,7 +323,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn other_machines_need_permission_and_tls() {
+    fn remote_api_access_must_be_enabled_and_needs_tls_unless_insecure() {
         let admits = |address: &str, [from_anywhere, has_tls, tls, cookie]: [bool; 4]| {
             let peer = HttpPeer { address: address.parse().expect("an address"), tls };
             refusal(&ApiConfig { oidc: None, tokens: None, from_anywhere, has_tls }, peer, cookie).is_none()

@@ -8,21 +8,21 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
 use tonic::Status;
 
-/// Most bytes of a request's body. It becomes a part of one log entry.
+/// The maximum size of a request body, in bytes. Its content has to fit in one log entry.
 const MAXIMUM_BODY: usize = 1 << 20;
 
-/// Most bytes of all bodies in one room.
+/// The maximum bytes of all request bodies that one `BodyRoom` holds at once.
 const ROOM: usize = 64 * MAXIMUM_BODY;
 
-/// The longest time for a body: a whole one at 300 kbit/s.
+/// The time limit for receiving a body: enough for the maximum size at 300 kbit/s.
 const LONGEST: Duration = Duration::from_secs(30);
 
-/// So many bytes of a refused request are still read, and for so long.
+/// The limits in bytes and time for draining the body of a rejected request.
 const DISCARDED: (usize, Duration) = (16 * MAXIMUM_BODY, Duration::from_secs(5));
 
 pub(super) const NO_ROOM: &str = "this node has too many open requests; send this one again, to any node";
 
-/// The memory for the bodies of publishers, or for those of operators.
+/// A memory budget for request bodies. Publishers share one, and operators another.
 pub(super) struct BodyRoom(Semaphore);
 
 impl Default for BodyRoom {
@@ -32,7 +32,7 @@ impl Default for BodyRoom {
 }
 
 impl BodyRoom {
-    /// Reads a body. It takes room as its bytes come, until the permit is dropped.
+    /// Reads a body as text. Its bytes are charged to the budget as they arrive, and released when the returned permit is dropped.
     pub(super) async fn text(&self, body: &mut Body) -> Result<(String, SemaphorePermit<'_>), Status> {
         let take = |bytes: usize| {
             self.0.try_acquire_many(bytes as u32).map_err(|_| Status::resource_exhausted(NO_ROOM))
@@ -60,7 +60,7 @@ impl BodyRoom {
     }
 }
 
-/// Reads the rest of a body. A socket that is closed with unread bytes is reset, and its client never sees the answer.
+/// Reads and discards the rest of a body. Closing a socket with unread bytes would reset it, and the client would never see the response.
 pub(super) async fn discard(body: Body) {
     let mut body = Limited::new(body, DISCARDED.0);
     timeout(DISCARDED.1, async { while let Some(Ok(_)) = body.frame().await {} }).await.ok();

@@ -1,6 +1,8 @@
-//! Signed cookies: `END.NONCE.ORIGIN.PART.SIGNATURE`. One holds on every node that has its key, and no node stores it.
+//! Signed cookies of the form `END.NONCE.ORIGIN.PART.SIGNATURE`, where END is the expiry time. A cookie is valid on every node that has the
+//! signing key, and no node stores it.
 //!
-//! Those for a token of a file have no part. Those of 0.3.0 have no origin either, and each release accepts those of the other.
+//! A cookie for a token from the tokens file has no PART field. Cookies of release 0.3.0 have no ORIGIN field either. Old and new releases
+//! accept each other's cookies.
 
 use std::time::SystemTime;
 
@@ -12,20 +14,20 @@ use hyper::header::COOKIE;
 use quartet_authentication::api_token;
 use quartet_broker::CookieId;
 
-/// The cookie of whoever is signed in.
+/// The name of the sign-in cookie, followed by `=`.
 pub(super) const COOKIE_PREFIX: &str = "quartet-sign-in=";
 
-/// Most cookies of one name that are tried. Clusters under other paths of a proxy each have one.
+/// The maximum number of cookies with the same name that are tried. Clusters under different paths of one proxy each set their own.
 const MAXIMUM_COOKIES: usize = 4;
 
 /// The values of a request's cookies that begin with `NAME=`.
 pub(super) fn values<'a>(headers: &'a HeaderMap, prefix: &'a str) -> impl Iterator<Item = &'a str> {
-    // Other programs on this host may have set cookies with any bytes.
+    // Split the header as bytes, because other programs on this host may have set cookies that are not UTF-8.
     let pairs = headers.get_all(COOKIE).iter().flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
     pairs.filter_map(move |pair| str::from_utf8(pair).ok()?.trim().strip_prefix(prefix)).take(MAXIMUM_COOKIES)
 }
 
-/// `end` is in seconds since 1970.
+/// Builds a cookie value signed with `key`. It expires at `end`, in seconds since 1970.
 pub(super) fn cookie(key: &[u8], origin: &str, part: Option<&[u8]>, end: u64) -> String {
     let part = part.map(|part| format!(".{}", URL_SAFE_NO_PAD.encode(part))).unwrap_or_default();
     let signed = format!("{end}.{:x}.{}{part}", rand::random::<u64>(), URL_SAFE_NO_PAD.encode(origin));
@@ -45,7 +47,7 @@ pub(super) fn part_in(cookie: &str) -> Option<Vec<u8>> {
     URL_SAFE_NO_PAD.decode(cookie.rsplit_once('.')?.0.split('.').nth(3)?).ok()
 }
 
-/// The origin that a cookie names. [`is_signed`] finds out whether that is true.
+/// Extracts the origin from a cookie, without verifying it. [`is_signed`] checks that the cookie is genuine.
 pub(super) fn origin_in(cookie: &str) -> Option<String> {
     let origin = cookie.rsplit_once('.')?.0.split('.').nth(2)?;
     String::from_utf8(URL_SAFE_NO_PAD.decode(origin).ok()?).ok()
@@ -74,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_cookie_holds_unchanged_for_its_time_and_token() {
+    fn cookie_is_rejected_if_expired_modified_or_signed_with_another_key() {
         let cookie = cookie(b"ann", "http://a", Some(&[7; 32]), 200);
         assert_eq!((origin_in(&cookie).as_deref(), part_in(&cookie)), (Some("http://a"), Some(vec![7; 32])));
         let moved = cookie.replace(&URL_SAFE_NO_PAD.encode("http://a"), &URL_SAFE_NO_PAD.encode("http://b"));

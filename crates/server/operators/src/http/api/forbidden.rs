@@ -8,10 +8,10 @@ use quartet_admin::Audit;
 
 use crate::admin::Service;
 
-/// One token gets a record this often, so that it cannot push the others out of the trail.
+/// The minimum time between two audit records of one token's forbidden requests, so that it cannot flood the audit trail.
 const INTERVAL: Duration = Duration::from_secs(600);
 
-/// When each operator had its last record.
+/// When a forbidden request was last written to the audit trail, by operator name.
 #[derive(Default)]
 pub(super) struct ForbiddenRequests(Mutex<HashMap<String, Instant>>);
 

@@ -1,13 +1,13 @@
-//! Hides from operators who only read what may be a key in the URL of a link. Some webhooks have no other place for theirs.
+//! Redacts possible secrets in a link's URL and headers for read-only operators. Some webhooks take their secret only in the URL.
 
 use serde_json::Value;
 
-/// Shortens the URL in each definition of a link that an answer has.
+/// Redacts the URL and the header values of every link definition in a JSON response.
 pub(super) fn hide(answer: &mut Value) {
     if let Some(Value::String(url)) = answer.pointer_mut("/definition/to") {
         *url = without_keys(url);
     }
-    // A header may be a key too.
+    // Header values may be secrets too, so keep only the names.
     if let Some(Value::Array(headers)) = answer.pointer_mut("/definition/headers") {
         for header in headers {
             *header =
@@ -22,7 +22,8 @@ pub(super) fn hide(answer: &mut Value) {
     }
 }
 
-/// A key can be the user, or be in the path or the query. The URLs of other targets cannot have one.
+/// Redacts the user, path and query of an HTTP URL, since each may hold a secret. The URLs of other targets cannot hold one, and are
+/// unchanged.
 fn without_keys(url: &str) -> String {
     let is_http = |scheme: &str| ["http", "https"].iter().any(|http| scheme.eq_ignore_ascii_case(http));
     let Some((scheme, rest)) = url.split_once("://").filter(|(scheme, _)| is_http(scheme)) else {
@@ -40,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_host_of_a_webhook_is_left() {
+    fn webhook_url_is_redacted_to_its_scheme_and_host() {
         for (url, shown) in [
             ("https://hooks.example/T1/key", "https://hooks.example/…"),
             ("HTTP://hooks.example:81?code=key@x", "HTTP://hooks.example:81/…"),

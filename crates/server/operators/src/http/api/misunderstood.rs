@@ -1,11 +1,12 @@
-//! A change is refused unless all of its request is understood. A misspelt dry run must not become the real thing.
+//! Rejects a modifying request unless all its parameters are understood. A misspelt `dry_run` must not cause a real change.
 
 use quartet_admin::routing::Parameters;
 use tonic::Status;
 
 use quartet_configuration::nearest::nearest;
 
-/// `parameters` has the body of the request, if the operation takes none.
+/// Fails on an unknown parameter, a parameter with two values, or an unexpected body. `parameters.body` is filled in here only for
+/// operations that take no body.
 pub(super) fn check(parameters: &Parameters) -> Result<(), Status> {
     let known = Vec::from_iter(parameters.known());
     let fault = if let Some(name) = parameters.unknown() {

@@ -1,4 +1,4 @@
-//! Decides whether a request comes from the console's own page, so that its cookie counts.
+//! Protects against CSRF: a sign-in cookie is accepted only if the request comes from the web console's own page.
 //!
 //! `SameSite` is not enough: it also lets other ports and subdomains use the cookie. Browsers say where a request comes from in three ways,
 //! and no page can forge them:
@@ -8,12 +8,13 @@
 //!   Origin           for WebSockets and for changes
 //!   Referer          for the rest
 //! ```
-//! Proxies replace `Host` or drop its port. So a cookie also has the origin of the page that signed in.
+//! Comparing with `Host` is not enough, because proxies replace it or drop its port. So a cookie also stores the origin of the page that
+//! signed in.
 
 use hyper::HeaderMap;
 use hyper::header::{AsHeaderName, HOST, ORIGIN, REFERER};
 
-/// `signed_in_at` is the origin that the cookie has, if any.
+/// Whether the request was sent by the console's own page. `signed_in_at` is the origin stored in the cookie, if any.
 pub(super) fn is_sender(headers: &HeaderMap, signed_in_at: Option<&str>) -> bool {
     if let Some(site) = text(headers, "sec-fetch-site") {
         return site == "same-origin";
@@ -24,7 +25,8 @@ pub(super) fn is_sender(headers: &HeaderMap, signed_in_at: Option<&str>) -> bool
         return false;
     };
     let host = rest.split('/').next().unwrap_or_default();
-    // A `Host` without a port may have lost it. Then a referrer with that host is a page on another port.
+    // Do not trust a match of `Referer` and `Host` that has no port. A proxy may have dropped the port from `Host`, and the referrer is
+    // then a page on another port.
     let has_port = host.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     let is_host = Some(host) == text(headers, HOST) && (has_port || headers.contains_key(ORIGIN));
     is_host || signed_in_at.and_then(|origin| origin.split_once("://")) == Some((scheme, host))
@@ -38,7 +40,7 @@ pub(super) fn text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str>
 mod tests {
     use super::*;
 
-    /// For a cookie that was got at `http://q.example:81`.
+    /// Whether a request with these headers may use a cookie that was issued to the origin `http://q.example:81`.
     fn counts(lines: &[(&'static str, &str)]) -> bool {
         let mut headers = HeaderMap::new();
         for (name, value) in lines {
@@ -48,7 +50,7 @@ mod tests {
     }
 
     #[test]
-    fn the_own_page_is_known_whatever_a_proxy_does_to_host() {
+    fn console_page_is_recognised_even_if_a_proxy_rewrites_the_host_header() {
         for host in ["q.example:81", "q.example", "127.0.0.1:9884"] {
             assert!(counts(&[("host", host), ("sec-fetch-site", "same-origin")]));
             assert!(counts(&[("host", host), ("origin", "http://q.example:81")]));
@@ -61,7 +63,7 @@ mod tests {
     }
 
     #[test]
-    fn other_pages_are_not_taken_for_it() {
+    fn request_from_another_origin_is_not_accepted_as_the_consoles() {
         let own = ("referer", "http://q.example:81/console/");
         for host in [("host", "q.example:81"), ("host", "q.example")] {
             assert!(!counts(&[host]));

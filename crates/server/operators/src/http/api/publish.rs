@@ -1,4 +1,4 @@
-//! `POST /api/v1/publish` and `POST /api/v1/publish/batch`.
+//! Publishes MQTT messages over HTTP: handles `POST /api/v1/publish` and `POST /api/v1/publish/batch`.
 //!
 //! ```text
 //!   room? ─► this machine, or TLS? ─► a token or a user? ─► the body ─► the log ─► a result for each message
@@ -28,10 +28,10 @@ use crate::admin::publish::HttpPublisher;
 use crate::http::answer::Answer;
 use results::{Refused, Verdict};
 
-/// Clients send a password only after this challenge.
+/// The `WWW-Authenticate` challenge for Basic authentication. Some clients send a password only after receiving it.
 const BASIC: &str = r#"Basic realm="quartet", charset="UTF-8""#;
 
-/// A browser adds a password that it knows by itself, also for the pages of others.
+/// The refusal of Basic authentication from a web page. A browser adds a cached password automatically, even to requests from other sites.
 const FROM_A_PAGE: HttpRefusal = HttpRefusal::Login(
     "Basic authentication is refused together with an Origin header, against CSRF; leave that header out, or send a JWT or a token (Bearer)",
 );
@@ -60,16 +60,16 @@ impl PublishRoute {
     }
 }
 
-/// What the requests of all publishers share.
+/// The state shared by all HTTP publish requests.
 #[derive(Default)]
 pub(super) struct Publishers {
     logins: UserLogins,
     bodies: BodyRoom,
-    /// Batches are read one after the other, so that a short request waits for one of them at most.
+    /// Lets only one batch be parsed at a time, so that a small request is delayed by at most one batch.
     reading_turn: Mutex<()>,
 }
 
-/// Counts a request as open, also until its client leaves.
+/// Decrements the gauge of open requests when dropped, even if the client disconnects before the response.
 struct Open<'a>(&'a CountGauge);
 
 impl Drop for Open<'_> {
@@ -120,7 +120,7 @@ impl Api {
         let answer = match verdicts.await {
             Ok(verdicts) => results::answer(route, verdicts),
             Err(refused) => {
-                // Many clients ask for the challenge before each message.
+                // Do not record a missing login as a refusal: many clients first send each request without one, to get the challenge.
                 if refused.why != HttpRefusal::NoLogin {
                     sender.is_refused(refused.why, None);
                 }
@@ -130,7 +130,7 @@ impl Api {
         };
         metrics.request(answer.status().as_u16());
         match answer.status() {
-            // A browser would ask its user for a password that cannot count.
+            // Send no Basic challenge to a web page: the browser would prompt for a password that would be refused anyway.
             StatusCode::UNAUTHORIZED if head.headers.contains_key(ORIGIN) => {
                 answer.with(WWW_AUTHENTICATE, "Bearer")
             }
@@ -139,7 +139,7 @@ impl Api {
         }
     }
 
-    /// Finds out who publishes, and gives `sender` that name.
+    /// Authenticates the publisher, and stores its name in `sender`.
     async fn publisher(
         &self,
         peer: HttpPeer,
@@ -253,8 +253,8 @@ impl Api {
     }
 }
 
-/// A message's own key counts before the header. Some libraries put a random one on each request. Without both, the user property of
-/// MQTT counts where MQTT has keys.
+/// Parses a message and picks its idempotency key. The `key` field wins over the header, which some libraries set randomly on each request.
+/// Without either, the MQTT user property is used if `uses_property` is set.
 fn keyed(
     json: &str,
     route: PublishRoute,

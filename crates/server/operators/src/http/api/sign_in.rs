@@ -1,7 +1,7 @@
 //! Finds the operator of a request, by a token or by the cookie that a browser gets for one.
 //!
-//! A cookie is signed with its token, so it ends when the token is removed. For a token of the cluster it also has a part
-//! (`authentication/api_token.rs`). People get theirs from `single_sign_on.rs`.
+//! A cookie is signed with its token, so it becomes invalid when the token is removed. For a token stored in the cluster, the cookie also
+//! carries a value derived from the token (`authentication/api_token.rs`). Cookies for single sign-on are issued in `single_sign_on.rs`.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -23,14 +23,15 @@ use quartet_authentication::api_token;
 use quartet_configuration::for_node::ApiConfig;
 use quartet_configuration::tokens::{self, LONGEST_SIGN_IN, Operator, Tokens};
 
-/// Most cookies that are remembered as signed out: far more than people use within [`LONGEST_SIGN_IN`].
+/// The maximum number of signed-out cookies that this node remembers: far more than people use within a cookie's lifetime,
+/// [`LONGEST_SIGN_IN`].
 const MAXIMUM_ENDED: usize = 1024;
 
-/// Bytes of a scheme, the longest name in DNS and a port.
+/// The maximum length of an origin, in bytes: a scheme, the longest DNS name and a port.
 const LONGEST_ORIGIN: usize = 270;
 const TOKEN_HEADER: &str = "quartet-token";
 
-/// What a request shows.
+/// The credential that a request presents.
 pub(super) enum Credential {
     Token(String),
     Cookie(String),
@@ -42,13 +43,14 @@ impl Credential {
         scheme.eq_ignore_ascii_case("bearer").then(|| Self::Token(token.trim().to_owned()))
     }
 
-    /// The token of a sign-in. The console has a header of its own, since a proxy may need `Authorization`, or replace it.
+    /// Extracts the token from a sign-in request. The console sends it in a custom header, since a proxy may use or replace
+    /// `Authorization`.
     pub(super) fn for_sign_in(headers: &HeaderMap) -> Option<Self> {
         let own = text(headers, TOKEN_HEADER).map(|token| Self::Token(token.to_owned()));
         own.or_else(|| Self::bearer(headers))
     }
 
-    /// The cookies of our name that count for this request.
+    /// The request's sign-in cookies. They are ignored unless the request comes from the console's own page.
     pub(super) fn cookies(headers: &HeaderMap) -> Vec<Self> {
         cookie::values(headers, COOKIE_PREFIX)
             .filter(|cookie| own_page::is_sender(headers, origin_in(cookie).as_deref()))
@@ -57,12 +59,12 @@ impl Credential {
     }
 }
 
-/// The tokens of this node's file and of the cluster, and the cookies that were signed out.
+/// Authenticates operators by the tokens file, the cluster's tokens or single sign-on, and remembers signed-out cookies.
 pub(super) struct SignIns {
     file: Option<Tokens>,
     pub(super) people: Option<SingleSignOn>,
     admin: Arc<Service>,
-    /// Signed out here. That holds also while the log takes nothing.
+    /// The cookies that were signed out on this node. They are rejected here even if the Raft log could not record the sign-out.
     ended: Mutex<VecDeque<CookieId>>,
 }
 
@@ -79,10 +81,10 @@ impl SignIns {
             || self.admin.handle.replica.read(|broker| broker.registry().tokens().len() > 0)
     }
 
-    /// The operator that a credential stands for now.
+    /// Returns the operator that `credential` identifies, or `None` if it is not valid now.
     ///
     /// # Errors
-    /// The fault of the file of tokens.
+    /// Fails if the tokens file is needed, and no valid version of it has been read.
     pub(super) async fn operator(&self, credential: &Credential) -> Result<Option<Operator>, String> {
         let of_cluster = match credential {
             Credential::Token(token) => self.of_cluster(token),
@@ -107,7 +109,7 @@ impl SignIns {
         let lines = file.operators().await?;
         Ok(match credential {
             Credential::Token(token) => tokens::find(&lines, token).cloned(),
-            // Of two lines with one token the last counts, as for the token itself.
+            // If two lines of the file have the same token, use the last one, as `tokens::find` does.
             Credential::Cookie(cookie) => lines
                 .iter()
                 .rfind(|line| is_signed(cookie, line.token.as_bytes(), now()))
@@ -134,7 +136,7 @@ impl SignIns {
             || self.admin.handle.replica.read(|broker| broker.registry().is_signed_out(id))
     }
 
-    /// Gives a cookie for a token. A cookie cannot renew itself.
+    /// Signs in: exchanges a token for a cookie. A cookie is not accepted here, so it cannot be used to renew itself.
     pub(super) fn begin(&self, requester: &Requester, headers: &HeaderMap) -> Answer {
         let Credential::Token(token) = &requester.credential else { return Answer::unauthorized(None) };
         let origin =
@@ -144,7 +146,7 @@ impl SignIns {
             Some(known) => cookie(&known.digest.0, origin, Some(&api_token::cookie_part(token)), end),
             None => cookie(token.as_bytes(), origin, None, end),
         };
-        // A proxy on this machine may have ended the TLS.
+        // Also mark the cookie `Secure` for an HTTPS origin, because a proxy on this machine may have terminated TLS.
         let secure = if requester.peer.tls || origin.starts_with("https:") { "; Secure" } else { "" };
         describe(&requester.operator).with(
             SET_COOKIE,
@@ -152,7 +154,7 @@ impl SignIns {
         )
     }
 
-    /// Signs out.
+    /// Signs out: invalidates the request's cookie, and tells the browser to delete it.
     pub(super) async fn end(&self, requester: Requester) -> Answer {
         let mut answer = describe(&requester.operator);
         if let Credential::Cookie(cookie) = &requester.credential {
@@ -161,7 +163,7 @@ impl SignIns {
                 ended.push_front(id_of(cookie));
                 ended.truncate(MAXIMUM_ENDED);
             }
-            // Before that cluster version a sign-out holds on its node alone.
+            // Replicate the sign-out if the cluster version supports that. Otherwise it applies only on this node.
             if Capability::Registry.is_in(self.admin.handle.replica.cluster_version())
                 && let Err(status) = self.admin.sign_out(id_of(cookie), LONGEST_SIGN_IN).await
             {

@@ -3,8 +3,9 @@
 //! ```text
 //!   /oidc/login ── a cookie for this login ─► the provider ─► /oidc/callback, at any node ── a cookie for the person ─► the console
 //! ```
-//! No node stores anything. `state`, `nonce` and the verifier follow from the login's cookie, so only its browser can finish a login.
-//! All keys follow from the client's secret, which no backup has, and from the cluster's seed, which the provider lacks.
+//! No node stores any login state. `state`, `nonce` and the PKCE verifier are derived from the login's cookie, so only the browser that
+//! began a login can finish it. All keys are derived from the client secret, which is in no backup, and from the cluster's random seed,
+//! which the provider lacks.
 
 use std::time::Duration;
 
@@ -25,28 +26,29 @@ use tokio::sync::Semaphore;
 use super::cookie::{self, COOKIE_PREFIX, cookie, is_signed, now, part_in};
 use crate::http::answer::Answer;
 
-/// A person cannot get the rights that the ACL gives to a token of the same name.
+/// The prefix of names from single sign-on, so that a person cannot get the rights that the ACL gives to a token of the same name.
 const NAME_PREFIX: &str = "sso:";
 
-/// Seconds that a person has at the provider: enough to find a second factor.
+/// The seconds that a person has to finish logging in at the provider: enough to find a second factor.
 const LOGIN_LASTS: u64 = 900;
 
-/// The longest wait for all answers of the provider to one request.
+/// The time limit for all calls to the identity provider in one step of a login.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Most requests that wait for the provider. Anybody who reaches the port can begin one.
+/// The maximum number of requests that wait for the identity provider. It is limited because anybody who reaches the port can begin a
+/// login.
 const MOST_WAITING: usize = 16;
 
-/// Bytes of a view's address. It is in a cookie.
+/// The maximum bytes of the console address to return to after the login. It is stored in a cookie.
 const LONGEST_VIEW: usize = 1000;
 
 pub(super) struct SingleSignOn {
     config: Config,
     replica: Replica,
-    /// `public_url` in two parts, without a slash at the end.
+    /// The origin of `public_url`. `path` holds the rest of that URL, without a trailing slash.
     origin: String,
     path: String,
-    /// It counts while the secret's file has a fault.
+    /// The last client secret that was read successfully. It is used while the secret's file is unreadable.
     last_secret: Mutex<Option<String>>,
     waiting: Semaphore,
 }
@@ -65,7 +67,8 @@ impl SingleSignOn {
         }
     }
 
-    /// Where a login begins. Its cookie has to be for the host to which the provider returns.
+    /// The URL at which a login begins. It is under `public_url`, because the login's cookie must be set for the host to which the provider
+    /// redirects.
     pub(super) fn login_url(&self) -> String {
         self.url("/api/v1/oidc/login")
     }
@@ -100,7 +103,7 @@ impl SingleSignOn {
                 return Err(refused(format!("the provider says {:?}", quartet_units::words::shortened(&format!("{error}: {error_description}"), 300))));
             }
             let (login, provider) = (self.login(&secret, sealed), Provider::discover(&self.config).await?);
-            // RFC 9207.
+            // Check the `iss` parameter, against mix-up attacks (RFC 9207).
             if !iss.is_empty() && iss != provider.issuer() {
                 return Err(refused(format!("the browser comes from another issuer than {:?}", provider.issuer())));
             }
@@ -116,7 +119,7 @@ impl SingleSignOn {
         .await
     }
 
-    /// The person that a cookie stands for. The provider is not asked.
+    /// Returns the person that a single sign-on cookie identifies, if the cookie is valid. The provider is not contacted.
     pub(super) async fn operator(&self, cookie: &str) -> Option<Operator> {
         let [name, subject, role]: [String; 3] = serde_json::from_slice(&part_in(cookie)?).ok()?;
         let role = TokenRole::ALL.into_iter().find(|known| known.name() == role)?;
@@ -128,7 +131,7 @@ impl SingleSignOn {
         })
     }
 
-    /// Bounds a step of a login, and shows its failure as plain text.
+    /// Runs one step of a login within the limits on time and concurrency. A failure becomes a plain-text response.
     async fn answer(&self, step: impl Future<Output = Result<Answer, LoginError>>) -> Answer {
         let unavailable = |why| Err(LoginError::Unavailable(why));
         let done = match self.waiting.try_acquire() {
@@ -162,7 +165,7 @@ impl SingleSignOn {
         })
     }
 
-    /// A key for one purpose. It changes with the rules for roles, so that no cookie outlasts the rule that gave it.
+    /// Derives the key for one `purpose`. It depends on the configured role mapping, so changing that mapping invalidates all cookies.
     fn key(&self, secret: &str, purpose: &str) -> String {
         let PersonRules { role_claim, roles, .. } = &self.config.people;
         let roles = Vec::from_iter(roles.iter().map(|(_, values)| values));
@@ -180,7 +183,8 @@ impl SingleSignOn {
         LoginValues { state, nonce, verifier, callback: self.url("/api/v1/oidc/callback") }
     }
 
-    /// With `Strict`, a browser that comes from the provider would not send it.
+    /// Builds the cookie of a login in progress. It is `SameSite=Lax`, because a `Strict` cookie would not be sent on the redirect from the
+    /// provider.
     fn login_cookie(&self, login: &LoginValues, value: &str, seconds: u64) -> String {
         format!(
             "{}{value}; SameSite=Lax; {}",
@@ -199,7 +203,7 @@ impl SingleSignOn {
     }
 }
 
-/// Each login has a cookie of its own, so that two tabs can sign in at once.
+/// The name of a login's cookie, with `=`. Each login gets a different name, so that two tabs can sign in at once.
 fn login_prefix(state: &str) -> String {
     format!("quartet-login-{state:.8}=")
 }

@@ -1,4 +1,4 @@
-//! Answers that last: backups, traces, and MQTT over WebSocket.
+//! Long-running responses: backups, packet traces, and MQTT over WebSocket.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,9 +24,10 @@ use crate::admin::Service;
 use crate::http::answer::Answer;
 use quartet_clients::connection_task::operator;
 
-/// Most traces and WebSockets at once: a quarter of the port's connections, so that probes always find one.
+/// The maximum number of open traces and WebSockets. It is a quarter of the HTTP port's own connections, so that probes can always connect.
 const MAXIMUM_OPEN: usize = 16;
-/// How often their credentials are checked again. A trace sends an empty line as often, which finds readers that are gone.
+/// How often the credential of an open trace or WebSocket is checked again. A trace also sends an empty line at this interval, to detect a
+/// reader that is gone.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Streams {
@@ -46,7 +47,8 @@ impl Streams {
         }
     }
 
-    /// Answers once the first part is there. Until then the request can still be refused with a reason.
+    /// Streams a backup. The response starts only once the first part is ready, so that an earlier failure can still be returned as an HTTP
+    /// error.
     pub(super) async fn backup(&self) -> Result<Answer, Status> {
         let mut parts = self.admin.perform(Backup { will_confirm: Some(false) }).await?;
         let first = parts.next().await.transpose()?;
@@ -54,7 +56,7 @@ impl Streams {
         Ok(Answer::stream("application/octet-stream", all.map(|part| part.map(|part| part.content)).boxed()))
     }
 
-    /// A line of JSON for each packet of a client.
+    /// Streams one line of JSON for each MQTT packet of a client.
     pub(super) async fn trace(
         &self,
         requester: Requester,
@@ -73,7 +75,7 @@ impl Streams {
     /// Upgrades to a WebSocket, and passes its bytes to and from a connection task.
     pub(super) fn mqtt(&self, requester: Requester, mut http: Request<Body>) -> Result<Answer, Status> {
         let upgraded = hyper::upgrade::on(&mut http);
-        // The origin was checked with the cookie.
+        // Allow any origin here: it was already checked when the request's cookie was authenticated.
         let rules = UpgradeRules { path: None, origins: &Origins::Any, local_port: None, forwarded: false };
         let (response, _) = answer_upgrade(&http.map(drop), &rules)
             .map_err(|why| Status::invalid_argument(why.to_string()))?;
@@ -95,7 +97,8 @@ impl Streams {
         Ok(response.headers().iter().fold(switch, |answer, (name, value)| answer.with(name.clone(), value)))
     }
 
-    /// Takes a place. The future holds it, and ends when the credential or its role does.
+    /// Takes one of the `MAXIMUM_OPEN` slots. The returned future holds it, and completes when the credential becomes invalid or its role
+    /// changes.
     fn while_allowed(&self, requester: Requester) -> Result<impl Future<Output = ()> + use<>, Status> {
         let place = Arc::clone(&self.places).try_acquire_owned().map_err(|_| {
             Status::resource_exhausted(format!(

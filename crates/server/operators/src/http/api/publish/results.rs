@@ -1,4 +1,4 @@
-//! From the outcomes of a request's messages to its answer.
+//! Builds the HTTP response to a publish request from the outcomes of its messages.
 
 use hyper::StatusCode;
 use quartet_admin::exchanges::{BatchResults, MessageResult, Published};
@@ -12,12 +12,12 @@ use crate::admin::publish::PublishResult;
 use crate::http::answer::Answer;
 use crate::http::api::{body, code, status_code};
 
-/// What became of one message.
+/// The outcome of publishing one message.
 pub(super) type Verdict = Result<Published, Refused>;
 
 pub(super) struct Refused {
     pub(super) why: HttpRefusal,
-    /// Only the sender gets it, since it may quote the request.
+    /// The error message. It is shown only to the sender, since it may quote the request.
     text: String,
 }
 
