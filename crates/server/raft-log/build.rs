@@ -1,4 +1,4 @@
-//! Links the prebuilt RocksDB, if `scripts/cxx.sh` has chosen it and so has compiled none.
+//! Links the prebuilt RocksDB if `scripts/cxx.sh` chose it instead of compiling RocksDB from source.
 
 use std::path::Path;
 

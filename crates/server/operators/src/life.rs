@@ -3,11 +3,12 @@
 //! ```text
 //!   Starting ── clients are accepted ──► Open ── SIGTERM, `quartet drain` ──► Draining ──► the process ends
 //! ```
-//! A stop of the node is requested here, and `server` waits for the request. SIGTERM and `quartet drain` request the same stop. A second
-//! signal means "at once". A drain does not count as a signal, since an orchestrator sends SIGTERM after its hook has drained the node.
+//! A shutdown is requested through `Life`, and the node's `run` function waits for the request. SIGTERM and `quartet drain` request the
+//! same graceful shutdown. A second signal stops the node at once. A drain does not count as a signal, since an orchestrator sends SIGTERM
+//! after its hook has drained the node.
 //!
-//! Probes read the phase. A node that drains first waits for balancers, which notice the stop only when they ask again. New clients still
-//! come until then, so listeners close and leadership moves after the wait.
+//! Probes report the phase. A draining node first waits for load balancers, which notice the shutdown only at their next probe. New clients
+//! still arrive until then, so the listeners are closed and leadership is transferred after that wait.
 
 use std::sync::Arc;
 
@@ -30,7 +31,7 @@ pub enum Phase {
 pub struct Life {
     phase: watch::Sender<Phase>,
     end: CancellationToken,
-    /// Has a clone for each stop that is being checked.
+    /// The clones of this `Arc` count the drain requests whose safety is still being checked.
     intents: Arc<()>,
 }
 
@@ -55,18 +56,19 @@ impl Life {
         self.phase.send_replace(phase);
     }
 
-    /// Requests a stop in order. Further requests change nothing.
+    /// Requests a graceful shutdown. Further requests change nothing.
     pub(crate) fn ask_to_end(&self) {
         self.end.cancel();
     }
 
-    /// The node counts as leaving until the result is dropped. So two nodes that check their stops at once cannot count on each other.
+    /// Marks the node as leaving until the returned guard is dropped. So two nodes that check at the same time whether they may stop cannot
+    /// rely on each other for the majority.
     #[must_use]
     pub(crate) fn intend_to_end(&self) -> impl Send + use<> {
         Arc::clone(&self.intents)
     }
 
-    /// Whether the process is about to end, or may be.
+    /// Whether the node is shutting down, or is checking a request to do so.
     pub(crate) fn is_leaving(&self) -> bool {
         Arc::strong_count(&self.intents) > 1 || self.is_ending()
     }

@@ -23,14 +23,14 @@ pub(crate) type SetLevel = Box<dyn Fn(Level) + Send + Sync>;
 /// Starts the log. It is called once, before the first line.
 pub fn start(config: &Config) -> SetLevel {
     let builder = Subscriber::builder().with_env_filter(filter(config.level)).with_writer(stderr);
-    // Otherwise a failed write is reported on standard error too, which panics if that is a closed pipe.
+    // Do not report failed log writes: the report would go to standard error too, and panic if that is a closed pipe.
     let builder = builder.log_internal_errors(false);
     match config.format {
         Format::Json => {
             let builder = builder.json().flatten_event(true).with_current_span(false).with_filter_reloading();
             let handle = builder.reload_handle();
             builder.finish().with(Repeats::default()).init();
-            // It fails only if the subscriber is gone, and then nothing is written anyway.
+            // Reloading the filter fails only if the subscriber is gone, and then nothing is logged anyway.
             Box::new(move |level| drop(handle.reload(filter(level))))
         }
         Format::Text => {
@@ -44,9 +44,9 @@ pub fn start(config: &Config) -> SetLevel {
     }
 }
 
-/// Our crates log at the given level. Libraries log their inner workings at `info`, which an operator needs only to find a fault.
-/// openraft warns at every failed heartbeat to a dead peer, which we log once. It logs an error for each call that meets an orderly stop,
-/// and returns its other errors to us, except for those of replication. rustls warns at everything that is no TLS, which we count.
+/// Builds the log filter. Our crates log at `level`. Libraries are kept quieter, because their `info` lines help only in debugging.
+/// openraft is quieter still: it warns at every failed heartbeat to a dead peer, which we log once, and logs errors during a graceful
+/// shutdown. It returns its other errors to us, except those of replication. rustls warns at all non-TLS input, which we count instead.
 fn filter(level: Level) -> EnvFilter {
     let (libraries, noisy) = match level {
         Level::Error => ("error", "off"),
@@ -55,7 +55,8 @@ fn filter(level: Level) -> EnvFilter {
         Level::Trace => ("debug", "debug"),
     };
     let raft = if matches!(level, Level::Debug | Level::Trace) { noisy } else { "off" };
-    // Links report their failures themselves, and the details of these libraries have messages in them.
+    // Silence the Kafka and PostgreSQL libraries: links report their own failures, and these libraries' detailed logs contain users'
+    // messages.
     let targets = if level == Level::Trace { "info" } else { "off" };
     let own = level.name();
     // A target is a prefix, so `quartet` stands for all our crates.

@@ -32,10 +32,10 @@ use quartet_clients::kept_out::NoRoom;
 use quartet_edge::tls::Certificates;
 use settled::SettledServing;
 
-/// A start is over when fewer committed entries wait to be applied. A busy cluster always has some.
+/// Startup counts as complete once fewer than this many committed entries wait to be applied. A busy cluster always has some.
 const REPLAYED: u64 = 256;
 
-/// Why a member does not serve right after its restart.
+/// The reason reported while a restarted member cannot serve yet because it is loading its data.
 pub(crate) const LOADING: &str = "loading its data";
 
 /// The state that the probes read.
@@ -44,14 +44,14 @@ pub struct Probes {
     clients: Heartbeat,
     raft: OnceLock<Heartbeat>,
     context: OnceLock<Arc<ClientContext>>,
-    /// With the number of listeners.
+    /// The node's certificates, and its number of listeners.
     certificates: OnceLock<(Arc<Certificates>, usize)>,
     serving: Mutex<SettledServing>,
     started: AtomicBool,
 }
 
 impl Probes {
-    /// For a process that begins. It is called on the runtime that serves clients.
+    /// Creates the probes at startup. Call this on the runtime that serves clients, whose liveness they check.
     pub fn new(life: Arc<Life>) -> Self {
         Self {
             life,
@@ -71,7 +71,7 @@ impl Probes {
         self.context.get_or_init(|| Arc::clone(context));
     }
 
-    /// Follows whether the replica can serve clients, until it is gone.
+    /// Keeps track of whether the replica can serve clients, until the replica stops.
     pub async fn follow(self: Arc<Self>, replica: Replica) {
         let mut serving = replica.serving();
         loop {
@@ -83,7 +83,7 @@ impl Probes {
         }
     }
 
-    /// Whether the process is alive.
+    /// Runs the checks of `/livez`: whether the event loops of clients and of Raft respond.
     pub(crate) async fn live(&self) -> Vec<Check> {
         let raft = async {
             match self.raft.get() {
@@ -99,7 +99,7 @@ impl Probes {
         vec![check("clients", clients), check("raft", raft)]
     }
 
-    /// Whether the start is over.
+    /// Runs the checks of `/startupz`: whether startup is complete.
     pub(crate) fn started(&self) -> Vec<Check> {
         const NAMES: [&str; 3] = ["state", "joined", "replayed"];
         if self.started.load(Ordering::Relaxed) {
@@ -109,7 +109,7 @@ impl Probes {
             return check::chain(NAMES, Some((0, "being read from the disk")));
         };
         let status = context.replica.status();
-        // Not the lag: catching up with the leader is no part of the start.
+        // Compare with this node's own commit index, not with the leader's: catching up with the leader is not part of startup.
         let fault = match (status.cluster_id, status.committed.0.saturating_sub(status.applied.0)) {
             (None, _) if context.replica.is_formatted() => Some((1, LOADING)),
             (None, _) => Some((1, Serving::Forming.reason())),
@@ -120,10 +120,10 @@ impl Probes {
         check::chain(NAMES, fault)
     }
 
-    /// Whether balancers should send clients here.
+    /// Runs the checks of `/readyz`: whether load balancers should send clients here.
     pub(crate) fn ready(&self) -> Vec<Check> {
         let serving = self.serving.lock().reported(Instant::now());
-        // After a switch-over it serves on until balancers have seen this.
+        // A node whose site has just become the standby reports not ready, but keeps serving until load balancers have noticed.
         let stands_by =
             serving.is_yes() && self.context.get().is_some_and(|context| context.replica.stands_by());
         let serving = if stands_by { Serving::Standby } else { serving };
@@ -140,7 +140,7 @@ impl Probes {
             all.expired().iter().filter(|setting| setting.starts_with("listener")).count()
                 >= *listeners.max(&1)
         };
-        // Like a full node, it keeps the clients that it has.
+        // If all listeners' certificates have expired, report the node as full: it can take no new clients, but keeps its existing ones.
         if let Some(room) = checks.last_mut().filter(|_| self.certificates.get().is_some_and(all_expired)) {
             *room = Check::fault(room.name, "the certificates of all listeners have expired");
         }
@@ -148,8 +148,8 @@ impl Probes {
     }
 }
 
-/// All nodes hold the same state, so all may be above their memory marks at once. While messages wait, the leader then stays ready:
-/// behind a balancer, clients could otherwise not come back for them.
+/// Whether this node stays ready although it is short of memory: true for the leader while messages are queued. All nodes hold the same
+/// state, so all may be short at once, and clients behind a load balancer could then never return to empty their queues.
 fn is_way_to_queues(replica: &Replica) -> bool {
     let status = replica.status();
     status.role == Role::Leader && status.statistics.queued_messages > 0

@@ -13,7 +13,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 const KEPT: Duration = Duration::from_secs(3600);
 
-/// Messages a second that were received and sent, the oldest first.
+/// Samples of the messages received and sent per second, oldest first.
 #[derive(Debug, Default)]
 pub struct RateHistory(Mutex<VecDeque<(Instant, [f64; 2])>>);
 
@@ -22,8 +22,8 @@ impl RateHistory {
         let mut before = None;
         loop {
             tick(INTERVAL).await;
-            // The state of a node that catches up has the rates of another time. No lock is held while the state is read: `apply` has
-            // the state's lock when it changes whether the node serves.
+            // Sample only while serving: a node that is catching up would see the rates of the past. Release the `serving` borrow before
+            // reading the state, to avoid a deadlock: `apply` holds the state's lock when it updates `serving`.
             let serves = replica.serving().borrow().is_yes();
             let totals = serves.then(|| replica.read(Broker::message_totals)).flatten();
             let rates = std::mem::replace(&mut before, totals)
@@ -40,12 +40,13 @@ impl RateHistory {
     }
 }
 
-/// One of the state's [loads](Broker::message_loads).
+/// Converts one of the state's moving averages, its [loads](Broker::message_loads), to messages per second.
 pub(crate) fn per_second(load: u64) -> f64 {
     (load / 600_000) as f64 / 100.0
 }
 
-/// The rates between two totals. A moving average would show steady traffic as a minute of growth.
+/// The messages received and sent per second between two samples of the totals. A moving average would show the start of steady traffic as
+/// a minute-long ramp.
 fn between((then, before): (Timestamp, [u64; 2]), (now, after): (Timestamp, [u64; 2])) -> Option<[f64; 2]> {
     (then < now).then(|| {
         std::array::from_fn(|way| {

@@ -6,8 +6,8 @@
 //!   `quartet reload` ──┘   (checks    ├─► certificates, passwords, keys, ACL: read now
 //!                           all of it)└─► the list of changes, and of those that need a restart
 //! ```
-//! A configuration with a fault changes nothing, and each fault is reported as at a start. Sessions survive a restart of their node, so
-//! settings that are hard to change in a running process (sockets, directories, times of Raft) wait for one.
+//! An invalid configuration changes nothing, and its faults are reported as at startup. Settings that are hard to change in a running
+//! process (sockets, directories, Raft timeouts) need a restart, which sessions survive.
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
@@ -27,17 +27,18 @@ use quartet_configuration::{Config, Error, Overrides};
 use quartet_edge::grpc::connector::{ClientTls, Connector};
 use quartet_edge::tls::{self, Renewal};
 
-/// Pause between two looks at the configuration. It is that of the certificates, so that an idle node wakes once for both.
+/// The interval at which the configuration files are checked for changes. It equals the interval for certificates, so that an idle node
+/// wakes once for both.
 const LOOK: Duration = Duration::from_secs(5);
 
-/// The configuration of a running node.
+/// Holds the configuration of a running node, and reloads it.
 pub struct Reload {
     path: PathBuf,
     flags: Vec<String>,
-    /// The node was started with it, so it has the values in force of keys that need a restart. A change of
-    /// those is listed at each reload until then.
+    /// The configuration at startup, which stays in force for keys that need a restart. Every reload lists the changes to those keys until
+    /// the node restarts.
     started: Config,
-    /// The last one read: it has the values in force of all other keys.
+    /// The configuration from the last successful reload. It is in force for keys that need no restart.
     read: Mutex<Config>,
     set_level: SetLevel,
     next_start: Option<Mutex<NextStart>>,
@@ -48,25 +49,25 @@ pub struct Reload {
 #[derive(Debug)]
 pub struct Reloaded {
     pub(crate) changes: Vec<Change>,
-    /// The files for authentication, in words. Their content may have changed although no key has.
+    /// Descriptions of the authentication files that were read. Their content may have changed even if no configuration key has.
     pub(crate) files_read: Vec<String>,
 }
 
 impl Reload {
-    /// For a node that starts with `config`, which was read from `path` with these flags.
+    /// Creates the reloader for a node that starts with `config`, which was read from `path` with these `--set` flags.
     pub fn new(path: PathBuf, flags: Vec<String>, config: &Config, set_level: SetLevel) -> Self {
         let read = Mutex::new(config.clone());
         let next_start = NextStart::new(&path, Overrides::of_process(&flags), config).map(Mutex::new);
         Self { path, flags, started: config.clone(), read, set_level, next_start, node: OnceLock::new() }
     }
 
-    /// Adds the running node.
+    /// Sets the running node to which reloads are applied.
     pub fn attach(&self, node: Handle) {
-        // A process runs one node.
+        // A process runs only one node, so this is set only once.
         let _first = self.node.set(node);
     }
 
-    /// Checks that the node could start again whenever its files change, until dropped.
+    /// Whenever the node's files change, checks that it could still start with them. Runs until the future is dropped.
     pub async fn watch(self: Arc<Self>) {
         loop {
             quartet_replica::tick(LOOK).await;
@@ -76,7 +77,7 @@ impl Reload {
                     next_start.lock().look(&node.alarms.next_start, &reload.read.lock());
                 }
             };
-            // A disk that hangs delays only the next look.
+            // Read on a blocking thread, so that a hanging disk delays only the next check.
             tokio::task::spawn_blocking(look).await.ok();
         }
     }
@@ -84,9 +85,9 @@ impl Reload {
     /// The address of this node for operators, with its certificate.
     ///
     /// # Errors
-    /// The first fault of its certificates.
+    /// The first problem found in the node's certificate files.
     pub fn address(&self) -> Result<Address, tls::TlsFileError> {
-        // The certificate in force works even while its files are refused.
+        // Prefer the certificate that is already loaded: it works even while the files on disk are invalid.
         match self.node.get().and_then(|node| node.certificates.of_cluster()) {
             Some(identity) => Ok(Address::plain(self.started.cluster.address.to_string())
                 .with_tls(Connector::to_any(ClientTls::Followed(identity)))),
@@ -109,7 +110,7 @@ impl Reload {
     fn reload(&self) -> Result<Reloaded, Error> {
         let mut read = self.read.lock();
         let config = Config::load(&self.path, Overrides::of_process(&self.flags));
-        // Certificates come last, since they are in force once they are read.
+        // Reload the certificates last, because they take effect as soon as they are read, and an earlier error must change nothing.
         let files = config.and_then(|config| {
             config.check_watched_files()?;
             let rules = self.rules(&config)?;
@@ -151,7 +152,7 @@ impl Reload {
         Ok(Reloaded { changes: found, files_read })
     }
 
-    /// Reads the certificates in force again. Each new one is a change.
+    /// Reloads the certificate files, and returns one `Change` for each replaced certificate or revocation list.
     fn renewed(&self, config: &Config) -> Result<Vec<Change>, Error> {
         let Some(Handle { certificates, .. }) = self.node.get() else { return Ok(Vec::new()) };
         let text = |fault: &tls::TlsFileError| (fault.setting.clone(), fault.to_string());

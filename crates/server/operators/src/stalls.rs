@@ -1,19 +1,19 @@
-//! How jobs are named to operators, and why a work queue makes no progress, in words.
+//! The job ids that operators see, and the texts that explain why a work queue makes no progress.
 
 use quartet_broker::{JobKey, JobList, JobView, Message, Stage, Stall, WorkView};
 use quartet_replica::Replica;
 
 use quartet_units::words;
 
-/// Most bytes of a client's text in a list or a sentence.
+/// Texts chosen by clients, such as ids and topics, are cut to this many bytes when shown to operators.
 const SHOWN_BYTES: usize = 256;
 
-/// The name of a job.
+/// A job's id as operators see it: `job-N`, `failed-N` or `doubt-N`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum JobId {
-    /// The first job of a line, by the number of its message.
+    /// An unfinished job that is first among those of its key, identified by the number of its message.
     Current(u64),
-    /// A job that is failed or in doubt, by its place in that list.
+    /// A job in the list of failed or of in-doubt jobs, identified by its position in that list.
     Listed(JobList, u64),
 }
 
@@ -46,13 +46,14 @@ pub(super) fn cut(text: &str) -> String {
     text[..text.floor_char_boundary(SHOWN_BYTES)].to_owned()
 }
 
-/// The state has only the hash of a key, so its text comes from the message.
+/// Returns the text of a job's ordering key. It is derived from the message, because the state stores only the key's hash.
 pub(super) fn key_of(key: JobKey, message: &Message) -> Option<String> {
     let publisher = message.published_by.as_ref().map_or(&[][..], |by| by.client_id.as_bytes());
     str::from_utf8(key.text(&message.topic, publisher)?).ok().filter(|text| !text.is_empty()).map(cut)
 }
 
-/// The cause of a stall and its remedy. It may read one message from disk, so the state must not be locked.
+/// Returns why a work queue is stalled and what to do, or `None` if it is not stalled. May read a message from disk, so the state must not
+/// be locked.
 pub(super) fn in_words(replica: &Replica, name: &str, queue: &WorkView) -> Option<(String, String)> {
     let Stall::Job(job, count) = queue.stall.as_ref()? else {
         let cause = format!(

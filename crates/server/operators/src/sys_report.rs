@@ -1,7 +1,8 @@
 //! Reports this node's counts for `$SYS`.
 //!
-//! The core makes the topics from the reports of all nodes (`quartet_broker::SysState`). A report has sums since the start of this process,
-//! so a lost one does no harm. The first report of each boot is sent at once, since the node's topics begin with it.
+//! The state machine builds the `$SYS` topics from the reports of all nodes (`quartet_broker::SysState`). A report has totals since the
+//! start of this process, so a lost one does no harm. A node sends its first report as soon as it is up, because that report creates its
+//! topics.
 
 use std::time::{Duration, Instant};
 
@@ -11,9 +12,9 @@ use quartet_replica::Replica;
 
 use quartet_metrics::{Metrics, process_memory};
 
-/// The sources of reports.
+/// The task that reports this node's counters for `$SYS` through the Raft log.
 pub struct SysReport {
-    /// This node's member of the cluster.
+    /// This node's Raft replica, through which the reports are proposed.
     pub replica: Replica,
     /// The node's counters.
     pub metrics: std::sync::Arc<Metrics>,
@@ -24,7 +25,7 @@ pub struct SysReport {
 }
 
 impl SysReport {
-    /// Sends a report every `interval`, which is not zero.
+    /// Sends a report every `interval`, which must not be zero.
     pub async fn run(self, interval: Duration) {
         let mut live = self.replica.origin();
         let mut since = None;

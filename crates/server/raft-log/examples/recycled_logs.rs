@@ -1,17 +1,17 @@
 //! Measures the gain from recycled write-ahead logs: two databases with otherwise equal options are written and synced in turns.
 //!
-//! `cargo run --release --example recycled_logs [directory]`
+//! Run it with `cargo run --release --example recycled_logs [directory]`.
 #![allow(clippy::print_stdout, reason = "the numbers are what the program is for")]
 
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-// The library links the prebuilt RocksDB.
+// This import is needed only because the library's build script links the prebuilt RocksDB.
 use quartet_raft_log as _;
 use rocksdb::{ColumnFamilyDescriptor, DB, DBRecoveryMode, Options, WriteBatch, WriteOptions};
 
-/// Small, so that the first write-ahead logs are full soon.
+/// The memtable size in bytes. It is small, so that the first write-ahead logs fill up quickly.
 const MEMTABLE: usize = 16 << 20;
 const ROUNDS: usize = 12;
 const ROUND: Duration = Duration::from_millis(700);
@@ -68,7 +68,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     std::fs::create_dir_all(&dir)?;
     let mut sides = [Side::open(&dir, 0)?, Side::open(&dir, 1)?];
     for side in &mut sides {
-        // Fill some write-ahead logs, so that there are old ones.
+        // Fill some write-ahead logs, so that there are old ones to recycle.
         (0..160).try_for_each(|_| side.write(1 << 20, false))?;
     }
     println!("bytes a write  logs kept  syncs/s  p50      p99");

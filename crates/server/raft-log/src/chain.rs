@@ -1,9 +1,11 @@
-//! The chain of writes, which shows whether writes in the middle of the log are missing.
+//! Detects writes that were lost from the middle of the log's history, by linking each write to the previous one.
 //!
-//! RocksDB takes a manifest that is cut short for an older one, and replays the newest write-ahead log on top of it. The last write is
-//! then there, so the durable mark is content. But everything that was flushed in between is gone: entries, votes, the boot.
+//! RocksDB mistakes a truncated manifest for an older one, and replays the newest write-ahead log on top of it. The last write is then
+//! present, so the check of the last durable write passes. But everything that was flushed in between is gone: entries, votes, and the boot
+//! number.
 //!
-//! So each write adds a key with its number, and deletes that of the write before. The first also adds the key 0, which stays.
+//! To detect lost writes, each write adds a key with its sequence number, and deletes the key of the previous write. The first write also
+//! adds the key 0, which is never deleted.
 //!
 //! ```text
 //!   no keys       no write was chained: a new log, or one of an older release
@@ -18,20 +20,20 @@ use crate::database::Database;
 use crate::error::Error;
 use crate::keys::{Key, META};
 
-/// The key that stays. No write has this number.
+/// The key that marks the start of the chain and is never deleted. No write has this number.
 const START: u64 = 0;
 
-/// The end of a whole chain.
+/// The number of the last write in an unbroken chain of writes. `None` if the chain is empty.
 #[derive(Debug)]
 pub(crate) struct WriteChain {
     last: Option<u64>,
 }
 
 impl WriteChain {
-    /// Reads the chain of a database.
+    /// Reads the chain's keys from the database, and checks that no write is missing.
     ///
     /// # Errors
-    /// [`Error::LostWrites`], and those of a read.
+    /// [`Error::LostWrites`] if the chain is broken, or the error of a failed database read.
     pub(crate) fn read(database: &Database) -> Result<Self, Error> {
         let mut numbers = Vec::new();
         database.scan(META, &Key::Chained(START).bytes(), |key| {
@@ -46,7 +48,7 @@ impl WriteChain {
         }
     }
 
-    /// Makes the batch of write `number` the end of the chain.
+    /// Adds the key of write `number` to `batch`, and deletes the key of the previous write.
     pub(crate) fn extend(&mut self, database: &Database, batch: &mut WriteBatch, number: u64) {
         let meta = database.family(META);
         match self.last.replace(number) {

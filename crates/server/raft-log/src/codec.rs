@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_flipped_bit_is_noticed() {
+    fn value_with_a_flipped_bit_or_truncation_is_rejected() {
         let mut value = Vec::new();
         seal(&mut value, |out| out.extend_from_slice(b"some body"));
         assert_eq!(unseal("test", &value), Ok(&b"some body"[..]));

@@ -1,4 +1,5 @@
-//! Serves one connection of the HTTP port, within limits of bytes and time. Only a publisher gets more than one request.
+//! Serves one connection of the HTTP port, within limits of bytes and time. Only connections that publish messages are kept alive for
+//! further requests.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -32,22 +33,23 @@ use super::api::{Api, HttpPeer, PublishRoute};
 use super::room::{Place, PortRoom};
 use super::{NAME, Sources, console};
 
-/// Longest time for the header of a request on one of the port's own sockets.
+/// The time limit for a request's header, on a connection that uses one of the HTTP port's few reserved sockets.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Longest time for a request: a scrape over a slow line takes less. A backend that opens a thousand connections at once gets as long for
-/// their TLS handshakes. Only backups, traces and WebSockets may take longer.
+/// The time limit for a request, which is enough for a scrape over a slow line. It also covers the TLS handshakes of an application that
+/// opens a thousand connections at once. Backups, traces and WebSockets may take longer.
 pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Longest time for a request that publishes, and until the next one. Balancers keep an idle connection for 60 s, and must close it first.
+/// The time limit for a publish request, and for the idle time after it. It exceeds the 60 s for which load balancers keep an idle
+/// connection, so that they close it first.
 const KEEP_ALIVE: Duration = Duration::from_secs(75);
 
-/// The client has to read a next part of a stream within this time. The first part of a backup may have to wait for a large checkpoint,
-/// or for a majority that does not answer. The node gives up on those earlier, so that the client gets the reason.
+/// The client must read the next part of a streamed response within this time. The first part of a backup may have to wait for a large
+/// checkpoint, or for a majority that does not answer. Those waits time out earlier, so that the client gets the reason.
 const PART_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// Most bytes of a request's header, and of the read buffer. Browsers send the cookies of all programs on a host, and a single sign-on in
-/// front adds its tokens.
+/// The maximum size of a request's header and of the read buffer, in bytes. Browsers send the cookies of all programs on a host, and a
+/// single sign-on proxy adds its tokens.
 const MAXIMUM_HEADER: usize = 60 << 10;
 
 /// The first byte of TLS, with which no HTTP request begins.
@@ -56,12 +58,12 @@ const TLS_HANDSHAKE: u8 = 0x16;
 /// The first byte of a POST.
 const POST: u8 = b'P';
 
-/// What all connections share.
+/// The state shared by all connections of the HTTP port.
 pub(super) struct Port {
     pub(super) sources: Arc<Sources>,
     pub(super) routes: TowerToHyperService<Router>,
     pub(super) room: PortRoom,
-    /// The threads for TLS and for publishers. A probe never waits behind their work.
+    /// The runtime for TLS connections and publishers, which is separate so that their work does not delay probes.
     pub(super) workers: tokio::runtime::Handle,
 }
 
@@ -70,7 +72,7 @@ pub(super) struct Connection {
     address: SocketAddr,
     place: Place,
     deadline: Deadline,
-    /// Present while the connection may be closed to make room.
+    /// This connection's entry among the evictable sockets. `None` while it must not be closed to free a slot.
     silent: Mutex<Option<Arc<HalfOpenSocket>>>,
     silent_changed: Notify,
 }
@@ -84,7 +86,8 @@ impl Connection {
         Arc::new(connection)
     }
 
-    /// Connections without a request are not logged, since some probes only connect.
+    /// Serves the connection, on the worker threads if it begins with TLS or a POST. One without a request is not logged, since some probes
+    /// only connect.
     pub(super) async fn run(self: Arc<Self>, socket: TcpStream) {
         let sort = async {
             let mut first = [0];
@@ -119,7 +122,7 @@ impl Connection {
         tracing::debug!(peer = %self.address, "{NAME}: {why}");
     }
 
-    /// One port speaks HTTP and HTTPS, so that probes and scrapers work unchanged when it gets a certificate.
+    /// Serves HTTP, or HTTPS if `is_tls`. The port accepts both, so that probes and scrapers keep working when it gets a certificate.
     async fn serve(self: &Arc<Self>, socket: TcpStream, is_tls: bool) -> io::Result<()> {
         let stream = match &self.port.sources.identity {
             Some(identity) if is_tls => {
@@ -145,7 +148,7 @@ impl Connection {
         if let Some((route, api)) = PublishRoute::of(&request).zip(self.port.sources.api.get()) {
             return Ok(self.publish(api, route, peer, request.map(Body::new)).await);
         }
-        // These answers are long and need no token. A client that does not read them could hold its place like a silent one.
+        // Stay evictable during large responses that need no token. A client that never reads one could otherwise occupy a slot.
         let path = request.uri().path();
         self.set_evictable(
             ["/metrics", "/openapi.json", console::PATH].iter().any(|long| path.starts_with(long)),
@@ -167,7 +170,7 @@ impl Connection {
         self.set_evictable(permit.is_none() && !place.is_lent());
         self.deadline.set(KEEP_ALIVE);
         let mut response = api.publish(route, peer, request, permit.is_some()).await.into_response();
-        // A new connection may reach a node that serves.
+        // Close the connection after a 503 or during a shutdown, so that the client may reconnect to a node that is serving.
         let stays = response.status() != StatusCode::SERVICE_UNAVAILABLE
             && sources
                 .node
@@ -181,7 +184,7 @@ impl Connection {
         response
     }
 
-    /// Each part of a stream that the client reads gives it more time. Otherwise one that stops reading a backup would stay for ever.
+    /// Extends the deadline each time the client reads a part of a streamed body. A client that stops reading a backup then times out.
     fn watched(self: &Arc<Self>, body: Body) -> Body {
         if body.size_hint().exact().is_some() {
             self.deadline.set(REQUEST_TIMEOUT);
@@ -202,7 +205,7 @@ impl Connection {
         }
     }
 
-    /// Waits until this connection has to make room for others.
+    /// Waits until this connection is evicted to free a slot for another.
     async fn evicted(&self) {
         loop {
             let silent = self.silent.lock().clone();
@@ -211,7 +214,7 @@ impl Connection {
                     Some(silent) => silent.evicted().await,
                     None => pending().await,
                 }
-                // The request may have arrived and not be read yet.
+                // Yield once before closing, in case a request has arrived but has not been read yet.
                 yield_now().await;
             };
             tokio::select! {
@@ -223,7 +226,7 @@ impl Connection {
     }
 }
 
-/// A time that may move. An earlier time is noticed only when the one before it was due.
+/// A deadline that can be changed. If it is moved earlier, a waiter notices that only at the previous deadline.
 struct Deadline(Mutex<Instant>);
 
 impl Deadline {
@@ -252,7 +255,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_deadline_passes_unless_it_is_put_off() {
+    async fn deadline_expires_unless_it_is_extended() {
         let soon = Duration::from_millis(1);
         Deadline::after(soon).passed().await;
         let deadline = Deadline::after(soon);

@@ -24,8 +24,8 @@ const FILES: &[(&str, &str)] = files! {
     "views/client_messages.js" "views/link_fields.js"
 };
 
-/// A file as it is served: without indentation, and without comments that have their own lines. Line numbers stay as they are.
-/// So no string in these files may span lines.
+/// Strips indentation and whole-line comments from a file before it is served, and preserves line numbers. Because of this, no string in
+/// the console's files may span lines.
 fn compact(text: &str) -> String {
     let is_comment =
         |line: &str| line.starts_with("/**") && line.find("*/").is_none_or(|end| end + 2 == line.len());
@@ -41,13 +41,13 @@ fn compact(text: &str) -> String {
     served
 }
 
-/// The answer, if the request is for the console.
+/// Serves a file of the web console, or redirects to it. `None` if the request is not for the console.
 pub(super) fn answer<B>(request: &Request<B>) -> Option<Answer> {
     let path = request.uri().path();
     let is_browser =
         request.headers().get(ACCEPT).is_some_and(|types| types.as_bytes().starts_with(b"text/html"));
     if path == "/console" || (path == "/" && is_browser) {
-        // Relative, so that it also works under the path of a proxy.
+        // Use a relative redirect, so that it also works under a proxy's path prefix.
         return Some(Answer::empty(StatusCode::FOUND).with(LOCATION, "console/"));
     }
     let name = if path == PATH { "index.html" } else { path.strip_prefix(PATH)? };
@@ -77,13 +77,13 @@ mod tests {
     }
 
     #[test]
-    fn served_files_lose_comments_and_keep_all_code() {
+    fn compacting_strips_whole_line_comments_and_keeps_all_code() {
         let text = "// a\n/**\n * b\n */\n  /** c */\n  /** d */ (e) // f\n* { g }\n";
         assert_eq!(super::compact(text), "\n\n\n\n\n/** d */ (e) // f\n* { g }\n");
     }
 
     #[test]
-    fn all_files_together_are_small() {
+    fn served_console_files_total_less_than_160_kb() {
         assert!(super::FILES.iter().map(|(_, text)| super::compact(text).len()).sum::<usize>() < 160_000);
     }
 }

@@ -1,13 +1,13 @@
-//! The format of `/metrics`: OpenMetrics, or the older text format of Prometheus for those who prefer it.
+//! Chooses the format of `/metrics`: OpenMetrics, or the older Prometheus text format if the `Accept` header prefers that.
 //!
-//! Both have the same samples. They differ in the comments that describe them.
+//! OpenMetrics and the Prometheus text format have the same samples. They differ in the comment lines that describe them.
 
 use hyper::header::ACCEPT;
 use hyper::{HeaderMap, StatusCode};
 
 use super::answer::Answer;
 
-/// The format of `metrics.rs`. Prometheus reads it since 2.5.
+/// The content type of OpenMetrics, the format in which the metrics are produced. Prometheus supports it since 2.5.
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 const PLAIN: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -21,7 +21,8 @@ pub(super) fn answer(headers: &HeaderMap, open_metrics: String) -> Answer {
     }
 }
 
-/// Only named types count. Many readers add `*/*`, and cannot read OpenMetrics.
+/// Whether the `Accept` header ranks `text/plain` above OpenMetrics. `*/*` is ignored, because many scrapers send it but cannot read
+/// OpenMetrics.
 fn prefers_plain(accept: &str) -> bool {
     let weight = |wanted: &str| {
         let weights = accept.split(',').filter_map(|range| {
@@ -34,7 +35,7 @@ fn prefers_plain(accept: &str) -> bool {
     weight("text/plain") > weight("application/openmetrics-text")
 }
 
-/// The older format describes a metric under the full name of its samples, and has no kind `info`.
+/// Converts OpenMetrics to the Prometheus text format, whose HELP and TYPE lines use the full sample name, and which has no `info` type.
 fn plain(open_metrics: &str) -> String {
     let (mut text, mut help) = (String::with_capacity(open_metrics.len()), "");
     for line in open_metrics.lines() {
@@ -60,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_format_with_the_higher_weight_is_chosen() {
+    fn metrics_format_with_the_higher_accept_weight_is_chosen() {
         for (accept, is_plain) in [
             ("", false),
             ("*/*", false),
@@ -76,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn the_older_format_has_the_same_samples() {
+    fn conversion_to_prometheus_text_changes_only_the_comment_lines() {
         let open = "# HELP a An a.\n# TYPE a info\na_info{v=\"1\"} 1\n# HELP b A b.\n# TYPE b counter\nb_total 2\n\
                     # HELP c A c.\n# TYPE c gauge\nc 3\n# EOF\n";
         let older = "# HELP a_info An a.\n# TYPE a_info gauge\na_info{v=\"1\"} 1\n# HELP b_total A b.\n# TYPE b_total counter\nb_total 2\n\

@@ -1,10 +1,11 @@
-//! The sockets of the HTTP port, and who may use them.
+//! Divides the HTTP port's connection slots between probes, operators and publishers.
 //!
 //! ```text
 //!   lent by the clients' side   2,048   used first; only these are kept alive
 //!   the port's own                 64   at most 32 silent ones and 16 publishers, so the rest is for probes and operators
 //! ```
-//! Nobody knows what a connection is for until its request has come. So a publisher without room is accepted too, and gets 429.
+//! A connection's purpose is unknown until its request arrives. So a publisher is accepted even if no publisher slot is free, and then
+//! gets 429.
 
 use std::sync::Arc;
 
@@ -14,20 +15,22 @@ use quartet_edge::limits::half_open::HalfOpenSockets;
 use quartet_edge::limits::open_files;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Enough for a few probes, scrapers and operators. Further connections wait until one ends, which is soon.
+/// The number of sockets reserved for the HTTP port: enough for a few probes, scrapers and operators. Further connections wait briefly,
+/// until one ends.
 pub(super) const OWN_SOCKETS: usize = 64;
 
-/// Each takes some tens of kilobytes, and at most its largest header.
+/// The maximum number of sockets that HTTP borrows from the MQTT connection limit. Each uses a few tens of kilobytes, up to the maximum
+/// header size.
 const LENT_SOCKETS: usize = 2048;
 
-/// So many of the lent sockets are neither kept alive nor used by waiting requests. They are for new connections.
+/// How many of `LENT_SOCKETS` are kept free for new connections. Keep-alive connections and pending publish requests may not use them.
 const FOR_NEWCOMERS: usize = 512;
 
 pub(super) struct PortRoom {
     own: Sockets,
     lent: Sockets,
-    /// Connections that may be closed to make room: the oldest of the address that has the most. Otherwise silent ones could keep probes
-    /// out, and a healthy node would be restarted.
+    /// The connections that may be evicted, starting with the oldest of the address that has the most. Otherwise idle connections could
+    /// lock out probes, and a healthy node would be restarted.
     pub(super) silent: Arc<HalfOpenSockets>,
 }
 
@@ -36,7 +39,7 @@ struct Sockets {
     publishers: Arc<Semaphore>,
 }
 
-/// The right to one socket.
+/// A slot for one HTTP connection: reserved for the port, or borrowed from the MQTT connection limit.
 pub(super) struct Place {
     _permit: OwnedSemaphorePermit,
     lent: Option<LentSocket>,
@@ -62,7 +65,7 @@ impl PortRoom {
         }
     }
 
-    /// Waits for one of the port's own sockets.
+    /// Waits for a free slot among those reserved for the HTTP port.
     pub(super) async fn own_place(&self) -> Option<Place> {
         Some(Place { _permit: Arc::clone(&self.own.free).acquire_owned().await.ok()?, lent: None })
     }
@@ -75,7 +78,7 @@ impl PortRoom {
         Some(Place { _permit: permit, lent: Some(clients.places.lend()?) })
     }
 
-    /// The permit for one request that publishes.
+    /// Takes the permit for one publish request. `None` if too many are in progress.
     pub(super) fn admit_publisher(&self, place: &Place) -> Option<OwnedSemaphorePermit> {
         Arc::clone(if place.is_lent() { &self.lent.publishers } else { &self.own.publishers })
             .try_acquire_owned()

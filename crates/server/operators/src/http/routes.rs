@@ -13,7 +13,7 @@ use super::api::HttpPeer;
 use super::{Sources, console, exposition};
 use crate::admin::TABLE;
 
-/// The description of the API for programs.
+/// The API's OpenAPI description, as JSON.
 static OPENAPI: LazyLock<String> = LazyLock::new(|| format!("{:#}\n", TABLE.openapi()));
 
 pub(super) fn router(sources: Arc<Sources>) -> Router {
@@ -29,7 +29,7 @@ pub(super) fn router(sources: Arc<Sources>) -> Router {
         .with_state(sources)
 }
 
-/// OPTIONS is what HAProxy's checks send by default.
+/// Routes GET and OPTIONS to `handler`, and rejects modifying methods. HAProxy's health checks send OPTIONS by default.
 fn read_only<T: 'static>(handler: impl Handler<T, Arc<Sources>>) -> MethodRouter<Arc<Sources>> {
     on(MethodFilter::GET.or(MethodFilter::OPTIONS), handler)
         .fallback(|uri: Uri| async move { Answer::only_reads(uri.path()) })

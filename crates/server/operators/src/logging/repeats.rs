@@ -12,12 +12,12 @@ use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
 
-/// Enough to see that the warning repeats, and whether its fields change.
+/// How many warnings one call site may log per `INTERVAL`: enough to see that it repeats, and whether its fields change.
 const MAXIMUM_LINES: u32 = 10;
 
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// The warnings so far, one entry for each call in the code that has logged one.
+/// A tracing layer that rate-limits warnings and errors, with one counter per call site.
 #[derive(Debug, Default)]
 pub(super) struct Repeats {
     calls: Mutex<HashMap<Identifier, RepeatedLine>>,
@@ -54,7 +54,7 @@ impl RepeatedLine {
 
 impl<S: Subscriber> Layer<S> for Repeats {
     fn event_enabled(&self, event: &Event<'_>, _: Context<'_, S>) -> bool {
-        // Lower levels are off unless an operator wants all their lines.
+        // Never limit info, debug and trace lines: an operator who enables those levels wants all of them.
         if *event.metadata().level() > Level::WARN {
             return true;
         }
@@ -73,7 +73,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn lines_beyond_the_limit_are_counted() {
+    fn repeated_lines_beyond_the_limit_are_suppressed_and_counted() {
         let start = Instant::now();
         let mut line = RepeatedLine::new(start);
         let written = (0..100).filter(|_| line.next(start).is_some()).count();

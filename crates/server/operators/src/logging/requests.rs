@@ -3,7 +3,7 @@
 use serde_json::Value;
 use tonic::{Code, Status};
 
-/// A request that is in the log.
+/// An operator's request that has been logged, kept so that its failure can be logged too.
 pub(crate) struct LoggedRequest {
     who: String,
     what: String,
@@ -15,7 +15,7 @@ impl LoggedRequest {
         Self { who: who.to_owned(), what }
     }
 
-    /// The error's own text stays out of the log: it may quote a secret of the request.
+    /// Logs that the request failed. The error's text is omitted, because it may quote a secret from the request.
     pub(crate) fn failed(&self, status: &Status) {
         let outcome = match status.code() {
             Code::NotFound => "refused (not found)",

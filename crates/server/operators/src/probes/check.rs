@@ -7,7 +7,7 @@ use quartet_replica::Serving;
 use crate::life::Phase;
 use quartet_clients::kept_out::NoRoom;
 
-/// The name of the check for room.
+/// The name of the check that the node has capacity for new clients.
 const ROOM: &str = "room";
 
 /// One check of a probe.
@@ -20,11 +20,11 @@ pub(crate) struct Check {
 /// The result of a check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CheckResult {
-    /// No fault.
+    /// The check passed.
     Good,
-    /// A fault, and its reason.
+    /// The check failed, for this reason.
     Fault(&'static str),
-    /// Not known while the check before it has a fault.
+    /// The result is unknown, because an earlier check failed.
     Unknown,
 }
 
@@ -53,7 +53,8 @@ impl fmt::Display for Check {
     }
 }
 
-/// Checks that each need the one before: good up to the fault, unknown behind it.
+/// Builds the results of checks that each depend on the previous one. Those before the index in `fault` pass, and those after it are
+/// unknown.
 pub(super) fn chain<const N: usize>(
     names: [&'static str; N],
     fault: Option<(usize, &'static str)>,
@@ -66,7 +67,7 @@ pub(super) fn chain<const N: usize>(
     names.into_iter().enumerate().map(|(index, name)| Check { name, result: result(index) }).collect()
 }
 
-/// The checks of `readyz`: the conditions of the replica in their order, the phase of the process, and its room.
+/// The checks of `readyz`: the replica's conditions in order, the phase of the process, and the capacity for new clients.
 pub(super) fn readiness(phase: Phase, serving: Serving, no_room: Option<NoRoom>) -> Vec<Check> {
     let at = match serving {
         Serving::Yes | Serving::Stopping => None,
@@ -98,7 +99,7 @@ pub(super) fn readiness(phase: Phase, serving: Serving, no_room: Option<NoRoom>)
     checks
 }
 
-/// Whether the node lacks nothing but room. It then serves the clients that it has.
+/// Whether only the capacity check failed. Such a node still serves its existing clients.
 pub(crate) fn is_only_full(checks: &[Check]) -> bool {
     checks.iter().all(|check| check.is_good() != (check.name == ROOM))
 }
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_with_a_fault_is_not_ready() {
+    fn node_is_not_ready_while_starting_draining_or_without_a_leader() {
         assert!(faults(Phase::Open, Serving::Yes).is_empty());
         assert_eq!(faults(Phase::Draining, Serving::Yes), ["staying: the node is about to stop"]);
         assert_eq!(faults(Phase::Starting, Serving::Yes), ["listeners: not open yet"]);
@@ -128,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn a_full_node_is_told_from_one_that_fails() {
+    fn node_counts_as_only_full_if_no_other_check_fails() {
         let is_full = |serving, no_room| is_only_full(&readiness(Phase::Open, serving, no_room));
         assert!(
             is_full(Serving::Yes, Some(NoRoom::Memory)) && is_full(Serving::Yes, Some(NoRoom::Connections))

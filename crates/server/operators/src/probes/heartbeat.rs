@@ -1,4 +1,4 @@
-//! Checks whether an event loop still runs, by a task on it that answers.
+//! Checks whether an event loop still runs, by pinging a task on it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,10 +7,10 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, watch};
 use tokio::task::AbortHandle;
 
-/// Longest time for an answer. By default orchestrators give a probe one second.
+/// How long the event loop has to answer a ping. By default, orchestrators give a probe one second.
 const TIMEOUT: Duration = Duration::from_millis(800);
 
-/// The check of one event loop.
+/// The liveness check of one event loop.
 #[derive(Debug)]
 pub(super) struct Heartbeat {
     asked: Arc<Notify>,
@@ -19,7 +19,7 @@ pub(super) struct Heartbeat {
 }
 
 impl Heartbeat {
-    /// Starts the task on this runtime.
+    /// Spawns the task that answers pings on `runtime`.
     pub(super) fn of(runtime: &Handle) -> Self {
         let (asked, beats) = (Arc::new(Notify::new()), Arc::new(watch::Sender::new(())));
         let (question, answer) = (Arc::clone(&asked), Arc::clone(&beats));
@@ -32,7 +32,7 @@ impl Heartbeat {
         Self { asked, beats, task: task.abort_handle() }
     }
 
-    /// Whether the task answers in time. Several questions at once count as one.
+    /// Pings the task, and returns whether it answers within `TIMEOUT`. Concurrent pings share one answer.
     pub(super) async fn answers(&self) -> bool {
         let mut beats = self.beats.subscribe();
         self.asked.notify_one();
@@ -60,7 +60,7 @@ mod tests {
         assert!(own.block_on(heartbeat.answers()));
         let (release, held) = mpsc::sync_channel::<()>(0);
         other.spawn(async move { held.recv().ok() });
-        // A question from before the thread was blocked may still be answered.
+        // Repeat until a ping fails, since one may still be answered before the thread is blocked.
         while own.block_on(heartbeat.answers()) {}
         release.send(()).expect("it waits");
         while !own.block_on(heartbeat.answers()) {}

@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 
 use quartet_replica::Serving;
 
-/// How long a change has to last: longer than a burst delays `apply`, and shorter than the interval of balancers.
+/// How long a change of readiness must last before it is reported: longer than a burst delays applying the log, and shorter than the probe
+/// interval of load balancers.
 const DELAY: Duration = Duration::from_secs(1);
 
-/// The reported state, and the latest one.
+/// Debounces the node's serving state. Holds the state that probes report, and the latest actual one.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SettledServing {
     reported: Serving,
@@ -23,16 +24,16 @@ impl SettledServing {
         Self { reported: serving, latest: serving, since: at }
     }
 
-    /// The state changes.
+    /// Records that the actual serving state changed to `serving` at the time `at`.
     pub(super) fn change(&mut self, serving: Serving, at: Instant) {
         let reported = self.reported(at);
-        // Another reason for the same answer does not begin the delay again.
+        // Restart the delay only when readiness flips, and not when only the reason changes.
         if serving.is_yes() != self.latest.is_yes() {
             self.since = at;
         }
         self.latest = serving;
-        // A sickness has lasted already, and the clients that it closes must not come back here.
-        // A promotion is no passing moment either.
+        // Some changes are reported at once. A `Sick` state has already lasted a while, and the clients that it disconnects must not return
+        // here. A standby's promotion is not transient either.
         if serving.is_yes() == reported.is_yes()
             || reported == Serving::Standby
             || matches!(serving, Serving::Sick(_))
@@ -41,7 +42,7 @@ impl SettledServing {
         }
     }
 
-    /// The state to report.
+    /// The serving state that probes should report at the time `at`.
     pub(super) fn reported(&mut self, at: Instant) -> Serving {
         if at.saturating_duration_since(self.since) >= DELAY {
             self.reported = self.latest;
@@ -55,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_changes_are_not_reported() {
+    fn readiness_change_shorter_than_a_second_is_not_reported() {
         let start = Instant::now();
         let at = |tenths: u64| start + Duration::from_millis(100 * tenths);
         let mut settled = SettledServing::new(Serving::Forming, start);

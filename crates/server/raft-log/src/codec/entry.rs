@@ -47,7 +47,7 @@ pub fn encode_entry(entry: &Entry, out: &mut Vec<u8>) {
 /// The inverse of [`encode_entry`]. A batch is a slice of `value`: it keeps the whole buffer alive.
 ///
 /// # Errors
-/// [`Error::Malformed`].
+/// [`Error::Malformed`] if the version, the checksum or the layout is wrong.
 pub fn decode_entry(value: &Bytes) -> Result<Entry, Error> {
     let body = unseal("log entry", value)?;
     let mut reader = RecordReader::new("log entry", body);
@@ -71,7 +71,7 @@ pub fn decode_entry(value: &Bytes) -> Result<Entry, Error> {
     Ok(Entry { log_id, payload })
 }
 
-/// Where the batch of a large entry is.
+/// The location and checksum of a large entry's payload, which is stored in a separate file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct PayloadPlace {
     pub(crate) file: u64,
@@ -80,7 +80,7 @@ pub(crate) struct PayloadPlace {
     pub(crate) checksum: u32,
 }
 
-/// Appends an entry whose batch is in a file.
+/// Appends to `out` an entry that holds only the location of its payload, which is in a separate file.
 pub(crate) fn encode_entry_in_file(id: &LogId, place: PayloadPlace, out: &mut Vec<u8>) {
     seal(out, |out| {
         put_log_id(id, out);
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn decodes_what_it_encodes() {
+    fn entry_round_trips_and_has_the_predicted_length() {
         for entry in samples() {
             let mut out = Vec::new();
             encode_entry(&entry, &mut out);
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn refuses_every_flipped_bit_and_every_cut() {
+    fn entry_with_a_flipped_bit_or_truncation_is_rejected() {
         for entry in samples() {
             let mut out = Vec::new();
             encode_entry(&entry, &mut out);
@@ -162,9 +162,9 @@ mod tests {
         }
     }
 
-    /// These bytes are on disk: changing them needs a new version.
+    /// This layout is stored on disk, so changing it needs a new format version.
     #[test]
-    fn the_layout_is_pinned() {
+    fn entry_encodes_to_the_expected_bytes() {
         let mut out = Vec::new();
         encode_entry(&samples()[2], &mut out);
         let (sealed, checksum) = out.split_at(out.len() - 4);
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn so_is_that_of_an_entry_in_a_file() {
+    fn entry_with_its_payload_in_a_file_encodes_to_the_expected_bytes() {
         let (id, place) =
             (LogId::new_term_index(3, 4), PayloadPlace { file: 5, offset: 6, length: 7, checksum: 8 });
         let mut out = Vec::new();

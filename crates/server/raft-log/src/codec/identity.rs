@@ -5,7 +5,7 @@ use super::{seal, unseal};
 use crate::error::Error;
 use crate::identity::Identity;
 
-/// Writes one value to the end of `out`.
+/// Appends the encoded `identity` to `out`.
 pub fn encode_identity(identity: &Identity, out: &mut Vec<u8>) {
     seal(out, |out| {
         out.extend_from_slice(&identity.cluster_id.to_be_bytes());
@@ -17,7 +17,7 @@ pub fn encode_identity(identity: &Identity, out: &mut Vec<u8>) {
 /// The inverse of [`encode_identity`].
 ///
 /// # Errors
-/// [`Error::Malformed`].
+/// [`Error::Malformed`] if the version, the checksum or the layout is wrong.
 pub fn decode_identity(value: &[u8]) -> Result<Identity, Error> {
     let mut reader = RecordReader::new("node identity", unseal("node identity", value)?);
     let identity = Identity { cluster_id: reader.u128()?, node_id: reader.u64()?, name: reader.string()? };

@@ -5,7 +5,7 @@ use super::{seal, unseal};
 use crate::error::Error;
 use crate::type_config::LogId;
 
-/// Writes one value to the end of `out`, 21 bytes.
+/// Appends the encoded `log_id` to `out`. It takes 21 bytes.
 pub fn encode_log_id(log_id: &LogId, out: &mut Vec<u8>) {
     seal(out, |out| put_log_id(log_id, out));
 }
@@ -13,7 +13,7 @@ pub fn encode_log_id(log_id: &LogId, out: &mut Vec<u8>) {
 /// The inverse of [`encode_log_id`].
 ///
 /// # Errors
-/// [`Error::Malformed`].
+/// [`Error::Malformed`] if the version, the checksum or the layout is wrong.
 pub fn decode_log_id(value: &[u8]) -> Result<LogId, Error> {
     let mut reader = RecordReader::new("log id", unseal("log id", value)?);
     let log_id = log_id(&mut reader)?;

@@ -20,7 +20,8 @@ use crate::handle::Handle;
 use quartet_authentication::{LoginRequest, jwt};
 use quartet_edge::listener::ClientPeer;
 
-/// Most requests that wait for one check. So one backend whose login service hangs leaves room for the others.
+/// The maximum number of requests that wait for the same login check, so that one application whose check hangs cannot use up the capacity
+/// of the others.
 const MOST_WAITING: usize = 1024;
 
 const WRONG: HttpRefusal = HttpRefusal::Login("the user name, the password or the JWT is wrong");
@@ -30,12 +31,12 @@ const LATER: HttpRefusal = HttpRefusal::Unavailable("the login cannot be checked
 type LoginKey = (IpAddr, Option<Utf8String>, Option<Bytes>);
 type Check = Arc<OnceCell<Result<ClientIdentity, HttpRefusal>>>;
 
-/// The checks that are under way, each with the number of its requests. Parallel requests with one login share one check. Otherwise a
-/// backend would take all places at the login service, and those for hashes, from the devices.
+/// The login checks in progress, each with its number of waiting requests. Concurrent requests with the same login share one check.
+/// Otherwise one application could use up the login service's and the password hasher's capacity, which MQTT clients need too.
 #[derive(Default)]
 pub(super) struct UserLogins(Mutex<HashMap<LoginKey, (Check, usize)>>);
 
-/// One request that waits for a check.
+/// A guard that counts one request as waiting for a login check, until it is dropped.
 struct Waiting<'a>(&'a UserLogins, LoginKey);
 
 impl UserLogins {
@@ -56,7 +57,7 @@ impl UserLogins {
         if *waiting >= MOST_WAITING {
             return Err(HttpRefusal::Busy("too many requests wait for the check of this login; try again"));
         }
-        // A finished check is no cache: the login may be withdrawn by now.
+        // Do not reuse a finished check: the login may have been revoked since.
         if check.initialized() {
             *check = Check::default();
         }
@@ -88,7 +89,7 @@ pub(super) fn tenancy(node: &Handle, identity: &ClientIdentity) -> Result<Option
     })
 }
 
-/// Only Basic authentication gives a user name.
+/// Extracts the credentials from the `Authorization` header: a Basic user name and password, or a bearer JWT without a user name.
 pub(super) fn credentials(headers: &HeaderMap) -> Option<ClientCredentials> {
     let (scheme, value) = own_page::text(headers, AUTHORIZATION)?.split_once(' ')?;
     let value = value.trim().as_bytes();
@@ -113,7 +114,7 @@ pub(super) fn credentials(headers: &HeaderMap) -> Option<ClientCredentials> {
     })
 }
 
-/// Python's requests and aiohttp encode a login so.
+/// Decodes Latin-1, in which Python's requests and aiohttp encode Basic credentials.
 fn from_latin_1(bytes: &[u8]) -> String {
     bytes.iter().copied().map(char::from).collect()
 }
@@ -135,7 +136,7 @@ async fn identify(
             "this node has no leader, lags behind or stops; try again at any node",
         ));
     }
-    // A banned client cannot try passwords.
+    // Check bans first, so that a banned client cannot test passwords.
     if node
         .replica
         .read(|broker| broker.registry().bans().of(HTTP_CLIENT_ID, name, Some(ip), broker.date()).is_some())
