@@ -1,7 +1,7 @@
-//! Mistakes of operators and faults of disks: each gives one clear line, and nothing is lost.
+//! Tests operator mistakes and disk faults. Each must produce one clear error line and lose no message.
 //!
-//! A wrong configuration; a taken port; a data directory that is foreign, in use, damaged, emptied or from yesterday; a
-//! full disk. The other nodes continue, and everything that was acknowledged is there.
+//! The cases are a wrong configuration, a port in use, a full disk, and a data directory that is foreign, in use, damaged, emptied or
+//! outdated. The other nodes continue, and no acknowledged message is lost.
 
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
@@ -15,10 +15,10 @@ use quartet_tests::{
     numbered, quartet, story, tell, unique,
 };
 
-/// The line that says why a command or a node ended begins with this.
+/// The prefix of the error line with which a command or a node exits.
 const ERROR: &str = "error: ";
 
-/// The one error line of a process.
+/// Returns the error line in a process's output. Fails if there is not exactly one, or if the process panicked.
 fn one_line(written: &str) -> Result<&str> {
     let lines: Vec<&str> = written.lines().filter(|line| line.starts_with(ERROR)).collect();
     ensure!(!written.contains("panicked"), "a panic in place of an error:\n{written}");
@@ -35,7 +35,7 @@ fn says_all(line: &str, words: &[&str]) -> Result<()> {
     Ok(())
 }
 
-/// Waits until a node has ended by itself, and returns its one line.
+/// Waits until `node` exits with a failure, and returns its single error line.
 async fn ends_with_one_line(cluster: &mut Cluster, node: usize) -> Result<String> {
     cluster.fails(node).await?;
     Ok(one_line(&cluster.log(node)?)?.to_owned())
@@ -79,7 +79,7 @@ impl Ledger {
 }
 
 #[test]
-fn a_wrong_configuration_is_told_in_one_line_with_its_place() -> Result<()> {
+fn invalid_configuration_gives_one_error_line_with_its_location() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::prepare(&ClusterOptions::default())?;
         let good = fs::read_to_string(cluster.node_directory(0).join("quartet.toml"))?;
@@ -129,7 +129,7 @@ fn a_wrong_configuration_is_told_in_one_line_with_its_place() -> Result<()> {
 }
 
 #[test]
-fn a_taken_port_is_told_in_one_line() -> Result<()> {
+fn port_in_use_gives_one_error_line_with_the_address() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
         for address in [cluster.address(0), cluster.peer_address(0)] {
@@ -140,14 +140,14 @@ fn a_taken_port_is_told_in_one_line() -> Result<()> {
             drop(taken);
             cluster.node(0).clear_log()?;
         }
-        // The same node starts on the same directory as if nothing had happened.
+        // Once the port is free, the node starts normally on the same data directory.
         cluster.restart_all().await
     })
 }
 
-/// A directory with other files is refused and not changed.
+/// A node refuses to start in a data directory that holds unrelated files, and does not modify it.
 #[test]
-fn a_foreign_directory_is_refused_and_left_alone() -> Result<()> {
+fn data_directory_with_unrelated_files_is_rejected_and_left_untouched() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
         let data = cluster.data_directory(1);
@@ -227,7 +227,7 @@ fn files_below(directory: &Path, ends: &[&str]) -> Result<Vec<PathBuf>> {
 /// A node whose files were damaged while it was down stops with one line and answers no client; the others lose
 /// nothing.
 #[test]
-fn a_damaged_directory_is_told_and_nothing_is_lost() -> Result<()> {
+fn node_with_damaged_files_exits_with_one_error_line_and_no_message_is_lost() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let leader = cluster.leader().await?;
@@ -244,7 +244,7 @@ fn a_damaged_directory_is_told_and_nothing_is_lost() -> Result<()> {
             if bytes.len() < 200 {
                 continue;
             }
-            // In the middle: a torn tail would be normal after a crash.
+            // Corrupt the middle of the file, because a torn tail is normal after a crash.
             let middle = bytes.len() / 2;
             for byte in &mut bytes[middle..middle + 64] {
                 *byte ^= 0xa5;
@@ -259,7 +259,7 @@ fn a_damaged_directory_is_told_and_nothing_is_lost() -> Result<()> {
         says_all(&line, &[&format!("quartet cluster replace {}", Cluster::name(damaged))])?;
         tell(format!("    damaged files: {line}"));
         ledger.write(50).await?;
-        // With its own files it works again.
+        // With its undamaged files restored, the node works again.
         fs::remove_dir_all(cluster.data_directory(damaged))?;
         copy(&whole, &cluster.data_directory(damaged))?;
         cluster.restart(damaged)?;
@@ -268,7 +268,7 @@ fn a_damaged_directory_is_told_and_nothing_is_lost() -> Result<()> {
     })
 }
 
-/// A directory of another cluster: the node does not take part, and says so.
+/// A node that is given another cluster's data directory exits with an error, and the other nodes continue.
 #[test]
 fn a_directory_of_another_cluster_is_refused() -> Result<()> {
     story(LIMIT, async {
@@ -327,7 +327,7 @@ fn an_emptied_directory_never_starts_a_second_cluster() -> Result<()> {
 
 /// An older copy of a disk is put back: the node neither votes nor serves from it; the others lose nothing.
 #[test]
-fn a_disk_from_yesterday_is_refused() -> Result<()> {
+fn node_refuses_to_run_on_an_outdated_copy_of_its_data_directory() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let mut ledger = Ledger::open(&cluster, 1).await?;
@@ -345,7 +345,7 @@ fn a_disk_from_yesterday_is_refused() -> Result<()> {
         let line = ends_with_one_line(&mut cluster, 0).await?;
         tell(format!("    yesterday's disk: {line}"));
         says_all(&line, &["quartet cluster replace node-1"])?;
-        // A service manager starts it again, and the next boot would be new to the cluster.
+        // The node must fail again when a service manager restarts it, even though its next boot number would look new to the cluster.
         cluster.node(0).clear_log()?;
         cluster.restart(0)?;
         ensure!(ends_with_one_line(&mut cluster, 0).await? == line, "another reason at the next start");
@@ -354,12 +354,12 @@ fn a_disk_from_yesterday_is_refused() -> Result<()> {
     })
 }
 
-/// A full disk of one node: it stops or refuses with a clear line, and the others continue. With free space it catches
-/// up. This needs a small file system, so root.
+/// When one node's disk is full, it stops or rejects writes with a clear log line, and the others continue. Once space is freed, it catches
+/// up. The test needs root to mount a small file system.
 #[test]
 fn a_full_disk_is_told_and_nothing_is_lost() -> Result<()> {
     story(LIMIT, async {
-        // The whole file system is smaller than the usual reserve, which would refuse everything.
+        // Disable the disk reserve: the default exceeds this whole file system, so the node would reject everything.
         let toml = "[storage]\ndisk_reserve = \"0 B\"\n".to_owned();
         let mut cluster = Cluster::prepare(&ClusterOptions { toml, ..ClusterOptions::default() })?;
         let Some(small) = SmallDisk::mount(&cluster.data_directory(2))? else {
@@ -370,7 +370,7 @@ fn a_full_disk_is_told_and_nothing_is_lost() -> Result<()> {
         let filler = cluster.data_directory(2).with_file_name("data").join("filler");
         let free = small.free()?;
         fs::write(&filler, vec![0; usize::try_from(free)?]).ok();
-        // Writes now fail there; a majority has them all the same.
+        // Writes now fail on the node with the full disk, but the other two still commit them.
         ledger.write(500).await?;
         for round in 0..20 {
             let mut client =
@@ -411,7 +411,7 @@ struct SmallDisk {
 }
 
 impl SmallDisk {
-    /// `None` without the right to mount.
+    /// Mounts a 64 MB tmpfs at `path`. Returns `None` if that fails, usually for lack of privileges.
     fn mount(path: &Path) -> Result<Option<Self>> {
         fs::create_dir_all(path)?;
         let mounted =
@@ -420,7 +420,7 @@ impl SmallDisk {
         Ok(mounted.then(|| Self { path: path.to_owned() }))
     }
 
-    /// Free bytes.
+    /// Returns the free space of this file system in bytes, according to `df`.
     fn free(&self) -> Result<u64> {
         let output = Command::new("df").args(["--output=avail", "-B1"]).arg(&self.path).output()?;
         let text = String::from_utf8(output.stdout)?;
@@ -433,7 +433,7 @@ impl SmallDisk {
 
 impl Drop for SmallDisk {
     fn drop(&mut self) {
-        // Lazy, because a process that was just killed may still use it.
+        // Unmount lazily (`-l`), because a process that was just killed may still use the file system.
         drop(Command::new("umount").arg("-l").arg(&self.path).output());
     }
 }

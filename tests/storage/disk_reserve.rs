@@ -1,7 +1,7 @@
 //! A node is short of disk: the cluster refuses everything that makes its state grow, loses nothing, keeps all
 //! connections, and recovers when there is room again.
 //!
-//! A file says how much room there is (`QUARTET_TEST_DISK_ROOM`), the same for all nodes.
+//! The free disk space is simulated: all nodes read it from the file that `QUARTET_TEST_DISK_ROOM` names.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ async fn each_says(cluster: &Cluster, what: &str) -> Result<()> {
 }
 
 #[test]
-fn short_of_disk_nothing_grows_and_nothing_is_lost() -> Result<()> {
+fn cluster_short_of_disk_rejects_new_data_and_recovers_without_loss() -> Result<()> {
     story(LIMIT, async {
         let room = tempfile::NamedTempFile::new()?;
         std::fs::write(room.path(), MUCH)?;
@@ -50,7 +50,7 @@ fn short_of_disk_nothing_grows_and_nothing_is_lost() -> Result<()> {
         std::fs::write(room.path(), LITTLE)?;
         each_says(&cluster, "the cluster is short of disk").await?;
         cluster.command(&["status"]).await?.expect_code(1)?.says(&["short of disk: node-", "degraded: "])?;
-        // Balancers have to let subscribers resume their sessions, which makes room.
+        // The node stays ready, so that load balancers let subscribers resume their sessions and free disk space.
         until("it is ready", || async {
             Ok(http::get(cluster.http_address(0), "/readyz").await?.status == 200)
         })
@@ -64,9 +64,9 @@ fn short_of_disk_nothing_grows_and_nothing_is_lost() -> Result<()> {
         ensure!(new.subscribe(3, &[("more", 1)]).await? == [QUOTA_EXCEEDED]);
         let mut stranger = Client::open(cluster.address(0), Version::V5, "stranger").await?;
         stranger.send(&Connect::clean(Version::V5, unique("stranger")).bytes()).await?;
-        // After a CONNACK with an error, many clients would never return.
+        // A new session is rejected by closing the socket, because many clients never retry after a CONNACK with an error.
         ensure!(stranger.next(SOON).await? == Event::Closed, "a new session was answered");
-        // An earlier client cannot be told: its socket is not read, and its connection stays.
+        // A 3.1.1 client cannot be told of a rejection, so the node stops reading its socket and keeps it connected.
         old.send(&frame::publish(Version::V311, &topic, "old", 1, Some(1), false)).await?;
         ensure!(old.next(Duration::from_secs(2)).await? == Event::Quiet, "it was answered");
 

@@ -1,5 +1,5 @@
-//! Rules that a machine checks better than a reviewer: headers of files, edges between crates and folders, names, cited
-//! statements, and nothing left unfinished.
+//! Lints for the source tree: file headers, dependencies between crates and modules, file names, citations of the MQTT standard, and
+//! markers of unfinished work.
 
 mod modules;
 mod statements;
@@ -10,14 +10,14 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 
-/// The longest that a file may be: a longer one has two jobs.
+/// The maximum number of lines in a source file. A longer file probably does two jobs and should be split.
 const MOST_LINES: usize = 700;
 
 fn root() -> PathBuf {
     quartet_tests::package().join("..")
 }
 
-/// All files with this ending: their paths from the root, and their texts.
+/// Returns the path (relative to the repository) and the text of each source file whose name ends in `ending`.
 fn sources(ending: &str) -> Result<Vec<(String, String)>> {
     let mut found = Vec::new();
     for directory in ["crates", "tests", "fuzz"] {
@@ -51,7 +51,7 @@ fn none(faults: Vec<String>) -> Result<()> {
 }
 
 #[test]
-fn every_file_has_a_header() -> Result<()> {
+fn every_rust_file_starts_with_a_module_doc_comment() -> Result<()> {
     let files = sources(".rs")?;
     none(
         files
@@ -76,7 +76,7 @@ fn no_file_is_too_long() -> Result<()> {
 }
 
 #[test]
-fn every_name_has_a_meaning() -> Result<()> {
+fn no_source_path_has_a_vague_name_such_as_util_or_misc() -> Result<()> {
     let empty = ["util", "utils", "common", "misc", "helper", "helpers", "manager"];
     let files = sources(".rs")?;
     none(
@@ -91,7 +91,7 @@ fn every_name_has_a_meaning() -> Result<()> {
     )
 }
 
-/// Dependencies point only down; what is not listed is not allowed.
+/// Each crate may depend only on the workspace crates that are listed for it here.
 #[test]
 fn crates_depend_only_downwards() -> Result<()> {
     let allowed: [(&str, &[&str]); 32] = [
@@ -269,7 +269,7 @@ fn crates_depend_only_downwards() -> Result<()> {
             continue;
         };
         seen.insert(name.clone());
-        // Tests may use more than the code.
+        // Dev-dependencies are exempt from the rule.
         let code = text.split("[dev-dependencies]").next().unwrap_or_default();
         for line in code.lines().filter(|line| line.starts_with("quartet-")) {
             let to = line.trim_start_matches("quartet-").split(['.', ' ', '=']).next().unwrap_or_default();
@@ -282,11 +282,11 @@ fn crates_depend_only_downwards() -> Result<()> {
     none(faults)
 }
 
-/// The groups of crates, each below those that may use it.
+/// The crate groups (folders in `crates/`), from lowest to highest. A crate may depend only on its own group and lower ones.
 const GROUPS: [&str; 7] = ["core", "base", "links", "server", "tools", "testing", "quartet"];
 
 #[test]
-fn no_arrow_between_the_groups_runs_up() -> Result<()> {
+fn no_crate_depends_on_a_crate_of_a_higher_group() -> Result<()> {
     let manifests = sources("Cargo.toml")?;
     let height = |path: &str| GROUPS.iter().position(|group| path.starts_with(&format!("crates/{group}/")));
     let path_of = |name: &str| {
@@ -320,9 +320,9 @@ fn the_core_crates_are_no_std() -> Result<()> {
     none(faults)
 }
 
-/// Every cited statement exists.
+/// Every id of an MQTT normative statement that is cited in the code must be in `statement-ids.txt`.
 #[test]
-fn every_cited_statement_exists() -> Result<()> {
+fn every_cited_mqtt_statement_id_exists_in_the_standard() -> Result<()> {
     let list = fs::read_to_string(quartet_tests::package().join("tidy/statement-ids.txt"))?;
     let known: BTreeSet<&str> = list.lines().filter(|line| !line.starts_with('#')).collect();
     let mut faults = Vec::new();
@@ -341,7 +341,7 @@ fn every_cited_statement_exists() -> Result<()> {
     none(faults)
 }
 
-/// The text in brackets that begins with `MQTT-` or `MQTT3-` and a digit.
+/// Returns the MQTT statement ids cited in `line`: bracketed text that begins with `MQTT-` or `MQTT3-` and a digit.
 fn citations(line: &str) -> impl Iterator<Item = &str> {
     line.split('[').skip(1).filter_map(|rest| {
         let id = rest.split(']').next()?;
@@ -351,15 +351,15 @@ fn citations(line: &str) -> impl Iterator<Item = &str> {
 }
 
 #[test]
-fn citations_are_found() {
+fn citation_parser_finds_statement_ids_and_ignores_other_brackets() {
     let line = "as [MQTT-4.3.3-2] says, and `[MQTT3-2.3.1-4]`, not [MQTT-…] or [other]";
     assert_eq!(citations(line).collect::<Vec<_>>(), ["MQTT-4.3.3-2", "MQTT3-2.3.1-4"]);
 }
 
 /// Nothing is left for later in the code, and no test is switched off.
 #[test]
-fn nothing_is_left_unfinished() -> Result<()> {
-    // Joined here, so that this file does not match itself.
+fn sources_have_no_todo_markers_or_ignored_tests() -> Result<()> {
+    // Each forbidden marker is split in two, so that this file does not match itself.
     let words = [
         ["FIX", "ME"],
         ["XX", "X "],
@@ -383,9 +383,9 @@ fn nothing_is_left_unfinished() -> Result<()> {
     none(faults)
 }
 
-/// Each line of the list of hostile input names tests that exist.
+/// Every test that the list of hostile inputs in `fuzz/README.md` refers to must exist.
 #[test]
-fn hostile_input_is_tested() -> Result<()> {
+fn every_test_named_in_the_fuzz_readme_exists() -> Result<()> {
     let list = fs::read_to_string(root().join("fuzz/README.md")).context("reading the list")?;
     let named: Vec<&str> = list.split('`').filter(|words| words.contains(".rs::")).collect();
     ensure!(named.len() > 20, "only {named:?} are named");
@@ -400,9 +400,9 @@ fn hostile_input_is_tested() -> Result<()> {
     none(faults)
 }
 
-/// `autotests` is off, so a test file that is no module and no program never runs.
+/// Cargo's `autotests` is off, so a test file would never run unless it is declared as a module or a test target.
 #[test]
-fn every_test_file_is_listed() -> Result<()> {
+fn every_test_file_is_declared_as_a_module_or_a_test_target() -> Result<()> {
     let mut faults = Vec::new();
     for (path, _) in sources(".rs")?.into_iter().filter(|(path, _)| path.starts_with("tests/")) {
         let module = ["/mod.rs", "/main.rs", ".rs"].iter().find_map(|ending| path.strip_suffix(ending));
@@ -429,10 +429,11 @@ fn every_test_file_is_listed() -> Result<()> {
     none(faults)
 }
 
-/// Each test program is compiled and linked by itself, and a file that is no module of one never runs.
+/// Each integration test binary is compiled and linked separately, so a crate gets only one. Its other test files must be modules of that
+/// binary, or they would never run.
 #[test]
 fn a_crate_has_one_integration_test_program() -> Result<()> {
-    /// `make test` leaves these out: they need other programs or rights.
+    /// The test binaries that may stay separate. `make test` skips them, because they need external programs or privileges.
     const OF_TEST_ALL: [&str; 3] = ["disk_full", "judge", "emqx"];
     let files = sources(".rs")?;
     let text_of = |wanted: String| files.iter().find(|(path, _)| *path == wanted).map(|(_, text)| text);
@@ -455,7 +456,7 @@ fn a_crate_has_one_integration_test_program() -> Result<()> {
     none(faults)
 }
 
-/// A test program that `cargo test` leaves out would otherwise never run.
+/// `scripts/test-all.sh` must name every test binary that `cargo test` skips, or that binary would never run.
 #[test]
 fn make_test_all_runs_what_cargo_test_leaves_out() -> Result<()> {
     let script = fs::read_to_string(root().join("scripts/test-all.sh"))?;
@@ -479,9 +480,10 @@ fn make_test_all_runs_what_cargo_test_leaves_out() -> Result<()> {
     )
 }
 
-/// No test runs the stage of the Dockerfile that compiles, so a missing script would show only to users.
+/// The Docker build context must include every script that `.cargo/config.toml` names. No test runs the Dockerfile's compile stage, so only
+/// users would notice a missing one.
 #[test]
-fn the_image_is_built_with_each_script_that_cargo_calls() -> Result<()> {
+fn docker_build_context_includes_every_script_that_cargo_calls() -> Result<()> {
     let config = fs::read_to_string(root().join(".cargo/config.toml"))?;
     let copied = fs::read_to_string(root().join("deploy/docker/Dockerfile.dockerignore"))?;
     let scripts: Vec<&str> = config.split('"').filter(|value| value.starts_with("scripts/")).collect();
@@ -490,12 +492,12 @@ fn the_image_is_built_with_each_script_that_cargo_calls() -> Result<()> {
     none(missing.map(|script| format!("deploy/docker/Dockerfile.dockerignore leaves out {script}")).collect())
 }
 
-/// docs/commands.md is generated from the program, so it has every command.
+/// Checks each mention of a subcommand against docs/commands.md, which is generated from the binary and so lists them all.
 #[test]
-fn every_command_that_a_page_or_an_error_names_exists() -> Result<()> {
-    /// After these words, "quartet" is the user, the release or the product.
+fn every_subcommand_mentioned_in_docs_or_error_messages_exists() -> Result<()> {
+    /// After these strings, "quartet" names the system user, the release or the product, and does not start a command.
     const BEFORE_A_NAME: [&str; 6] = [" a ", " of ", "-u ", "install ", "upgrade ", "-"];
-    /// These words go on with a sentence.
+    /// Words that can follow "quartet" in ordinary prose, and must not be taken for subcommands.
     const PROSE: [&str; 6] = ["version", "authority", "did", "and", "shows", "lists"];
     let reference = fs::read_to_string(root().join("docs/commands.md"))?;
     let headings = reference

@@ -1,4 +1,4 @@
-//! The order of modules inside a crate. A module uses only those before it, so it can be read without the later ones.
+//! Enforces the layering of modules inside a crate. A module may use only lower ones, so it can be read without the higher ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,14 +43,15 @@ const CODEC: &str = "crates/core/codec/src/";
 /// The crates whose files never import a name through `lib.rs`.
 const WITH_DIRECT_IMPORTS: &[&str] = &[BROKER, CODEC];
 
-/// The expressions that stand for the broker or for one of its parts. Their types have methods in many modules.
+/// The receiver expressions whose method calls are checked for layering. They denote the broker or one of its parts, whose types have
+/// methods in many modules.
 const PARTS_OF_THE_BROKER: [&str; 7] =
     ["self", "broker", "receivers", "cluster", "queues()", "ledger()", "inspect()"];
 
-/// A file in one of the ordered modules of a directory.
+/// A source file without its comments, and the layer of the module that it belongs to.
 struct File<'a> {
     path: &'a str,
-    /// The position of the file's module in the order.
+    /// The index of the file's module in its directory's entry of `ORDERS`. 0 is the lowest layer.
     rank: usize,
     code: String,
 }
@@ -81,7 +82,7 @@ fn a_module_imports_only_from_lower_modules() -> Result<()> {
         for File { path, rank, code } in files_in(&all, directory, &order)? {
             let relative = "super::".repeat(path[directory.len()..].split('/').count());
             let product = code.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-            // Each unit test may check the invariants of the whole state.
+            // Unit tests in any layer may use the top module `invariants`, to check the whole state.
             let of_tests =
                 names_after(&code[product.len()..], &absolute).filter(|name| *name != "invariants");
             for name in names_after(product, &absolute).chain(names_after(product, &relative)).chain(of_tests)
@@ -96,7 +97,7 @@ fn a_module_imports_only_from_lower_modules() -> Result<()> {
     none(faults)
 }
 
-/// A call of a method needs no import, so the test of imports cannot see it.
+/// A method call needs no import, so the check of imports alone would miss a call into a higher layer.
 #[test]
 fn a_module_of_the_broker_calls_no_method_of_a_higher_module() -> Result<()> {
     let all = sources(".rs")?;
@@ -108,7 +109,7 @@ fn a_module_of_the_broker_calls_no_method_of_a_higher_module() -> Result<()> {
     }
     let mut lowest_definitions = BTreeMap::new();
     for (path, (rank, code)) in &ranked {
-        // Most types derive `clone`, which leaves no definition in the text.
+        // Skip `clone`: most types derive it, so its lowest definition does not appear in the source.
         for name in names_after(code, "fn ").filter(|name| *name != "clone") {
             let lowest = lowest_definitions.entry(name).or_insert((rank, path));
             *lowest = (rank, path).min(*lowest);
@@ -136,7 +137,7 @@ fn a_name_is_imported_from_the_module_that_defines_it() -> Result<()> {
     for directory in WITH_DIRECT_IMPORTS {
         let is_module = |name: &str| all.iter().any(|(path, _)| *path == format!("{directory}{name}.rs"));
         for (path, text) in all.iter().filter(|(path, _)| path.starts_with(directory)) {
-            // An exported macro is at the crate's root, and can reach only exported names.
+            // Exempt exported macros, which live at the crate root and can refer only to exported names.
             let code = without_comments(text).replace("$crate::", "").replace("crate::mutant;", "");
             let indirect = names_after(&code, "crate::").filter(|name| !is_module(name));
             faults.extend(indirect.map(|name| format!("{path}: `{name}` is imported through lib.rs")));
@@ -166,7 +167,8 @@ fn without_comments(text: &str) -> String {
     Vec::from_iter(text.lines().map(|line| line.split_once("//").map_or(line, |(code, _)| code))).join("\n")
 }
 
-/// The name after each `prefix`. Where a list in braces follows, the first name of each item.
+/// Returns the identifier after each occurrence of `prefix` in `code`. If a list in braces follows, returns the first identifier of each
+/// item.
 fn names_after<'a>(code: &'a str, prefix: &'a str) -> impl Iterator<Item = &'a str> {
     let items = code.split(prefix).skip(1).flat_map(|rest| match rest.strip_prefix('{') {
         Some(list) => list.split(';').next().unwrap_or_default().split(',').collect(),
@@ -179,12 +181,12 @@ pub(crate) fn words(text: &str) -> impl Iterator<Item = &str> {
     text.split(|letter: char| !letter.is_alphanumeric() && letter != '_').filter(|word| !word.is_empty())
 }
 
-/// The `pub use` statements of a `lib.rs`, without these two words.
+/// Returns the text between `pub use` and `;` for each re-export in a `lib.rs`.
 fn exports(lib: &str) -> impl Iterator<Item = &str> {
     lib.split("\npub use ").skip(1).filter_map(|export| export.split(';').next())
 }
 
-/// The module of a type that `lib.rs` exports. Any other name is returned as it is.
+/// If `name` is a type that `lib.rs` re-exports, returns the top-level module that it comes from. Otherwise returns `name`.
 fn module_of<'a>(name: &'a str, lib: &'a str) -> &'a str {
     let export = exports(lib)
         .find(|export| name.starts_with(char::is_uppercase) && words(export).any(|word| word == name));

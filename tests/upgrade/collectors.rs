@@ -1,4 +1,5 @@
-//! Streams, work queues and delayed messages wait for the newest behaviour. Sessions from before keep what they have.
+//! In a cluster formed by 0.3.0, streams, work queues and delayed messages become available only after `quartet cluster upgrade`. Existing
+//! sessions keep their subscriptions and messages.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
@@ -32,7 +33,7 @@ fn they_come_with_the_upgrade() -> Result<()> {
                     .expect_code(1)?
                     .says(&["upgrade"])?;
             }
-            // At behaviour 3 these names mean what they meant in 0.3.0.
+            // At cluster version 3, `$stream/…` and `$queue/…` are ordinary filters and `$delayed/…` is rejected, as in 0.3.0.
             let mut client = connect(&cluster, node, "early").await?;
             ensure!(client.subscribe(1, &[("$stream/none", 1), ("$queue/none", 0)]).await? == [1, 0]);
             ensure!(client.publish("$delayed/1/plant/a", "refused", 1, 1).await.is_err());

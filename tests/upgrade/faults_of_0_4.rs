@@ -1,4 +1,5 @@
-//! Two faults of 0.4.0 end when the program is replaced, while the cluster still has behaviour 4. Others end with behaviour 5.
+//! Tests that upgrading fixes bugs of 0.4.0. Two are fixed as soon as the binary is replaced, still at cluster version 4. Others need
+//! cluster version 5.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
@@ -19,7 +20,7 @@ async fn replace(cluster: &mut Cluster) -> Result<()> {
 }
 
 #[test]
-fn a_device_gets_no_jobs_of_others() -> Result<()> {
+fn queue_subscription_granted_by_0_4_gets_no_jobs_that_the_acl_denies() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
         start_all(&mut cluster, "0.4.0").await?;
@@ -51,7 +52,7 @@ fn a_device_gets_no_jobs_of_others() -> Result<()> {
 }
 
 #[test]
-fn a_disk_that_fills_up_costs_no_message_before_the_upgrade_or_at_it() -> Result<()> {
+fn filling_disk_deletes_no_message_before_or_after_the_cluster_version_upgrade() -> Result<()> {
     story(LIMIT, async {
         let (mut cluster, disk) = with_a_small_disk()?;
         start_all(&mut cluster, "0.4.0").await?;
@@ -65,7 +66,7 @@ fn a_disk_that_fills_up_costs_no_message_before_the_upgrade_or_at_it() -> Result
 }
 
 #[test]
-fn full_streams_and_queues_pass_the_upgrade() -> Result<()> {
+fn full_streams_and_work_queues_of_0_4_keep_working_after_the_upgrade() -> Result<()> {
     story(2 * LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
         start_all(&mut cluster, "0.4.0").await?;
@@ -80,7 +81,7 @@ fn full_streams_and_queues_pass_the_upgrade() -> Result<()> {
         let connect = Connect::kept(Version::V5, "worker");
         let mut worker = Client::connect(cluster.address(0), &connect).await?;
         worker.subscribe(1, &[("$share/jobs/jobs/#", 1)]).await?;
-        // The worker answers nothing, so one key takes the queue past its limit.
+        // The worker acknowledges nothing. In 0.4.0 the jobs that pile up under one key can then exceed the queue's limit.
         for _ in 0..3 {
             ensure!(
                 publish_many(&cluster, "jobs/stuck", 200, 1000).await?

@@ -1,6 +1,7 @@
 //! Sessions with a handshake open at every step, which one release begins and a later one finishes.
 //!
-//! The clients keep no state between the two: it is written here. A change of [`Handshakes::begin`] needs new stored data.
+//! The clients carry no state from one release to the other; their state is hard-coded here. After a change to [`Handshakes::begin`], the
+//! archives in `stored/` must be recorded again.
 //!
 //! | message | publisher's identifier and step | subscriber's identifier and step |
 //! | --- | --- | --- |
@@ -18,16 +19,17 @@ use std::net::SocketAddr;
 use anyhow::{Result, ensure};
 use quartet_tests::{AckKind, Client, Connect, Packet, Version, Will, frame};
 
-/// A session that outlasts any age of the stored data.
+/// Returns a CONNECT whose session never expires, so that it survives however old the recorded data gets.
 pub(super) fn for_ever(version: Version, client_id: &str) -> Connect {
     Connect { session_expiry: Some(u32::MAX), ..Connect::kept(version, client_id) }
 }
 
-/// A publisher, a subscriber, and a member of a shared subscription.
+/// Three clients (publisher, subscriber, shared-subscription member) whose handshakes are opened on one release and finished on a later
+/// one.
 pub(super) struct Handshakes {
-    /// A restored cluster frees each identifier with a PUBREL before it uses it.
+    /// Whether the cluster was restored from a backup, and so sends a PUBREL to free each packet identifier before it uses it.
     pub(super) is_restored: bool,
-    /// Their topic, and the start of their client ids.
+    /// The topic that these clients use, which is also the prefix of their client ids.
     name: String,
     version: Version,
 }
@@ -47,14 +49,15 @@ impl Handshakes {
         Ok(client)
     }
 
-    /// A PUBLISH at QoS 2, up to its PUBREC.
+    /// Sends a QoS 2 PUBLISH and waits for its PUBREC, without sending PUBREL.
     async fn send(&self, from: &mut Client, payload: &str, id: u16, dup: bool) -> Result<()> {
         from.send(&frame::publish(self.version, &self.name, payload, 2, Some(id), dup)).await?;
         ensure!(from.receive_ack(AckKind::PubRec, id).await? == 0, "{payload} is refused");
         Ok(())
     }
 
-    /// Takes the next message; `again` has its identifier if it was sent before.
+    /// Receives and acknowledges the next message, and checks its payload and QoS. `again` is the expected packet identifier of a resend
+    /// (with DUP), or `None` for a first delivery.
     async fn take(&self, to: &mut Client, payload: &str, qos: u8, again: Option<u16>) -> Result<()> {
         let got = loop {
             match to.receive().await? {
@@ -72,7 +75,8 @@ impl Handshakes {
         Err(to.fault(format!("expected {payload} at QoS {qos}, sent before as {again:?}; got {got}")))
     }
 
-    /// Returns the publisher, which has to stay connected.
+    /// Brings each handshake to the step given in the module's table. Returns the publisher, which must stay connected so that its will is
+    /// not published yet.
     pub(super) async fn begin(&self, address: SocketAddr) -> Result<Client> {
         let (topic, shared) = (&self.name, format!("shared/{}", self.name));
         let mut member = Client::connect(address, &self.connect("member")).await?;
@@ -103,7 +107,7 @@ impl Handshakes {
         Ok(from)
     }
 
-    /// Every client goes on from its step. Each message comes once, in order.
+    /// Resumes the three sessions and completes the handshakes that `begin` left open. Each message must arrive once, in order.
     pub(super) async fn finish(&self, address: SocketAddr) -> Result<()> {
         let mut from = self.resume("from", address).await?;
         self.send(&mut from, "sent", 14, true).await?;
@@ -111,7 +115,7 @@ impl Handshakes {
         for id in [12, 13, 14, 18] {
             from.send(&frame::pubrel(id)).await?;
             let code = from.receive_ack(AckKind::PubComp, id).await?;
-            // 5.0 says that the first PUBREL has freed the identifier.
+            // Identifier 12 was already released, so in 5.0 its second PUBREL gets 0x92 (Packet Identifier not found).
             let expected = if id == 12 && self.version.is_v5() { 0x92 } else { 0 };
             ensure!(code == expected, "PUBREL {id} of {} is answered with {code:#04x}", self.name);
         }
@@ -135,7 +139,8 @@ impl Handshakes {
         leave(member).await
     }
 
-    /// After [`finish`](Self::finish): nothing comes again, the identifiers are free, and the subscriptions hold.
+    /// Checks, after [`finish`](Self::finish), that nothing is resent, the packet identifiers can be reused, and the subscriptions still
+    /// work.
     pub(super) async fn go_on(&self, address: SocketAddr) -> Result<()> {
         let mut from = self.resume("from", address).await?;
         for (role, topic, id) in

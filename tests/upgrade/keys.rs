@@ -1,4 +1,4 @@
-//! Keys, ids and the window of 0.6.0 in a cluster that 0.5.0 has formed.
+//! Tests the idempotency keys, message ids and QoS 2 window of 0.6.0 in a cluster that is upgraded from 0.5.0.
 
 use anyhow::{Context, Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, LIMIT, story, until};
@@ -9,7 +9,7 @@ use crate::restarts::keys::{POSTED, POSTED_BEFORE, post};
 use crate::restarts::{NEW, REPEATED, asking, publish_with, values};
 
 #[test]
-fn keys_of_http_are_kept_and_those_of_mqtt_wait_for_their_setting() -> Result<()> {
+fn http_idempotency_keys_survive_the_upgrade_and_mqtt_keys_need_their_setting() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
         for node in 0..3 {
@@ -25,7 +25,7 @@ fn keys_of_http_are_kept_and_those_of_mqtt_wait_for_their_setting() -> Result<()
         let order = |payload: &str| json!({ "topic": "orders/1", "payload": payload });
         Client::connect(cluster.address(0), &asking("books")).await?.subscribe(1, &[("orders/#", 1)]).await?;
         for node in 0..3 {
-            // The first is published by 0.5.0, and the others by 0.6.0 beside it.
+            // The first message is published through 0.5.0, and the others through 0.6.0 in a mixed-version cluster.
             ensure!(post(&cluster, &login, Some(&node.to_string()), order("old")).await? == POSTED);
             stop(&mut cluster, node).await?;
             start(&mut cluster, node, None)?;

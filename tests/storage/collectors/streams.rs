@@ -1,4 +1,4 @@
-//! Streams: readers, links, limits and errors.
+//! End-to-end tests of streams (replayable message histories): reading them, feeding links from them, retention limits, and error messages.
 
 use std::fs;
 
@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use super::{messages, one_node, property, publish, subscribed};
 use crate::security::users::Plant;
 
-/// Numbered messages of ten devices.
+/// Generates a (topic, payload) for each number, spread over ten devices. The payload is the number, padded to `size` bytes.
 fn readings(numbers: std::ops::Range<u32>, size: usize) -> impl Iterator<Item = (String, String)> {
     numbers.map(move |number| (format!("plant/press-{}/heat", number % 10), format!("{number:<size$}")))
 }
 
-/// The lines of `quartet sub` with these flags.
+/// Reads the stream `plant` with `quartet sub` and these extra flags, and returns the output lines.
 async fn read(cluster: &Cluster, node: usize, flags: &str) -> Result<Vec<String>> {
     let address = cluster.address(node);
     let words = format!("sub -h {} -p {} -q 1 --stream plant {flags}", address.ip(), address.port());
@@ -34,7 +34,7 @@ fn numbers(all: impl Iterator<Item = u32>) -> Vec<String> {
 }
 
 #[test]
-fn the_past_outlives_every_node_and_a_backup() -> Result<()> {
+fn stream_history_survives_node_kills_and_a_backup_restore() -> Result<()> {
     story(LIMIT, async {
         let mut plant = Plant::start().await?;
         plant.run("stream add plant --filter plant/#").await?;
@@ -45,7 +45,7 @@ fn the_past_outlives_every_node_and_a_backup() -> Result<()> {
         )
         .await?;
 
-        // The reader loses its node, and then all nodes.
+        // While this client reads the stream, first its node is killed, and later all nodes.
         let mut reader =
             Subscriber::new(Connect { receive_maximum: Some(200), ..Connect::kept(Version::V5, "reader") });
         let leader = plant.cluster.leader().await?;
@@ -99,7 +99,8 @@ fn the_past_outlives_every_node_and_a_backup() -> Result<()> {
         worker.subscribe(1, &[("$queue/jobs", 1)]).await?;
         ensure!(worker.take().await?.payload == b"job");
 
-        // The first cluster may have used the next positions. A reader that has saved one of them still gets all that is new.
+        // The original cluster may have used further stream positions after the backup. A reader that saved such a position must still get
+        // every new message of the restored cluster.
         worker.publish("plant/press-9/heat", "12100", 1, 1).await?;
         let mut reader =
             quartet_tests::Client::connect(second.address(2), &Connect::clean(Version::V5, "saved")).await?;
@@ -117,7 +118,7 @@ fn the_past_outlives_every_node_and_a_backup() -> Result<()> {
 }
 
 #[test]
-fn every_way_to_ask_gives_the_same_and_can_be_ended() -> Result<()> {
+fn all_stream_subscription_syntaxes_deliver_the_same_and_can_be_unsubscribed() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         plant.run("stream add plant --filter plant/#").await?;
@@ -165,11 +166,11 @@ fn every_way_to_ask_gives_the_same_and_can_be_ended() -> Result<()> {
 }
 
 #[test]
-fn the_access_list_judges_each_message_of_the_past() -> Result<()> {
+fn acl_is_checked_for_each_message_replayed_from_a_stream() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         let list = plant.cluster.directory().join("acl");
-        // The list is older than the messages, so nothing else would make a node look at them.
+        // Load the ACL before publishing, so that no later ACL change triggers the check of these messages.
         fs::write(&list, "deny everyone receive plant/secret\nallow everyone all plant/#\n")?;
         plant.run(&format!("acl load {}", list.display())).await?;
         plant.run("stream add plant --filter #").await?;
@@ -197,7 +198,7 @@ fn the_access_list_judges_each_message_of_the_past() -> Result<()> {
 }
 
 #[test]
-fn old_messages_go_with_their_disk_and_a_reader_is_told() -> Result<()> {
+fn stream_retention_frees_disk_space_and_notifies_a_reader_of_missed_messages() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         let added =
@@ -232,7 +233,7 @@ fn old_messages_go_with_their_disk_and_a_reader_is_told() -> Result<()> {
 }
 
 #[test]
-fn a_link_starts_in_the_past_and_goes_on() -> Result<()> {
+fn link_forwards_a_stream_from_a_past_position_exactly_once_across_a_failover() -> Result<()> {
     story(LIMIT, async {
         let mut plant = Plant::start().await?;
         plant.run("stream add plant --filter plant/#").await?;
@@ -266,7 +267,7 @@ fn a_link_starts_in_the_past_and_goes_on() -> Result<()> {
 }
 
 #[test]
-fn wrong_names_and_values_are_explained() -> Result<()> {
+fn invalid_stream_and_queue_commands_fail_with_a_helpful_message() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         for words in [

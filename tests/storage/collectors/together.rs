@@ -1,4 +1,4 @@
-//! Streams, work queues and delayed messages meet users, the ACL and the ledger in the commands of an operator.
+//! Tests how streams, work queues and delayed messages interact with users, the ACL and storage accounting, as seen in operator commands.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Connect, LIMIT, Version, story};
@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::{one_node, subscribed};
 
 #[test]
-fn each_owner_is_shown_as_what_it_is_and_a_removed_user_publishes_nothing() -> Result<()> {
+fn backlog_lists_streams_and_delayed_messages_and_user_removal_cancels_the_latter() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         plant.run("stream add plant --filter plant/#").await?;
@@ -37,7 +37,7 @@ fn each_owner_is_shown_as_what_it_is_and_a_removed_user_publishes_nothing() -> R
 }
 
 #[test]
-fn acl_test_says_what_a_client_meets() -> Result<()> {
+fn acl_test_command_agrees_with_real_clients_on_queue_stream_and_delayed_topics() -> Result<()> {
     story(LIMIT, async {
         let plant = one_node().await?;
         plant.run("stream add past --filter jobs/#").await?;

@@ -1,7 +1,7 @@
-//! Which test cites which statement.
+//! Finds which tests cite each normative statement of the MQTT standards.
 //!
-//! A citation counts for the test in whose documentation or body it stands: a function marked as a test, a case of
-//! `tests/mqtt/protocol`, or a golden script of the core. What helps tests, and what stands on top of a file, counts for none.
+//! A citation belongs to the test in whose doc comment or body it appears. A test is a function with a test attribute, a case of
+//! `tests/mqtt/protocol`, or a golden script of the core. Citations in helper functions and module headers are ignored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -9,7 +9,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
-/// Tests by statement, each as `path::name`, or the path of a script.
+/// Maps each cited MQTT statement id to the tests that cite it, given as `path::name` or as the path of a script.
 pub(crate) fn by_statement(root: &Path) -> Result<BTreeMap<String, BTreeSet<String>>> {
     let mut files = Vec::new();
     for directory in ["tests", "crates"] {
@@ -45,10 +45,10 @@ fn in_script(name: &str, text: &str) -> Vec<(String, String)> {
     text.lines().flat_map(ids).map(|id| (id, name.to_owned())).collect()
 }
 
-/// Walks the lines: what stands above a function belongs to it, and so does all up to the next one.
+/// Returns the (statement id, test) pairs of one Rust file. A citation belongs to a test if it is in that function's doc comment or body.
 fn in_source(name: &str, text: &str) -> Vec<(String, String)> {
     let mut found = Vec::new();
-    // Of the comments and attributes that lead to the next function.
+    // The statement ids cited in the doc comment of the upcoming function.
     let mut above: Vec<String> = Vec::new();
     let mut is_marked = false;
     let mut test: Option<String> = None;
@@ -71,7 +71,7 @@ fn in_source(name: &str, text: &str) -> Vec<(String, String)> {
             }
             is_marked = false;
         } else {
-            // Documentation of something that is no function.
+            // Any other code means that the pending doc comment did not belong to a function, so discard its citations.
             if !trimmed.is_empty() && !trimmed.starts_with("//") {
                 above.clear();
             }
@@ -79,7 +79,7 @@ fn in_source(name: &str, text: &str) -> Vec<(String, String)> {
                 found.extend(ids(line).map(|id| (id, test.clone())));
             }
         }
-        // The end of an item at the left edge.
+        // An unindented `}` ends the current top-level item, and with it the test.
         if line == "}" {
             test = None;
         }
@@ -99,7 +99,7 @@ fn function(line: &str) -> Option<&str> {
     words.next()?.split(['(', '<']).next()
 }
 
-/// What stands in brackets and is an identifier.
+/// Returns the MQTT statement ids that `line` cites in square brackets.
 fn ids(line: &str) -> impl Iterator<Item = String> {
     line.split('[').skip(1).filter_map(|rest| {
         let id = rest.split(']').next()?;
@@ -109,7 +109,7 @@ fn ids(line: &str) -> impl Iterator<Item = String> {
 }
 
 #[test]
-fn citations_go_to_their_test() {
+fn citations_are_attributed_to_tests_but_not_to_helpers_or_constants() {
     let text = "\
 /// A list for @MQTT-1.1.1-1].
 const LIST: u8 = 0;
@@ -127,7 +127,7 @@ fn holds() {
 async fn case(stage: Stage) -> Result<()> {
 }
 ";
-    // Put together here, so that these are no citations of this file.
+    // The sample has `@` in place of the opening bracket, so that its made-up ids do not count as citations in this file.
     let text = text.replace('@', "[");
     let pair = |id: &str, test: &str| (id.to_owned(), test.to_owned());
     assert_eq!(

@@ -1,4 +1,4 @@
-//! docs/conformance.toml: one entry a statement, read and written in one form.
+//! Reads and writes docs/conformance.toml, which has one entry for each normative statement of the MQTT standards.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -6,7 +6,8 @@ use std::fmt;
 use anyhow::{Context, Result};
 use serde::Deserialize;
 
-/// What holds a statement.
+/// The conformance status of an MQTT statement. `Held` (a rule for servers) and `Enforced` (a rule for clients) need a test that cites it;
+/// the others need a reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Status {
@@ -36,14 +37,14 @@ impl fmt::Display for Status {
     }
 }
 
-/// One entry.
+/// The entry for one normative MQTT statement in docs/conformance.toml.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Statement {
     pub(crate) id: String,
-    /// `server`, `client` or `both`; none if it is absent.
+    /// Whom the statement applies to: `server`, `client` or `both`. `None` if its status is `Absent`.
     binds: Option<String>,
-    /// In our own words.
+    /// The statement's requirement, paraphrased.
     rule: Option<String>,
     pub(crate) status: Status,
     why: Option<String>,
@@ -51,7 +52,7 @@ pub(crate) struct Statement {
 }
 
 impl Statement {
-    /// What its status lacks.
+    /// Returns why this entry's status is not justified, or `None` if it is. `is_cited` says whether any test cites the statement.
     pub(crate) fn fault(&self, is_cited: bool) -> Option<&'static str> {
         let binds_client = self.binds.as_deref() == Some("client");
         match self.status {
@@ -76,11 +77,11 @@ impl Statement {
     }
 }
 
-/// The whole file.
+/// The parsed contents of docs/conformance.toml.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Ledger {
-    /// The comment on top.
+    /// The comment lines at the top of the file, which are kept when it is rewritten.
     #[serde(skip)]
     head: String,
     #[serde(rename = "statement")]
@@ -90,7 +91,7 @@ pub(crate) struct Ledger {
 impl Ledger {
     /// # Errors
     ///
-    /// It is no ledger.
+    /// Fails if `text` is not valid TOML in the format of docs/conformance.toml.
     pub(crate) fn parse(text: &str) -> Result<Self> {
         let mut ledger: Self = toml::from_str(text).context("docs/conformance.toml")?;
         let comment = text.lines().take_while(|line| line.starts_with('#'));
@@ -98,14 +99,14 @@ impl Ledger {
         Ok(ledger)
     }
 
-    /// Names the tests that were found.
+    /// Replaces each statement's list of tests with the tests that cite it, according to `cited`.
     pub(crate) fn set_tests(&mut self, cited: &BTreeMap<String, BTreeSet<String>>) {
         for statement in &mut self.statements {
             statement.tests = cited.get(&statement.id).cloned().unwrap_or_default();
         }
     }
 
-    /// The one form in which it is written.
+    /// Returns the text of docs/conformance.toml in its canonical formatting.
     pub(crate) fn to_toml(&self) -> String {
         let mut text = self.head.clone();
         for statement in &self.statements {

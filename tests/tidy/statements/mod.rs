@@ -1,4 +1,4 @@
-//! The statements of the standards, and the tests that hold them: `docs/conformance.toml` is true.
+//! Checks that `docs/conformance.toml` correctly lists the normative statements of the MQTT standards, and the tests that cover each.
 //!
 //! ```text
 //!   statement-ids.txt      every identifier there is ──┐
@@ -6,8 +6,8 @@
 //!   status of each entry   held, enforced, client, … ──┘      and the table of counts in docs/conformance.md
 //! ```
 //!
-//! A statement is called held only where a test cites it, and only tests that exist are named: they are found by their
-//! citations, not written down by hand. `QUARTET_BLESS=1` writes what was found into both documents.
+//! A statement may have the status `held` only if a test cites it. The lists of tests are generated from those citations, so they name only
+//! tests that exist. `QUARTET_BLESS=1` updates `conformance.toml` and `conformance.md`.
 
 mod citations;
 mod ledger;
@@ -26,11 +26,11 @@ fn read(path: &Path) -> Result<String> {
     std::fs::read_to_string(path).with_context(|| format!("reading {}", path.display()))
 }
 
-/// Where the counts stand in docs/conformance.md.
+/// The start and end markers of the generated table of counts in docs/conformance.md.
 const COUNTS: [&str; 2] = ["<!-- counts -->\n", "<!-- /counts -->"];
 
 #[test]
-fn the_ledger_is_true() -> Result<()> {
+fn conformance_documents_match_the_citations_in_the_tests() -> Result<()> {
     let path = root().join("docs/conformance.toml");
     let text = read(&path)?;
     let mut ledger = Ledger::parse(&text)?;
@@ -54,9 +54,9 @@ fn the_ledger_is_true() -> Result<()> {
     Ok(())
 }
 
-/// Each identifier of the standards once, and no other but those called absent.
+/// docs/conformance.toml has exactly one entry for each statement id of the MQTT standards. Any other id must have the status `absent`.
 #[test]
-fn every_statement_has_its_entry() -> Result<()> {
+fn every_mqtt_statement_has_exactly_one_conformance_entry() -> Result<()> {
     let list = read(&root().join("tests/tidy/statement-ids.txt"))?;
     let known: BTreeSet<&str> = list.lines().filter(|line| !line.starts_with('#')).collect();
     let ledger = Ledger::parse(&read(&root().join("docs/conformance.toml"))?)?;
@@ -75,9 +75,10 @@ fn every_statement_has_its_entry() -> Result<()> {
     Ok(())
 }
 
-/// A status is no wish: held and enforced have tests, the others have none and say why.
+/// A statement with the status `held` or `enforced` must be cited by a test. Any other status needs a reason, and no test may cite that
+/// statement.
 #[test]
-fn every_status_is_founded() -> Result<()> {
+fn every_conformance_status_is_backed_by_a_test_or_a_reason() -> Result<()> {
     let cited = citations::by_statement(&root())?;
     let ledger = Ledger::parse(&read(&root().join("docs/conformance.toml"))?)?;
     let faults: Vec<String> = ledger
@@ -92,7 +93,7 @@ fn every_status_is_founded() -> Result<()> {
     Ok(())
 }
 
-/// The page with the ledger's counts between its marks.
+/// Returns `page` with the table between the `COUNTS` markers regenerated: the number of statements per status and MQTT version.
 fn with_counts(page: &str, ledger: &Ledger) -> Result<String> {
     let [open, close] = COUNTS;
     let (before, rest) = page.split_once(open).context("docs/conformance.md has no mark for the counts")?;
