@@ -1,4 +1,5 @@
-//! From the last release to this one, node by node, under load at QoS 2; and back, as long as that is safe.
+//! Tests a rolling upgrade from the last release to this one under QoS 2 load, and the rollback that is possible until the cluster version
+//! is raised.
 //!
 //! ```text
 //!   node-1   old ──► new ───────────────────────────┬─ `quartet cluster upgrade` ───────────────────────►
@@ -6,7 +7,8 @@
 //!   node-3   old ──────────────────────────► new ───┴──────────────► old: stops ────► new ──────────────►
 //! ```
 //!
-//! The last release is the one that `last-release` names; `setup.sh` builds it. `stored` has the data of all releases.
+//! The file `last-release` names the last release, and `setup.sh` builds it. The module `stored` tests the data written by every earlier
+//! release.
 
 mod collectors;
 mod faults_of_0_4;
@@ -35,11 +37,11 @@ use quartet_tests::{
 use tokio::time::Instant;
 use traveller::Traveller;
 
-/// The behaviours of the last release and of this one.
+/// The highest cluster versions that the last release and this one support.
 const LAST: u64 = 5;
 const NEWEST: u64 = 6;
 
-/// Its version and its binary.
+/// Returns the version number of the last release, and the path of its binary.
 pub(crate) fn last_release() -> Result<(String, PathBuf)> {
     let named = std::fs::read_to_string(package().join("upgrade/last-release"))?;
     let version = named.split_whitespace().next().context("`last-release` names no version")?;
@@ -53,7 +55,7 @@ pub(crate) fn release(version: &str) -> Result<PathBuf> {
     Ok(String::from_utf8(built.stdout)?.trim().into())
 }
 
-/// Stops a node in order.
+/// Stops a node gracefully with SIGTERM, and waits for it to exit successfully.
 async fn stop(cluster: &mut Cluster, node: usize) -> Result<()> {
     cluster.node(node).signal(Signal::SIGTERM)?;
     stopped(cluster, node).await
@@ -65,7 +67,7 @@ async fn stopped(cluster: &mut Cluster, node: usize) -> Result<()> {
     Ok(())
 }
 
-/// Starts it again on its data, from `binary` or as it is under test.
+/// Starts `node` on its existing data with `binary`, or with the binary under test if that is `None`.
 fn start(cluster: &mut Cluster, node: usize, binary: Option<PathBuf>) -> Result<()> {
     cluster.node(node).set_binary(binary);
     cluster.restart(node)
@@ -78,7 +80,8 @@ async fn start_all(cluster: &mut Cluster, version: &str) -> Result<()> {
     cluster.serves().await
 }
 
-/// The upgrade that skips a release: stops all nodes, and starts them with the program under test. The behaviour stays.
+/// Stops all nodes and restarts them with the binary under test, as an upgrade that skips a release must. Checks that the cluster version
+/// is unchanged.
 async fn replace_all(cluster: &mut Cluster) -> Result<()> {
     let (nodes, before) = (0..cluster.size(), cluster_version(cluster).await?.into_iter().max());
     nodes.clone().try_for_each(|node| cluster.node(node).signal(Signal::SIGTERM))?;
@@ -92,17 +95,18 @@ async fn replace_all(cluster: &mut Cluster) -> Result<()> {
     Ok(())
 }
 
-/// Checkpoints so often, and a log that keeps nothing behind them: a node that was away for a moment is sent the whole state, by
-/// a peer of the other release.
+/// A configuration with frequent checkpoints that keeps no log before them. A node that was briefly down then needs a snapshot, which tests
+/// snapshots between releases.
 const FORGETFUL: &str = "[storage]\ncheckpoint_after = \"64 KiB\"\nlog_kept = \"0 KiB\"\n";
 
-/// Waits until the leader's log lacks what a node does that has just stopped; under load.
+/// Waits until the leader has purged the log entries that a node that has just stopped would need to catch up. The cluster must be under
+/// load.
 async fn forgotten(cluster: &Cluster) -> Result<()> {
     let leader = cluster.leader().await?;
-    // From 0.4.0 on, a leader keeps its log for a follower until that is silent for 2 s.
+    // Since 0.4.0, a leader keeps the log entries that a follower needs until that follower has been silent for 2 s.
     tokio::time::sleep(Duration::from_secs(5)).await;
     let mut passed = cluster.status_number(leader, "applied").await? as f64;
-    // The log is purged after each checkpoint, so the first one's is when the second is there.
+    // The log is purged after each checkpoint, so the second checkpoint shows that the first purge is done.
     for _ in 0..2 {
         passed = eventually("another checkpoint is made", SOON, || async {
             let checkpoint = cluster.metric(leader, "quartet_checkpoint_index").await?;
@@ -113,14 +117,14 @@ async fn forgotten(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-/// The behaviour in force, as all nodes that run say.
+/// Returns the cluster version (`behaviour` in the status) that each node reports.
 async fn cluster_version(cluster: &Cluster) -> Result<Vec<u64>> {
     let status = cluster.status_from(0).await?;
     let said = status.iter().map(|node| node.all["behaviour"].as_u64());
     said.collect::<Option<_>>().context("a node says nothing of its behaviour")
 }
 
-/// Puts the newest behaviour in force.
+/// Runs `quartet cluster upgrade`, and waits until all nodes have the newest cluster version.
 async fn upgrade(cluster: &Cluster) -> Result<()> {
     cluster.command(&["upgrade"]).await?.expect_code(0)?;
     upgraded(cluster).await
@@ -133,14 +137,14 @@ async fn upgraded(cluster: &Cluster) -> Result<()> {
     .await
 }
 
-/// Changes a setting; every node has to read the command.
+/// Sets `maximum_sessions`, to check that nodes of both releases can apply a settings command.
 async fn set_sessions(cluster: &Cluster, most: usize) -> Result<()> {
     let assignment = format!("maximum_sessions={most}");
     cluster.run(0, &["settings", "set", &assignment]).await?.expect_code(0)?;
     has_sessions(cluster, most).await
 }
 
-/// This limit is in force, and all nodes follow the log.
+/// Checks that `maximum_sessions` is `most`, and that the cluster is healthy.
 async fn has_sessions(cluster: &Cluster, most: usize) -> Result<()> {
     let shown = cluster.run(0, &["settings", "show", "maximum_sessions", "--json"]).await?;
     ensure!(shown.stdout.contains(&format!("\"{most}\"")), "it is not {most}: {shown:?}");
@@ -148,7 +152,7 @@ async fn has_sessions(cluster: &Cluster, most: usize) -> Result<()> {
 }
 
 #[test]
-fn a_cluster_is_upgraded_under_load_and_goes_back_while_it_can() -> Result<()> {
+fn rolling_upgrade_and_rollback_under_load_lose_and_duplicate_no_message() -> Result<()> {
     story(LIMIT, async {
         let (version, old) = last_release()?;
         let toml = FORGETFUL.to_owned();
@@ -171,14 +175,14 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_while_it_can() -> Result<()> {
         let begun = Instant::now();
 
         let mut kept_until = [begun; 3];
-        // Node by node; the second one goes back once.
+        // Upgrade node by node (`None` is the new binary). The second node is rolled back once and upgraded again.
         for (node, binary) in [(0, None), (1, None), (1, Some(&old)), (1, None), (2, None)] {
             for load in &mut loads {
                 let count = load.count() + 50;
                 load.acknowledged(count).await?;
             }
             if binary.is_some() {
-                // Its state will be the newer release's.
+                // Make an upgraded node the leader, so that the rolled-back node gets its snapshot from the newer release.
                 cluster.command(&["transfer-leader", "node-1"]).await?.expect_code(0)?;
             }
             stop(&mut cluster, node).await?;
@@ -188,10 +192,10 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_while_it_can() -> Result<()> {
             cluster.node_serves(node).await?;
             let sent = cluster.metric(node, "quartet_snapshots_installed_total").await?;
             ensure!(sent > 0.0, "node {} was not sent the state", node + 1);
-            // A leader keeps its log for 30 s after a snapshot, and `forgotten` waits for five of them.
+            // A leader keeps its log for 30 s after sending a snapshot. `forgotten` sleeps for 5 s itself, so 26 s more are enough.
             kept_until[node] = Instant::now() + Duration::from_secs(26);
             cluster.healthy().await?;
-            // Through the node that has just changed, and one that has not.
+            // Continue the open handshakes on the node whose binary was just replaced, and then on another node.
             traveller.visit(cluster.address(node)).await?;
             traveller.visit(cluster.address((node + 1) % 3)).await?;
             set_sessions(&cluster, 5000 + 10 * node + usize::from(binary.is_some())).await?;
@@ -206,7 +210,7 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_while_it_can() -> Result<()> {
         let took = begun.elapsed();
         set_sessions(&cluster, 6000).await?;
 
-        // The last release stops by itself and says what to do, and the others go on.
+        // A rollback is no longer possible: the old binary exits with advice, and the other nodes continue.
         stop(&mut cluster, 2).await?;
         start(&mut cluster, 2, Some(old))?;
         let status = cluster.node(2).ended(SOON).await?;
@@ -250,10 +254,10 @@ fn a_cluster_is_upgraded_under_load_and_goes_back_while_it_can() -> Result<()> {
     })
 }
 
-/// Both releases form a cluster together: it has what the older one knows. Once that is replaced, the leader waits a while for
-/// somebody to go back, and then uses what is new.
+/// A cluster formed by both releases uses the older one's cluster version. Once the old node is replaced, the leader waits for
+/// `upgrade_after` to allow a rollback, and then raises the version.
 #[test]
-fn a_mixed_cluster_forms_and_the_leader_upgrades_it() -> Result<()> {
+fn mixed_release_cluster_forms_and_upgrades_itself_once_all_nodes_are_new() -> Result<()> {
     story(LIMIT, async {
         const AFTER: Duration = Duration::from_secs(3);
         let (_, old) = last_release()?;

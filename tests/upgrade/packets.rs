@@ -1,4 +1,4 @@
-//! What changed with behaviour 3: large packets are accepted, and topics with control characters are not.
+//! Checks for what changed with cluster version 3: large packets are accepted, and topics with control characters are rejected.
 
 use std::net::SocketAddr;
 
@@ -7,10 +7,11 @@ use quartet_tests::{AckKind, Client, Cluster, Connect, Version, frame, http, uni
 
 use super::handshakes::{for_ever, leave};
 
-/// What a node of 0.2.0 with this configuration takes: a batch of 2 MiB, less what belongs to a packet in the log.
+/// The largest packet, in bytes, that a 0.2.0 node accepts with the configuration `NARROW`: a 2 MiB batch minus a packet's overhead in the
+/// log.
 const UNTIL_THEN: u32 = (2 << 20) - (128 << 10);
 
-/// Nodes of 0.2.0 take no larger message from each other. It stands under `[cluster]`, the last section.
+/// Limits messages between nodes to the size that 0.2.0 accepts. The line is appended to `[cluster]`, the configuration's last section.
 pub(super) const NARROW: &str = "maximum_message_size = \"3 MiB\"\n";
 
 const REFUSED_TOPIC: &str = "fan/7\r";
@@ -19,7 +20,7 @@ async fn connect(address: SocketAddr, name: &str) -> Result<Client> {
     Client::connect(address, &Connect::clean(Version::V5, unique(name))).await
 }
 
-/// CONNACK tells `limit`, and a payload of `size` passes. Returns its publisher.
+/// Checks that CONNACK announces the Maximum Packet Size `limit`, and that a payload of `size` bytes is delivered. Returns the publisher.
 async fn pass(from: SocketAddr, to: SocketAddr, limit: u32, size: u32) -> Result<Client> {
     let mut reader = connect(to, "reader").await?;
     reader.subscribe(1, &[("large", 1)]).await?;
@@ -43,7 +44,8 @@ pub(super) async fn large_packets_pass(from: SocketAddr, to: SocketAddr) -> Resu
     pass(from, to, 10 << 20, 10_000_000).await.map(drop)
 }
 
-/// An old node keeps what a new one refuses: in a queue, as a retained message, and as a subscription.
+/// Makes an old node store a topic with a control character, which newer releases reject: in a queue, as a retained message, and as a
+/// subscription.
 pub(super) async fn leave_refused_topics(address: SocketAddr) -> Result<()> {
     let mut away = Client::connect(address, &for_ever(Version::V5, "away")).await?;
     away.subscribe(1, &[("fan/#", 1), (REFUSED_TOPIC, 1)]).await?;
@@ -56,7 +58,8 @@ pub(super) async fn leave_refused_topics(address: SocketAddr) -> Result<()> {
     publisher.publish("fan/8", "21.5", 1, 2).await
 }
 
-/// A new node passes on only what its subscriber can take.
+/// Checks that a new node delivers no stored message whose topic has a control character, and that such a subscription can still be
+/// removed.
 pub(super) async fn refused_topics_are_held_back(cluster: &Cluster) -> Result<()> {
     let mut away = Client::connect(cluster.address(0), &for_ever(Version::V5, "away")).await?;
     ensure!(away.session_present(), "the session is gone");

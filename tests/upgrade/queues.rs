@@ -1,4 +1,5 @@
-//! A queue that the last release has filled: through the upgrade, back, and on to a backlog behind it.
+//! Tests a session queue that the last release filled to its limit. It must survive an upgrade and a rollback, and can grow onto disk
+//! afterwards.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{
@@ -19,7 +20,7 @@ async fn publish(cluster: &Cluster, name: &str, count: u64) -> Result<()> {
 }
 
 #[test]
-fn full_queues_are_upgraded_and_go_back() -> Result<()> {
+fn full_session_queue_survives_upgrade_and_rollback_and_keeps_its_limit() -> Result<()> {
     story(LIMIT, async {
         let (_, old) = last_release()?;
         let toml = "[storage]\ncheckpoint_after = \"64 KiB\"\n[settings]\nmaximum_queued_messages = 1000\n"

@@ -1,11 +1,13 @@
-//! A link of 0.5.0 whose filter lacks the births.
+//! Tests the upgrade of a Sparkplug link created by 0.5.0, whose filter matches data messages but not the births that define their metric
+//! names.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story, unique, until};
 
 use super::{release, start, stop, upgrade};
 
-/// Each birth gives the alias 1 to a name of one letter. Data has that alias and a `seq`.
+/// Publishes a Sparkplug message with the sequence number `seq`. With a `name`, it is an NBIRTH that maps alias 1 to that name; with
+/// `None`, an NDATA that uses alias 1.
 async fn send(cluster: &Cluster, name: Option<char>, seq: u8) -> Result<()> {
     let (kind, metric) = name.map_or(("NDATA", "\x12\x04\x10\x01\x50\x07".to_owned()), |name| {
         ("NBIRTH", format!("\x12\x07\x0a\x01{name}\x10\x01\x20\x01"))
@@ -23,7 +25,7 @@ async fn next_topic(cluster: &Cluster, seq: u8) -> Result<String> {
 }
 
 #[test]
-fn an_old_link_gets_the_right_names_and_then_sees_breaks() -> Result<()> {
+fn upgraded_sparkplug_link_uses_the_latest_birth_and_detects_sequence_gaps() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions { nodes: 1, ..ClusterOptions::default() })?;
         start(&mut cluster, 0, Some(release("0.5.0")?))?;

@@ -1,11 +1,11 @@
-//! What each release stored opens whole: a data directory and a backup, written by that release itself.
+//! Tests that this release can open, without loss, a data directory and a backup written by each earlier release.
 //!
 //! ```text
 //!   clients and operators ─► checkpoint ─► more of the same ─► backup ─► kill -9 ─► stored/VERSION.tar.gz
 //! ```
 //!
-//! With `QUARTET_RECORD=1` the test of a data directory first writes its archive anew, with the program that
-//! `setup.sh VERSION` builds. The node is opened at another address than it had, as after a move.
+//! With `QUARTET_RECORD=1`, each data-directory test first records its archive again, using the binary that `setup.sh VERSION` builds. The
+//! data is opened at a different address from the recorded one, as if the node had moved.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -23,10 +23,11 @@ use serde_json::Value;
 use super::handshakes::Handshakes;
 use super::{FORGETFUL, NEWEST, cluster_version, packets, release, start, stored_since_0_4, upgrade};
 
-/// Where the state is when the node is killed.
+/// Labels for the two halves of the recorded state: one is in the checkpoint, and the other only in the log after it (the tail).
 const PARTS: [&str; 2] = ["checkpoint", "tail"];
 
-/// Changed in the checkpoint, in the tail, and by this release before and after its own checkpoint.
+/// The settings that the test changes. The old release sets the first two, before and after its checkpoint; this release does likewise with
+/// the last two.
 const SETTINGS: [(&str, &str); 4] = [
     ("maximum_sessions", "4321"),
     ("maximum_subscriptions", "77"),
@@ -42,22 +43,22 @@ fn all_handshakes() -> impl Iterator<Item = Handshakes> {
     PARTS.into_iter().flat_map(|part| BOTH.map(|version| Handshakes::new(part, version)))
 }
 
-/// A node alone, not started.
+/// Prepares a single-node cluster without starting it.
 fn prepare() -> Result<Cluster> {
     let toml = format!("{}{FORGETFUL}", packets::NARROW);
     Cluster::prepare(&ClusterOptions { nodes: 1, toml, ..ClusterOptions::default() })
 }
 
-/// Runs a command of this release; its output.
+/// Runs a `quartet` command with the binary under test, requires success, and returns its stdout.
 async fn run(cluster: &Cluster, words: &[&str]) -> Result<String> {
     Ok(cluster.run(0, words).await?.expect_code(0)?.stdout)
 }
 
-/// Fills the log until a checkpoint has all that happened before; its index.
+/// Publishes filler until a checkpoint covers everything before this call. Returns the log index of that checkpoint.
 async fn checkpoint(cluster: &Cluster) -> Result<f64> {
     let mut filler = Client::connect(cluster.address(0), &Connect::clean(Version::V5, "filler")).await?;
     let mut passed = cluster.metric(0, "quartet_checkpoint_index").await?;
-    // The first may have begun earlier.
+    // Wait for two checkpoints, because the first may have started before this call.
     for id in 1..=2 {
         filler.publish("nobody", vec![0; 65 << 10], 1, id).await?;
         passed = eventually("a checkpoint is made", SOON, || async {
@@ -131,10 +132,11 @@ impl Release {
         Ok(())
     }
 
-    /// A node with the archive in its directory, not started.
+    /// Prepares a single node, without starting it, and unpacks this release's recorded archive into its directory.
     fn unpack(&self) -> Result<Cluster> {
         let mut cluster = prepare()?;
-        // The stored budget is half of the recording machine's disk. With less room a node is rightly not healthy.
+        // Simulate 1 TiB of free disk. The stored backlog budget is half of the recording machine's disk, and a node with less space would
+        // rightly be unhealthy.
         let room = cluster.directory().join("room");
         fs::write(&room, (1_u64 << 40).to_string())?;
         cluster
@@ -144,7 +146,7 @@ impl Release {
         Ok(cluster)
     }
 
-    /// Starts the node, which has the old behaviour and all that was stored.
+    /// Starts the node, and checks that it still has the old cluster version and the recorded state.
     async fn open(&self, cluster: &mut Cluster) -> Result<()> {
         cluster.restart(0)?;
         cluster.serves().await?;
@@ -156,11 +158,12 @@ impl Release {
         self.check(cluster, 2).await
     }
 
-    /// Checks all but the sessions; `changed` of [`SETTINGS`] are in force.
+    /// Checks the recorded ACL, retained messages and link, and that the first `changed` entries of [`SETTINGS`] are in force. Sessions are
+    /// checked elsewhere.
     async fn check(&self, cluster: &Cluster, changed: usize) -> Result<()> {
         let all: Value = serde_json::from_str(&run(cluster, &["settings", "--json"]).await?)?;
         let all = all["settings"].as_array().context("no settings")?;
-        // A cluster keeps the policies with which it was formed.
+        // A cluster keeps the default settings of the release that formed it.
         let denied = ("when_publish_denied", if self.cluster_version < 3 { "close" } else { "acknowledge" });
         for (key, value) in SETTINGS[..changed].iter().chain([&denied, &("work_per_entry", "256")]) {
             let now = all.iter().find(|one| one["key"] == *key).and_then(|one| one["value"].as_str());
@@ -188,7 +191,8 @@ impl Release {
         Ok(())
     }
 
-    /// Puts the newest behaviour in force, kills the node with settings in its checkpoint and in its log, and checks again.
+    /// Raises the cluster version, and changes one setting before a checkpoint and one after it. Then kills and restarts the node, and
+    /// checks the state again.
     async fn upgrade_and_restart(&self, cluster: &mut Cluster) -> Result<()> {
         upgrade(cluster).await?;
         let [.., first, second] = SETTINGS.map(|(key, value)| format!("{key}={value}"));
@@ -205,7 +209,7 @@ impl Release {
         self.check(cluster, SETTINGS.len()).await
     }
 
-    /// Handshakes end under the old behaviour.
+    /// Tests this release's recorded data directory. The open handshakes are completed before the cluster version is raised.
     fn data_opens(&self) -> Result<()> {
         story(LIMIT, async {
             if std::env::var_os("QUARTET_RECORD").is_some() {
@@ -240,7 +244,7 @@ impl Release {
         })
     }
 
-    /// Handshakes stay open until the newest behaviour is in force.
+    /// Tests restoring this release's recorded backup. The open handshakes are completed only after the cluster version is raised.
     fn backup_opens(&self) -> Result<()> {
         story(LIMIT, async {
             let mut cluster = self.unpack()?;
@@ -280,7 +284,7 @@ const THIRD: Release = Release { version: "0.3.0", cluster_version: 3 };
 const FOURTH: Release = Release { version: "0.4.0", cluster_version: 4 };
 const FIFTH: Release = Release { version: "0.5.0", cluster_version: 5 };
 
-/// That release made no backups.
+/// Release 0.1.0 could not make backups, so only its data directory is tested.
 #[test]
 fn the_data_of_0_1_0_opens() -> Result<()> {
     FIRST.data_opens()

@@ -1,4 +1,5 @@
-//! The part of a stored release that 0.4.0 has added: a backlog on disk, a stream, a work queue, a delayed message, a user and a ban.
+//! Records and checks the kinds of stored state that 0.4.0 added: a queue on disk, a stream, a work queue, a delayed message, a user and a
+//! ban.
 
 use std::net::SocketAddr;
 
@@ -7,10 +8,10 @@ use quartet_tests::{Client, Cluster, Connect, Version};
 
 use crate::storage::backlog_operator::says;
 
-/// More than a queue keeps in memory with the setting below.
+/// The number of messages to store: more than a queue keeps in memory with `queued_in_memory=64`.
 const MESSAGES: u16 = 20;
 
-/// The year 2100, as a Unix time.
+/// When the recorded delayed message is due: the year 2100, in Unix seconds.
 const DUE: u64 = 4_102_444_800;
 
 fn absent(part: &str) -> Connect {
@@ -18,7 +19,8 @@ fn absent(part: &str) -> Connect {
     Connect::kept(Version::V311, format!("absent-{part}"))
 }
 
-/// Stores one of each under the name `part`. `run` runs a command of the recording release.
+/// Creates a stream, a work queue, a user, a ban, a session queue on disk and a delayed message, all named after `part`. `run` runs a
+/// command of the release that is being recorded.
 pub(super) async fn leave(
     address: SocketAddr,
     part: &str,
@@ -41,7 +43,7 @@ pub(super) async fn leave(
     shop.publish(&format!("$delayed/{DUE}/later/{part}"), "due", 1, 1).await
 }
 
-/// Finds all of that, and takes the messages.
+/// Checks that everything that `leave` stored for `part` exists, and consumes the messages of the session, the stream and the work queue.
 pub(super) async fn take(cluster: &Cluster, part: &str) -> Result<()> {
     for (command, name) in [("user list", "user-"), ("ban list", "banned-"), ("delayed list", "later/")] {
         says(cluster, command, 0, &[&format!("{name}{part}")]).await?;

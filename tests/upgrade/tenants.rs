@@ -1,4 +1,4 @@
-//! Tenants come with behaviour 6, and take nothing from the clients of 0.5.0.
+//! Tests that tenants become available only with cluster version 6, and cannot claim names that clients of 0.5.0 already use.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
@@ -6,7 +6,7 @@ use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, st
 use super::{last_release, start, stop, upgrade};
 
 #[test]
-fn tenants_wait_for_the_upgrade_and_leave_old_names_alone() -> Result<()> {
+fn tenants_need_the_cluster_upgrade_and_cannot_claim_a_prefix_already_in_use() -> Result<()> {
     story(LIMIT, async {
         let (mut cluster, (_, old)) = (Cluster::prepare(&ClusterOptions::patient())?, last_release()?);
         (0..3).try_for_each(|node| start(&mut cluster, node, Some(old.clone())))?;
@@ -21,7 +21,7 @@ fn tenants_wait_for_the_upgrade_and_leave_old_names_alone() -> Result<()> {
             stop(&mut cluster, node).await?;
             start(&mut cluster, node, None)?;
             cluster.healthy().await?;
-            // An older node must not add this user without its tenant.
+            // Every tenant command must fail until the upgrade. Otherwise an older node might add this user and ignore its tenant.
             for words in
                 [&new[0], &new[1], "user add ann --tenant acme", "stream add acme:log --filter acme/#"]
             {

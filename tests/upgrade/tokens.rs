@@ -1,4 +1,5 @@
-//! A client with a token connects while 0.5.0 still reads the log. Its grants reach the state after the upgrade, on the same connection.
+//! Tests a JWT client that connects while a 0.5.0 node is still in the cluster. After the upgrade, its token's topic permissions must reach
+//! the replicated state without a reconnect.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Cluster, ClusterOptions, Connect, LIMIT, Version, story};
@@ -8,7 +9,7 @@ use crate::security::credentials::SECRET;
 use crate::security::credentials::tokens::token_for;
 
 #[test]
-fn a_narrower_token_from_before_the_upgrade_costs_its_group_nothing_after_it() -> Result<()> {
+fn shared_group_skips_a_member_whose_pre_upgrade_token_denies_the_topic() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::prepare(&ClusterOptions::default())?;
         let key = cluster.directory().join("key");

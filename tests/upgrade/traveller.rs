@@ -1,12 +1,12 @@
-//! A publisher and a subscriber that are seldom connected: each visit of a node goes one step further in a handshake that another
-//! node began, and leaves the next one open.
+//! A publisher and a subscriber that connect briefly to one node after another during an upgrade. Each visit advances QoS 2 handshakes that
+//! another node began, and leaves new ones open.
 
 use std::net::SocketAddr;
 
 use anyhow::Result;
 use quartet_tests::{Connect, Expected, History, Publisher, Subscriber, Version, numbered, unique};
 
-/// Messages of each visit.
+/// The number of messages published on each visit to a node.
 const EACH: u64 = 5;
 
 pub(crate) struct Traveller {
@@ -17,7 +17,7 @@ pub(crate) struct Traveller {
 }
 
 impl Traveller {
-    /// Subscribes, and goes away.
+    /// Creates both clients, subscribes, and makes a first visit to the node at `address`, after which both are disconnected.
     pub(crate) async fn begin(address: SocketAddr) -> Result<Self> {
         let mut traveller = Self {
             topic: unique("away"),
@@ -31,7 +31,8 @@ impl Traveller {
         Ok(traveller)
     }
 
-    /// Finishes what it left open, publishes, and leaves one handshake open in each direction.
+    /// Connects both clients to `address`, continues their open handshakes and publishes more messages. Disconnects with a handshake open
+    /// in each direction.
     pub(crate) async fn visit(&mut self, address: SocketAddr) -> Result<()> {
         self.publisher.join(address).await?;
         for _ in 0..EACH {
@@ -47,7 +48,7 @@ impl Traveller {
         Ok(())
     }
 
-    /// Finishes everything: each message came once, in order. How many.
+    /// Completes all handshakes, and checks that each message arrived once and in order. Returns the number of messages.
     pub(crate) async fn end(mut self, address: SocketAddr) -> Result<u64> {
         self.publisher.join(address).await?;
         self.publisher.finish_down_to(0).await?;

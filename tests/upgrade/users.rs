@@ -1,4 +1,5 @@
-//! A cluster of 0.3.0 keeps its files of users and tokens, and gets users of its own with the newest behaviour.
+//! Tests that a cluster upgraded from 0.3.0 keeps using its password and token files, and can manage replicated users once its cluster
+//! version is raised.
 
 use std::fs;
 use std::path::Path;
@@ -43,7 +44,7 @@ fn files_go_on_and_clients_from_before_can_be_withdrawn() -> Result<()> {
                     .expect_code(1)?
                     .says(&["upgrade"])?;
             }
-            // Other changes are made, although there is no audit trail yet.
+            // Settings can still be changed, although the old cluster version has no audit trail to record that.
             run(&cluster, &format!("settings set maximum_sessions=500{node}")).await?.expect_code(0)?;
         }
         let mut clients = Vec::new();
@@ -67,7 +68,7 @@ fn files_go_on_and_clients_from_before_can_be_withdrawn() -> Result<()> {
         run(&cluster, "user disable ann").await?.expect_code(0)?;
         ensure!(clients[0].closed_within(SOON).await? == Some(0x87));
         ensure!(answer(cluster.address(2), &user("ann")).await? == 0x87);
-        // Its line in the file does not bring a secret back that the cluster has ended.
+        // Once bob's password is changed in the cluster, his old entry in the password file must no longer work.
         run(&cluster, "user passwd bob").await?.expect_code(0)?;
         ensure!(answer(cluster.address(2), &user("bob")).await? == 0x86);
         ensure!(
