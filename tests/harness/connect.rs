@@ -1,13 +1,13 @@
-//! CONNECT, field by field.
+//! Builds the CONNECT packets of test clients, with control over every field.
 
 use crate::{Version, frame};
 
 /// The fields of a test client's CONNECT. They are public, so that a test can change some of them.
 #[derive(Clone, Debug)]
 pub struct Connect {
-    /// Protocol name and level follow from it.
+    /// The MQTT version, which determines the protocol name and level.
     pub version: Version,
-    /// May be empty.
+    /// The Client Identifier. May be empty.
     pub client_id: String,
     /// Clean Start, or Clean Session before 5.0.
     pub clean: bool,
@@ -61,7 +61,7 @@ impl Will {
 }
 
 impl Connect {
-    /// A session that ends with its connection.
+    /// A CONNECT for a clean session, which ends with its connection.
     pub fn clean(version: Version, client_id: impl Into<String>) -> Self {
         Self {
             version,
@@ -78,17 +78,17 @@ impl Connect {
         }
     }
 
-    /// A persistent session.
+    /// A CONNECT for a persistent session. With MQTT 5.0 its Session Expiry Interval is one hour.
     pub fn kept(version: Version, client_id: impl Into<String>) -> Self {
         Self { clean: false, session_expiry: Some(3600), ..Self::clean(version, client_id) }
     }
 
-    /// The same with user name and password.
+    /// Adds a user name and password to this CONNECT.
     pub fn with_login(self, user: impl Into<String>, password: impl Into<Vec<u8>>) -> Self {
         Self { user_name: Some(user.into()), password: Some(password.into()), ..self }
     }
 
-    /// The packet.
+    /// Encodes the CONNECT packet.
     pub fn bytes(&self) -> Vec<u8> {
         let mut flags = 0;
         flags |= u8::from(self.clean) << 1;

@@ -1,4 +1,4 @@
-//! `quartet dev`: a local cluster behind its balancer.
+//! Starts and controls `quartet dev`, a local cluster behind a load balancer, for tests.
 
 use std::fs::OpenOptions;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -13,7 +13,7 @@ use nix::unistd::Pid;
 use crate::story::keep_log_tail;
 use crate::{Finished, PortBlock, SOON, eventually, quartet, quartet_binary, until};
 
-/// A running `quartet dev`, ended by Ctrl-C when dropped.
+/// A `quartet dev` cluster under test. Its processes are killed when this value is dropped.
 #[derive(Debug)]
 pub struct Dev {
     directory: PathBuf,
@@ -50,21 +50,21 @@ impl Dev {
         self.environment.push((name.to_owned(), value.to_owned()));
     }
 
-    /// Starts it and waits with `quartet cluster wait` until it serves.
+    /// Starts `quartet dev`, and waits with `quartet cluster wait` until the cluster serves.
     ///
     /// # Errors
     ///
-    /// It does not serve in time.
+    /// Fails if the cluster does not serve in time.
     pub async fn start(&mut self) -> Result<()> {
         self.spawn()?;
         self.serves().await
     }
 
-    /// Starts it.
+    /// Starts `quartet dev` without waiting for the cluster to serve.
     ///
     /// # Errors
     ///
-    /// It runs already.
+    /// Fails if `quartet dev` is already running.
     pub fn spawn(&mut self) -> Result<()> {
         ensure!(self.child.is_none(), "quartet dev runs already");
         let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
@@ -93,12 +93,12 @@ impl Dev {
     ///
     /// # Errors
     ///
-    /// It does not in time.
+    /// Fails if the nodes do not all serve within 80 seconds.
     pub async fn serves(&self) -> Result<()> {
         self.run(&["cluster", "wait", "--timeout", "80s"]).await?.expect_code(0).map(drop)
     }
 
-    /// Runs `quartet` with these words against this cluster.
+    /// Runs `quartet` with the arguments `words` against this cluster.
     ///
     /// # Errors
     ///
@@ -111,7 +111,7 @@ impl Dev {
     ///
     /// # Errors
     ///
-    /// It is not connected.
+    /// Fails if the client is not connected.
     pub async fn node_of(&self, client_id: &str) -> Result<u16> {
         let shown = self.run(&["session", "show", client_id, "--json"]).await?.expect_code(0)?.json()?;
         let name = shown["connection"]["node"].as_str().with_context(|| format!("not connected: {shown}"))?;
@@ -123,7 +123,7 @@ impl Dev {
     ///
     /// # Errors
     ///
-    /// It does not in time.
+    /// Fails if the subscription does not appear in time.
     pub async fn has_subscribed(&self, client_id: &str, filter: &str) -> Result<()> {
         until(&format!("{client_id} has subscribed to {filter}"), || async {
             Ok(self.run(&["session", "show", client_id]).await?.stdout.contains(filter))
@@ -146,7 +146,7 @@ impl Dev {
         format!("ws://{}/mqtt", self.websocket_address())
     }
 
-    /// A node's own address, counted from 1 as on the command line.
+    /// The direct MQTT address of a node, bypassing the balancer. Nodes are counted from 1, as on the command line.
     pub fn node_address(&self, node: u16) -> SocketAddr {
         SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), self.ports.first() + node)
     }
@@ -160,7 +160,7 @@ impl Dev {
     ///
     /// # Errors
     ///
-    /// It is not there or holds no number.
+    /// Fails if the pid file is missing or does not contain a number.
     pub fn node_pid(&self, node: u16) -> Result<i32> {
         let path = self.node_directory(node).join("pid");
         let text = std::fs::read_to_string(&path).with_context(|| format!("reading {}", path.display()))?;
@@ -179,11 +179,11 @@ impl Dev {
         until("the killed node is gone", || async { Ok(gone(pid)) }).await
     }
 
-    /// Ctrl-C: SIGINT to the one process in the foreground; waits for its end.
+    /// Simulates Ctrl-C by sending SIGINT to the `quartet dev` process only, and waits for it to exit.
     ///
     /// # Errors
     ///
-    /// It does not end in time.
+    /// Fails if `quartet dev` does not exit in time.
     pub async fn interrupt(&mut self) -> Result<ExitStatus> {
         let child = self.child.as_mut().context("quartet dev does not run")?;
         kill(Pid::from_raw(i32::try_from(child.id())?), Signal::SIGINT)?;
@@ -203,7 +203,7 @@ impl Dev {
         String::from_utf8_lossy(&command).contains(&*self.directory.to_string_lossy())
     }
 
-    /// Everything it has written to the terminal.
+    /// Everything that `quartet dev` has written to stdout and stderr.
     ///
     /// # Errors
     ///
@@ -212,13 +212,13 @@ impl Dev {
         Ok(String::from_utf8_lossy(&std::fs::read(&self.log)?).into_owned())
     }
 
-    /// The directory as an argument.
+    /// The cluster's directory, as passed to `--dir`.
     pub fn directory(&self) -> &Path {
         &self.directory
     }
 }
 
-/// Whether a process has ended; a zombie has.
+/// Whether a process has exited. A zombie counts as exited.
 fn gone(pid: i32) -> bool {
     let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
     let state = stat.rsplit(')').next().unwrap_or_default().trim_start().chars().next();

@@ -53,7 +53,7 @@ pub fn message_expiry(seconds: u32) -> Vec<u8> {
     [&[0x02][..], &seconds.to_be_bytes()].concat()
 }
 
-/// PUBLISH. `id` is written if it is given, whatever the QoS is.
+/// Encodes a PUBLISH. The packet identifier `id` is written whenever it is given, even at QoS 0.
 pub fn publish(
     version: Version,
     topic: impl AsRef<[u8]>,

@@ -1,5 +1,5 @@
-//! A correct publisher and subscriber on two nodes, beside a test that breaks rules: each message must arrive once and
-//! in order, and neither connection may be closed.
+//! A well-behaved publisher and subscriber on two nodes, which run in the background while other clients misbehave. Each message must
+//! arrive once and in order, and neither connection may be closed.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::{Connect, Expected, History, Publisher, Subscriber, Version, numbered, unique};
 
-/// The running pair. One message is in flight at a time, so that its own queues never fill.
+/// A running publisher and subscriber. Only one message is in flight at a time, so that their queues never fill.
 #[derive(Debug)]
 pub struct HealthyPair {
     stop: watch::Sender<bool>,
@@ -19,7 +19,7 @@ pub struct HealthyPair {
     task: JoinHandle<Result<PairReport>>,
 }
 
-/// The result of the pair.
+/// The statistics of a `HealthyPair` after it has stopped.
 #[derive(Clone, Copy, Debug)]
 pub struct PairReport {
     /// Messages published and received.
@@ -29,20 +29,20 @@ pub struct PairReport {
 }
 
 impl HealthyPair {
-    /// Connects the publisher to one node and the subscriber to another, and begins.
+    /// Connects the publisher to one node and the subscriber to another, and starts publishing.
     ///
     /// # Errors
     ///
-    /// They are not accepted.
+    /// Fails if the broker does not accept both clients.
     pub async fn start(publisher_at: SocketAddr, subscriber_at: SocketAddr) -> Result<Self> {
         Self::start_paced(publisher_at, subscriber_at, Duration::ZERO).await
     }
 
-    /// The same with a message every `every`; after a late one the next follows at once.
+    /// Like `start`, but publishes one message per interval `every`. If a message takes longer than that, the next follows immediately.
     ///
     /// # Errors
     ///
-    /// They are not accepted.
+    /// Fails if the broker does not accept both clients.
     pub async fn start_paced(
         publisher_at: SocketAddr,
         subscriber_at: SocketAddr,
@@ -68,7 +68,7 @@ impl HealthyPair {
     ///
     /// # Errors
     ///
-    /// A closed connection, a lost message or a repeated one.
+    /// Fails if a connection was closed, or a message was lost or duplicated.
     pub async fn stop(self) -> Result<PairReport> {
         self.stop.send_replace(true);
         self.task.await?.context("the healthy pair was disturbed")
@@ -88,7 +88,7 @@ async fn run(
     let mut due = Instant::now();
     while !*stopped.borrow() {
         sleep_until(due).await;
-        // Delayed messages are not sent in a burst.
+        // After a delay, do not catch up with a burst of messages.
         due = (due + every).max(Instant::now());
         report.messages += 1;
         let began = Instant::now();

@@ -1,4 +1,4 @@
-//! The judge of deliveries: each acknowledged message exactly once, in order.
+//! Checks the numbered messages that a subscriber received for loss, duplicates and reordering.
 
 use std::collections::BTreeMap;
 
@@ -23,30 +23,31 @@ pub fn parse_numbered(payload: &[u8]) -> Option<(String, u64)> {
     Some((publisher.to_owned(), parts.next()?.parse().ok()?))
 }
 
-/// What a publisher's subscriber must have got.
+/// Which of a publisher's numbered messages the subscriber must have received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expected {
     /// Numbers 1 to n, each once, in order.
     ExactlyOnce(u64),
     /// Numbers 1 to n, repetitions allowed; first arrivals in order (QoS 1).
     AtLeastOnce(u64),
-    /// Numbers 1 to the first certainly, and up to the second possibly (sent and never acknowledged); each once.
+    /// `Between(acknowledged, sent)`: numbers 1 to `acknowledged` must arrive, and the unacknowledged numbers up to `sent` may arrive. None
+    /// may arrive twice.
     Between(u64, u64),
 }
 
-/// Deliveries, sorted by publisher.
+/// The message numbers that a subscriber received, grouped by publisher, in order of arrival.
 #[derive(Debug, Default)]
 pub struct History {
     numbers: BTreeMap<String, Vec<u64>>,
 }
 
 impl History {
-    /// Sorts the numbered messages of one subscriber; others are left out.
+    /// Builds the history from one subscriber's deliveries. Payloads that `numbered` did not create are ignored.
     pub fn of(deliveries: &[Delivery]) -> Self {
         Self::of_payloads(deliveries.iter().map(|delivery| &delivery.payload))
     }
 
-    /// The same for payloads in the order of their arrival.
+    /// Like `of`, but takes the payloads directly, in order of arrival.
     pub fn of_payloads(payloads: impl IntoIterator<Item = impl AsRef<[u8]>>) -> Self {
         let mut history = Self::default();
         for payload in payloads {
@@ -61,7 +62,7 @@ impl History {
     ///
     /// # Errors
     ///
-    /// The first numbers that are missing, came twice, or came out of order.
+    /// Fails if messages are missing, duplicated, out of order or were never sent. The error lists the first few numbers.
     pub fn judge(&self, publisher: &str, expected: Expected) -> Result<()> {
         let empty = Vec::new();
         let came = self.numbers.get(publisher).unwrap_or(&empty);
@@ -116,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn loss_repetition_disorder_and_invention_are_seen() {
+    fn exactly_once_check_rejects_lost_duplicated_reordered_and_unsent_messages() {
         assert!(history(&[1, 2, 3]).judge("p", Expected::ExactlyOnce(3)).is_ok());
         for wrong in [&[1, 3][..], &[1, 2, 2, 3], &[1, 3, 2], &[1, 2, 3, 4]] {
             assert!(history(wrong).judge("p", Expected::ExactlyOnce(3)).is_err(), "{wrong:?}");
@@ -124,13 +125,13 @@ mod tests {
     }
 
     #[test]
-    fn at_qos_1_only_first_arrivals_are_ordered() {
+    fn at_least_once_check_allows_duplicates_but_requires_first_arrivals_in_order() {
         assert!(history(&[1, 2, 1, 2, 3]).judge("p", Expected::AtLeastOnce(3)).is_ok());
         assert!(history(&[1, 3, 2]).judge("p", Expected::AtLeastOnce(3)).is_err());
     }
 
     #[test]
-    fn what_was_never_acknowledged_may_have_come() {
+    fn unacknowledged_messages_are_optional_but_acknowledged_ones_are_required() {
         assert!(history(&[1, 2]).judge("p", Expected::Between(1, 3)).is_ok());
         assert!(history(&[2]).judge("p", Expected::Between(1, 3)).is_err());
     }

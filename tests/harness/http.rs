@@ -1,4 +1,4 @@
-//! One hand-written HTTP request, and everything until the node closes.
+//! A minimal HTTP client for tests. It sends one request, and reads the response until the node closes the connection.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,17 +7,17 @@ use anyhow::{Context, Result, ensure};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// Longer than any answer takes on a loaded machine.
+/// The timeout for an HTTP response, generous enough for a loaded machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// An answer.
+/// An HTTP response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Told {
-    /// Its status code.
+    /// The HTTP status code.
     pub status: u16,
     /// Status line and header lines.
     pub head: String,
-    /// What follows them.
+    /// The response body.
     pub body: String,
 }
 
@@ -38,7 +38,7 @@ pub async fn get(address: SocketAddr, path: &str) -> Result<Told> {
     request(address, "GET", path, &[], "").await
 }
 
-/// Any request, with header lines of its own.
+/// Sends an HTTP request with any method, additional header lines and a body.
 ///
 /// # Errors
 ///

@@ -1,8 +1,8 @@
-//! Whole clusters of real processes, judged from outside over real sockets.
+//! The harness for black-box tests, which run clusters of real processes and check them over real sockets.
 //!
-//! Nothing of the broker's own code is used here: the bytes that clients send are written by hand ([`frame`])
-//! and what comes back is read by a second, strict decoder ([`Packet`]), so that the broker's codec cannot
-//! hide its own mistakes. Three kinds of client stand on top of each other:
+//! The harness uses none of the broker's code, so that the broker's codec cannot hide its own mistakes. Packets are encoded by hand
+//! ([`frame`]) and read by an independent, strict decoder ([`Packet`]). There are three kinds of client, of which the last two build on the
+//! first:
 //!
 //! ```text
 //! Client       one connection, TCP or WebSocket; sends any bytes, reads one packet with a deadline, keeps a transcript
@@ -10,15 +10,15 @@
 //! Subscriber   a receiver's Session State: which packet identifiers are not released, what was delivered
 //! ```
 //!
-//! A [`Publisher`] and a [`Subscriber`] outlive their connection and can be moved to any node; what they see
-//! is judged as it comes (a second delivery, a changed packet identifier, a wrong DUP is an error at once).
+//! A [`Publisher`] and a [`Subscriber`] outlive their connection and can be moved to any node. They check each packet on arrival: a second
+//! delivery, a changed packet identifier or a wrong DUP flag fails immediately.
 //!
 //! [`Cluster`] starts `quartet server` processes on a loopback address of its own, kills, stops and restarts
 //! them; [`Dev`] runs `quartet dev`. Everything started is ended by its pid when the value is dropped.
 //!
-//! Tests wait for conditions ([`until`], [`eventually`]) and never sleep for luck. A packet shows only that its own node
-//! has applied an entry: another node's metrics and log may be behind, and a log line may follow its packet. Time proves
-//! no absence: a later marker does, or [`Client::silence`].
+//! Tests wait for conditions ([`until`], [`eventually`]) instead of sleeping. A received packet only shows that the sending node has
+//! applied an entry: another node's metrics and log may lag, and a log line may appear after its packet. A timeout does not prove that no
+//! packet is coming; use a later marker message or [`Client::silence`] for that.
 
 mod authority;
 mod brokers;

@@ -1,6 +1,5 @@
-//! Clients that run beside a test: a publisher that keeps its window full, and a reader that receives everything. Both
-//! continue at the next node with their session state when their connection is lost, and fail at once on any other
-//! error.
+//! Background clients for tests: a publisher that keeps its in-flight window full, and a subscriber that receives everything. When a
+//! connection is lost, they resume their session on the next node. Any other error fails immediately.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{Connect, Publisher, Subscriber, is_lost, numbered};
 
-/// The result of a load.
+/// The statistics of a background publisher (`Load`) after it has stopped.
 #[derive(Clone, Debug)]
 pub struct LoadReport {
     /// The publisher's name; its messages are [`numbered`] under it.
@@ -22,11 +21,11 @@ pub struct LoadReport {
     pub sent: u64,
     /// Longest time between two acknowledgements.
     pub longest_gap: Duration,
-    /// Connections after the first.
+    /// The number of attempts to reconnect.
     pub reconnects: u32,
 }
 
-/// The longest time without an acknowledgement since the last question.
+/// Tracks the longest time without an acknowledgement since `Load::longest_gap` was last called.
 #[derive(Debug)]
 struct Gap {
     last: Instant,
@@ -34,7 +33,7 @@ struct Gap {
 }
 
 impl Gap {
-    /// The longest time until now; the next one begins with the last acknowledgement.
+    /// The longest gap so far, including the still open gap since the last acknowledgement.
     fn up_to_now(&self) -> Duration {
         self.longest.max(self.last.elapsed())
     }
@@ -61,7 +60,7 @@ impl Load {
         Self::paced(addresses, publisher, (topic, qos), window, Duration::ZERO)
     }
 
-    /// The same with one message in each `interval`. After a stall it catches up.
+    /// Like `start`, but publishes one message per `interval`. After a stall it catches up.
     pub fn paced(
         addresses: Vec<SocketAddr>,
         publisher: Publisher,
@@ -99,7 +98,7 @@ impl Load {
     ///
     /// # Errors
     ///
-    /// The load failed before.
+    /// Fails if the publisher fails before `count` messages are acknowledged.
     pub async fn acknowledged(&mut self, count: u64) -> Result<()> {
         if self.acknowledged.wait_for(|acknowledged| *acknowledged >= count).await.is_ok() {
             return Ok(());
@@ -117,7 +116,7 @@ impl Load {
     ///
     /// # Errors
     ///
-    /// What the publisher must not see.
+    /// Fails if the publisher saw a protocol violation or a rejection, or could not reconnect.
     pub async fn stop(self) -> Result<LoadReport> {
         self.stop.send_replace(true);
         self.task.await?
@@ -217,7 +216,7 @@ impl Reader {
     ///
     /// # Errors
     ///
-    /// No connection or no subscription.
+    /// Fails if the client cannot connect or subscribe.
     pub async fn start(addresses: Vec<SocketAddr>, connect: Connect, filter: &str, qos: u8) -> Result<Self> {
         let mut subscriber = Subscriber::new(connect);
         subscriber.join(addresses[0]).await?;
@@ -230,9 +229,9 @@ impl Reader {
     ///
     /// # Errors
     ///
-    /// What the subscriber must not see, or a missing message.
+    /// Fails if the subscriber saw a protocol violation, or if the message does not arrive in time.
     pub async fn until(self, last: impl Into<Vec<u8>>) -> Result<Subscriber> {
-        /// A reader may still have to receive all messages of a test.
+        /// The timeout for the last message. It is long because the subscriber may still have all of the test's messages to receive.
         const BACKLOG: Duration = Duration::from_secs(120);
         self.last.send_replace(Some(last.into()));
         tokio::time::timeout(BACKLOG, self.task)

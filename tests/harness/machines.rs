@@ -1,7 +1,7 @@
-//! The machines that a configuration was written for, each replaced by a loopback address and a directory.
+//! Simulates the machines of an example configuration, each with a loopback address and a directory.
 //!
-//! A file says `10.0.0.1:1883` or `/var/lib/quartet`. [`Machines::here`] replaces only these words, so the files that
-//! people copy are tested.
+//! Example files contain strings such as `10.0.0.1:1883` or `/var/lib/quartet`. [`Machines::here`] replaces only such strings, so the tests
+//! run the same files that users copy.
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::story::{keep_fault, keep_log_tail};
 use crate::{Loopback, NodeProcess};
 
-/// Some machines; what runs on them ends with them.
+/// A set of simulated machines. Their nodes are killed when this value is dropped.
 #[derive(Debug)]
 pub struct Machines {
     addresses: Vec<Loopback>,
@@ -22,11 +22,11 @@ pub struct Machines {
 }
 
 impl Machines {
-    /// One machine for each name; in texts, each name stands for its machine's address.
+    /// Creates one simulated machine for each name. `here` replaces each name in a text with that machine's loopback address.
     ///
     /// # Errors
     ///
-    /// No addresses or no directory can be had.
+    /// Fails if no loopback address is free, or a directory cannot be created.
     pub fn new(names: &[&str]) -> Result<Self> {
         let addresses = names.iter().map(|_| Loopback::take()).collect::<Result<Vec<_>>>()?;
         let directory = tempfile::Builder::new().prefix("quartet-test-").tempdir()?;
@@ -48,12 +48,13 @@ impl Machines {
         self.directory.path().join(format!("machine-{machine}"))
     }
 
-    /// From now on this word stands for that machine too.
+    /// Registers another substitution: `here` will replace `word` with `by`.
     pub fn play(&mut self, word: &str, by: &str) {
         self.words.push((word.to_owned(), by.to_owned()));
     }
 
-    /// A text for this machine: all such words are replaced, the longest first, and `0.0.0.0` by the machine's address.
+    /// Adapts a configuration text to `machine`. Applies all registered substitutions, longest first, and replaces `0.0.0.0` with the
+    /// machine's address.
     pub fn here(&self, machine: usize, text: &str) -> String {
         let own: IpAddr = self.address(machine, 0).ip();
         let mut words: Vec<_> = self.words.iter().map(|(word, by)| (word.as_str(), by.clone())).collect();
@@ -72,7 +73,7 @@ impl Machines {
     ///
     /// # Panics
     ///
-    /// None was prepared.
+    /// Panics if no node was prepared on this machine.
     pub fn process(&mut self, machine: usize) -> &mut NodeProcess {
         self.nodes[machine].as_mut().expect("a node was prepared on this machine")
     }

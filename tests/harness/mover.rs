@@ -1,4 +1,5 @@
-//! The common part of publisher and subscriber: a client that outlives its connections and expects its session.
+//! The connection handling shared by `Publisher` and `Subscriber`: reconnecting to any node, and checking that the session is still
+//! present.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -16,12 +17,12 @@ pub(crate) struct Mover {
 }
 
 impl Mover {
-    /// It is not connected yet.
+    /// Creates a client that is not connected yet.
     pub(crate) fn new(connect: Connect) -> Self {
         Self { connect, client: None, connected_before: false }
     }
 
-    /// Its Client Identifier.
+    /// The client's Client Identifier.
     pub(crate) fn name(&self) -> &str {
         &self.connect.client_id
     }

@@ -11,7 +11,7 @@ use nix::unistd::Pid;
 
 use crate::{eventually, quartet_binary, until};
 
-/// Bytes of the log that a failing test shows.
+/// How many bytes from the end of a node's log a failing test prints.
 const LAST_BYTES: usize = 6_000;
 
 /// A node's process, and how to start it again.
@@ -22,7 +22,7 @@ pub struct NodeProcess {
     log: PathBuf,
     environment: Vec<(String, String)>,
     binary: Option<PathBuf>,
-    /// A program and its arguments before the binary, such as `nsenter`.
+    /// A wrapper command through which the node is started, such as `nsenter` with its arguments. Empty for none.
     starter: Vec<String>,
     child: Option<Child>,
 }
@@ -34,7 +34,7 @@ impl NodeProcess {
         Self { name: name.to_owned(), config, log, environment, binary, starter, child: None }
     }
 
-    /// Starts it through a program such as `nsenter`.
+    /// Makes future starts of the node go through a wrapper command such as `nsenter`.
     pub fn set_starter(&mut self, starter: Vec<String>) {
         self.starter = starter;
     }
@@ -49,11 +49,11 @@ impl NodeProcess {
         self.binary = binary;
     }
 
-    /// Starts it, or starts it again.
+    /// Starts or restarts the node's process.
     ///
     /// # Errors
     ///
-    /// It runs already, or cannot be started.
+    /// Fails if the node is already running or cannot be started.
     pub fn start(&mut self) -> Result<()> {
         ensure!(self.child.is_none(), "{} runs already", self.name);
         let log = OpenOptions::new().create(true).append(true).open(&self.log).context("opening its log")?;
@@ -67,7 +67,7 @@ impl NodeProcess {
             None => Command::new(binary),
         };
         let child = command
-            // Every checkpoint in a test is loaded again.
+            // Make the node verify each checkpoint that it writes by loading it again.
             .env("QUARTET_TEST_VERIFY_CHECKPOINTS", "1")
             .args([Path::new("server"), Path::new("--config"), &self.config])
             .envs(self.environment.iter().map(|(key, value)| (key, value)))
@@ -80,16 +80,16 @@ impl NodeProcess {
         Ok(())
     }
 
-    /// Its process id.
+    /// The node's process id.
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// Fails if the node is not running.
     pub fn pid(&self) -> Result<u32> {
         Ok(self.child.as_ref().with_context(|| format!("{} does not run", self.name))?.id())
     }
 
-    /// Whether it was started and has not ended yet.
+    /// Whether the node has been started, and has not since been killed or waited for.
     pub fn is_started(&self) -> bool {
         self.child.is_some()
     }
@@ -98,7 +98,7 @@ impl NodeProcess {
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// Fails if the node is not running.
     pub fn kill(&mut self) -> Result<()> {
         let mut child = self.child.take().with_context(|| format!("{} does not run", self.name))?;
         child.kill()?;
@@ -110,17 +110,17 @@ impl NodeProcess {
     ///
     /// # Errors
     ///
-    /// It does not run.
+    /// Fails if the node is not running.
     pub fn signal(&self, signal: Signal) -> Result<()> {
         let pid = Pid::from_raw(i32::try_from(self.pid()?)?);
         kill(pid, signal).with_context(|| format!("sending {signal} to {}", self.name))
     }
 
-    /// SIGSTOP, and waits until every thread is paused: until then one may still read from clients.
+    /// Sends SIGSTOP and waits until every thread has stopped, because until then a thread may still read from clients.
     ///
     /// # Errors
     ///
-    /// It does not run, or a thread goes on.
+    /// Fails if the node is not running, or if a thread does not stop in time.
     pub async fn pause(&self) -> Result<()> {
         self.signal(Signal::SIGSTOP)?;
         let tasks = format!("/proc/{}/task", self.pid()?);
@@ -141,7 +141,7 @@ impl NodeProcess {
     ///
     /// # Errors
     ///
-    /// It still runs when `limit` has passed.
+    /// Fails if the process is still running after `limit`.
     pub async fn ended(&mut self, limit: Duration) -> Result<ExitStatus> {
         let name = self.name.clone();
         let child =
@@ -155,7 +155,7 @@ impl NodeProcess {
         Ok(status)
     }
 
-    /// Its whole log.
+    /// The node's complete log output.
     ///
     /// # Errors
     ///
@@ -174,15 +174,15 @@ impl NodeProcess {
         File::create(&self.log).with_context(|| format!("emptying {}", self.log.display())).map(drop)
     }
 
-    /// The lines of its log about faults that it found in itself (`quartet_faults_total`). After a kill its metrics are
-    /// lost.
+    /// The log lines in which the node reports an internal inconsistency (counted in `quartet_faults_total`). The log is used because
+    /// metrics are lost when a node is killed.
     pub fn faults(&self) -> Vec<String> {
         let log = self.log().unwrap_or_default();
         let lines = log.lines().filter(|line| line.contains("an account of this node was wrong"));
         lines.map(|line| format!("{}: {line}", self.name)).collect()
     }
 
-    /// The end of its log, for a failing test.
+    /// The end of the node's log, to print when a test fails.
     pub fn log_tail(&self) -> String {
         let log = self.log().unwrap_or_default();
         let mut start = log.len().saturating_sub(LAST_BYTES);
@@ -196,7 +196,7 @@ impl NodeProcess {
 impl Drop for NodeProcess {
     fn drop(&mut self) {
         if let Some(mut child) = self.child.take() {
-            // It may have ended already.
+            // Ignore errors: the process may already have exited.
             drop(child.kill());
             drop(child.wait());
         }

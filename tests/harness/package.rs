@@ -1,4 +1,4 @@
-//! Where the files of this package are.
+//! Locates the directory of the integration tests.
 
 use std::path::PathBuf;
 

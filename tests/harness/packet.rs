@@ -11,14 +11,14 @@ pub enum Packet {
         session_present: bool,
         /// Return code, or reason code in 5.0.
         code: u8,
-        /// Empty before 5.0.
+        /// The CONNACK's properties. Empty before MQTT 5.0.
         properties: Vec<Property>,
     },
     /// A message for this client.
     Publish(Publish),
     /// PUBACK, PUBREC, PUBREL or PUBCOMP.
     Ack {
-        /// Which of the four.
+        /// Whether this is a PUBACK, PUBREC, PUBREL or PUBCOMP.
         kind: AckKind,
         /// Packet Identifier.
         id: u16,
@@ -31,7 +31,7 @@ pub enum Packet {
     SubAck {
         /// Packet Identifier.
         id: u16,
-        /// One code a filter.
+        /// One reason code per topic filter.
         codes: Vec<u8>,
         /// Reason String and User Properties; empty before 5.0.
         properties: Vec<Property>,
@@ -40,7 +40,7 @@ pub enum Packet {
     UnsubAck {
         /// Packet Identifier.
         id: u16,
-        /// One code a filter; empty before 5.0.
+        /// One reason code per topic filter. Empty before MQTT 5.0.
         codes: Vec<u8>,
         /// Reason String and User Properties; empty before 5.0.
         properties: Vec<Property>,
@@ -51,14 +51,14 @@ pub enum Packet {
     Disconnect {
         /// Reason code; 0 when left out.
         code: u8,
-        /// Its properties.
+        /// The DISCONNECT's properties.
         properties: Vec<Property>,
     },
     /// AUTH, 5.0 only.
     Auth {
         /// Reason code; 0 when left out.
         code: u8,
-        /// Its properties.
+        /// The AUTH packet's properties.
         properties: Vec<Property>,
     },
 }
@@ -66,17 +66,17 @@ pub enum Packet {
 /// A PUBLISH from the broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Publish {
-    /// Sent before, perhaps.
+    /// The DUP flag: the message may have been sent before.
     pub dup: bool,
-    /// 0, 1 or 2.
+    /// The QoS level: 0, 1 or 2.
     pub qos: u8,
-    /// A retained message.
+    /// The RETAIN flag.
     pub retain: bool,
     /// Topic Name.
     pub topic: String,
     /// Packet Identifier, with QoS 1 and 2 only.
     pub id: Option<u16>,
-    /// Empty before 5.0.
+    /// The PUBLISH's properties. Empty before MQTT 5.0.
     pub properties: Vec<Property>,
     /// Application Message.
     pub payload: Vec<u8>,
@@ -97,7 +97,7 @@ pub enum AckKind {
 pub struct Property {
     /// Property Identifier of 5.0, section 2.2.2.2.
     pub id: u8,
-    /// The value in the form its identifier asks for.
+    /// The value, decoded as the data type that the property's identifier specifies.
     pub value: PropertyValue,
 }
 
@@ -113,7 +113,7 @@ pub enum PropertyValue {
 }
 
 impl Packet {
-    /// Its properties; none before 5.0.
+    /// The packet's properties. Empty before MQTT 5.0.
     pub fn properties(&self) -> &[Property] {
         match self {
             Self::ConnAck { properties, .. }
@@ -127,7 +127,7 @@ impl Packet {
         }
     }
 
-    /// Whether it is this acknowledgement, whatever its properties.
+    /// Whether this packet is an acknowledgement with the given kind, packet identifier and reason code. Properties are ignored.
     pub fn is_ack(&self, kind: AckKind, id: u16, code: u8) -> bool {
         matches!(self, Self::Ack { kind: k, id: i, code: c, .. } if (*k, *i, *c) == (kind, id, code))
     }
@@ -141,7 +141,7 @@ impl Packet {
         }
     }
 
-    /// The number behind a property of CONNACK, if it is there.
+    /// The value of a numeric CONNACK property. `None` if the property is absent or this packet is not a CONNACK.
     pub fn connack_number(&self, property: u8) -> Option<u32> {
         let Self::ConnAck { properties, .. } = self else { return None };
         properties.iter().find(|p| p.id == property).and_then(|p| match &p.value {
@@ -151,7 +151,7 @@ impl Packet {
     }
 }
 
-/// One line for a transcript.
+/// Formats the packet as one line for a connection's transcript.
 impl fmt::Display for Packet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

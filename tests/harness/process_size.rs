@@ -6,7 +6,7 @@ use anyhow::{Context, Result};
 ///
 /// # Errors
 ///
-/// It does not run.
+/// Fails if the process is not running.
 pub fn resident(pid: u32) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{pid}/status")).context("a process's status")?;
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).context("no RssAnon")?;
@@ -14,11 +14,11 @@ pub fn resident(pid: u32) -> Result<u64> {
     Ok(kibibytes * 1024)
 }
 
-/// How many descriptors it has open, and how many of them are TCP sockets from or to one of these ports.
+/// Returns the number of open file descriptors of the process `pid`, and how many of them are TCP sockets from or to one of `ports`.
 pub(crate) fn descriptors(pid: u32, ports: &[u16]) -> Result<(usize, usize)> {
     let open = std::fs::read_dir(format!("/proc/{pid}/fd")).context("a process's descriptors")?;
     let mut open: Vec<_> = open.flatten().filter_map(|entry| entry.path().read_link().ok()).collect();
-    // The first checkpoint opens its database, at a time that depends on the machine's speed.
+    // Ignore the files of the checkpoint database. It is opened by the first checkpoint, whose timing depends on the machine's speed.
     open.retain(|path| !path.iter().any(|part| part == "checkpoints"));
     let has_port = |address: &str| ports.iter().any(|port| address.ends_with(&format!(":{port:04X}")));
     let is_such = |row: &&str| match row.split_whitespace().collect::<Vec<_>>()[..] {

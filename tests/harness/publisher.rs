@@ -1,4 +1,4 @@
-//! A sender with the session state of MQTT 4.1, which outlives its connections.
+//! A test publisher that keeps its Session State (section 4.1 of the MQTT standard) across connections.
 //!
 //! ```text
 //!            publish()          PUBREC read          answer()           PUBCOMP read
@@ -7,8 +7,8 @@
 //!                        └──────────────────────────────────────────────────────────► (free)
 //! ```
 //!
-//! On a new connection with Session Present 1 it repeats, in the original order, PUBLISH with DUP 1 for messages in
-//! `Sent`, and PUBREL for the others `[MQTT-4.4.0-1]`.
+//! After reconnecting with Session Present 1, the publisher resends in the original order: PUBLISH with DUP 1 for messages in `Sent`, and
+//! PUBREL for the others `[MQTT-4.4.0-1]`.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -22,11 +22,11 @@ use crate::{AckKind, Client, Connect, DEADLINE, Packet, frame};
 /// The step of a message's handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// PUBLISH is written, and nothing was read.
+    /// PUBLISH has been sent, and no acknowledgement has been read.
     Sent,
-    /// PUBREC is read; PUBREL was never written.
+    /// PUBREC has been read, and PUBREL has not been sent yet.
     Received,
-    /// PUBREL is written; PUBCOMP is not read.
+    /// PUBREL has been sent, and PUBCOMP has not been read yet.
     Released,
 }
 
@@ -34,7 +34,7 @@ pub enum Step {
 struct InFlight {
     id: u16,
     step: Step,
-    /// PUBREL was written more than once, so the first may have ended the handshake.
+    /// Whether PUBREL was sent more than once. If so, the first PUBREL may already have completed the handshake at the broker.
     again: bool,
     topic: String,
     payload: Vec<u8>,
@@ -70,7 +70,7 @@ impl Publisher {
         Self { last_id: last, ..Self::new(connect) }
     }
 
-    /// Its Client Identifier.
+    /// The publisher's Client Identifier.
     pub fn name(&self) -> &str {
         self.mover.name()
     }
@@ -79,7 +79,7 @@ impl Publisher {
     ///
     /// # Errors
     ///
-    /// There is none.
+    /// Fails if the publisher is not connected.
     pub fn client(&mut self) -> Result<&mut Client> {
         self.mover.client()
     }
@@ -99,11 +99,11 @@ impl Publisher {
         self.completed
     }
 
-    /// Connects, expects the session, and repeats what is unfinished.
+    /// Connects to `address`, checks that an earlier persistent session is present, and resends the packets of unfinished handshakes.
     ///
     /// # Errors
     ///
-    /// No connection in time; a session that is gone.
+    /// Fails if the publisher cannot connect in time, or if its persistent session is missing.
     pub async fn join(&mut self, address: SocketAddr) -> Result<()> {
         self.join_within(address, DEADLINE).await
     }
@@ -112,7 +112,7 @@ impl Publisher {
     ///
     /// # Errors
     ///
-    /// As [`join`](Self::join).
+    /// Fails like [`join`](Self::join): if there is no connection in time, or the session is missing.
     pub async fn join_within(&mut self, address: SocketAddr, limit: Duration) -> Result<()> {
         self.mover.join_within(address, limit).await?;
         self.send_again().await
@@ -169,12 +169,12 @@ impl Publisher {
         bail!("{}: all {} packet identifiers are in use", self.name(), self.last_id)
     }
 
-    /// Reads one packet and advances its handshake without an answer; returns the packet identifier and the step, or
-    /// `None` for a finished message.
+    /// Reads one acknowledgement and advances its handshake, without replying. Returns the packet identifier and the new step, which is
+    /// `None` if the handshake is complete.
     ///
     /// # Errors
     ///
-    /// Anything but the next acknowledgement of an open handshake, in order.
+    /// Fails on a timeout, or on any packet other than the next expected acknowledgement of an open handshake.
     pub async fn read(&mut self) -> Result<(u16, Option<Step>)> {
         match self.read_within(DEADLINE).await? {
             Some(read) => Ok(read),
@@ -186,7 +186,7 @@ impl Publisher {
     ///
     /// # Errors
     ///
-    /// As [`read`](Self::read).
+    /// Fails like [`read`](Self::read) on an unexpected packet or a lost connection.
     pub async fn read_within(&mut self, limit: Duration) -> Result<Option<(u16, Option<Step>)>> {
         let Some(packet) = self.mover.next(limit).await? else { return Ok(None) };
         self.judge(&packet)
@@ -209,8 +209,8 @@ impl Publisher {
                 ensure!(first, "an earlier PUBLISH has no PUBREC yet [MQTT-4.6.0-3]");
                 return Ok((id, Some(Step::Received)));
             }
-            // 0x92 after a repeated PUBREL says that the first had arrived; after the only one it would mean that an
-            // acknowledged message was forgotten.
+            // Accept 0x92 (Packet Identifier not found) only after a repeated PUBREL, where it means that the first PUBREL arrived.
+            // Otherwise it would mean that the broker forgot an acknowledged message.
             (AckKind::PubComp, 2, Step::Released) if code == 0 || message.again && code == 0x92 => {
                 self.finish_one(place)?;
             }
@@ -232,7 +232,8 @@ impl Publisher {
     ///
     /// # Errors
     ///
-    /// The message is not at that step, or the connection is gone (the message then counts as released).
+    /// Fails if the message is not in the step `Received`, or if the connection is lost. In the latter case the message still counts as
+    /// released.
     pub async fn answer(&mut self, id: u16) -> Result<()> {
         let message = self.in_flight.iter_mut().find(|message| message.id == id);
         let message = message.with_context(|| format!("no message {id} is in flight"))?;
@@ -245,7 +246,7 @@ impl Publisher {
     ///
     /// # Errors
     ///
-    /// As [`read`](Self::read) and [`answer`](Self::answer).
+    /// Fails if [`read`](Self::read) or [`answer`](Self::answer) fails.
     pub async fn turn(&mut self) -> Result<()> {
         if let (id, Some(Step::Received)) = self.read().await? {
             self.answer(id).await?;
@@ -257,7 +258,7 @@ impl Publisher {
     ///
     /// # Errors
     ///
-    /// As [`turn`](Self::turn).
+    /// Fails like [`turn`](Self::turn): on an unexpected packet, a timeout or a lost connection.
     pub async fn finish_down_to(&mut self, count: usize) -> Result<()> {
         let owed: Vec<u16> =
             self.in_flight.iter().filter(|m| m.step == Step::Received).map(|m| m.id).collect();

@@ -1,4 +1,4 @@
-//! The binary under test, and its short commands.
+//! Locates the `quartet` binary under test, and runs short-lived commands with it.
 
 use std::ffi::OsStr;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use tokio::process::Command;
 
-/// The longest time for a short command.
+/// The timeout for one short-lived `quartet` command.
 const LIMIT: Duration = Duration::from_secs(90);
 
 /// Where the binary is: the one that cargo has built for this test, unless `QUARTET_BIN` names another.
@@ -21,14 +21,14 @@ pub fn quartet_binary() -> Result<PathBuf> {
     named.map(PathBuf::from).context("no program to test: run `cargo test`, or name one in QUARTET_BIN")
 }
 
-/// A command that ended.
+/// The exit code and output of a finished command.
 #[derive(Debug)]
 pub struct Finished {
     /// Exit code; `None` if a signal ended it.
     pub code: Option<i32>,
-    /// What it wrote to stdout.
+    /// What the command wrote to stdout.
     pub stdout: String,
-    /// What it wrote to stderr.
+    /// What the command wrote to stderr.
     pub stderr: String,
 }
 
@@ -37,7 +37,7 @@ impl Finished {
     ///
     /// # Errors
     ///
-    /// Another code, with the command's output.
+    /// Fails if the exit code differs. The error includes the command's output.
     pub fn expect_code(self, code: i32) -> Result<Self> {
         ensure!(self.code == Some(code), "expected exit code {code}: {self:?}");
         Ok(self)
@@ -48,7 +48,7 @@ impl Finished {
 ///
 /// # Errors
 ///
-/// It cannot be started or does not end in time.
+/// Fails if the command cannot be started or does not exit in time.
 pub async fn quartet(arguments: impl IntoIterator<Item = impl AsRef<OsStr>>) -> Result<Finished> {
     let mut command = Command::new(quartet_binary()?);
     command.args(arguments).stdin(Stdio::null()).kill_on_drop(true);

@@ -4,11 +4,11 @@ use anyhow::{Context, Result, bail, ensure};
 
 use crate::{AckKind, Packet, Property, PropertyValue, Publish, Version};
 
-/// Takes one whole packet from the front of `buffer`, or returns that more bytes are needed.
+/// Removes and decodes one complete packet from the front of `buffer`. Returns `None` if more bytes are needed.
 ///
 /// # Errors
 ///
-/// Anything that the standard does not allow a server to send.
+/// Fails on anything that the MQTT standard does not allow a server to send.
 pub fn decode(version: Version, buffer: &mut Vec<u8>) -> Result<Option<Packet>> {
     let Some((header, length)) = frame_length(buffer)? else { return Ok(None) };
     if buffer.len() < header + length {
@@ -173,7 +173,7 @@ impl<'a> Reader<'a> {
         Ok(Packet::Ack { kind, id, code, properties })
     }
 
-    /// The end of acknowledgements, DISCONNECT and AUTH, where code and properties may be left out.
+    /// Reads the optional reason code and properties at the end of an acknowledgement, DISCONNECT or AUTH.
     fn code_and_properties(&mut self, allowed: &[u8]) -> Result<(u8, Vec<Property>)> {
         if self.rest.is_empty() {
             return Ok((0, Vec::new()));
@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_packet_is_taken_only_when_it_is_whole() {
+    fn decoder_consumes_a_packet_only_when_it_is_complete() {
         let whole = vec![0x20, 0x02, 0x01, 0x00, 0xd0];
         let mut buffer = whole[..3].to_vec();
         assert_eq!(decode(Version::V311, &mut buffer).expect("well formed"), None);
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_server_may_not_send_is_an_error() {
+    fn decoder_rejects_packets_that_a_server_must_not_send() {
         for bytes in [
             &[0x20, 0x02, 0x01, 0x05][..],
             &[0x38, 0x03, 0x00, 0x01, b'a'],

@@ -1,4 +1,4 @@
-//! What a command has written, checked for words.
+//! Helpers that check and parse the output of a finished command.
 
 use std::process::Output;
 
@@ -15,11 +15,11 @@ impl From<Output> for Finished {
 }
 
 impl Finished {
-    /// Expects all these words on either output, and no panic.
+    /// Checks that each of `words` occurs in stdout or stderr, and that the command did not panic.
     ///
     /// # Errors
     ///
-    /// The first that is missing, with the command's output.
+    /// Fails if a word is missing or the command panicked. The error includes the command's output.
     pub fn says(&self, words: &[&str]) -> Result<()> {
         let said = format!("{}{}", self.stdout, self.stderr);
         for word in words {
@@ -29,11 +29,11 @@ impl Finished {
         Ok(())
     }
 
-    /// Its standard output as JSON.
+    /// Parses the command's stdout as JSON.
     ///
     /// # Errors
     ///
-    /// It is something else.
+    /// Fails if stdout is not valid JSON.
     pub fn json(&self) -> Result<Value> {
         serde_json::from_str(&self.stdout).with_context(|| format!("no JSON on stdout: {self:?}"))
     }

@@ -1,4 +1,5 @@
-//! Bounds on rates and times. They depend on the machine, so no test fails by them: `make bench-bounds` judges them.
+//! Records rates and durations together with their performance targets. The figures depend on the machine, so they never fail a test; `make
+//! bench-bounds` checks them.
 //!
 //! A scenario is written once, as a test. The benchmark runs that test alone, with its full [`load`], and collects the figures that the
 //! test passes to [`below`] and [`at_least`]. The profile `bounds` in `.config/nextest.toml` names these tests.
@@ -11,10 +12,11 @@ use anyhow::{Context, Result};
 
 use crate::tell;
 
-/// Names the file that collects the figures. Only the benchmark sets it.
+/// The environment variable that names the file for the measurements. Only `make bench-bounds` sets it.
 const FIGURES: &str = "QUARTET_BOUNDS";
 
-/// Chooses a load: what the test's assertions need, or the full one of the benchmark and of long runs (`QUARTET_LONG=1`).
+/// Chooses the size of a test's load: `full` in the benchmark and in long runs (`QUARTET_LONG=1`), and otherwise `test`, which is just
+/// enough for the assertions.
 pub fn load<T>(test: T, full: T) -> T {
     if [FIGURES, "QUARTET_LONG"].iter().any(|name| std::env::var_os(name).is_some()) { full } else { test }
 }

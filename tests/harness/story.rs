@@ -1,4 +1,4 @@
-//! How a test runs: a runtime, a time limit for the whole test, and the ends of the nodes' logs if it fails.
+//! Runs async tests with a runtime and an overall timeout, and prints the end of each node's log if a test fails.
 
 use std::cell::RefCell;
 use std::fmt::Display;
@@ -9,10 +9,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail};
 use tokio::time::Instant;
 
-/// The longest time for a whole test, beside others on a small machine. It only ends a test that hangs.
+/// The timeout for a whole test. It is generous enough for a small, busy machine, and is only meant to stop a test that hangs.
 pub const LIMIT: Duration = Duration::from_secs(400);
 
-/// The longest time for one step, such as a start, an election or a snapshot, on the same machine.
+/// The timeout for one step of a test, such as a node start, an election or a snapshot, on a small, busy machine.
 pub const SOON: Duration = Duration::from_secs(90);
 
 thread_local! {
@@ -26,7 +26,7 @@ thread_local! {
 ///
 /// # Errors
 ///
-/// The test's own error, the time limit, or a fault that a node found in itself.
+/// Fails if the test fails, exceeds `limit`, or if a node has logged an internal inconsistency.
 pub fn story(limit: Duration, told: impl Future<Output = Result<()>>) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -56,7 +56,7 @@ pub fn print_log_tails() {
     LOG_TAILS.with_borrow(|words| words.iter().for_each(tell));
 }
 
-/// Keeps the text that would explain a failure. Call it from the test's own thread.
+/// Saves log output, which is printed if the test fails. Must be called from the test's own thread.
 pub fn keep_log_tail(words: String) {
     if std::thread::panicking() {
         tell(words);
@@ -65,14 +65,14 @@ pub fn keep_log_tail(words: String) {
     }
 }
 
-/// Keeps a fault that a node found in itself: it fails the test. Call it from the test's own thread.
+/// Records an internal inconsistency that a node has logged, which makes the test fail. Must be called from the test's own thread.
 pub(crate) fn keep_fault(words: String) {
     FAULTS.with_borrow_mut(|kept| kept.push(words));
 }
 
-/// Prints a line also if the test passes: the test runner captures `println!`.
+/// Prints a line that is shown even if the test passes. It writes directly to stderr, because the test runner captures `println!`.
 pub fn tell(words: impl Display) {
-    // If stderr is gone too, the line is lost.
+    // Ignore a write error: there is nowhere else to report it.
     drop(writeln!(std::io::stderr(), "{words}"));
 }
 
@@ -83,7 +83,7 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(250);
 ///
 /// # Errors
 ///
-/// The time limit, with the last error of the function.
+/// Fails when `limit` has passed. The error includes the last error that `question` returned.
 pub async fn eventually<T, F>(what: &str, limit: Duration, mut question: impl FnMut() -> F) -> Result<T>
 where
     F: Future<Output = Result<Option<T>>>,
@@ -111,7 +111,7 @@ where
 ///
 /// # Errors
 ///
-/// The time limit, with the last error of the condition.
+/// Fails when `SOON` has passed. The error includes the last error that `condition` returned.
 pub async fn until<F>(what: &str, mut condition: impl FnMut() -> F) -> Result<()>
 where
     F: Future<Output = Result<bool>>,
@@ -123,7 +123,7 @@ where
     .await
 }
 
-/// The size of a test: the usual one, or the larger one of long runs (`QUARTET_LONG=1`).
+/// Chooses a test parameter, such as a message count: `long` if `QUARTET_LONG=1` is set, and otherwise `usual`.
 pub fn size(usual: u64, long: u64) -> u64 {
     if std::env::var_os("QUARTET_LONG").is_some() { long } else { usual }
 }
