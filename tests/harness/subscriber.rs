@@ -1,4 +1,4 @@
-//! A receiver with the session state of MQTT 4.1, which outlives its connections.
+//! A test subscriber that keeps its Session State (section 4.1 of the MQTT standard) across connections.
 //!
 //! ```text
 //!            PUBLISH read             answer()             PUBREL read              answer()
@@ -6,10 +6,9 @@
 //!            delivered, once       PUBREC written                            PUBCOMP written
 //! ```
 //!
-//! It accepts a message at its PUBLISH and keeps the packet identifier until PUBREL (method A of 4.3.3). So a PUBLISH
-//! with a held identifier is the same message again, and must have DUP. Wrong behaviour of the broker is an error at
-//! once: another message with a held identifier, a repetition without DUP, an unexpected PUBREL.
-//! [`History`](crate::History) checks for lost and doubled messages.
+//! The subscriber accepts a message at its PUBLISH and holds the packet identifier until PUBREL (section 4.3.3). So a PUBLISH with a held
+//! identifier must be the same message again, with DUP set. These mistakes of the broker fail immediately: a different message under a held
+//! identifier, a repetition without DUP, and an unexpected PUBREL. [`History`](crate::History) checks for lost and duplicated messages.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -28,11 +27,11 @@ pub struct Delivery {
     pub topic: String,
     /// Application Message.
     pub payload: Vec<u8>,
-    /// Granted QoS.
+    /// The QoS at which the message was delivered.
     pub qos: u8,
     /// Packet identifier at QoS 1 and 2.
     pub id: Option<u16>,
-    /// DUP of the PUBLISH that brought it.
+    /// The DUP flag of the PUBLISH that delivered the message.
     pub dup: bool,
 }
 
@@ -58,7 +57,7 @@ pub struct Subscriber {
     handshakes: BTreeMap<u16, Handshake>,
     delivered: Vec<Delivery>,
     next_id: u16,
-    /// PUBRELs since the last connect for identifiers that are not held.
+    /// The packet identifiers of PUBRELs on this connection that matched no open handshake.
     repeated_releases: Vec<u16>,
     most_unfinished: usize,
     /// Packet identifier and DUP of each PUBLISH at QoS 1 and 2 of this connection.
@@ -79,7 +78,7 @@ impl Subscriber {
         }
     }
 
-    /// Its Client Identifier.
+    /// The subscriber's Client Identifier.
     pub fn name(&self) -> &str {
         self.mover.name()
     }
@@ -88,7 +87,7 @@ impl Subscriber {
     ///
     /// # Errors
     ///
-    /// There is none.
+    /// Fails if the subscriber is not connected.
     pub fn client(&mut self) -> Result<&mut Client> {
         self.mover.client()
     }
@@ -103,7 +102,7 @@ impl Subscriber {
         &self.delivered
     }
 
-    /// Most PUBLISHes at QoS 1 and 2 that were unfinished at once.
+    /// The highest number of QoS 1 and 2 handshakes that were open at the same time.
     pub fn most_unfinished(&self) -> usize {
         self.most_unfinished
     }
@@ -113,7 +112,7 @@ impl Subscriber {
         &self.publishes
     }
 
-    /// PUBRELs of this connection for finished identifiers.
+    /// The packet identifiers of PUBRELs on this connection whose handshake was already complete.
     pub fn repeated_releases(&self) -> &[u16] {
         &self.repeated_releases
     }
@@ -122,7 +121,7 @@ impl Subscriber {
     ///
     /// # Errors
     ///
-    /// No connection in time; a session that is gone.
+    /// Fails if the subscriber cannot connect in time, or if its persistent session is missing.
     pub async fn join(&mut self, address: SocketAddr) -> Result<()> {
         self.join_within(address, DEADLINE).await
     }
@@ -131,7 +130,7 @@ impl Subscriber {
     ///
     /// # Errors
     ///
-    /// As [`join`](Self::join).
+    /// Fails like [`join`](Self::join): if there is no connection in time, or the session is missing.
     pub async fn join_within(&mut self, address: SocketAddr, limit: Duration) -> Result<()> {
         self.mover.join_within(address, limit).await?;
         self.repeated_releases.clear();
@@ -143,7 +142,7 @@ impl Subscriber {
     ///
     /// # Errors
     ///
-    /// Another code, or no SUBACK.
+    /// Fails if no SUBACK arrives, or if it does not grant exactly `qos`.
     pub async fn subscribe(&mut self, filter: &str, qos: u8) -> Result<()> {
         let id = self.next_id;
         self.next_id += 1;
@@ -152,7 +151,7 @@ impl Subscriber {
         Ok(())
     }
 
-    /// Reads one PUBLISH or PUBREL without answering it; its packet identifier (0 at QoS 0).
+    /// Reads one PUBLISH or PUBREL without answering it. Returns its packet identifier, or 0 at QoS 0.
     ///
     /// # Errors
     ///
@@ -168,7 +167,7 @@ impl Subscriber {
     ///
     /// # Errors
     ///
-    /// As [`read`](Self::read).
+    /// Fails like [`read`](Self::read) on a closed connection or a protocol violation by the broker.
     pub async fn read_within(&mut self, limit: Duration) -> Result<Option<u16>> {
         let Some(packet) = self.mover.next(limit).await? else { return Ok(None) };
         let shown = packet.to_string();
@@ -223,7 +222,7 @@ impl Subscriber {
     ///
     /// # Errors
     ///
-    /// The connection is lost; the step counts as done, because the bytes may have left.
+    /// Fails if the connection is lost. The handshake still advances, because the answer may have been sent.
     pub async fn answer(&mut self, id: u16) -> Result<()> {
         if id == 0 {
             return Ok(());
@@ -249,17 +248,17 @@ impl Subscriber {
     ///
     /// # Errors
     ///
-    /// As [`read`](Self::read) and [`answer`](Self::answer).
+    /// Fails if [`read`](Self::read) or [`answer`](Self::answer) fails.
     pub async fn turn(&mut self) -> Result<()> {
         let id = self.read().await?;
         self.answer(id).await
     }
 
-    /// Continues until `count` messages are delivered and no handshake is open.
+    /// Reads and answers packets until `count` messages have been delivered in total and no handshake is open.
     ///
     /// # Errors
     ///
-    /// As [`turn`](Self::turn); more than `count` messages.
+    /// Fails if [`turn`](Self::turn) fails, or if more than `count` messages arrive.
     pub async fn drain(&mut self, count: usize) -> Result<()> {
         while self.delivered.len() < count || !self.handshakes.is_empty() {
             if let Err(error) = self.turn().await {
@@ -279,11 +278,11 @@ impl Subscriber {
         Ok(())
     }
 
-    /// Continues until a message with this payload was delivered and no handshake is open.
+    /// Reads and answers packets until a message with this payload has been delivered and no handshake is open.
     ///
     /// # Errors
     ///
-    /// As [`turn`](Self::turn).
+    /// Fails if [`turn`](Self::turn) fails, or if the message does not arrive in time.
     pub async fn drain_to(&mut self, payload: &[u8]) -> Result<()> {
         let mut seen = 0;
         let mut found = false;
@@ -303,7 +302,7 @@ impl Subscriber {
     ///
     /// # Errors
     ///
-    /// As [`turn`](Self::turn).
+    /// Fails like [`turn`](Self::turn) on a closed connection or a protocol violation by the broker.
     pub async fn drain_until_quiet(&mut self, quiet: Duration) -> Result<()> {
         while let Some(id) = self.read_within(quiet).await? {
             self.answer(id).await?;

@@ -1,5 +1,5 @@
-//! Publishers at QoS 2 and one reader of all their messages, beside a test that disturbs their nodes. In the end each
-//! message must have arrived once, in order.
+//! Background traffic for tests that disrupt nodes: QoS 2 publishers, and one subscriber to all their messages. At the end, each message
+//! must have arrived exactly once and in order.
 
 use std::net::SocketAddr;
 
@@ -9,7 +9,7 @@ use crate::{
     Connect, Expected, History, Load, LoadReport, Publisher, Reader, Version, numbered, tell, unique,
 };
 
-/// It runs until it is ended.
+/// Background QoS 2 publishers and their subscriber, which run until `end` is called.
 #[derive(Debug)]
 pub struct Traffic {
     topic: String,
@@ -17,21 +17,21 @@ pub struct Traffic {
     reader: Reader,
 }
 
-/// The result.
+/// The result of background traffic that has passed the exactly-once check.
 #[derive(Debug)]
 pub struct Judged {
-    /// Of each publisher.
+    /// The statistics of each publisher.
     pub reports: Vec<LoadReport>,
     /// All messages that the reader received.
     pub history: History,
 }
 
 impl Traffic {
-    /// Its reader; it connects to the first address, and to the next after a lost connection.
+    /// Starts the subscriber, with no publishers yet. It connects to the first address, and to the next after each lost connection.
     ///
     /// # Errors
     ///
-    /// No connection or no subscription.
+    /// Fails if the subscriber cannot connect or subscribe.
     pub async fn start(addresses: Vec<SocketAddr>) -> Result<Self> {
         let topic = unique("traffic");
         let connect = Connect::kept(Version::V5, unique("reader"));
@@ -39,12 +39,12 @@ impl Traffic {
         Ok(Self { topic, loads: Vec::new(), reader })
     }
 
-    /// The reader receives everything below this topic.
+    /// The topic prefix under which the subscriber receives all messages.
     pub fn topic(&self) -> &str {
         &self.topic
     }
 
-    /// One more publisher, which has `window` messages in flight.
+    /// Starts another publisher, which keeps `window` messages in flight.
     pub fn load(&mut self, addresses: Vec<SocketAddr>, publisher: Publisher, window: usize) {
         let topic = format!("{}/{}", self.topic, publisher.name());
         self.loads.push(Load::start(addresses, publisher, &topic, 2, window));
@@ -54,7 +54,7 @@ impl Traffic {
     ///
     /// # Errors
     ///
-    /// What a publisher must not see.
+    /// Fails if a publisher sees a protocol violation or a rejection, or cannot reconnect.
     pub async fn goes_on(&mut self, more: u64) -> Result<()> {
         for load in &mut self.loads {
             let count = load.count() + more;
@@ -63,7 +63,7 @@ impl Traffic {
         Ok(())
     }
 
-    /// Acknowledgements that all publishers have by now.
+    /// The total number of messages acknowledged to all publishers so far.
     pub fn acknowledged(&self) -> u64 {
         self.loads.iter().map(Load::count).sum()
     }
@@ -72,7 +72,7 @@ impl Traffic {
     ///
     /// # Errors
     ///
-    /// A message that was lost, doubled or out of order, and everything else that a client must not see.
+    /// Fails if a message was lost, duplicated or reordered, or if a client saw any other protocol violation.
     pub async fn end(self, address: SocketAddr) -> Result<Judged> {
         let mut reports = Vec::new();
         for load in self.loads {

@@ -1,9 +1,9 @@
-//! TLS for test clients: a plain port in front of a listener with TLS.
+//! A tunnel that lets plain TCP test clients connect to a TLS listener.
 //!
 //! ```text
 //!   Client ── plain ──► Tunnel (Python's ssl, so OpenSSL) ── TLS ──► node
 //! ```
-//! It is another implementation of TLS than the broker's, and every client of this harness can use it.
+//! The tunnel uses a different TLS implementation than the broker does, and works with every client of this harness.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -19,24 +19,24 @@ use crate::{Issued, SOON, eventually};
 /// How a tunnel speaks TLS.
 #[derive(Clone, Copy, Debug)]
 pub struct TunnelOptions<'a> {
-    /// The CA that it trusts: a PEM file.
+    /// The PEM file of the CA that the tunnel trusts.
     pub authority: &'a Path,
-    /// Its certificate.
+    /// The client certificate that the tunnel presents, if any.
     pub certificate: Option<&'a Issued>,
-    /// `TLSv1_2` or `TLSv1_3`.
+    /// The TLS version to use: `TLSv1_2` or `TLSv1_3`.
     pub version: &'a str,
-    /// A line before TLS; none if it is empty.
+    /// A line to send before the TLS handshake, such as a PROXY protocol header. Empty for none.
     pub header: &'a str,
 }
 
 impl<'a> TunnelOptions<'a> {
-    /// TLS 1.3 without a certificate.
+    /// Options for TLS 1.3 without a client certificate.
     pub fn new(authority: &'a Path) -> Self {
         Self { authority, certificate: None, version: "TLSv1_3", header: "" }
     }
 }
 
-/// The tunnel; it ends with this value.
+/// A running TLS tunnel. Its process is killed when this value is dropped.
 #[derive(Debug)]
 pub struct Tunnel {
     address: SocketAddr,
@@ -45,7 +45,7 @@ pub struct Tunnel {
 }
 
 impl Tunnel {
-    /// From `address`, which must be free, to `target`.
+    /// Starts a tunnel that listens on `address`, which must be free, and forwards to `target` over TLS.
     ///
     /// # Errors
     ///
@@ -81,11 +81,11 @@ impl Tunnel {
         self.address
     }
 
-    /// Waits for a line with this text, and takes all lines up to it.
+    /// Waits for the tunnel to print a line that contains `words`. Returns that line, and discards all earlier lines.
     ///
     /// # Errors
     ///
-    /// There is none in time; with the lines that came.
+    /// Fails if no such line is printed in time. The error shows the lines that were printed.
     pub async fn says(&self, words: &str) -> Result<String> {
         let what = format!("the tunnel says {words:?}");
         let found = eventually(&what, SOON, || async {

@@ -8,7 +8,7 @@ tokio::task_local! {
     static ENDS: (u32, RefCell<HashMap<String, u32>>);
 }
 
-/// `stem` and a random end, legal as a Client Identifier and as one level of a topic.
+/// Returns `stem` with a random suffix. The result is valid as a Client Identifier and as a topic level.
 pub fn unique(stem: &str) -> String {
     let seeded = ENDS.try_with(|(seed, ends)| {
         *ends

@@ -10,9 +10,9 @@ pub const BOTH: [Version; 2] = [Version::V311, Version::V5];
 pub enum Version {
     /// 3.1, protocol name `MQIsdp`.
     V31,
-    /// 3.1.1.
+    /// MQTT 3.1.1.
     V311,
-    /// 5.0.
+    /// MQTT 5.0.
     V5,
 }
 
@@ -26,7 +26,7 @@ impl Version {
         }
     }
 
-    /// For names of tests: `v31`, `v311`, `v5`.
+    /// The version's short label for use in test names: `v31`, `v311` or `v5`.
     pub fn short(self) -> &'static str {
         match self {
             Self::V31 => "v31",
@@ -40,7 +40,7 @@ impl Version {
         self == Self::V5
     }
 
-    /// A short word for names of clients and topics.
+    /// The version's short label for use in client ids and topics.
     pub fn word(self) -> &'static str {
         match self {
             Self::V31 => "v31",

@@ -8,23 +8,23 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout_at};
 
-/// A text frame.
+/// The opcode of a text frame.
 pub const TEXT: u8 = 1;
-/// A binary frame.
+/// The opcode of a binary frame.
 pub const BINARY: u8 = 2;
-/// A continuation of either.
+/// The opcode of a frame that continues a fragmented text or binary message.
 pub const CONTINUATION: u8 = 0;
-/// A close frame.
+/// The opcode of a close frame.
 pub const CLOSE: u8 = 8;
-/// A ping.
+/// The opcode of a ping frame.
 pub const PING: u8 = 9;
-/// A pong.
+/// The opcode of a pong frame.
 pub const PONG: u8 = 10;
 
 /// A frame's mask: any value is allowed, and this one is easy to see in a dump.
 const MASK: [u8; 4] = [0xa5, 0x5a, 0x3c, 0xc3];
 
-/// A client's frame: masked, final or not, with the shortest length.
+/// Encodes a masked client frame, using the shortest length encoding. `is_final` sets the FIN bit.
 pub fn client_frame(opcode: u8, is_final: bool, payload: &[u8]) -> Vec<u8> {
     let mut frame = vec![opcode | u8::from(is_final) << 7];
     match payload.len() {
@@ -43,13 +43,13 @@ pub fn client_frame(opcode: u8, is_final: bool, payload: &[u8]) -> Vec<u8> {
     frame
 }
 
-/// A client's request, as fields that a test can change.
+/// Builds the HTTP request for a WebSocket upgrade from the given header `fields`.
 pub fn request(host: &str, path: &str, fields: &[(&str, &str)]) -> String {
     let fields: String = fields.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
     format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n{fields}\r\n")
 }
 
-/// The fields of a usual request: the example of RFC 6455 section 1.3, for MQTT.
+/// The headers of a valid upgrade request: the example of RFC 6455 section 1.3, with the subprotocol `mqtt`.
 pub const FIELDS: [(&str, &str); 5] = [
     ("Upgrade", "websocket"),
     ("Connection", "Upgrade"),
@@ -58,15 +58,15 @@ pub const FIELDS: [(&str, &str); 5] = [
     ("Sec-WebSocket-Protocol", "mqtt"),
 ];
 
-/// The answer to that key in the RFC.
+/// The `Sec-WebSocket-Accept` value that RFC 6455 gives for the example key in `FIELDS`.
 const ACCEPT: &str = "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=";
 
 /// A frame of the server.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Frame {
-    /// Its opcode.
+    /// The frame's opcode.
     pub opcode: u8,
-    /// Its payload.
+    /// The frame's payload.
     pub payload: Vec<u8>,
 }
 
@@ -81,10 +81,10 @@ impl Frame {
 /// A WebSocket to a node.
 #[derive(Debug)]
 pub struct WebSocket {
-    /// For FIN, RST and raw bytes.
+    /// The TCP socket. It is public so that tests can send FIN, RST or raw bytes.
     pub stream: TcpStream,
     buffer: Vec<u8>,
-    /// Number of frames of MQTT sent so far, which selects how the next one is cut.
+    /// The number of `send_mqtt` calls so far, which selects how the next bytes are split into frames.
     sent: usize,
     closed: Option<Frame>,
 }
@@ -94,7 +94,7 @@ impl WebSocket {
     ///
     /// # Errors
     ///
-    /// What the network says, or an answer that is no upgrade.
+    /// Fails on a network error, or if the response is not a valid WebSocket upgrade.
     pub async fn open(address: SocketAddr) -> Result<Self> {
         let mut stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
@@ -116,10 +116,10 @@ impl WebSocket {
     ///
     /// # Errors
     ///
-    /// What the network says, or no answer in time.
+    /// Fails on a network error, or if the server does not close within `limit`.
     pub async fn refused(address: SocketAddr, request: &[u8], limit: Duration) -> Result<String> {
         let mut stream = TcpStream::connect(address).await?;
-        // A node that refuses early may have closed already.
+        // Ignore a write error: a node that rejects the request early may already have closed the connection.
         stream.write_all(request).await.ok();
         let mut bytes = Vec::new();
         timeout_at(Instant::now() + limit, stream.read_to_end(&mut bytes))
@@ -128,7 +128,7 @@ impl WebSocket {
         Ok(String::from_utf8(bytes)?)
     }
 
-    /// The head of an HTTP answer, and the bytes behind it.
+    /// Reads the head of an HTTP response. Returns it together with any bytes already read after it.
     async fn answer(stream: &mut TcpStream) -> Result<(String, Vec<u8>)> {
         let mut bytes = Vec::new();
         loop {
@@ -142,12 +142,12 @@ impl WebSocket {
         }
     }
 
-    /// Sends MQTT's bytes in frames, cut in four ways in turn: whole; in fragments with a ping between them; over two
-    /// messages; one byte in each frame.
+    /// Sends MQTT bytes in binary frames. Successive calls rotate through four framings: a single frame, fragments with a ping between
+    /// them, two messages, and (for short input) one byte per frame.
     ///
     /// # Errors
     ///
-    /// The socket's.
+    /// Fails if writing to the socket fails.
     pub async fn send_mqtt(&mut self, bytes: &[u8]) -> std::io::Result<()> {
         let (a, b) = bytes.split_at(bytes.len() / 2);
         self.sent += 1;
@@ -172,17 +172,16 @@ impl WebSocket {
     ///
     /// # Errors
     ///
-    /// The socket's.
+    /// Fails if writing to the socket fails.
     pub async fn send_raw(&mut self, bytes: &[u8]) -> Result<()> {
         self.stream.write_all(bytes).await.context("sending")
     }
 
-    /// Reads once, and appends MQTT's bytes to `into`; returns 0 when the server has closed. It may be cancelled at any
-    /// moment without losing bytes.
+    /// Appends the payload of the next binary frame to `into`, and returns its length, or 0 if the server has closed. Cancel-safe.
     ///
     /// # Errors
     ///
-    /// The socket's, or a frame that no server may send.
+    /// Fails on a socket error, or on a frame that a server must not send.
     pub async fn read_mqtt(&mut self, into: &mut Vec<u8>) -> std::io::Result<usize> {
         loop {
             while let Some(frame) = self.take_frame().map_err(std::io::Error::other)? {
@@ -192,7 +191,8 @@ impl WebSocket {
                         return Ok(frame.payload.len());
                     }
                     CLOSE => {
-                        // As clients do; it fails if the server has closed already.
+                        // Answer the close frame as a real client would. Ignore errors, because the server may already have closed the
+                        // socket.
                         let answer = client_frame(CLOSE, true, frame.payload.get(..2).unwrap_or_default());
                         self.stream.write_all(&answer).await.ok();
                         self.closed = Some(frame);
@@ -210,7 +210,7 @@ impl WebSocket {
     ///
     /// # Errors
     ///
-    /// None comes in time, or one that no server may send.
+    /// Fails if no frame arrives within `limit`, or on a frame that a server must not send.
     pub async fn frame(&mut self, limit: Duration) -> Result<Frame> {
         let until = Instant::now() + limit;
         loop {
@@ -222,11 +222,11 @@ impl WebSocket {
         }
     }
 
-    /// Expects nothing but the end.
+    /// Expects the server to close the socket without sending any more bytes.
     ///
     /// # Errors
     ///
-    /// Something does, or the socket stays open.
+    /// Fails if more bytes arrive, or if the socket is still open after `limit`.
     pub async fn ended(&mut self, limit: Duration) -> Result<()> {
         let until = Instant::now() + limit;
         let read = timeout_at(until, self.stream.read_buf(&mut self.buffer)).await.context("still open")?;
@@ -238,7 +238,7 @@ impl WebSocket {
         Ok(())
     }
 
-    /// The server's close frame, if it came while MQTT's bytes were read.
+    /// The server's close frame, if `read_mqtt` has received one.
     pub fn closed(&self) -> Option<&Frame> {
         self.closed.as_ref()
     }

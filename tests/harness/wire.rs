@@ -1,6 +1,6 @@
 //! What carries a test client's bytes: a TCP socket, or a WebSocket for the address of a WebSocket listener.
 //!
-//! The port decides: 8000 to 8999 are WebSocket here. So every client of this harness uses WebSocket with
+//! The port selects the transport: ports 8000 to 8999 use WebSocket. So any client of this harness uses WebSocket when it is given
 //! [`Cluster::websocket_address`](crate::Cluster::websocket_address).
 
 use std::net::SocketAddr;
@@ -11,13 +11,13 @@ use tokio::net::TcpStream;
 
 use crate::websocket::{Frame, WebSocket};
 
-/// Bytes for one read.
+/// The buffer space reserved for each read, in bytes.
 const READ: usize = 16 * 1024;
 
 /// Ports of WebSocket listeners.
 const WEBSOCKET_PORTS: std::ops::Range<u16> = 8000..9000;
 
-/// A connection's bytes.
+/// The transport of a test client's connection: plain TCP or WebSocket.
 #[derive(Debug)]
 pub(crate) enum Wire {
     Tcp(TcpStream),
@@ -25,7 +25,7 @@ pub(crate) enum Wire {
 }
 
 impl Wire {
-    /// Connects, and upgrades if the port says so.
+    /// Connects, and upgrades to a WebSocket if the port is in `WEBSOCKET_PORTS`.
     pub(crate) async fn open(address: SocketAddr) -> Result<Self> {
         if WEBSOCKET_PORTS.contains(&address.port()) {
             return Ok(Self::WebSocket(Box::new(WebSocket::open(address).await?)));

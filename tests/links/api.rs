@@ -1,4 +1,5 @@
-//! Links over HTTP, publishing with an idempotency key, and events.
+//! Tests managing links (bridges to other systems) through the HTTP API, publishing over HTTP with an idempotency key, and `$events`
+//! topics.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{
@@ -61,7 +62,7 @@ fn links_are_managed_over_http_and_have_metrics() -> Result<()> {
 }
 
 #[test]
-fn a_key_publishes_once_through_any_node_while_nodes_die() -> Result<()> {
+fn http_publish_with_idempotency_key_is_delivered_once_across_nodes_and_kills() -> Result<()> {
     on_stage(async |mut stage| {
         const MESSAGES: u64 = 60;
         let cluster = &mut stage.cluster;
@@ -70,7 +71,8 @@ fn a_key_publishes_once_through_any_node_while_nodes_die() -> Result<()> {
                 .await?;
         let nodes = [0, 1, 2].map(|node| cluster.http_address(node));
         let post = move |node: usize, key: u64, number: u64| async move {
-            // Large enough for checkpoints, so that keys come back from rows too.
+            // The payloads are large enough to trigger checkpoints, so that after a restart some keys are loaded from a checkpoint rather
+            // than from the log.
             let message =
                 json!({ "topic": "orders", "payload": String::from_utf8(numbered("shop", number, 20_000))? });
             api(nodes[node], "POST", "publish", &key.to_string(), &message).await
@@ -97,7 +99,7 @@ fn a_key_publishes_once_through_any_node_while_nodes_die() -> Result<()> {
 }
 
 #[test]
-fn events_say_what_clients_do_to_those_who_may_read_them() -> Result<()> {
+fn client_activity_is_published_as_events_to_authorized_subscribers() -> Result<()> {
     on_stage(async |mut stage| {
         std::fs::write(
             stage.file("acl"),
@@ -110,7 +112,7 @@ fn events_say_what_clients_do_to_those_who_may_read_them() -> Result<()> {
         let (address, device) = (stage.cluster.address(1), Connect::kept(Version::V5, "a/\"b"));
         let mut client = Client::connect(address, &device).await?;
         stage.run("settings set events=true").await?;
-        // The client's node reports refusals: it must have the setting.
+        // Wait until the client's node has applied the setting, because that node emits the `refused` events.
         stage.cluster.node_serves(1).await?;
         let mut next = async |kind: &str, field: &str, expected: Value| {
             let event: Value = serde_json::from_slice(&watcher.take().await?.payload)?;

@@ -1,4 +1,5 @@
-//! Publishers at QoS 2, while a link's node, the leader, the target and the network fail in a random order.
+//! Fault injection for link tests. QoS 2 publishers keep running while the link's node, the leader, the target system and the network fail
+//! in random order.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -17,7 +18,7 @@ use serde_json::Value;
 use crate::links::network::Network;
 use crate::links::stage::{Stage, api};
 
-/// What happens to a target.
+/// The external system that a link connects to, which a test can kill, restart and pause.
 pub(crate) trait Target {
     async fn kill(&mut self) -> Result<()>;
     async fn restart(&mut self) -> Result<()>;
@@ -27,7 +28,7 @@ pub(crate) trait Target {
 #[derive(Clone, Copy, Debug)]
 enum Fault {
     RunnerKilled,
-    /// It continues after another node has taken over, with the messages that it had.
+    /// The node that runs the link is paused. It resumes after another node has taken over, still holding its old messages.
     RunnerStopped,
     RunnerDrained,
     LeaderKilled,
@@ -38,7 +39,7 @@ enum Fault {
     RequestLost,
 }
 
-/// Starts a publisher below `topic`.
+/// Starts a background QoS 2 publisher on a subtopic of `topic`.
 pub(crate) fn load(addresses: Vec<SocketAddr>, topic: &str) -> Load {
     paced(addresses, topic, Duration::ZERO)
 }
@@ -49,7 +50,8 @@ fn paced(addresses: Vec<SocketAddr>, topic: &str, interval: Duration) -> Load {
     Load::paced(addresses, publisher, (&format!("{topic}/{name}"), 2), 4, interval)
 }
 
-/// The same as [`endure`] beside a publisher below `plant/bad`, whose messages the link must set aside, each once.
+/// Like [`endure`], with an extra publisher of bad messages under `plant/bad`. The link must set aside (dead-letter) each of them exactly
+/// once.
 pub(crate) async fn endure_with_bad(
     stage: &mut Stage,
     link: &str,
@@ -84,7 +86,8 @@ pub(crate) async fn endure_with_bad(
     Ok(reports)
 }
 
-/// Publishes below `plant` during all faults, and waits until the link has carried everything. `QUARTET_SEED` repeats an order.
+/// Publishes under `plant` while injecting every kind of fault in random order, then waits until the link has forwarded all messages.
+/// `QUARTET_SEED` reproduces an order.
 pub(crate) async fn endure(
     stage: &mut Stage,
     link: &str,
@@ -116,7 +119,7 @@ async fn suffer(
     ];
     let mut faults = all.repeat(size(1, 6).try_into()?);
     faults.shuffle(&mut random);
-    // At full speed they would take the processor from a target that starts. The long tests have that too.
+    // Pace the publishers, which at full speed would starve a restarting target of CPU time. Long runs use full speed.
     let interval = Duration::from_millis(size(30, 0));
     let loads = [0, 1].map(|node| paced(stage.cluster.addresses_from(node), "plant", interval));
     let (mut times, mut reports) = (Vec::new(), Vec::new());
@@ -131,7 +134,7 @@ async fn suffer(
         None => None,
     };
     for mut load in loads {
-        // The last bad message needs a later one.
+        // Publish a few more good messages, because the link only sets a bad message aside once a later message has succeeded.
         load.acknowledged(load.count() + 10).await?;
         reports.push(load.stop().await?);
     }
@@ -141,7 +144,8 @@ async fn suffer(
     Ok((reports, bad))
 }
 
-/// Waits until nothing waits for the link. Each hundred messages have the time of one step, so the machine's speed does not count.
+/// Waits until the link's queue is empty. The timeout restarts after every 100 forwarded messages, so a slow machine does not fail the
+/// test.
 async fn works_off(stage: &Stage, link: &str) -> Result<()> {
     let mut goal = 0;
     loop {
@@ -155,7 +159,7 @@ async fn works_off(stage: &Stage, link: &str) -> Result<()> {
     }
 }
 
-/// Returns the report of the fault's own publisher, if it has one.
+/// Injects one fault and waits until the link forwards messages again. Returns the report of the extra publisher, if the fault needed one.
 async fn strike(
     fault: Fault,
     lasts: Duration,
@@ -179,12 +183,14 @@ async fn strike(
             cluster.restart(node)?;
         }
         Fault::RunnerStopped => {
-            // Messages gather at the runner, and the answer waits in its socket.
+            // Hold back the target's answer, so that messages pile up on the link's node. The answer then waits in that node's socket while
+            // it is paused.
             network.hold(false, true);
             tokio::time::sleep(lasts).await;
             cluster.pause(runner).await?;
             network.hold(false, false);
-            // Earlier faults may have driven all publishers to the runner, and they do not leave a silent node.
+            // Start a publisher on another node. Earlier faults may have moved all publishers to the paused node, and they do not leave a
+            // node that is merely silent.
             let elsewhere = load(cluster.addresses_from((runner + 1) % 3), "plant");
             progresses(cluster, link, Some(runner)).await?;
             cluster.go_on(runner)?;
@@ -219,7 +225,8 @@ async fn progresses(cluster: &Cluster, link: &str, absent: Option<usize>) -> Res
     eventually("the link carries messages", SOON, || async {
         let (_, link) = api(asked, "GET", &path, "", &Value::Null).await?;
         let position = link["position"].as_u64();
-        // If the absent node has all good publishers, the link soon stands at a bad message.
+        // Do not require the state `running` while a node is absent. If all good publishers are on that node, the link soon blocks at a bad
+        // message.
         let runs = link["state"] == "running" || absent.is_some();
         ensure!(position > *first.get_or_init(|| position) && runs, "{link}");
         Ok((0..3).find(|node| link["node"] == Cluster::name(*node) && Some(*node) != absent))
@@ -227,7 +234,7 @@ async fn progresses(cluster: &Cluster, link: &str, absent: Option<usize>) -> Res
     .await
 }
 
-/// Every acknowledged message is among the payloads once, in its publisher's order.
+/// Checks that `payloads` contains every acknowledged message exactly once, in its publisher's order.
 pub(crate) fn judge(
     reports: &[LoadReport],
     payloads: impl IntoIterator<Item = impl AsRef<[u8]>>,

@@ -1,4 +1,4 @@
-//! Links to Kafka, read by Kafka's own consumer.
+//! Tests links to Kafka, and checks the records with Kafka's own console consumer.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Connect, Reader, Version, package, size};
@@ -47,7 +47,8 @@ fn every_message_is_one_record_through_all_faults() -> Result<()> {
             )
             .await?;
         let reports = endure_with_bad(&mut stage, "records", &mut server, &network).await?;
-        // The consumer ends after a silence, also if it has not even joined its group by then. So it reads again while records are missing.
+        // The consumer exits after an idle timeout, even if it has not joined its group yet. So retry with longer timeouts while records
+        // are missing.
         let (sent, mut found) = (reports.iter().map(|report| report.sent).sum::<u64>(), String::new());
         for seconds in [10, 30, 90] {
             if (found.lines().count() as u64) < sent {
@@ -59,7 +60,7 @@ fn every_message_is_one_record_through_all_faults() -> Result<()> {
 }
 
 #[test]
-fn templates_headers_logins_and_a_record_that_is_too_large() -> Result<()> {
+fn kafka_link_logs_in_maps_topics_keys_and_headers_and_rejects_oversized_records() -> Result<()> {
     on_stage(async |stage| {
         let _server = Server::script(&stage, "kafka.sh", 9093).await?;
         tool(
@@ -91,7 +92,7 @@ fn templates_headers_logins_and_a_record_that_is_too_large() -> Result<()> {
         stage.publish(json!({ "topic": "plant/hall 1", "payload": random_text(5000) })).await?;
         stage.publish(json!({ "topic": "plant/hall 1", "payload": "last", "qos": 0 })).await?;
         stage.publish(json!({ "topic": "plant/new", "payload": "in a topic that Kafka creates" })).await?;
-        // Kafka allows no `plant.hall.1` beside `plant.hall_1`.
+        // Kafka treats `plant.hall.1` as colliding with `plant.hall_1`, so the link must escape the dot.
         stage.publish(json!({ "topic": "plant/hall.1", "payload": "" })).await?;
         stage.add("records", &format!("--kafka-tombstones --kafka-compression zstd {right}")).await?;
         let link = stage.drained("records").await?;
@@ -116,12 +117,13 @@ fn templates_headers_logins_and_a_record_that_is_too_large() -> Result<()> {
     })
 }
 
-/// Compression leaves half of it.
+/// Returns `length` random letters, which compression can only shrink to about half.
 fn random_text(length: usize) -> String {
     (0..length).map(|_| rand::random_range('a'..='z')).collect()
 }
 
-/// Each with only the rights that docs/links.md names. The long tests have all releases and versions of transactions.
+/// Tests links to and from Kafka with only the Kafka permissions that docs/links.md lists. Long runs cover all listed Kafka releases and
+/// transaction versions.
 #[test]
 fn every_kind_of_kafka_takes_and_gives_records() -> Result<()> {
     let all = [("", "0"), ("", "1"), ("", "2"), ("3.9.1", ""), ("3.6.2", "")];
@@ -151,9 +153,9 @@ fn every_kind_of_kafka_takes_and_gives_records() -> Result<()> {
     })
 }
 
-/// The records come through a link to Kafka, whose aborted transactions must stay unseen.
+/// A second link writes the records to Kafka. The link that reads them must not deliver records of that writer's aborted transactions.
 #[test]
-fn every_record_is_one_message_while_nodes_and_kafka_die() -> Result<()> {
+fn each_kafka_record_becomes_exactly_one_message_while_nodes_and_kafka_are_killed() -> Result<()> {
     on_stage(async |mut stage| {
         let mut server = Server::script(&stage, "kafka.sh", 9092).await?;
         let kafka = format!("kafka://{} --kafka-topic records", stage.port(9092));

@@ -1,4 +1,4 @@
-//! Links from Kafka: their cursors, their lag, and the alarms of single topics.
+//! Tests links that consume from Kafka: their stored offsets, their lag, and the errors that they report for individual topics.
 
 use std::fs;
 use std::ops::Range;
@@ -13,7 +13,7 @@ use crate::links::faults::{Target, judge, load};
 use crate::links::server::Server;
 use crate::links::stage::{Stage, on_stage, on_stage_with};
 
-/// The link `out` writes `plant/TOPIC/…` to that Kafka topic.
+/// Starts Kafka and adds the link `out`, which writes messages on `plant/NAME/…` to the Kafka topic `t.NAME`.
 async fn start(stage: &Stage) -> Result<Server> {
     let server = Server::script(stage, "kafka.sh", 9092).await?;
     stage
@@ -81,7 +81,8 @@ fn a_link_keeps_its_place_from_the_moment_that_it_is_added() -> Result<()> {
         expect(&mut client, "b", 0..3).await?;
         stage.drained("in").await?;
 
-        // The marker of the last transaction is no loss. One record and its marker are.
+        // If Kafka deletes only the last transaction's commit marker, nothing counts as lost. An unread record plus its marker counts as
+        // two lost offsets.
         for (unread, lost) in [(0..0, 0), (0..1, 2)] {
             stage.run("link pause in").await?;
             produce(&stage, "a", unread).await?;
@@ -110,7 +111,7 @@ fn a_link_keeps_its_place_from_the_moment_that_it_is_added() -> Result<()> {
 }
 
 #[test]
-fn a_full_receiver_holds_one_partition_which_shows_its_lag_and_can_be_skipped() -> Result<()> {
+fn full_queue_blocks_only_one_kafka_partition_and_its_record_can_be_skipped() -> Result<()> {
     on_stage(async |stage| {
         let (_server, mut other) = (start(&stage).await?, stage.client().await?);
         other.subscribe(1, &[("back/plant/b", 1)]).await?;
@@ -138,7 +139,7 @@ fn a_full_receiver_holds_one_partition_which_shows_its_lag_and_can_be_skipped() 
 }
 
 #[test]
-fn a_record_that_was_too_large_is_read_again_for_its_retry() -> Result<()> {
+fn retrying_an_oversized_record_fetches_it_from_kafka_again() -> Result<()> {
     on_stage_with("[limits]\nmaximum_packet_size = \"200 KiB\"\n", async |mut stage| {
         let _server = Server::script(&stage, "kafka.sh", 9092).await?;
         stage
@@ -226,7 +227,7 @@ fn three_brokers_whose_leaders_are_killed_lose_and_repeat_nothing() -> Result<()
 }
 
 #[test]
-fn a_damaged_record_is_not_passed_unseen() -> Result<()> {
+fn corrupt_kafka_record_stops_the_link_until_it_is_skipped_and_counted_as_lost() -> Result<()> {
     on_stage(async |stage| {
         let (_server, mut client) = (start(&stage).await?, stage.client().await?);
         client.subscribe(1, &[("back/#", 1)]).await?;

@@ -7,7 +7,7 @@ use crate::links::faults::{Target, endure_with_bad, judge};
 use crate::links::network::Network;
 use crate::links::stage::on_stage;
 
-/// Such a link has nothing outside that could fail.
+/// A `Target` whose faults do nothing, because a link within the cluster has no external system that could fail.
 struct Nothing;
 
 impl Target for Nothing {
@@ -45,7 +45,7 @@ fn every_message_is_republished_once_through_all_faults() -> Result<()> {
 }
 
 #[test]
-fn links_form_no_loop_and_wait_for_a_full_queue() -> Result<()> {
+fn local_links_do_not_loop_and_wait_while_a_receivers_queue_is_full() -> Result<()> {
     on_stage(async |stage| {
         stage
             .add("ping", "--filter a --to local:// --topic b --each . --body ‹{n: ., by: $client[:6]}›")

@@ -1,4 +1,4 @@
-//! Links with real servers as their targets, events, and publishing over HTTP.
+//! Tests links (bridges to other systems) against real servers, as well as `$events` topics and publishing over HTTP.
 
 mod api;
 mod faults;

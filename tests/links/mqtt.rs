@@ -14,7 +14,7 @@ use crate::links::network::Network;
 use crate::links::server::{Server, output};
 use crate::links::stage::{PASSWORD, Stage, on_stage};
 
-/// Plain on 1883; on 8883 with TLS, a client certificate, a password and an ACL.
+/// Starts Mosquitto with two listeners: plain on port 1883, and on 8883 with TLS, a client certificate, a password and an ACL.
 pub(crate) async fn mosquitto(stage: &Stage, settings: &str) -> Result<Server> {
     let address = stage.port(0).ip();
     fs::write(stage.file("acl"), "user app\ntopic readwrite site/open/#\n")?;
@@ -34,7 +34,7 @@ pub(crate) async fn mosquitto(stage: &Stage, settings: &str) -> Result<Server> {
     let mut command = Command::new("/usr/sbin/mosquitto");
     command.current_dir(stage.file("")).args(["-c", "mosquitto.conf"]);
     let mut server = Server::start(stage, command, 8883).await?;
-    // Mosquitto stores what it has acknowledged only when it ends in order.
+    // Stop Mosquitto with SIGTERM, because it only persists acknowledged messages on a clean shutdown.
     server.ends_by = Signal::SIGTERM;
     Ok(server)
 }
@@ -56,7 +56,8 @@ impl Target for Cluster {
     }
 }
 
-/// Both sides publish to topics that go both ways. Each side must get every message once.
+/// Bridges the same topics in both directions and publishes on both brokers while faults are injected. Subscribers on each side must get
+/// every message exactly once.
 async fn both_ways(stage: &mut Stage, target: &mut impl Target, theirs: Vec<SocketAddr>) -> Result<()> {
     let network = Network::start(stage.port(2883), theirs.clone()).await?;
     let topics = "--filter plant/# --local-prefix plant/ --remote-filter site/# --remote-prefix site/";
@@ -94,7 +95,7 @@ fn two_clusters_have_every_message_once_through_all_faults() -> Result<()> {
 #[test]
 fn mosquitto_takes_and_gives_every_message_once_through_all_faults() -> Result<()> {
     on_stage(async |mut stage| {
-        // The setting that docs/links.md asks for: two faults can follow each other here.
+        // Raise `max_inflight_messages` as docs/links.md recommends, because two faults can occur in quick succession here.
         let mut server = mosquitto(&stage, "max_inflight_messages 1024\nmessage_size_limit 1000").await?;
         let network = Network::start(stage.port(2883), vec![stage.port(1883)]).await?;
         stage
@@ -116,9 +117,10 @@ fn mosquitto_takes_and_gives_every_message_once_through_all_faults() -> Result<(
     })
 }
 
-/// Mosquitto reads 20 open handshakes back from its disk, and begins the others anew, also those whose PUBREL it has sent.
+/// After a restart, Mosquitto restores only 20 open handshakes from disk. It restarts the others with a PUBLISH, even if it had already
+/// sent their PUBREL.
 #[test]
-fn what_mosquitto_publishes_again_after_its_restart_comes_once() -> Result<()> {
+fn messages_that_mosquitto_resends_after_its_restart_are_delivered_only_once() -> Result<()> {
     const FIRST: u16 = 10;
     const OPEN: u16 = 50;
     on_stage(async |stage| {
@@ -139,7 +141,7 @@ fn what_mosquitto_publishes_again_after_its_restart_comes_once() -> Result<()> {
             has_got("PUBCOMP", number).await?;
         }
 
-        // Each step of all handshakes passes alone, and their last is lost.
+        // Let all handshakes advance one step at a time by holding each direction in turn. Their final PUBCOMPs are then dropped.
         network.hold(true, false);
         for number in FIRST + 1..=FIRST + OPEN {
             there.publish("down", number.to_string(), 2, 1).await?;
@@ -172,7 +174,7 @@ fn what_mosquitto_publishes_again_after_its_restart_comes_once() -> Result<()> {
 }
 
 #[test]
-fn logins_retained_messages_refusals_and_version_3() -> Result<()> {
+fn mqtt_link_logs_in_forwards_retained_counts_rejections_and_speaks_3_1_1() -> Result<()> {
     on_stage(async |stage| {
         let _server = mosquitto(&stage, "max_packet_size 5000").await?;
         stage.publish(json!({ "topic": "open/kept", "payload": "before", "retain": true, "properties": { "content_type": "text/plain" } })).await?;
@@ -216,7 +218,7 @@ fn logins_retained_messages_refusals_and_version_3() -> Result<()> {
 }
 
 #[test]
-fn a_message_without_room_does_not_repeat_the_others() -> Result<()> {
+fn retrying_a_message_rejected_by_a_quota_does_not_duplicate_other_messages() -> Result<()> {
     on_stage(async |stage| {
         let other = Cluster::start().await?;
         let peer = other.any_peer()?;
@@ -259,7 +261,7 @@ fn a_message_without_room_does_not_repeat_the_others() -> Result<()> {
 }
 
 #[test]
-fn a_too_large_message_of_a_broker_before_5_is_skipped() -> Result<()> {
+fn oversized_message_from_an_mqtt_3_broker_is_skipped() -> Result<()> {
     on_stage(async |stage| {
         let _server = mosquitto(&stage, "").await?;
         stage
@@ -282,7 +284,7 @@ fn a_too_large_message_of_a_broker_before_5_is_skipped() -> Result<()> {
 
 /// Mosquitto sends one copy for each subscription that matches.
 #[test]
-fn filters_that_overlap_or_were_replaced_bring_each_message_once() -> Result<()> {
+fn overlapping_or_replaced_remote_filters_deliver_each_message_once() -> Result<()> {
     on_stage(async |stage| {
         let _server = mosquitto(&stage, "").await?;
         let (mut here, mut there) = (
@@ -305,7 +307,7 @@ fn filters_that_overlap_or_were_replaced_bring_each_message_once() -> Result<()>
 }
 
 #[test]
-fn a_message_that_no_client_could_publish_is_refused() -> Result<()> {
+fn link_rejects_an_incoming_message_with_a_control_character_in_a_property() -> Result<()> {
     on_stage(async |stage| {
         let other = Cluster::start().await?;
         quartet([

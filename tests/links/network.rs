@@ -15,11 +15,11 @@ struct Condition {
     cuts: u64,
 }
 
-/// It ends with the test's runtime.
+/// A handle that controls the TCP proxy. The proxy runs until the test's runtime shuts down.
 pub(crate) struct Network(watch::Sender<Condition>);
 
 impl Network {
-    /// Passes connections from `entrance` to the targets in turn.
+    /// Starts the proxy on `entrance`. It forwards connections to `targets` in round-robin order.
     pub(crate) async fn start(entrance: SocketAddr, targets: Vec<SocketAddr>) -> Result<Self> {
         let (listener, (sender, condition)) =
             (TcpListener::bind(entrance).await?, watch::channel(Condition::default()));
@@ -36,7 +36,7 @@ impl Network {
         self.0.send_modify(|now| *now = Condition { holds_requests, holds_answers, ..*now });
     }
 
-    /// Closes all connections, and drops what was held.
+    /// Closes all proxied connections, and discards any bytes that were held back.
     pub(crate) fn cut(&self) {
         self.0.send_modify(|now| *now = Condition { cuts: now.cuts + 1, ..Condition::default() });
     }

@@ -1,4 +1,4 @@
-//! Links to brokers that lack something, refuse something, or lose their data.
+//! Tests links to MQTT brokers that have limited features, reject messages, or lose their data.
 
 use std::fs;
 
@@ -17,11 +17,11 @@ async fn reader(stage: &Stage, filter: &str) -> Result<Client> {
 }
 
 #[test]
-fn a_message_that_is_too_large_is_set_aside_in_both_versions() -> Result<()> {
+fn message_too_large_for_the_remote_broker_is_dead_lettered_in_mqtt_5_and_3() -> Result<()> {
     on_stage(async |stage| {
         let _server = mosquitto(&stage, "message_size_limit 1000\nmax_packet_size 3000").await?;
         let mut there = reader(&stage, "#").await?;
-        // The first is refused with a reason code, and the second by closing the connection.
+        // With MQTT 5.0 Mosquitto rejects the large message with a reason code. In the 3.1.1 case it closes the connection.
         for (name, query, size) in [("new", "", 2000), ("old", "?version=3.1.1", 4000)] {
             stage.add(name, &format!("--filter {name} --to mqtt://{}{query}", stage.port(1883))).await?;
             stage
@@ -38,7 +38,7 @@ fn a_message_that_is_too_large_is_set_aside_in_both_versions() -> Result<()> {
 }
 
 #[test]
-fn a_broker_with_an_old_certificate_gets_chosen_messages_at_qos_1() -> Result<()> {
+fn link_to_broker_with_x509_v1_certificate_applies_filter_body_and_qos_limit() -> Result<()> {
     on_stage(async |stage| {
         stage.use_old_certificate().await?;
         let listener = format!(
@@ -68,7 +68,7 @@ fn a_broker_with_an_old_certificate_gets_chosen_messages_at_qos_1() -> Result<()
 }
 
 #[test]
-fn a_broker_that_starts_empty_gets_the_retained_messages_and_the_state_again() -> Result<()> {
+fn link_resends_retained_messages_and_its_state_after_remote_broker_loses_data() -> Result<()> {
     on_stage(async |stage| {
         let listener = format!(
             "listener 8080 {}\nprotocol websockets\nsocket_domain ipv4\nallow_anonymous true\n",

@@ -1,4 +1,4 @@
-//! Compares links with the `jq` in the PATH, on the programs of `programs.txt`.
+//! Runs the jq programs in `programs.txt` both in a link's built-in jq engine and in the `jq` on the PATH, and compares the results.
 
 use std::process::Command;
 
@@ -7,7 +7,8 @@ use quartet_link::message_json::MessageJson;
 use quartet_link::{LinkDefinition, LinkPlan, Record};
 use serde_json::{Value, json};
 
-/// jq has only doubles. An error is `null`, since its words differ.
+/// Normalizes a result for comparison. Numbers become doubles, jq's only number type. An error (`None`) becomes `null`, because the error
+/// texts differ.
 fn comparable(json: Option<&[u8]>) -> Value {
     fn in_doubles(value: Value) -> Value {
         match value {
@@ -40,7 +41,7 @@ fn of_link(program: &str, input: &str) -> anyhow::Result<Value> {
 }
 
 #[test]
-fn a_link_gives_the_answer_of_jq_or_is_refused() {
+fn jq_programs_in_links_match_real_jq_except_for_listed_differences() {
     let (is_current, mut input, mut faults) =
         (jq(&["--version"]).as_deref() >= Some(b"jq-1.8"), "", Vec::new());
     for line in include_str!("programs.txt").lines().filter(|line| !line.is_empty() && !line.starts_with('#'))
