@@ -1,4 +1,4 @@
-//! Links to PostgreSQL.
+//! Tests links that write messages as rows into a real PostgreSQL.
 
 use std::fs;
 use std::time::{Duration, Instant};
@@ -42,7 +42,7 @@ pub(crate) async fn expect(stage: &Stage, statement: &str, expected: &str) -> Re
     Ok(())
 }
 
-/// The database and its pooler. They fail together, or the pooler alone.
+/// PostgreSQL behind the connection pooler PgBouncer. Kills alternate between both processes and the pooler alone.
 struct Pooled {
     pooler: Server,
     database: Server,
@@ -96,9 +96,9 @@ fn every_message_is_one_row_through_all_faults() -> Result<()> {
     })
 }
 
-/// Default settings. The long tests have 30 minutes and 3,600,000 messages.
+/// Uses the nodes' default settings. In long runs the database is down for 30 minutes and 3,600,000 messages.
 #[test]
-fn an_outage_costs_no_message_while_nodes_die_and_one_is_replaced() -> Result<()> {
+fn database_outage_loses_no_message_while_nodes_are_killed_and_one_is_replaced() -> Result<()> {
     on_stage_with("", async |mut stage| {
         let mut server = start(&stage).await?;
         stage.add("rows", &flags(&stage, 5432)).await?;
@@ -149,7 +149,7 @@ fn an_outage_costs_no_message_while_nodes_die_and_one_is_replaced() -> Result<()
 }
 
 #[test]
-fn columns_come_from_messages_and_bad_rows_are_set_aside() -> Result<()> {
+fn columns_are_filled_from_message_fields_and_invalid_rows_are_dead_lettered() -> Result<()> {
     on_stage(async |stage| {
         let _server = start(&stage).await?;
         let columns = "--column machine=topic.2 --column c:numeric=json.a.c --column at:timestamptz=json.at --column un\"it=property.unit";
@@ -187,7 +187,7 @@ fn columns_come_from_messages_and_bad_rows_are_set_aside() -> Result<()> {
         );
         expect(&stage, &first, r#"{"user": [["unit", "C"]]}|t"#).await?;
 
-        // A link that is added again does not take the old position for its own.
+        // A link that is removed and added again must not resume from the position that its predecessor stored in the database.
         stage.run("link remove rows --force").await?;
         sql(&stage, "CREATE SCHEMA own; CREATE TABLE own.t (id serial, payload jsonb)").await?;
         stage.add("rows", &flags(&stage, 5432)).await?;
@@ -200,7 +200,7 @@ fn columns_come_from_messages_and_bad_rows_are_set_aside() -> Result<()> {
 }
 
 #[test]
-fn each_mistake_is_one_line_and_costs_no_message() -> Result<()> {
+fn misconfigured_link_explains_the_error_and_loses_no_message() -> Result<()> {
     on_stage(async |stage| {
         let _server = start(&stage).await?;
         sql(&stage, "CREATE TABLE narrow (payload bytea, site text NOT NULL)").await?;
@@ -245,7 +245,7 @@ fn each_mistake_is_one_line_and_costs_no_message() -> Result<()> {
 }
 
 #[test]
-fn an_absent_target_costs_no_more_than_a_queue() -> Result<()> {
+fn link_queue_obeys_its_limit_and_survives_a_restart_while_the_database_is_down() -> Result<()> {
     on_stage(async |mut stage| {
         let mut server = start(&stage).await?;
         server.kill().await?;
@@ -269,7 +269,7 @@ fn an_absent_target_costs_no_more_than_a_queue() -> Result<()> {
 }
 
 #[test]
-fn rows_that_an_encoding_or_a_type_cannot_hold_are_set_aside() -> Result<()> {
+fn rows_invalid_for_the_database_encoding_or_column_type_are_dead_lettered() -> Result<()> {
     on_stage(async |stage| {
         let _server = start(&stage).await?;
         sql(&stage, "CREATE DATABASE plant_latin ENCODING 'LATIN1' TEMPLATE template0").await?;
@@ -287,7 +287,7 @@ fn rows_that_an_encoding_or_a_type_cannot_hold_are_set_aside() -> Result<()> {
 }
 
 #[test]
-fn a_host_that_hangs_is_passed_and_each_error_is_shown() -> Result<()> {
+fn link_skips_an_unresponsive_host_and_reports_the_error_of_each_host() -> Result<()> {
     on_stage(async |stage| {
         let (_server, _hangs) = (start(&stage).await?, std::net::TcpListener::bind(stage.port(5433))?);
         let flags = format!(
@@ -305,13 +305,13 @@ fn a_host_that_hangs_is_passed_and_each_error_is_shown() -> Result<()> {
 }
 
 #[test]
-fn lost_rows_count_once_and_stay_in_the_status_until_they_are_dismissed() -> Result<()> {
+fn rows_lost_by_the_database_are_counted_once_and_reported_until_dismissed() -> Result<()> {
     on_stage(async |mut stage| {
         let _server = start(&stage).await?;
         stage.add("rows", &flags(&stage, 5432)).await?;
         stage.send("plant/a", ["x"; 5]).await?;
         stage.link_where("rows", |link| link["position"] == 5).await?;
-        // As after a failover to a standby that lags.
+        // Move the position stored in the database backwards, as a failover to a lagging standby would.
         sql(&stage, "UPDATE quartet_links SET position = 2").await?;
         for _ in 0..2 {
             (0..3).try_for_each(|node| stage.cluster.kill(node))?;

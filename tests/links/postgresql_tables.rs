@@ -1,4 +1,4 @@
-//! Links to PostgreSQL as people run it: behind a pooler, with tables of their own, and with tables that change.
+//! Tests links to PostgreSQL in realistic setups: behind a connection pooler, with user-defined tables, and with schema changes.
 
 use anyhow::{Result, ensure};
 use serde_json::Value;
@@ -8,7 +8,7 @@ use crate::links::server::{Server, output};
 use crate::links::stage::{PASSWORD, on_stage};
 
 #[test]
-fn links_behind_a_pooler_leave_nothing_on_its_connections() -> Result<()> {
+fn links_leave_no_settings_or_prepared_statements_on_pooled_connections() -> Result<()> {
     on_stage(async |stage| {
         let _servers = (start(&stage).await?, Server::script(&stage, "pgbouncer.sh", 6432).await?);
         let names = ["one", "two", "three", "four"];
@@ -38,7 +38,7 @@ fn links_behind_a_pooler_leave_nothing_on_its_connections() -> Result<()> {
 }
 
 #[test]
-fn a_missing_partition_is_the_targets_fault_and_a_bad_value_is_kept_for_a_retry() -> Result<()> {
+fn missing_table_partition_blocks_the_link_but_bad_values_are_kept_for_retry() -> Result<()> {
     on_stage(async |stage| {
         let _server = start(&stage).await?;
         sql(&stage, "CREATE TABLE rows (position bigint, time timestamptz, payload integer) PARTITION BY RANGE (time)").await?;
@@ -85,7 +85,7 @@ fn a_missing_partition_is_the_targets_fault_and_a_bad_value_is_kept_for_a_retry(
 }
 
 #[test]
-fn no_value_is_cut_or_moved_to_another_hour() -> Result<()> {
+fn values_are_never_truncated_and_timestamps_respect_the_time_zone() -> Result<()> {
     on_stage(async |stage| {
         let _server = start(&stage).await?;
         let table = "CREATE DOMAIN code AS varchar(5); CREATE TABLE SensorLog (time timestamp, published \
@@ -112,7 +112,7 @@ fn no_value_is_cut_or_moved_to_another_hour() -> Result<()> {
 }
 
 #[test]
-fn upsert_where_and_each_shape_the_rows() -> Result<()> {
+fn upsert_where_and_each_options_update_filter_and_split_rows() -> Result<()> {
     on_stage(async |stage| {
         let _server = start(&stage).await?;
         let columns = r#"--column id=.id --column value:real=.["PM2.5"] --upsert id --where .ok --each .all"#;
@@ -137,7 +137,7 @@ fn upsert_where_and_each_shape_the_rows() -> Result<()> {
         stage.link_where("latest", |link| link["position"] == 100 && link["filtered"] == 1).await?;
         expect(&stage, "SELECT id, value FROM latest ORDER BY id", "a|99\nb0|98\nb1|99").await?;
 
-        // All elements of a message are written, or none.
+        // The rows that `--each` makes from one message are written either all or not at all.
         stage.add("latest", &format!("{latest} --column who=user")).await?;
         for payload in
             [r#"{"ok": true, "all": [{"id": "c"}, {"id": null}]}"#, r#"{"ok": true, "all": [{"id": "d"}]}"#]
@@ -157,7 +157,7 @@ fn upsert_where_and_each_shape_the_rows() -> Result<()> {
 }
 
 #[test]
-fn every_sslmode_takes_the_certificates_that_psql_takes() -> Result<()> {
+fn each_sslmode_accepts_the_same_certificates_as_psql() -> Result<()> {
     on_stage(async |stage| {
         stage.use_old_certificate().await?;
         let _server = start(&stage).await?;
@@ -187,7 +187,7 @@ fn every_sslmode_takes_the_certificates_that_psql_takes() -> Result<()> {
 }
 
 #[test]
-fn a_row_is_set_aside_whatever_its_error() -> Result<()> {
+fn row_that_causes_an_internal_error_or_kills_the_backend_is_dead_lettered() -> Result<()> {
     on_stage(async |stage| {
         let _server = start(&stage).await?;
         sql(&stage, "CREATE TABLE odd (payload text);
@@ -204,7 +204,7 @@ fn a_row_is_set_aside_whatever_its_error() -> Result<()> {
 }
 
 #[test]
-fn an_upsert_keeps_the_newest_row_and_all_rows_without_a_key() -> Result<()> {
+fn upsert_keeps_the_newest_row_per_key_and_inserts_every_row_with_a_null_key() -> Result<()> {
     on_stage(async |stage| {
         let _server = start(&stage).await?;
         for kind in ["text", "timestamptz"] {
@@ -236,7 +236,7 @@ fn an_upsert_keeps_the_newest_row_and_all_rows_without_a_key() -> Result<()> {
 }
 
 #[test]
-fn a_column_has_the_id_that_subscribers_see() -> Result<()> {
+fn message_id_column_matches_the_id_that_subscribers_receive() -> Result<()> {
     on_stage(async |stage| {
         let _server = start(&stage).await?;
         let columns = "--column id=message_id --column by_jq=$message_id";

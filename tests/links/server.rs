@@ -1,4 +1,4 @@
-//! The process of a target.
+//! Runs the external server that a link connects to, such as PostgreSQL, Kafka or Mosquitto.
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -15,7 +15,8 @@ use tokio::net::TcpStream;
 use crate::links::faults::Target;
 use crate::links::stage::{PASSWORD, Stage};
 
-/// The longest start of a target. Kafka's computes for seconds in one thread, which gets little of a busy machine.
+/// The timeout for a target server to start listening. Kafka's startup needs seconds of CPU time in one thread, which takes long on a busy
+/// machine.
 const START: Duration = Duration::from_secs(240);
 
 pub(crate) struct Server {
@@ -23,17 +24,17 @@ pub(crate) struct Server {
     child: Child,
     address: SocketAddr,
     log: PathBuf,
-    /// The signal of [`Target::kill`].
+    /// The signal that [`Target::kill`] sends to the server.
     pub(crate) ends_by: Signal,
 }
 
 impl Server {
-    /// Starts a script of this directory, and waits for its port.
+    /// Starts a server with the script `name` in `tests/links`, and waits until it listens on `port`.
     pub(crate) async fn script(stage: &Stage, name: &str, port: u16) -> Result<Self> {
         Self::script_with(stage, name, port, &[]).await
     }
 
-    /// The same with these variables.
+    /// Like `script`, with additional environment variables.
     pub(crate) async fn script_with(
         stage: &Stage,
         name: &str,
@@ -63,11 +64,12 @@ impl Server {
         .map(drop)
     }
 
-    /// Signals the process and its children. PostgreSQL's have process groups of their own.
+    /// Signals the process and each of its children. Signalling the process group would miss PostgreSQL's children, which have their own
+    /// groups.
     fn signal(&self, signal: Signal) -> Result<()> {
         let pid = Pid::from_raw(self.child.id().try_into()?);
         if signal == Signal::SIGKILL {
-            // So that it starts no further child.
+            // Pause the parent first, so that it cannot start another child.
             kill(pid, Signal::SIGSTOP)?;
         }
         let children = Command::new("pgrep").args(["-P", &pid.to_string()]).output()?.stdout;

@@ -1,4 +1,4 @@
-//! Links to services that take their own format: a real InfluxDB and a real ntfy.
+//! Tests HTTP links to services that expect their own request format: a real InfluxDB, and a real ntfy notification server.
 
 use std::fs;
 use std::process::Command;
@@ -11,7 +11,7 @@ use crate::links::server::{Server, output};
 use crate::links::stage::on_stage;
 
 #[test]
-fn influxdb_gets_lines_and_refuses_one_of_another_type() -> Result<()> {
+fn influxdb_link_writes_line_protocol_and_dead_letters_a_field_type_conflict() -> Result<()> {
     on_stage(async |stage| {
         let (address, files) = (stage.port(8086), stage.file("influx").display().to_string());
         let configuration = format!(
@@ -76,7 +76,7 @@ fn influxdb_gets_lines_and_refuses_one_of_another_type() -> Result<()> {
 }
 
 #[test]
-fn ntfy_gets_one_message_for_each_request() -> Result<()> {
+fn ntfy_link_sends_each_message_as_its_own_request_with_templated_url_and_title() -> Result<()> {
     on_stage(async |stage| {
         let program =
             output(&mut tokio::process::Command::new(package().join("links/setup-ntfy.sh"))).await?;

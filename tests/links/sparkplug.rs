@@ -1,4 +1,4 @@
-//! Sparkplug B: certificates, and metrics as rows.
+//! Tests Sparkplug B support: retained birth certificates, and links that decode metrics into rows.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -13,7 +13,8 @@ use crate::links::faults::Target;
 use crate::links::server::output;
 use crate::links::stage::{Stage, on_stage};
 
-/// A birth that gives the alias 1 to an Int8 with this name of one letter, and data that has only that alias.
+/// Encodes a Sparkplug birth message with one Int8 metric, which has the one-letter `name` and the alias 1. `DATA` is a data message that
+/// refers to the metric only by that alias.
 pub(super) fn birth(name: char) -> String {
     format!("\x12\x09\x0a\x01{name}\x10\x01\x20\x01\x50\x01")
 }
@@ -30,7 +31,7 @@ pub(super) async fn has_rows(stage: &Stage, query: &str, expected: &str) -> Resu
 }
 
 #[test]
-fn each_value_of_a_stream_is_one_row_under_its_name_while_nodes_and_the_database_die() -> Result<()> {
+fn each_sparkplug_value_becomes_one_named_row_while_nodes_and_database_are_killed() -> Result<()> {
     on_stage(async |mut stage| {
         let (mut database, tahu) = (
             start(&stage).await?,
@@ -104,7 +105,8 @@ fn each_value_of_a_stream_is_one_row_under_its_name_while_nodes_and_the_database
         let values = output(node().stdin(File::open(stage.file("stream"))?)).await?;
         let all = BTreeSet::from_iter(values.lines());
         ensure!(all.len() > 3000, "the stream has only {} values", all.len());
-        // The host only confirms how this test names values. Its node dies too, so it can miss a birth. The rows below must all be right.
+        // The Tahu host application only cross-checks the metric names that this test expects. Its node is killed too, so it can miss a
+        // birth and need not agree on every value. The rows checked below must all be right.
         let (same, other): (Vec<_>, Vec<_>) =
             of_host()?.into_iter().partition(|metric| all.contains(metric.as_str()));
         let comparison =
@@ -134,7 +136,7 @@ fn each_value_of_a_stream_is_one_row_under_its_name_while_nodes_and_the_database
 }
 
 #[test]
-fn data_behind_a_dropped_birth_is_set_aside() -> Result<()> {
+fn sparkplug_data_is_dead_lettered_if_its_birth_message_was_dropped() -> Result<()> {
     on_stage(async |stage| {
         let mut client = stage.client().await?;
         client.subscribe(1, &[("tags/#", 1)]).await?;
@@ -174,7 +176,7 @@ fn data_behind_a_dropped_birth_is_set_aside() -> Result<()> {
 }
 
 #[test]
-fn certificates_are_the_newest_births_and_pass_both_gates() -> Result<()> {
+fn sparkplug_certificates_hold_the_latest_birth_and_obey_publish_and_receive_acls() -> Result<()> {
     on_stage(async |mut stage| {
         fs::write(
             stage.file("acl"),
@@ -229,7 +231,7 @@ fn certificates_are_the_newest_births_and_pass_both_gates() -> Result<()> {
 }
 
 #[test]
-fn a_link_for_one_device_of_a_running_plant_asks_tahu_for_its_births() -> Result<()> {
+fn link_added_after_a_devices_birth_requests_a_rebirth_to_learn_metric_names() -> Result<()> {
     on_stage(async |stage| {
         let tahu = output(Command::new(package().join("clients/setup.sh")).arg("tahu")).await?;
         let (mut host, mut reader) = (stage.client().await?, stage.client().await?);
@@ -263,7 +265,7 @@ fn a_link_for_one_device_of_a_running_plant_asks_tahu_for_its_births() -> Result
 }
 
 #[test]
-fn the_certificate_stands_in_for_a_birth_that_a_limit_has_dropped() -> Result<()> {
+fn link_uses_the_retained_certificate_when_a_queue_limit_dropped_the_birth() -> Result<()> {
     on_stage(async |stage| {
         let mut client = stage.client().await?;
         client.subscribe(1, &[("tags/#", 1)]).await?;
@@ -291,7 +293,7 @@ fn the_certificate_stands_in_for_a_birth_that_a_limit_has_dropped() -> Result<()
 }
 
 #[test]
-fn new_tables_show_deaths_and_odd_metrics_and_old_ones_stay_as_they_are() -> Result<()> {
+fn new_sparkplug_tables_record_deaths_and_bad_metrics_and_old_tables_are_unaltered() -> Result<()> {
     on_stage(async |stage| {
         let _database = start(&stage).await?;
         let flags = format!(
@@ -307,7 +309,8 @@ fn new_tables_show_deaths_and_odd_metrics_and_old_ones_stay_as_they_are() -> Res
         sql(&stage, "ALTER TABLE old DROP quality, DROP online, DROP problem").await?;
         stage.add("old", &format!("{flags} --batch 5")).await?;
         stage.run("link pause latest").await?;
-        // The oven's clock is set back to 1970, and the saw sends text for a number.
+        // The device `oven` sends timestamps from 1970, as if its clock had been reset. The device `saw` sends a string for a numeric
+        // metric.
         for (topic, payload) in [
             ("DDATA/n/oven", format!("\x08\x05{DATA}")),
             ("DDEATH/n/oven", "\x08\x05".to_owned()),

@@ -1,4 +1,4 @@
-//! A cluster that has secrets and an API, and what an operator does with its links.
+//! The fixture of the link tests: a cluster with secrets and an HTTP API token, and helpers that manage its links as an operator would.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -16,20 +16,20 @@ use tempfile::TempDir;
 use crate::links::server::output;
 use crate::restarts::{asking, id};
 
-/// The password of all targets, in the secret `right`.
+/// The password of all target servers. The nodes have it as the link secret named `right`.
 pub(crate) const PASSWORD: &str = "sesame-7c1f09";
 const TOKEN: &str = "0f1e2d3c4b5a69788796a5b4";
 
-/// Runs a test with a new stage.
+/// Runs a link test with a fresh `Stage`: a new cluster, and an address and a directory for the target server.
 pub(crate) fn on_stage(test: impl AsyncFnOnce(Stage) -> Result<()>) -> Result<()> {
-    // So little that links also read from disk, and that nodes start from checkpoints.
+    // These limits are so low that links also read queued messages from disk, and that nodes restart from checkpoints.
     let toml = "[storage]\ncheckpoint_after = \"256 KiB\"\nmessage_memory = \"1 MiB\"\n[settings]\nqueued_in_memory = 64\n";
     on_stage_with(toml, test)
 }
 
-/// The same with this configuration of the nodes.
+/// Like `on_stage`, but with `toml` as the nodes' additional configuration.
 pub(crate) fn on_stage_with(toml: &str, test: impl AsyncFnOnce(Stage) -> Result<()>) -> Result<()> {
-    // The limit only ends a test that hangs. Kafka with all faults takes minutes on a busy machine.
+    // This timeout is only meant to stop a test that hangs. The Kafka test with all faults takes minutes on a busy machine.
     quartet_tests::story(Duration::from_secs(size(800, 2400)), async {
         test(Stage::start(toml).await?).await
     })
@@ -37,9 +37,9 @@ pub(crate) fn on_stage_with(toml: &str, test: impl AsyncFnOnce(Stage) -> Result<
 
 pub(crate) struct Stage {
     pub(crate) cluster: Cluster,
-    /// The address of the target.
+    /// The loopback address of the target server that links connect to.
     loopback: Loopback,
-    /// The files of the target, with a certificate for its address. They are the nodes' secrets too.
+    /// The target server's files, including a certificate for its address. This is also the nodes' directory of link secrets.
     directory: TempDir,
 }
 
@@ -64,7 +64,7 @@ impl Stage {
         Ok(Self { cluster: Cluster::start_with(options).await?, loopback, directory })
     }
 
-    /// A port of the target.
+    /// The socket address for `port` on the target server's loopback address.
     pub(crate) fn port(&self, port: u16) -> SocketAddr {
         self.loopback.port(port)
     }
@@ -73,7 +73,8 @@ impl Stage {
         self.directory.path().join(name)
     }
 
-    /// Runs `quartet` with these words against the cluster. `‹` and `›` enclose one word with spaces.
+    /// Runs `quartet` against the cluster, with `words` split at whitespace into arguments. `‹` and `›` quote an argument that contains
+    /// spaces.
     pub(crate) async fn try_run(&self, words: &str) -> Result<Finished> {
         let pieces = words.split(['‹', '›']).enumerate();
         let words =
@@ -83,12 +84,12 @@ impl Stage {
         quartet(words.chain(["--address", &self.cluster.any_peer()?])).await
     }
 
-    /// The same for a command that must succeed. Returns its output.
+    /// Like `try_run`, but fails unless the command succeeds. Returns its stdout.
     pub(crate) async fn run(&self, words: &str) -> Result<String> {
         Ok(self.try_run(words).await?.expect_code(0)?.stdout)
     }
 
-    /// Waits until `quartet link show` says something.
+    /// Waits until the JSON status from `quartet link show` satisfies `holds`, and returns that status.
     pub(crate) async fn link_where(&self, name: &str, holds: impl Fn(&Value) -> bool) -> Result<Value> {
         eventually("the link gets there", SOON, || async {
             let link: Value = serde_json::from_str(&self.run(&format!("link show {name} --json")).await?)?;
@@ -98,15 +99,15 @@ impl Stage {
         .await
     }
 
-    /// Waits until a link runs and nothing waits for it.
+    /// Waits until a link is running and its queue is empty.
     pub(crate) async fn drained(&self, name: &str) -> Result<Value> {
-        // Twice, since its node may be an entry behind the others.
+        // Check twice, because the link's node may be one log entry behind the others.
         let is_drained = |link: &Value| link["state"] == "running" && link["waiting_messages"] == 0;
         self.link_where(name, is_drained).await?;
         self.link_where(name, is_drained).await
     }
 
-    /// Waits until a link is drained, and has refused exactly this many messages.
+    /// Waits until a link's queue is empty, and checks that its `refused` counter is exactly `count`.
     pub(crate) async fn refused(&self, name: &str, count: u64) -> Result<()> {
         self.link_where(name, |link| link["refused"].as_u64() >= Some(count)).await?;
         let link = self.drained(name).await?;
@@ -114,7 +115,7 @@ impl Stage {
         Ok(())
     }
 
-    /// All messages that a link has set aside.
+    /// Returns all dead letters of a link: the messages that it has set aside as undeliverable.
     pub(crate) async fn set_aside(&self, name: &str) -> Result<Vec<Value>> {
         self.run(&format!("link refused {name} --all --json"))
             .await?
@@ -123,7 +124,7 @@ impl Stage {
             .collect()
     }
 
-    /// Waits until a link fails with these words.
+    /// Waits until a link is in the state `failing`, with an error that contains `words`.
     pub(crate) async fn fails(&self, name: &str, words: &str) -> Result<Value> {
         let says = |link: &Value| {
             link["state"] == "failing"
@@ -147,7 +148,7 @@ impl Stage {
         publisher.finish_down_to(0).await
     }
 
-    /// Publishes a message, and returns the id that a subscriber sees.
+    /// Publishes a message, and returns the `message-id` that a subscriber receives with it.
     pub(crate) async fn send_for_id(&self, topic: &str) -> Result<String> {
         let mut reader = Client::connect(self.cluster.address(1), &asking(&unique("reader"))).await?;
         reader.subscribe(1, &[(topic, 1)]).await?;
@@ -155,7 +156,8 @@ impl Stage {
         id(&reader.take().await?)
     }
 
-    /// Writes `server.crt` as a plain `openssl x509 -req` does: of version 1, with the host as its common name only.
+    /// Replaces `server.crt` with an outdated certificate, as a plain `openssl x509 -req` makes it: X.509 version 1, with the host only in
+    /// the common name.
     pub(crate) async fn use_old_certificate(&self) -> Result<()> {
         let script = format!(
             "openssl req -new -x509 -nodes -subj /CN=old -keyout old.key -out old.crt && openssl req -new -nodes -subj /CN={} -keyout server.key |
@@ -173,7 +175,7 @@ impl Stage {
         self.drained(name).await.map(drop)
     }
 
-    /// Adds or replaces a link, and waits until it fails with these words.
+    /// Adds or replaces a link, and waits until it fails with an error that contains `words`.
     pub(crate) async fn add_failing(&self, name: &str, flags: &str, words: &str) -> Result<()> {
         self.run(&format!("link add {name} --replace {flags}")).await?;
         self.fails(name, words).await.map(drop)
@@ -188,7 +190,7 @@ impl Stage {
         api(self.cluster.http_address(0), method, path, &unique("key"), body).await
     }
 
-    /// Publishes a message in the JSON of the API.
+    /// Publishes a message, given as JSON, through the HTTP API.
     pub(crate) async fn publish(&self, message: Value) -> Result<()> {
         let (status, answer) = self.api("POST", "publish", &message).await?;
         ensure!(status == 200, "{status}: {answer}");
@@ -196,7 +198,7 @@ impl Stage {
     }
 }
 
-/// A request with an idempotency key.
+/// Sends a request with the idempotency key `key` to a node's HTTP API. Returns the status code and the JSON body.
 pub(crate) async fn api(
     node: SocketAddr,
     method: &str,

@@ -1,4 +1,4 @@
-//! One link for all tenants.
+//! Tests links that forward the messages of several tenants at once.
 
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Connect, SOON, Version, eventually, quartet};
@@ -8,7 +8,7 @@ use super::postgresql::{start, url};
 use super::sparkplug::{DATA, birth, has_rows};
 use super::stage::{Stage, on_stage};
 
-/// Adds a tenant with a user, and connects that.
+/// Adds a tenant and a user in it, and returns a client connected as that user.
 async fn tenant(stage: &Stage, name: &str) -> Result<Client> {
     stage.run(&format!("tenant add {name}")).await?;
     let secret = stage.run(&format!("user add {name}-plc --tenant {name}")).await?;
@@ -17,7 +17,7 @@ async fn tenant(stage: &Stage, name: &str) -> Result<Client> {
 }
 
 #[test]
-fn a_column_has_the_tenant_also_after_its_removal() -> Result<()> {
+fn tenant_column_is_filled_even_if_the_tenant_was_removed_after_publishing() -> Result<()> {
     on_stage(async |stage| {
         let _database = start(&stage).await?;
         let flags = format!(
@@ -57,7 +57,7 @@ fn a_column_has_the_tenant_also_after_its_removal() -> Result<()> {
 }
 
 #[test]
-fn edge_nodes_of_two_tenants_with_equal_names_stay_apart() -> Result<()> {
+fn sparkplug_edge_nodes_with_the_same_name_in_two_tenants_are_kept_apart() -> Result<()> {
     on_stage(async |stage| {
         let _database = start(&stage).await?;
         stage.run("settings set sparkplug_aware=true").await?;
@@ -93,7 +93,8 @@ fn edge_nodes_of_two_tenants_with_equal_names_stay_apart() -> Result<()> {
         has_rows(&stage, "SELECT name, online FROM unaware", "c|t").await?;
         ensure!(json!(stage.set_aside("unaware").await?).to_string().contains("--column tenant=tenant"));
 
-        // Neither has got the certificate or the request of the other before its own request.
+        // Each tenant's next message must be its own rebirth request (NCMD). That shows that it received neither the other tenant's birth
+        // certificate nor its request.
         stage.send("bolt/spBv1.0/g/DDATA/n/d", [DATA]).await?;
         ensure!(bolt.take().await?.topic == "spBv1.0/g/NCMD/n");
         stage.run("link rebirth acme/g/other").await?;

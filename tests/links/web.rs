@@ -1,4 +1,4 @@
-//! Links to an HTTP server.
+//! Tests links that send messages to an HTTP server.
 
 use quartet_tests::{eventually, size};
 
@@ -52,7 +52,7 @@ fn a_server_that_drops_known_keys_has_every_message_once_through_all_faults() ->
 }
 
 #[test]
-fn retry_after_is_kept_and_a_bad_message_is_found() -> Result<()> {
+fn http_link_honours_retry_after_and_rejects_only_the_bad_message_of_a_batch() -> Result<()> {
     on_stage(async |stage| {
         let _server = Server::script(&stage, "receiver.py", 8443).await?;
         stage
@@ -93,7 +93,7 @@ fn retry_after_is_kept_and_a_bad_message_is_found() -> Result<()> {
 }
 
 #[test]
-fn a_server_that_rejects_everything_loses_nothing() -> Result<()> {
+fn no_message_is_dead_lettered_while_the_server_rejects_every_request() -> Result<()> {
     on_stage(async |stage| {
         let _server = Server::script(&stage, "receiver.py", 8443).await?;
         stage.add("hook", &flags(&stage, 8443)).await?;
@@ -116,7 +116,7 @@ fn a_server_that_rejects_everything_loses_nothing() -> Result<()> {
 }
 
 #[test]
-fn an_operator_skips_the_message_at_which_a_link_stands() -> Result<()> {
+fn link_skip_dead_letters_the_message_that_blocks_the_link() -> Result<()> {
     on_stage(async |stage| {
         let _server = Server::script(&stage, "receiver.py", 8443).await?;
         stage.add("hook", &flags(&stage, 8443)).await?;
@@ -137,7 +137,7 @@ fn an_operator_skips_the_message_at_which_a_link_stands() -> Result<()> {
 }
 
 #[test]
-fn whatever_a_server_answers_good_messages_arrive_and_bad_ones_are_listed_once() -> Result<()> {
+fn erratic_server_gets_each_good_message_once_and_bad_ones_are_dead_lettered_once() -> Result<()> {
     (0..size(1, 6)).try_for_each(|seed| {
         on_stage(async |stage| {
             let variables = [("SEED", &*seed.to_string()), ("SILENT", if seed > 0 { "1" } else { "" })];
@@ -179,7 +179,7 @@ fn whatever_a_server_answers_good_messages_arrive_and_bad_ones_are_listed_once()
 }
 
 #[test]
-fn a_batch_lingers_until_it_is_full_or_its_time_is_over() -> Result<()> {
+fn batch_is_sent_when_it_is_full_or_its_linger_time_has_passed() -> Result<()> {
     on_stage(async |stage| {
         let _server = Server::script(&stage, "receiver.py", 8443).await?;
         stage.add("hook", &format!("{} --linger 8s --batch 5", flags(&stage, 8443))).await?;
@@ -196,8 +196,9 @@ fn a_batch_lingers_until_it_is_full_or_its_time_is_over() -> Result<()> {
 }
 
 #[test]
-fn a_later_message_is_tried_behind_those_that_fill_the_window() -> Result<()> {
-    // On a busy machine, an entry of 17 MiB keeps a node silent for seconds. The link would move, and need another later message.
+fn link_tries_a_later_message_even_if_a_failing_one_fills_its_send_window() -> Result<()> {
+    // Use long failure timeouts, because on a busy machine a 17 MiB log entry stalls a node for seconds. The link would then move to
+    // another node, where it would need another good message to identify the bad one.
     let toml = "election_timeout_maximum = \"8s\"\nno_leader_after = \"60s\"\nnode_down_after = \"90s\"\n\
                 [limits]\nmaximum_packet_size = \"32 MiB\"\n";
     on_stage_with(toml, async |stage| {
@@ -210,7 +211,7 @@ fn a_later_message_is_tried_behind_those_that_fill_the_window() -> Result<()> {
 }
 
 #[test]
-fn a_message_keeps_its_id_when_it_is_set_aside_and_retried() -> Result<()> {
+fn message_keeps_its_id_when_it_is_dead_lettered_and_retried() -> Result<()> {
     on_stage(async |stage| {
         let _server = Server::script(&stage, "receiver.py", 8443).await?;
         stage
@@ -238,7 +239,7 @@ fn a_message_keeps_its_id_when_it_is_set_aside_and_retried() -> Result<()> {
 }
 
 #[test]
-fn a_flaky_server_gets_all_in_order_and_a_sick_address_only_costs_its_own() -> Result<()> {
+fn flaky_url_gets_all_messages_in_order_and_failing_url_dead_letters_only_its_own() -> Result<()> {
     on_stage(async |stage| {
         let _server = Server::script_with(&stage, "moody.py", 8443, &[("SEED", "0")]).await?;
         let flags = format!("--filter plant/# --to http://{}/{{topic.2}}", stage.port(8443));

@@ -1,4 +1,4 @@
-//! `quartet bench` against three nodes: what it counts, what it writes, how it ends. Never how fast it is.
+//! Tests the counts, output and exit behaviour of `quartet bench` against three nodes. Speed is never asserted.
 
 use std::process::Stdio;
 
@@ -13,7 +13,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-/// A short load on all three nodes, with the result on standard output.
+/// Runs a short `quartet bench` against all three nodes, with the extra arguments in `line`.
 async fn bench(cluster: &Cluster, line: &str) -> Result<Finished> {
     let targets: Vec<String> = (0..cluster.size()).map(|node| cluster.address(node).to_string()).collect();
     let targets = targets.join(",");
@@ -23,7 +23,7 @@ async fn bench(cluster: &Cluster, line: &str) -> Result<Finished> {
 }
 
 #[test]
-fn every_scenario_is_clean() -> Result<()> {
+fn every_bench_scenario_reports_no_lost_duplicated_or_reordered_messages() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         for (scenario, publishers, subscribers) in [
@@ -53,12 +53,12 @@ fn every_scenario_is_clean() -> Result<()> {
 }
 
 #[test]
-fn each_pair_logs_in_with_its_own_line_of_a_file() -> Result<()> {
+fn each_bench_client_pair_logs_in_as_its_own_user_from_the_users_file() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::start().await?;
         let mut lines = String::new();
         for name in ["ann", "bob", "cy"] {
-            // A new cluster gets the newest cluster version a moment after it serves.
+            // Retry, because tenants need a cluster version that a new cluster only reaches shortly after it starts serving.
             let add = || async {
                 cluster.run(0, &["tenant", "add", name, "--connections", "2"]).await?.expect_code(0).map(Some)
             };
@@ -69,7 +69,8 @@ fn each_pair_logs_in_with_its_own_line_of_a_file() -> Result<()> {
         cluster.serves().await?;
         let file = cluster.directory().join("users");
         let line = format!("--clients 3 --processes 2 --users {} --quiet --json -", file.display());
-        // A pair with two users would lose its messages, and two pairs with one would exceed the quota.
+        // Each user has its own tenant, limited to two connections. So a pair that used two users would lose its messages, and two pairs
+        // that shared a user would exceed the limit.
         std::fs::write(&file, &lines)?;
         let told = bench(&cluster, &line).await?.expect_code(0)?.json()?;
         ensure!(told["connections"]["opened"] == 6 && told["messages"]["lost"] == 0, "{told}");
@@ -85,7 +86,7 @@ fn each_pair_logs_in_with_its_own_line_of_a_file() -> Result<()> {
 }
 
 #[test]
-fn a_case_of_the_suite_runs_by_its_name() -> Result<()> {
+fn case_flag_runs_a_predefined_benchmark_by_name() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let case = "--case fanout-5-1000-5-250K --factor 0.004 --quiet --json -";
@@ -98,7 +99,7 @@ fn a_case_of_the_suite_runs_by_its_name() -> Result<()> {
 }
 
 #[test]
-fn a_storm_of_connections_is_counted_and_the_nodes_are_watched() -> Result<()> {
+fn connections_scenario_reports_opened_connections_and_broker_memory() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let pids: Vec<String> =
@@ -112,7 +113,7 @@ fn a_storm_of_connections_is_counted_and_the_nodes_are_watched() -> Result<()> {
 }
 
 #[test]
-fn the_connections_of_a_killed_node_return() -> Result<()> {
+fn bench_reconnects_the_clients_of_a_killed_node_and_reports_their_downtime() -> Result<()> {
     story(LIMIT, async {
         let mut cluster = Cluster::start().await?;
         let targets = format!("{},{}", cluster.address(0), cluster.address(1));
@@ -140,7 +141,7 @@ fn the_connections_of_a_killed_node_return() -> Result<()> {
 }
 
 #[test]
-fn people_read_a_report_and_two_files_are_compared() -> Result<()> {
+fn bench_prints_a_readable_report_and_compares_two_result_files() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let directory = tempfile::tempdir()?;
@@ -165,9 +166,9 @@ fn people_read_a_report_and_two_files_are_compared() -> Result<()> {
     })
 }
 
-/// Progress is a plain line each second where there is no terminal; Ctrl-C still prints a result.
+/// Without a terminal, progress is printed as one plain line per second. After Ctrl-C the result is still printed.
 #[test]
-fn ctrl_c_ends_it_with_a_result() -> Result<()> {
+fn bench_interrupted_by_ctrl_c_still_prints_its_result() -> Result<()> {
     story(LIMIT, async {
         let cluster = Cluster::shared().await?;
         let target = cluster.address(0).to_string();
@@ -197,7 +198,7 @@ fn ctrl_c_ends_it_with_a_result() -> Result<()> {
 }
 
 #[test]
-fn a_missing_broker_is_an_error() -> Result<()> {
+fn bench_fails_when_no_broker_is_listening() -> Result<()> {
     story(LIMIT, async {
         let nobody = Loopback::take()?;
         let target = nobody.port(1883).to_string();
@@ -209,7 +210,8 @@ fn a_missing_broker_is_an_error() -> Result<()> {
     })
 }
 
-/// The log keeps up to 256 MiB of entries in memory under load, and the allocator keeps what is freed.
+/// Under load the Raft log keeps up to 256 MiB of entries in memory, and the allocator holds on to freed memory. Both must be released
+/// after the load ends.
 #[test]
 fn nodes_give_back_their_memory_after_a_load() -> Result<()> {
     story(LIMIT, async {

@@ -1,4 +1,4 @@
-//! Bytes of chance, and a CONNECT with chance behind it.
+//! An attack that sends random bytes, either alone or after a valid CONNECT.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ pub(super) async fn run(at: SocketAddr, tries: Arc<AtomicU64>) -> Result<()> {
         let chance: [u8; 512] = rand::rng().random();
         bytes.extend(chance);
         if let Ok(mut stream) = TcpStream::connect(at).await {
-            // It may be closed at the first byte.
+            // Ignore write errors: the node may close the connection at the first byte.
             stream.write_all(&bytes).await.ok();
         }
         super::again(&tries).await;

@@ -1,4 +1,4 @@
-//! Sockets that are opened and never say who they are; each is held until the node closes it.
+//! An attack that opens sockets and holds them without ever sending CONNECT.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -8,14 +8,14 @@ use std::sync::atomic::AtomicU64;
 use anyhow::Result;
 use tokio::net::TcpStream;
 
-/// Sockets that one attacker holds: more than a node lets be half open, with those of the others.
+/// The number of sockets that each attacker holds. Together the attackers exceed a node's limit on connections without CONNECT.
 const HELD: usize = 600;
 
 pub(super) async fn run(at: SocketAddr, tries: Arc<AtomicU64>) -> Result<()> {
     let mut held = VecDeque::new();
     loop {
         for _ in 0..10 {
-            // A refusal is what the node is there for.
+            // Ignore failures: the node is expected to refuse some of these connections.
             held.extend(TcpStream::connect(at).await.ok());
         }
         while held.len() > HELD {

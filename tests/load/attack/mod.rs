@@ -1,6 +1,6 @@
-//! Clients that mean harm, one kind after another and then all at once, against three nodes with the limits that they have by
-//! default; beside them healthy QoS 2 pairs. Held to: the pairs are served during each attack, lose nothing and keep their
-//! connections; no node's memory comes above its mark, and none panics. `make bench-bounds` judges their rate ([`LEAST_PERCENT`]).
+//! Runs hostile clients against three nodes with default protections, first one kind at a time and then all at once. Meanwhile well-behaved
+//! pairs of a QoS 2 publisher and subscriber must be served, lose nothing and stay connected. No node may panic or exceed its memory
+//! threshold. `make bench-bounds` also checks the pairs' message rate ([`LEAST_PERCENT`]).
 //!
 //! ```text
 //!   half-open      sockets that never send a CONNECT                 connect_timeout, maximum_half_open
@@ -12,7 +12,8 @@
 //!   passwords      guesses at users that there are and are not        waits that grow, few hashes at once
 //! ```
 //!
-//! Some seconds usually, ten minutes with `QUARTET_LONG=1`; `QUARTET_ATTACK_SECONDS` is the time of one kind. Prints a table.
+//! The test normally takes seconds, and ten minutes with `QUARTET_LONG=1`. `QUARTET_ATTACK_SECONDS` sets the duration of each kind of
+//! attack. The results are printed as a table.
 
 mod garbage;
 mod half_open;
@@ -36,32 +37,35 @@ use quartet_tests::{
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-/// Where memory has its mark: what three nodes with full limits need is far below, what was tried far above.
+/// The nodes' memory threshold (`memory_mark`), in bytes. It is far above what the nodes need when all limits are reached, and far below
+/// what the attacks try to consume.
 const MARK: u64 = 768 << 20;
 
-/// What attackers can fill is made small enough to be full in a short run; what holds them off is as it is by default.
+/// The nodes' configuration. Capacities and timeouts are small enough for a short attack to reach them. All other protections keep their
+/// defaults.
 const TOML: &str = "[limits]\nmemory_mark = \"768 MiB\"\nwrite_timeout = \"5s\"\nconnect_timeout = \"5s\"\n\
                     [settings]\nmaximum_sessions = 2000\nmaximum_retained_messages = 500\n";
 
-/// A message of each pair so often: far slower than a node can, so that a pair falls behind only if it has to wait.
+/// The interval between the messages of each well-behaved pair. That rate is far below a node's capacity, so a pair only falls behind if it
+/// is made to wait.
 const EVERY: Duration = Duration::from_millis(100);
 
-/// The share of their rate that the pairs should keep beside any attack.
+/// The percentage of their normal message rate that the well-behaved pairs should keep during any attack.
 const LEAST_PERCENT: f64 = 80.0;
 
 /// An attack goes on until each pair has got this many messages through, however slow the machine is.
 const SERVED: u64 = 5;
 
-/// The shortest time of all attacks at once: they need it to fill the limits.
+/// The minimum duration of the phase with all attacks at once, which they need to reach the limits.
 const TOGETHER: Duration = Duration::from_secs(3);
 
-/// Attackers of one kind at once.
+/// The number of concurrent attackers of each kind.
 const ATTACKERS: usize = 4;
 
-/// An attacker's pause between two tries: the machine that attacks is the one that is attacked, and has to have time for both.
+/// An attacker's pause between two attempts. Attackers and nodes share one machine, so the attackers must leave CPU time for the nodes.
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// One attacker at one node; counts what it tries, and goes on until it is dropped.
+/// A function that attacks the node at the given address until its future is dropped, and counts its attempts.
 type Attack = fn(SocketAddr, Arc<AtomicU64>) -> Pin<Box<dyn Future<Output = Result<()>> + Send>>;
 
 const ATTACKS: [(&str, Attack); 7] = [
@@ -75,7 +79,7 @@ const ATTACKS: [(&str, Attack); 7] = [
 ];
 
 #[test]
-fn healthy_clients_keep_their_rate() -> Result<()> {
+fn well_behaved_clients_are_served_without_loss_during_attacks() -> Result<()> {
     let seconds = match std::env::var("QUARTET_ATTACK_SECONDS") {
         Ok(text) => text.parse().context("QUARTET_ATTACK_SECONDS is no number")?,
         Err(_) => speed::load(1, size(3, 67)),
@@ -84,7 +88,7 @@ fn healthy_clients_keep_their_rate() -> Result<()> {
     story(time * 11 + Duration::from_secs(240), async {
         let passwords = tempfile::NamedTempFile::new()?;
         std::fs::write(&passwords, wrong_passwords::FILE)?;
-        // Who says nothing is let in all the same.
+        // The password file is for the guessing attack. Clients without credentials are still admitted.
         let toml = format!("{TOML}[authentication.password_file]\npath = {:?}\n", passwords.path());
         let options = ClusterOptions { toml, ..ClusterOptions::default() };
         let cluster = Cluster::start_with(options).await?;
@@ -106,7 +110,7 @@ fn healthy_clients_keep_their_rate() -> Result<()> {
             let what = format!("attack, {name}: % of their rate that healthy clients keep");
             speed::at_least(&what, 100.0 * seen.rate / before.rate, LEAST_PERCENT)?;
             if !seen.served {
-                // Stopping the pairs says why.
+                // The cause is reported below, when the pairs are stopped.
                 verdict.push(format!("{name}: a pair was not served"));
                 break;
             }
@@ -127,12 +131,12 @@ fn healthy_clients_keep_their_rate() -> Result<()> {
     })
 }
 
-/// What was seen meanwhile.
+/// The measurements of one attack phase.
 struct Seen {
     tries: u64,
-    /// Messages of all pairs a second.
+    /// The combined rate of all well-behaved pairs, in messages per second.
     rate: f64,
-    /// Of the node that took most.
+    /// The peak resident memory of any node, in bytes.
     memory: u64,
     /// Each pair got [`SERVED`] messages through.
     served: bool,
@@ -144,7 +148,7 @@ fn row(name: &str, seen: &Seen, before: f64) -> String {
     format!("{name:<14} {tries:>10} {rate:>6.1}/s {part:>8.0} % {:>6} MiB", memory >> 20)
 }
 
-/// Attacks for a while, and watches.
+/// Runs `attacks` for at least `time`, and measures the well-behaved pairs' message rate and the nodes' memory.
 async fn phase(cluster: &Cluster, pairs: &[HealthyPair], attacks: &[Attack], time: Duration) -> Result<Seen> {
     let tries = Arc::new(AtomicU64::new(0));
     let mut attackers = JoinSet::new();
@@ -174,7 +178,7 @@ async fn phase(cluster: &Cluster, pairs: &[HealthyPair], attacks: &[Attack], tim
     Ok(Seen { tries: tries.load(Ordering::Relaxed), rate, memory, served })
 }
 
-/// A client of its own; where other attackers have taken all sessions, as soon as there is room.
+/// Connects a new client for an attacker. It retries until accepted, because other attackers may have used up all sessions.
 async fn come(at: SocketAddr, name: &str, tries: &AtomicU64) -> Client {
     loop {
         match Client::connect_once(at, &Connect::clean(Version::V5, unique(name))).await {
@@ -184,7 +188,7 @@ async fn come(at: SocketAddr, name: &str, tries: &AtomicU64) -> Client {
     }
 }
 
-/// Counts one try, and waits for the next.
+/// Counts one attempt of an attacker, and pauses before the next.
 async fn again(tries: &AtomicU64) {
     tries.fetch_add(1, Ordering::Relaxed);
     sleep(PAUSE).await;

@@ -1,4 +1,4 @@
-//! Retained messages under ever new topics.
+//! An attack that keeps publishing retained messages on new topics.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

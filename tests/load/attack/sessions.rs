@@ -1,4 +1,4 @@
-//! Ever new clients that leave sessions without an end: the cheapest way to fill a cluster.
+//! An attack that keeps creating sessions that never expire, which is the cheapest way to fill a cluster.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Subscribers that ask for everything, and never read; each is fed by a publisher of its own.
+//! An attack with subscribers that never read from their socket. Each has its own publisher, which sends it large messages.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -8,7 +8,7 @@ use anyhow::Result;
 use quartet_tests::{Client, Connect, Version};
 
 pub(super) async fn run(at: SocketAddr, tries: Arc<AtomicU64>) -> Result<()> {
-    // One id for all attackers, whatever node each is at.
+    // All attackers use the same client id, whichever node they connect to.
     let connect = Connect::kept(Version::V5, "twins");
     loop {
         if let Ok(mut twin) = Client::connect_once(at, &connect).await {

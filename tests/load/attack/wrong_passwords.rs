@@ -1,4 +1,4 @@
-//! Guesses at one user's password, and at those of users that there are not: each wants a costly hash.
+//! An attack that guesses passwords for an existing user and for unknown users. Each guess asks the node for an expensive hash.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use std::sync::atomic::AtomicU64;
 use anyhow::{Result, ensure};
 use quartet_tests::{Client, Connect, Version, unique};
 
-/// The file of the one user that there is.
+/// The password file, with `ann` as its only user.
 pub(super) const FILE: &str =
     "ann:$argon2id$v=19$m=19456,t=2,p=1$niiEUGJo/JSaHfrmvu1ANQ$Cub0B8BqYrlPBDiwyQctORXXhCWoSyoBqgEIF1J482s\n";
 
