@@ -1,4 +1,4 @@
-//! The result of a load, for people (`Display`) and for programs (serde).
+//! The report of a benchmark run, as text (`Display`) and as JSON (serde).
 
 use std::fmt::{self, Display};
 use std::time::Duration;
@@ -16,32 +16,32 @@ use crate::topology::Topology;
 /// Version of the JSON format. A release that changes the meaning of a field raises it.
 pub const FORMAT: u64 = 1;
 
-/// Above this share of a core, the load may have limited the result.
+/// If a benchmark thread uses more than this share of a core, the report warns that the benchmark itself may be the bottleneck.
 const LOAD_SHARE: f64 = 0.9;
 
-/// An open loop did not keep up if it is further behind than the messages of this many seconds.
+/// With `--rate`, the report warns if the publishers end more than this many seconds' worth of messages behind schedule.
 const BEHIND_SECONDS: f64 = 0.05;
 
-/// The result.
+/// The result of a benchmark run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
-    /// [`FORMAT`].
+    /// The version of the JSON format, which is [`FORMAT`] in reports of this release.
     pub format: u64,
-    /// The options.
+    /// The options with which the benchmark ran.
     pub settings: Settings,
-    /// Opening the connections.
+    /// Statistics on opening the connections.
     pub connections: Connections,
-    /// Messages; absent in the scenario `connections`.
+    /// Message throughput, latency and errors. `None` in the scenario `connections`, which sends no messages.
     pub messages: Option<Messages>,
     /// CPU time and memory.
     pub processor: Processor,
-    /// Faults of clients.
+    /// The failures of clients, counted by kind.
     pub faults: Vec<FaultCount>,
-    /// Whether Ctrl-C ended the load early.
+    /// Whether Ctrl-C ended the run early.
     pub interrupted: bool,
 }
 
-/// The options of a load.
+/// The options of a benchmark run, as recorded in its report.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "as on the command line")]
 pub struct Settings {
@@ -59,7 +59,7 @@ pub struct Settings {
     /// Whether messages have idempotency keys and ids. Results before release 0.6.0 lack this field.
     #[serde(default)]
     pub keys: bool,
-    /// Whether any target has TLS. Results of release 0.2.0 lack this field and the next.
+    /// Whether any broker address uses TLS. Reports of release 0.2.0 lack this field and `websocket`.
     #[serde(default)]
     pub tls: bool,
     #[serde(default)]
@@ -68,23 +68,23 @@ pub struct Settings {
     pub duration_seconds: f64,
 }
 
-/// Opening the connections.
+/// Statistics on opening the benchmark's connections.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Connections {
     /// Number of accepted connections.
     pub opened: u64,
-    /// From the first CONNECT to the last answer, SUBACK included.
+    /// The time from the first CONNECT to the last CONNACK or SUBACK, in seconds.
     pub opening_seconds: f64,
-    /// `opened` by `opening_seconds`.
+    /// The connection rate: `opened` divided by `opening_seconds`.
     pub opened_per_second: f64,
-    /// From opening a connection (open loop: from the due time) to CONNACK.
+    /// The latency from opening a connection (with `--rate`: from its scheduled time) to CONNACK.
     pub connect_milliseconds: Percentiles,
-    /// With --reconnect: from the loss of a connection to the next CONNACK.
+    /// The time from the loss of a connection to the next CONNACK. `None` without `--reconnect`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub away_milliseconds: Option<Percentiles>,
 }
 
-/// The messages while measuring. `lost`, `doubled` and `disordered` count all messages of the load.
+/// Message statistics for the measured period. `lost`, `doubled` and `disordered` cover the whole run, including the warm-up.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Messages {
     /// Length of the measurement.
@@ -95,41 +95,42 @@ pub struct Messages {
     pub delivered_per_second: f64,
     /// Acknowledged messages (QoS 0: sent messages) a second.
     pub acknowledged_per_second: f64,
-    /// From sending (open loop: from the due time) to arrival.
+    /// The latency from sending a message (with `--rate`: from its scheduled time) to its arrival at a subscriber.
     pub delivery_milliseconds: Percentiles,
-    /// From sending (open loop: from the due time) to the end of the publisher's handshake; empty at QoS 0.
+    /// The latency from sending a message (with `--rate`: from its scheduled time) to the end of the publisher's handshake. It has no
+    /// samples at QoS 0.
     pub acknowledgement_milliseconds: Percentiles,
     /// Messages that did not arrive; at QoS 1 and 2 only acknowledged ones.
     pub lost: u64,
-    /// Repeated messages.
+    /// The number of duplicate deliveries.
     pub doubled: u64,
     /// Messages that arrived after a later one of the same publisher.
     pub disordered: u64,
-    /// Streams (a topic at a subscriber) without a count of lost messages: the publisher or the subscriber lost its connection,
-    /// or acknowledgements are missing.
+    /// The number of (topic, subscriber) pairs that were not checked for lost messages, because the publisher or the subscriber lost its
+    /// connection, or acknowledgements are missing.
     pub streams_not_judged: u64,
-    /// Open loop: number of messages that were due.
+    /// The number of messages that the schedule of `--rate` called for. `None` without `--rate`.
     pub due: Option<u64>,
-    /// Open loop: number of due messages that were not sent.
+    /// The number of scheduled messages that were still unsent at the end. `None` without `--rate`.
     pub behind: Option<u64>,
 }
 
-/// CPU time and memory while measuring.
+/// The CPU time and memory that the broker and the benchmark used during the measurement.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Processor {
-    /// CPU time of the processes of --pid.
+    /// The CPU time of the broker's processes, in seconds. `None` without `--pid`.
     pub broker_seconds: Option<f64>,
     /// The broker's CPU time for each delivered message or opened connection, in microseconds.
     pub broker_microseconds_each: Option<f64>,
-    /// Resident memory of these processes at the end, in bytes.
+    /// The resident memory of the broker's processes at the end, in bytes. `None` without `--pid`.
     pub broker_memory_bytes: Option<u64>,
-    /// CPU time of the load.
+    /// The CPU time of the benchmark itself, in seconds.
     pub load_seconds: f64,
-    /// Share of one core that the busiest thread of the load used. Near 1 the load limited the result.
+    /// The share of one core that the benchmark's busiest thread used. Near 1, the benchmark rather than the broker limited the result.
     pub load_share_of_core: f64,
 }
 
-/// Percentiles in milliseconds, with a precision of 3 %. `max` is exact.
+/// Latency percentiles and the maximum, in milliseconds, accurate to 1 %.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names say it")]
 pub struct Percentiles {
@@ -235,7 +236,7 @@ impl Report {
             && judged.is_none_or(|messages| messages.lost + messages.doubled + messages.disordered == 0)
     }
 
-    /// Whether an open loop could send all due messages.
+    /// Whether the publishers kept up with the schedule of `--rate`, within the tolerance `BEHIND_SECONDS`.
     fn kept_up(&self) -> bool {
         let behind = self.messages.as_ref().and_then(|messages| messages.behind).unwrap_or(0);
         behind as f64 <= (self.settings.rate.unwrap_or(0.0) * BEHIND_SECONDS).max(1.0)

@@ -1,4 +1,4 @@
-//! Runs the clients of one part of a load.
+//! Runs the clients of one benchmark thread or process through the phases of a run.
 //!
 //! ```text
 //!   Connecting ──► WarmUp ──► Measuring ──► Ending: the last acknowledgements and deliveries ──► evaluation
@@ -36,25 +36,25 @@ use crate::topology::Topology;
 /// At the end, missing messages count as lost after this time without an acknowledgement or delivery.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The idle time-out at QoS 0, where messages may be lost.
+/// Replaces `IDLE_TIMEOUT` at QoS 0. It is short, because messages may legitimately be lost there.
 const IDLE_TIMEOUT_QOS_0: Duration = Duration::from_millis(300);
 
-/// A running load.
+/// The benchmark run of one thread or process.
 pub(crate) struct LoadRun {
     options: Rc<Options>,
     state: Rc<LoadState>,
     targets: Vec<Rc<Target>>,
     logins: Logins,
     topology: Topology,
-    /// Random prefix of client ids and topics, so that the sessions of an interrupted load do not disturb this one.
+    /// A random prefix for client ids and topics, so that sessions left by an interrupted run do not disturb this one.
     name: String,
     interrupt: Signal,
     interrupted: bool,
-    /// Clients that have connected, whose sessions end with the load.
+    /// The clients that have connected. Their persistent sessions are deleted after the run.
     connected: Vec<PlannedClient>,
 }
 
-/// Measures the resources that processes use in a time.
+/// Measures the CPU time and memory that the broker and the benchmark use between `start` and `stop`.
 struct ResourceMeter {
     began: Instant,
     broker: ResourceUse,
@@ -89,7 +89,7 @@ impl ResourceMeter {
 }
 
 impl LoadRun {
-    /// Prepares a load.
+    /// Prepares a run: reads the TLS files and logins, and installs the Ctrl-C handler.
     pub(crate) fn new(options: &Options) -> Result<Self, Error> {
         let interrupt = signal(SignalKind::interrupt()).map_err(|source| system("signals", source))?;
         let topology = Topology::new(options);
@@ -112,7 +112,7 @@ impl LoadRun {
         Rc::clone(&self.state)
     }
 
-    /// Loads the broker.
+    /// Runs the scenario against the broker, deletes any persistent sessions, and returns the result.
     pub(crate) async fn run(mut self, start: &Start) -> Result<Outcome, Error> {
         let mut report = match self.options.scenario {
             Scenario::Connections => self.connections(start).await?,
@@ -224,7 +224,7 @@ impl LoadRun {
         stop: &StopSignal,
     ) -> Result<(Vec<Rc<Deliveries>>, JoinSet<()>), Error> {
         let topology = self.topology;
-        // The members of a shared subscription are judged as one subscriber.
+        // The members of a shared subscription share one record of deliveries, so they are checked as a single subscriber.
         let judged = if topology.is_shared() { 1 } else { topology.subscribers };
         let deliveries: Vec<_> =
             (0..judged).map(|number| Deliveries::new(topology.topics_of(number))).collect();
@@ -235,7 +235,7 @@ impl LoadRun {
                     true => vec![format!("$share/{0}/{0}/#", self.name)],
                     false => topology.topics_of(number).into_iter().map(|topic| self.topic(topic)).collect(),
                 };
-                // The next target after the publisher's one, so that messages of a cluster cross nodes.
+                // A subscriber uses the broker address after its publisher's, so that in a cluster the messages cross nodes.
                 self.client('s', number, number + 1, topics)
             })
             .collect();
@@ -324,7 +324,7 @@ impl LoadRun {
         Ok(open)
     }
 
-    /// Waits for this time, or until Ctrl-C or the end of all clients.
+    /// Waits for `time`, but returns early on Ctrl-C or when all clients have ended.
     async fn wait(&mut self, time: Duration, all_ended: impl Future<Output = ()>) {
         if self.interrupted {
             return;
@@ -360,7 +360,7 @@ impl LoadRun {
             for topic in self.state.topics.iter().filter(|topic| !topic.broken.get()) {
                 let missing = topic.sent.get() - topic.finished.get();
                 if missing > 0 {
-                    // Messages without an acknowledgement may be lost.
+                    // Exclude this topic from the count of lost messages, because the broker may lose messages that it never acknowledged.
                     topic.broken.set(true);
                     self.state.fault(&ClientFault::Unacknowledged(missing));
                 }
@@ -370,7 +370,7 @@ impl LoadRun {
             for (topic, sequence) in deliveries.topics.iter().zip(&*deliveries.sequences.borrow()) {
                 let topic = &self.state.topics[*topic as usize];
                 messages.doubled += sequence.doubled;
-                // Two members have no order.
+                // Order is not checked for a shared subscription, because deliveries to different members have no defined order.
                 messages.disordered += if self.topology.is_shared() { 0 } else { sequence.disordered };
                 if deliveries.broken.get() || topic.broken.get() {
                     messages.streams_not_judged += 1;
@@ -394,7 +394,7 @@ impl StopSignal {
     }
 }
 
-/// Wakes each publisher when one of its messages is due, without an end.
+/// Wakes each publisher whenever one of its messages is due. Never returns.
 async fn wake_when_due(state: Rc<LoadState>, pace: Pace, ticks: FineTimer) {
     let publishers = state.topics.len() as u64;
     let mut woken = 0;
@@ -413,7 +413,7 @@ async fn ended(tasks: &mut JoinSet<()>) {
     while tasks.join_next().await.is_some() {}
 }
 
-/// Waits until `done`, or until `count` has not changed for this time.
+/// Waits until `done` returns true, or until `count` has not changed for the duration `limit`.
 async fn idle(count: impl Fn() -> u64, done: impl Fn() -> bool, limit: Duration) {
     let (mut last, mut since) = (count(), Instant::now());
     while !done() && since.elapsed() < limit {

@@ -5,24 +5,24 @@
 
 use std::collections::BTreeMap;
 
-/// Length of the header.
+/// The length in bytes of the header at the start of every payload.
 pub(crate) const HEADER: usize = 16;
 
-/// Bits of the message number; the topic's number has the bits above.
+/// The number of low bits of the header's first word that hold the message number. The higher bits hold the topic number.
 const NUMBER_BITS: u32 = 40;
 
-/// Most gaps kept for one topic, so that a broker that drops every other message does not fill the memory. Messages of older
-/// gaps count as lost; if they arrive later, they count as doubled too.
+/// The maximum number of gaps in the message numbers that are tracked for one topic. It bounds the memory if a broker drops every other
+/// message. Messages in older gaps count as lost, and also as duplicates if they arrive later.
 const MAXIMUM_GAPS: usize = 4096;
 
-/// The header of a message.
+/// The header at the start of each benchmark payload, which identifies the message and carries its send time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MessageHeader {
     /// Number of the topic.
     pub(crate) topic: u32,
     /// Number of the message on that topic.
     pub(crate) number: u64,
-    /// Nanoseconds since the run began.
+    /// When the message was sent or scheduled, in nanoseconds since the run began.
     pub(crate) time: u64,
 }
 
@@ -45,13 +45,13 @@ impl MessageHeader {
     }
 }
 
-/// The messages of one topic that arrived.
+/// Tracks which message numbers of one topic have arrived at a subscriber.
 #[derive(Debug, Default)]
 pub(crate) struct TopicSequence {
     highest: u64,
-    /// Missing numbers below the highest: first to last number of each gap.
+    /// The ranges of missing message numbers below `highest`. Each entry maps the first number of a gap to its last.
     gaps: BTreeMap<u64, u64>,
-    /// Number of messages in gaps that are not kept.
+    /// The number of missing messages in old gaps that were removed from `gaps` because of `MAXIMUM_GAPS`.
     dropped: u64,
     /// Number of repeated messages.
     pub(crate) doubled: u64,
@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_doubled_and_disordered() {
+    fn lost_duplicated_and_reordered_messages_are_counted_separately() {
         assert_eq!(judged(&[1, 2, 3], 3), (0, 0, 0));
         assert_eq!(judged(&[1, 3], 5), (3, 0, 0));
         assert_eq!(judged(&[1, 1, 2, 1], 2), (0, 2, 0));
@@ -121,13 +121,13 @@ mod tests {
     }
 
     #[test]
-    fn messages_of_dropped_gaps_stay_lost() {
+    fn lost_count_stays_exact_beyond_the_limit_of_tracked_gaps() {
         let every_other: Vec<u64> = (1..=MAXIMUM_GAPS as u64 + 100).map(|number| number * 2).collect();
         assert_eq!(judged(&every_other, every_other.len() as u64 * 2), (every_other.len() as u64, 0, 0));
     }
 
     #[test]
-    fn a_header_is_read_back() {
+    fn message_header_round_trips_and_a_short_payload_is_rejected() {
         let head = MessageHeader { topic: 59_999, number: 1 << 39, time: u64::MAX };
         assert_eq!(MessageHeader::read(&head.bytes()), Some(head));
         assert_eq!(MessageHeader::read(&[0; 15]), None);

@@ -12,24 +12,24 @@ use crate::load_state::{LoadState, add};
 use crate::sequence::{MessageHeader, TopicSequence};
 use crate::topology::Topology;
 
-/// The deliveries to one subscriber. The load evaluates them at the end.
+/// The record of deliveries to one subscriber, which is checked at the end of the run.
 pub(crate) struct Deliveries {
     /// The subscriber's topics, in the order of their [index](Topology::index).
     pub(crate) topics: Vec<u32>,
-    /// The messages of each topic.
+    /// The message numbers received on each topic, in the order of `topics`.
     pub(crate) sequences: RefCell<Vec<TopicSequence>>,
     /// The subscriber did not start or lost its connection, so lost messages cannot be counted.
     pub(crate) broken: Cell<bool>,
 }
 
 impl Deliveries {
-    /// No deliveries yet.
+    /// Creates an empty record for a subscriber of these topics.
     pub(crate) fn new(topics: Vec<u32>) -> Rc<Self> {
         let sequences = RefCell::new(topics.iter().map(|_| TopicSequence::default()).collect());
         Rc::new(Self { topics, sequences, broken: Cell::new(false) })
     }
 
-    /// Whether every message has arrived, except of topics with a broken publisher.
+    /// Whether every sent message has arrived. Topics whose publisher has failed are ignored.
     pub(crate) fn is_complete(&self, state: &LoadState) -> bool {
         let sequences = self.sequences.borrow();
         self.broken.get()
@@ -40,24 +40,25 @@ impl Deliveries {
     }
 }
 
-/// One subscriber.
+/// A benchmark client that receives, acknowledges and counts messages.
 pub(crate) struct Subscriber {
-    /// The connection.
+    /// The subscriber's connection to the broker.
     pub(crate) connection: LoadConnection,
-    /// The state of the load.
+    /// The counters and histograms shared by all clients of this thread.
     pub(crate) state: Rc<LoadState>,
-    /// The topology of the load.
+    /// The assignment of topics to subscribers.
     pub(crate) topology: Topology,
     /// The deliveries so far.
     pub(crate) deliveries: Rc<Deliveries>,
-    /// Whether publishers follow the deliveries to this subscriber: in a closed loop at QoS 0, to the first one of a topic.
+    /// Whether deliveries to this subscriber pace the publishers in place of acknowledgements. That is so for a topic's first subscriber at
+    /// QoS 0 without `--rate`.
     pub(crate) leads: bool,
     /// Resolves when the subscriber is to stop.
     pub(crate) stop: oneshot::Receiver<()>,
 }
 
 impl Subscriber {
-    /// Takes messages until `stop` resolves.
+    /// Receives and acknowledges messages until `stop` resolves.
     pub(crate) async fn run(mut self) -> Result<(), ClientFault> {
         loop {
             let ready = tokio::select! {
@@ -88,7 +89,7 @@ impl Subscriber {
                     2 => frames::acknowledge(output, frames::PUBREC, id),
                     _ => {}
                 }
-                // Other messages on the random topics do not belong to this load.
+                // Ignore a message without our payload header, because this benchmark did not send it.
                 let Some(head) = MessageHeader::read(payload) else { return };
                 let index = topology.index(head.topic);
                 if deliveries.topics.get(index) == Some(&head.topic) {
@@ -124,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_message_that_another_member_has_overtaken_is_awaited() {
+    fn deliveries_are_incomplete_until_an_overtaken_message_arrives() {
         let (state, deliveries) = (LoadState::new(1), Deliveries::new(vec![0]));
         state.topics[0].sent.set(2);
         let complete = [2, 1].map(|number| {

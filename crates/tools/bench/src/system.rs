@@ -1,4 +1,4 @@
-//! CPU time and memory of processes. Linux has them in `/proc`. On other systems a load can measure only its own time.
+//! Reads the CPU time and memory of processes from Linux's `/proc`. On other systems, the benchmark can measure only its own CPU time.
 
 use std::fs;
 
@@ -19,7 +19,7 @@ pub(crate) struct ResourceUse {
     pub(crate) memory: u64,
 }
 
-/// The sum of these processes.
+/// Returns the total CPU time and resident memory of these processes.
 pub(crate) fn used(pids: &[u32]) -> Result<ResourceUse, Error> {
     if !cfg!(target_os = "linux") && !pids.is_empty() {
         return Err(Error::Usage("--pid measures other processes only on Linux; leave it out".to_owned()));
@@ -33,7 +33,7 @@ pub(crate) fn used(pids: &[u32]) -> Result<ResourceUse, Error> {
     Ok(sum)
 }
 
-/// A part of this program.
+/// Whose CPU time `own_seconds` measures: this whole process, or one thread.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Own {
     Process,
@@ -41,7 +41,7 @@ pub(crate) enum Own {
     Thread,
 }
 
-/// The CPU time so far, user and system.
+/// The user and system CPU time that this process or thread has used so far, in seconds.
 #[cfg(target_os = "linux")]
 pub(crate) fn own_seconds(of: Own) -> Result<f64, Error> {
     let used = match of {
@@ -51,7 +51,7 @@ pub(crate) fn own_seconds(of: Own) -> Result<f64, Error> {
     Ok(used?.seconds)
 }
 
-/// The CPU time so far, user and system.
+/// The user and system CPU time that this process or thread has used so far, in seconds.
 #[cfg(not(target_os = "linux"))]
 pub(crate) fn own_seconds(of: Own) -> Result<f64, Error> {
     let clock = match of {
@@ -67,7 +67,7 @@ fn used_by(process: &str) -> Result<ResourceUse, Error> {
     let path = format!("/proc/{process}/stat");
     let wrong = |why: String| Error::Process { process: process.to_owned(), path: path.clone(), why };
     let text = fs::read_to_string(&path).map_err(|error| wrong(error.to_string()))?;
-    // The name in parentheses may contain anything, so the fields are counted from its end.
+    // The process name in parentheses may contain any character, so the fields are counted from the last `)`.
     let numbers: Vec<&str> =
         text.rsplit_once(')').map(|(_, rest)| rest.split_whitespace().collect()).unwrap_or_default();
     let field = |index: usize| -> Result<u64, Error> {
@@ -82,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn this_process_is_measured_and_a_missing_one_is_an_error() {
+    fn own_resource_use_is_readable_and_an_unknown_pid_is_an_error() {
         assert!(used_by("thread-self").expect("Linux").memory > PAGE);
         assert!(own_seconds(Own::Thread).is_ok() && own_seconds(Own::Process).is_ok());
         let error = used(&[u32::MAX]).expect_err("no such process").to_string();

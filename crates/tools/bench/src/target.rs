@@ -4,10 +4,10 @@ use quartet_client::{BrokerUrl, TlsFlags, Transport};
 
 use crate::error::Error;
 
-/// One of `--targets`, with the files of TLS read.
+/// One broker address from `--targets`, parsed and with its TLS files loaded.
 #[derive(Debug)]
 pub(crate) struct Target {
-    /// The target as it was given, for messages.
+    /// The address as the user wrote it, for error messages.
     pub(crate) name: String,
     pub(crate) url: BrokerUrl,
     pub(crate) transport: Transport,

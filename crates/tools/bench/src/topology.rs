@@ -1,4 +1,4 @@
-//! The topics of a load and their subscribers.
+//! Defines which subscribers receive which topics in each benchmark scenario.
 //!
 //! ```text
 //!   pairs     publisher i ── topic i ──► subscriber i
@@ -40,7 +40,7 @@ impl Topology {
         self.scenario == Scenario::Shared
     }
 
-    /// The distance between two topics of one subscriber.
+    /// The stride between the numbers of one subscriber's topics: it subscribes to every `step`-th topic.
     fn step(self) -> u32 {
         match self.scenario {
             Scenario::Broadcast | Scenario::Shared => 1,
@@ -58,7 +58,8 @@ impl Topology {
         (topic / self.step()) as usize
     }
 
-    /// Whether a subscriber is the first one of its topics. At QoS 0 publishers follow its deliveries.
+    /// Whether this is the lowest-numbered subscriber of its topics, or a member of the shared subscription. At QoS 0, its deliveries pace
+    /// the publishers.
     pub(crate) fn is_first(self, subscriber: u32) -> bool {
         subscriber < self.step() || self.is_shared()
     }
@@ -69,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_topic_has_its_subscribers_and_its_index() {
+    fn each_topic_gets_the_expected_number_of_subscribers_and_a_consistent_index() {
         for (publishers, subscribers, expected) in
             [(3, 3, &[1, 1, 1][..]), (5, 2, &[1, 1, 1, 1, 1]), (4, 1, &[1; 4]), (2, 6, &[3, 3])]
         {

@@ -149,7 +149,7 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    /// The plan with this seed.
+    /// Builds the plan of a chaos run from these arguments and `seed`.
     pub(crate) fn plan(&self, seed: u64) -> Plan {
         Plan {
             scenario: self.scenario,

@@ -1,7 +1,7 @@
-//! The brokers under test, as faults and clients see them.
+//! The interface through which a chaos run reaches the brokers under test and injects faults into them.
 //!
-//! There are three kinds: a cluster that this program starts, running brokers with commands for their faults, and the
-//! test double. Nodes are counted from 0 in the code and from 1 in the output.
+//! `Brokers` has three implementations: a cluster that this program starts, running brokers with shell commands for their faults, and a
+//! fake for tests. Nodes are numbered from 0 in the code, and from 1 in the output.
 
 use futures::future::BoxFuture;
 
@@ -11,31 +11,31 @@ use crate::cluster::{LocalCluster, Wires};
 /// An action on a node; the future ends when the action is complete.
 pub type BrokerAction<'a> = BoxFuture<'a, Result<(), Error>>;
 
-/// The actions that brokers support.
+/// Which kinds of fault can be injected into the brokers under test.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Abilities {
-    /// [`Brokers::kill`] and [`Brokers::start`].
+    /// Whether [`Brokers::kill`] and [`Brokers::start`] are supported.
     pub kill: bool,
-    /// [`Brokers::stop`]; `start` starts the node again.
+    /// Whether [`Brokers::stop`] is supported, with `start` to bring the node back.
     pub stop: bool,
-    /// [`Brokers::pause`] and [`Brokers::resume`].
+    /// Whether [`Brokers::pause`] and [`Brokers::resume`] are supported.
     pub pause: bool,
-    /// [`Brokers::isolate`] and [`Brokers::rejoin`].
+    /// Whether [`Brokers::isolate`] and [`Brokers::rejoin`] are supported.
     pub isolate: bool,
 }
 
 /// The brokers under test.
 pub trait Brokers: Send + Sync {
-    /// The address for clients of each node, as host and port.
+    /// The MQTT address of each node, as host and port.
     fn addresses(&self) -> Vec<String>;
 
-    /// The supported actions.
+    /// Returns which kinds of fault these brokers support.
     fn abilities(&self) -> Abilities;
 
     /// Kills a node's process.
     fn kill(&self, node: usize) -> BrokerAction<'_>;
 
-    /// Stops a node in order.
+    /// Shuts a node down gracefully.
     fn stop(&self, node: usize) -> BrokerAction<'_>;
 
     /// Starts a node that was killed or stopped.
@@ -47,7 +47,7 @@ pub trait Brokers: Send + Sync {
     /// Resumes a suspended process.
     fn resume(&self, node: usize) -> BrokerAction<'_>;
 
-    /// Cuts a node off from the other nodes. Brokers that have [`Brokers::wires`] do not need it.
+    /// Cuts a node off from the other nodes. Implementations that provide proxies through [`Brokers::wires`] need not implement this.
     fn isolate(&self, _node: usize) -> BrokerAction<'_> {
         Box::pin(async { Err(Error::Usage("these nodes cannot be isolated".to_owned())) })
     }
@@ -57,7 +57,7 @@ pub trait Brokers: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// The wires between the nodes, if they can be cut.
+    /// The proxies that carry the traffic between the nodes and can block it. `None` if the nodes connect directly.
     fn wires(&self) -> Option<&Wires> {
         None
     }

@@ -1,4 +1,4 @@
-//! The judge: a pure function of the [`History`]. Each property of messages has a file.
+//! Checks a chaos run for violations, as a pure function of its [`History`]. Each property of messages is checked in its own file.
 //!
 //! ```text
 //!   lost           acknowledged (PUBCOMP, PUBACK) and not delivered to a subscriber whose filter matches
@@ -13,8 +13,8 @@
 //!   unserving      a node that did not serve again after its fault was undone
 //! ```
 //!
-//! A message without acknowledgement may come once or never. Duplicates and wrong order are judged by the order of the
-//! deliveries alone, never by clocks. Only from the loss of a main site until its saved messages are published, both are allowed.
+//! An unacknowledged message may be delivered once or not at all. Duplicates and reordering are detected from the order of deliveries
+//! alone, never from clocks. Both are tolerated only between the loss of a main site and the republishing of the messages saved from it.
 
 mod crossed;
 mod duplicated;
@@ -31,7 +31,7 @@ pub use verdict::{Property, Verdict, Violation, Violations};
 
 use crate::history::{History, Observation, PROMOTION};
 
-/// Judges a finished run. During a run, messages on their way would count as lost.
+/// Checks the history of a finished run for violations. On an unfinished run, messages in flight would count as lost.
 pub fn judge(history: &History) -> Verdict {
     let (sent, acknowledged) = history.counts();
     let noted = |property, all: &[Observation]| Violations::of(property, all.iter().map(Violation::from));

@@ -1,4 +1,4 @@
-//! A broker double: just enough MQTT for a load, with threads and one lock, without or with one planted bug.
+//! A fake broker for tests, with just enough MQTT for a benchmark run. It uses threads and one lock, and can have one deliberate bug.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read as _, Write as _};
@@ -13,7 +13,7 @@ use quartet_packet::{
     Publish, QoS, ReasonCode, SubAck, Version, encode,
 };
 
-/// The bug of a broker double.
+/// A deliberate bug in the fake broker, which the benchmark must detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PlantedBug {
     /// No bug.
@@ -34,7 +34,7 @@ pub(crate) enum PlantedBug {
     Stall,
 }
 
-/// A running double; its threads end with the process.
+/// A running fake broker. Its threads end only with the test process.
 #[derive(Clone)]
 pub(crate) struct BrokerDouble {
     pub(crate) address: SocketAddr,
@@ -46,7 +46,7 @@ struct State {
     connects: u64,
     publishes: u64,
     held: Option<Publish>,
-    /// Connections by topic.
+    /// The numbers of the connections that are subscribed to each topic.
     routes: BTreeMap<String, Vec<u64>>,
     sockets: BTreeMap<u64, (TcpStream, Version, u16)>,
     /// Client ids that ever had a persistent session.
@@ -76,7 +76,7 @@ impl BrokerDouble {
         (state.ever_persistent.len(), state.persistent.len())
     }
 
-    /// How many messages were published to it.
+    /// The number of PUBLISH packets that the fake broker has received.
     pub(crate) fn publishes(&self) -> u64 {
         self.lock().publishes
     }
@@ -205,7 +205,7 @@ impl State {
         let Some((socket, version, _)) = self.sockets.get_mut(&number) else { return };
         let mut output = BytesMut::new();
         encode(packet, *version, &mut output).expect("it can be said");
-        // The client may have closed its connection.
+        // Ignore a write error, because the client may have closed its connection.
         drop(socket.write_all(&output));
     }
 }

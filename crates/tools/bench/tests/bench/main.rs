@@ -1,4 +1,4 @@
-//! Loads against a broker double, with and without a bug. The tests check counts, never speed.
+//! Runs the benchmark against a fake broker, with and without a deliberate bug. The tests check counts, never speed.
 
 mod double;
 
@@ -15,10 +15,10 @@ struct Line {
     options: Options,
 }
 
-/// How long a load runs. A slow machine may need more than the first to carry [`ENOUGH`] messages.
+/// The run durations to try in turn. A slow machine may need a longer one to publish [`ENOUGH`] messages.
 const DURATIONS: [&str; 4] = ["150ms", "600ms", "3s", "15s"];
 
-/// Each planted bug has struck after this many messages.
+/// The number of messages after which each bug of the fake broker has been triggered at least once.
 const ENOUGH: u64 = 50;
 
 fn options(double: &BrokerDouble, line: &str) -> Options {
@@ -33,7 +33,8 @@ fn options(double: &BrokerDouble, line: &str) -> Options {
     Line::parse_from(words).options
 }
 
-/// Runs a load. If it carries too few messages to be judged, it runs again for longer, unless `line` has a duration.
+/// Runs the benchmark with the options in `line`. If too few messages were sent, it is repeated with a longer duration, unless `line` sets
+/// one.
 fn run(bug: PlantedBug, line: &str) -> Report {
     let has_duration = line.contains("--duration");
     for duration in DURATIONS {
@@ -81,20 +82,20 @@ fn a_broker_without_bugs_gives_clean_results() {
 }
 
 #[test]
-fn an_open_loop_sends_all_due_messages() {
+fn fixed_rate_run_reports_how_many_messages_were_due() {
     let report = run(PlantedBug::None, "--clients 2 --qos 1 --rate 200 --duration 500ms --pid 1");
     let messages = report.messages.expect("messages");
-    // Half a second and the warm-up, at 200 a second; a slow machine takes longer, and more is due.
+    // 550 ms, including the warm-up, at 200 messages a second make 110. A slow machine runs longer, so more may be due.
     let due = messages.due.expect("an open loop");
     assert!(due >= 110, "{messages:?}");
     assert!(messages.acknowledgement_milliseconds.count <= due);
     assert!(report.processor.broker_seconds.is_some());
 }
 
-/// No coordinated omission: during a stall of 400 ms at 200 messages a second some 80 messages are due, and the delay of each
-/// one counts. A closed loop would count one delay.
+/// Guards against coordinated omission. During a stall of 400 ms at 200 messages a second, about 80 messages become due, and each must
+/// record its delay. Without `--rate`, only one delay would be recorded.
 #[test]
-fn every_message_that_a_stall_delays_counts_its_delay() {
+fn broker_stall_raises_the_latency_of_every_message_due_during_it() {
     let report = run(PlantedBug::Stall, "--clients 1 --qos 1 --rate 200 --warm-up 0ms --duration 700ms");
     let times = report.messages.expect("messages").delivery_milliseconds;
     assert!(times.max >= 390.0, "{times:?}");
@@ -103,7 +104,7 @@ fn every_message_that_a_stall_delays_counts_its_delay() {
 }
 
 #[test]
-fn planted_bugs_are_found() {
+fn bench_detects_a_broker_that_loses_duplicates_or_reorders_messages() {
     for (bug, find) in [
         (PlantedBug::Lose, (|m| (m.lost > 0, m.doubled + m.disordered)) as fn(&quartet_bench::Messages) -> _),
         (PlantedBug::DeliverTwice, |m| (m.doubled > 0, m.lost + m.disordered)),
@@ -113,11 +114,11 @@ fn planted_bugs_are_found() {
             let report = run(bug, &format!("--clients 1 --qos {qos} --window 20"));
             let messages = report.messages.as_ref().expect("messages");
             assert_eq!(find(messages), (true, 0), "{bug:?} at QoS {qos}: {messages:?}");
-            // QoS 0 promises nothing.
+            // At QoS 0 the run is still clean, because QoS 0 guarantees nothing.
             assert_eq!(report.is_clean(), qos == "0", "{bug:?} at QoS {qos}");
             assert_eq!(faults(&report), [], "{bug:?}");
         };
-        // A load waits for seconds before it calls a message lost.
+        // Run the three QoS levels in parallel, because a run waits for seconds before it declares a message lost.
         std::thread::scope(|scope| {
             for qos in ["0", "1", "2"] {
                 scope.spawn(move || judge(qos));
@@ -145,7 +146,7 @@ fn refused_and_lost_connections_are_counted() {
 }
 
 #[test]
-fn connections_are_opened_and_held() {
+fn connections_scenario_opens_and_holds_all_connections() {
     for more in ["--window 4", "--rate 100"] {
         let report = run(PlantedBug::None, &format!("--scenario connections --clients 20 {more}"));
         assert!(report.is_clean() && report.messages.is_none());
@@ -154,7 +155,7 @@ fn connections_are_opened_and_held() {
 }
 
 #[test]
-fn persistent_sessions_are_ended() {
+fn persistent_sessions_are_deleted_after_the_run() {
     for version in ["5", "311"] {
         let double = BrokerDouble::start(PlantedBug::None);
         let report = load(&options(&double, &format!("--clients 3 --persistent -V {version}")));
@@ -172,7 +173,7 @@ fn written(directory: &Path, name: &str, report: &Report) -> (String, Report) {
 }
 
 #[test]
-fn two_results_are_compared() {
+fn comparison_shows_ratios_and_lists_differing_settings() {
     let directory = tempfile::tempdir().expect("a directory");
     let mut report = run(PlantedBug::None, "--clients 1 --qos 1");
     let messages = report.messages.as_mut().expect("messages");
@@ -201,7 +202,7 @@ fn two_results_are_compared() {
 }
 
 #[test]
-fn a_file_without_a_result_is_an_error() {
+fn reading_a_missing_invalid_or_newer_report_file_is_an_error() {
     let directory = tempfile::tempdir().expect("a directory");
     let path = directory.path().join("a.json");
     assert!(matches!(read(&path), Err(Error::Read { .. })));
@@ -212,7 +213,7 @@ fn a_file_without_a_result_is_an_error() {
 }
 
 #[test]
-fn a_missing_process_is_an_error_at_once() {
+fn run_with_an_unknown_pid_fails_with_a_process_error() {
     let double = BrokerDouble::start(PlantedBug::None);
     let error = load(&options(&double, "--pid 4294967295")).expect_err("no such process");
     assert!(matches!(error, Error::Process { .. }), "{error}");

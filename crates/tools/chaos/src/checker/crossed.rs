@@ -1,10 +1,10 @@
-//! Crossed: delivered to a subscriber of another tenant.
+//! Finds messages that were delivered to a subscriber of another tenant.
 
 use super::{Violation, subscriber_name};
 use crate::history::{Arrival, History};
 use crate::tenants::name;
 
-/// All deliveries that have left their tenant.
+/// Returns a violation for each delivery whose publisher and subscriber belong to different tenants.
 pub(super) fn find(history: &History) -> impl Iterator<Item = Violation> {
     (0..).zip(&history.subscribers).flat_map(move |(index, subscriber)| {
         subscriber.arrivals.iter().filter_map(move |&Arrival { message, at }| {

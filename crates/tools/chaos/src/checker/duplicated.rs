@@ -1,11 +1,11 @@
-//! Duplicated: delivered to one subscriber more than once, acknowledged or not.
+//! Finds messages that were delivered to one subscriber more than once, whether or not they were acknowledged.
 
 use std::collections::HashSet;
 
 use super::{Violation, subscriber_name};
 use crate::history::History;
 
-/// All deliveries after the first one of a message.
+/// Returns a violation for each repeated delivery of a message to the same subscriber.
 pub(super) fn find(history: &History) -> impl Iterator<Item = Violation> {
     history.subscribers.iter().enumerate().flat_map(|(index, subscriber)| {
         let mut seen = HashSet::with_capacity(subscriber.arrivals.len());

@@ -1,17 +1,17 @@
-//! Gaps: the longest times without an acknowledgement, from the beginning of the load to its end.
+//! Measures *gaps*: the longest periods of a run in which publishers received no acknowledgement.
 //!
 //! ```text
 //!   all clients   no publisher got a PUBCOMP: the whole broker stood still
 //!   one client    one publisher got no PUBCOMP: its node was gone, and it had to find another one
 //! ```
 //!
-//! Publishers that are between two connections do not cause a gap of all clients, since others publish meanwhile.
+//! A publisher that is reconnecting does not cause a gap for all clients, because the others keep publishing meanwhile.
 
 use serde::Serialize;
 
 use crate::history::{History, Micros, PublishResult};
 
-/// A time without an acknowledgement.
+/// A period in which publishers received no acknowledgement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Gap {
     /// When the gap began, in microseconds.
@@ -20,16 +20,16 @@ pub struct Gap {
     pub length: Micros,
 }
 
-/// The longest gaps.
+/// The longest periods of a run without an acknowledgement.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Gaps {
-    /// The longest gap of all publishers together.
+    /// The longest period in which no publisher received an acknowledgement.
     pub longest: Gap,
-    /// The longest gap of a single publisher.
+    /// The longest period in which some single publisher received no acknowledgement.
     pub one_client: Gap,
 }
 
-/// The longest gaps of the whole load.
+/// Finds the longest periods without an acknowledgement in the whole run.
 pub fn of(history: &History) -> Gaps {
     let Some((began, ended)) = load(history) else { return Gaps::default() };
     let one_client = (0..history.publishers.len())
@@ -38,7 +38,7 @@ pub fn of(history: &History) -> Gaps {
     Gaps { longest: longest(times(history, None), began, ended), one_client: one_client.unwrap_or_default() }
 }
 
-/// The longest gap of all publishers together between two times.
+/// The longest period between `from` and `to` in which no publisher received an acknowledgement.
 pub fn longest_within(history: &History, from: Micros, to: Micros) -> Gap {
     let Some((began, ended)) = load(history) else { return Gap::default() };
     longest(times(history, None), from.max(began), to.min(ended))
@@ -49,7 +49,7 @@ fn load(history: &History) -> Option<(Micros, Micros)> {
     Some((began, ended.or_else(|| times(history, None).last().copied())?))
 }
 
-/// The times of all acknowledgements in order, of one publisher with `only`.
+/// The sorted times of the acknowledgements to all publishers, or just to the publisher `only`.
 fn times(history: &History, only: Option<usize>) -> Vec<Micros> {
     let publishers = history.publishers.iter().enumerate();
     let chosen = publishers.filter(|(index, _)| only.is_none_or(|only| only == *index));

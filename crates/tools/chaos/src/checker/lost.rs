@@ -1,4 +1,4 @@
-//! Lost: acknowledged, and not delivered to a subscriber whose filter matches.
+//! Finds lost messages: those that were acknowledged, but not delivered to a subscriber whose filter matches.
 //!
 //! Every subscriber has its SUBACK before the first message is published, and keeps its subscription to the end.
 

@@ -1,6 +1,6 @@
 //! Out of order: delivered after a later message of the same publisher and topic `[MQTT-4.6.0-5]`.
 //!
-//! Only the first delivery of each message counts here; `duplicated` judges the others.
+//! Only the first delivery of each message is checked for order. The module `duplicated` reports repeated deliveries.
 
 use std::collections::{HashMap, HashSet};
 
@@ -8,7 +8,7 @@ use super::{Violation, subscriber_name};
 use crate::client::MessageName;
 use crate::history::History;
 
-/// All first deliveries after a later message.
+/// Returns a violation for each message that first arrived after a later message of the same publisher and topic.
 pub(super) fn find(history: &History) -> impl Iterator<Item = Violation> {
     history.subscribers.iter().enumerate().flat_map(|(index, subscriber)| {
         let mut seen = HashSet::with_capacity(subscriber.arrivals.len());

@@ -1,4 +1,4 @@
-//! What streams, work queues and delays promise beyond other deliveries.
+//! Checks the additional guarantees of streams, work queues and delayed messages.
 
 use std::collections::HashMap;
 
@@ -6,10 +6,11 @@ use super::{Violation, subscriber_name};
 use crate::history::{History, Job, micros};
 use crate::passage::{DELAY, Passage};
 
-/// A broker counts whole milliseconds, and a new leader takes over the time of the old one only so exactly.
+/// How early a delayed message may arrive, in microseconds. The tolerance is needed because a broker counts whole milliseconds, and a new
+/// leader continues the old leader's clock only approximately.
 const ROUNDING: u64 = 5000;
 
-/// Positions that do not follow the one before, for readers of all topics of their tenant.
+/// Finds stream positions that are not consecutive. Only readers of all topics of their tenant are checked, because others skip positions.
 pub(super) fn misplaced(history: &History) -> impl Iterator<Item = Violation> {
     let reads_all = |(index, subscriber): &(u16, &crate::history::SubscriberHistory)| {
         (0..).zip(&subscriber.subscribed).all(|(publisher, topics)| {
@@ -30,7 +31,7 @@ pub(super) fn misplaced(history: &History) -> impl Iterator<Item = Violation> {
     })
 }
 
-/// Jobs that a worker got while another job of their key was not released.
+/// Finds jobs that a worker received while the previous job with the same key still awaited its PUBREL.
 pub(super) fn overlapping(history: &History) -> impl Iterator<Item = Violation> {
     let mut last = HashMap::new();
     history.jobs.iter().filter_map(move |job: &Job| {
@@ -49,7 +50,7 @@ pub(super) fn overlapping(history: &History) -> impl Iterator<Item = Violation> 
     })
 }
 
-/// Delayed messages that came before their time.
+/// Finds delayed messages that were delivered before their delay had passed.
 pub(super) fn early(history: &History) -> impl Iterator<Item = Violation> {
     let subscribers =
         history.subscribers.iter().enumerate().filter(|_| history.passage == Some(Passage::Delay));

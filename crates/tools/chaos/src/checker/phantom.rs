@@ -1,4 +1,4 @@
-//! Phantom: delivered and never sent, altered, or delivered to a subscriber without a matching filter.
+//! Finds phantom deliveries: messages that were never sent, were altered, or reached a subscriber without a matching filter.
 
 use super::{Violation, subscriber_name};
 use crate::history::History;
@@ -12,7 +12,7 @@ pub(super) fn find(history: &History) -> impl Iterator<Item = Violation> {
             let said = match history.sent(message) {
                 None => format!("{message} was never sent"),
                 Some(_) if subscriber.is_subscribed(message.publisher, message.topic) => return None,
-                // `crossed` counts it.
+                // A delivery to another tenant is reported by the module `crossed` instead.
                 Some(_) if !history.tenants.are_together(message.publisher, index) => return None,
                 Some(_) => format!("{message} matches no filter of this subscriber"),
             };
