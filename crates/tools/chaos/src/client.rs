@@ -1,4 +1,5 @@
-//! Clients that keep their session state as the standard asks, and lose their connections at every step.
+//! The MQTT clients of a chaos run. They keep their session state as the standard requires, and deliberately drop their connections at any
+//! step of the protocol.
 //!
 //! ```text
 //!   participant              one client: many connections to many nodes, one session state (`quartet-client`)

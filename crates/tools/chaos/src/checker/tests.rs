@@ -1,10 +1,10 @@
-//! Small histories and their verdicts.
+//! Tests the checker's verdicts on small, hand-written histories.
 
 use super::*;
 use crate::client::MessageName;
 use crate::history::PublishResult;
 
-/// One publisher with two topics, one subscriber of the first topic.
+/// Creates an empty history with one publisher of two topics, and one subscriber of the first topic.
 fn history() -> History {
     History::new(1, vec![vec![vec![true, false]]])
 }
@@ -23,7 +23,7 @@ fn verdict_text(history: &History) -> String {
 }
 
 #[test]
-fn messages_delivered_once_in_order_are_clean() {
+fn verdict_is_clean_if_messages_are_delivered_once_and_in_order() {
     let mut history = history();
     for _ in 0..3 {
         let message = send(&mut history, 0, true);
@@ -34,7 +34,7 @@ fn messages_delivered_once_in_order_are_clean() {
 }
 
 #[test]
-fn qos_1_allows_repetitions_and_no_loss() {
+fn at_qos_1_duplicates_are_allowed_but_a_lost_message_is_a_violation() {
     let mut history = History { at_least_once: true, ..history() };
     let (first, second) = (send(&mut history, 0, true), send(&mut history, 0, true));
     for message in [first, second, first] {
@@ -58,7 +58,7 @@ fn an_acknowledged_message_without_delivery_is_lost() {
 }
 
 #[test]
-fn a_message_without_acknowledgement_may_come_once_or_never() {
+fn unacknowledged_message_may_be_missing_but_not_duplicated() {
     for (times, duplicated) in [(0, 0), (1, 0), (2, 1), (3, 2)] {
         for result in [PublishResult::Open, PublishResult::Unknown] {
             let mut history = history();
@@ -91,7 +91,7 @@ fn a_message_overtaken_on_its_own_topic_is_out_of_order() {
 }
 
 #[test]
-fn a_repetition_is_not_also_out_of_order() {
+fn duplicate_delivery_is_not_also_counted_as_out_of_order() {
     let mut history = history();
     let first = send(&mut history, 0, true);
     let second = send(&mut history, 0, true);
@@ -103,7 +103,7 @@ fn a_repetition_is_not_also_out_of_order() {
 }
 
 #[test]
-fn a_delivery_without_publication_or_subscription_is_a_phantom() {
+fn delivery_without_publication_or_subscription_is_reported_as_phantom() {
     let mut history = history();
     let unsubscribed = send(&mut history, 1, true);
     history.arrive(0, unsubscribed, 1);
@@ -115,7 +115,7 @@ fn a_delivery_without_publication_or_subscription_is_a_phantom() {
 }
 
 #[test]
-fn observations_are_violations() {
+fn problems_recorded_during_the_run_appear_as_violations_in_the_verdict() {
     let mut history = history();
     let observation = || Observation { at: 1, place: "s0".into(), said: "…".into() };
     history.sessions.push(observation());
@@ -130,7 +130,7 @@ fn observations_are_violations() {
 }
 
 #[test]
-fn gaps_of_all_publishers_and_of_one() {
+fn longest_time_without_acknowledgement_is_found_overall_and_per_publisher() {
     let mut history = History::new(2, Vec::new());
     history.load = Some((0, Some(1000)));
     for (publisher, at) in [(0, 100), (1, 150), (1, 250), (0, 600), (1, 650), (0, 700), (0, 900)] {
@@ -145,7 +145,7 @@ fn gaps_of_all_publishers_and_of_one() {
 }
 
 #[test]
-fn a_load_without_acknowledgements_is_one_gap() {
+fn run_without_acknowledgements_has_a_gap_as_long_as_the_run() {
     let mut history = History::new(1, Vec::new());
     history.load = Some((10, Some(1000)));
     history.send(0, 0, 20);
@@ -153,7 +153,7 @@ fn a_load_without_acknowledgements_is_one_gap() {
 }
 
 #[test]
-fn a_message_of_another_tenant_is_noticed_although_its_topic_is_right() {
+fn delivery_across_tenants_is_a_violation_even_if_the_topic_matches() {
     let tenants = crate::Tenants(2);
     let run = crate::client::RunName::with_tenants("r", tenants);
     assert_eq!((run.publisher(0), run.subscriber(2)), (run.publisher(1), run.subscriber(3)));

@@ -1,4 +1,4 @@
-//! The verdict of a run.
+//! The verdict of a chaos run: its message counts, and the violations of each property.
 
 use std::fmt;
 
@@ -7,62 +7,62 @@ use serde::Serialize;
 
 use crate::history::{Micros, Observation};
 
-/// A property that must hold. Its name in the output says how it is violated.
+/// A guarantee that a chaos run checks. Each variant is named after the way in which it is violated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Property {
-    /// Every acknowledged message is delivered.
+    /// Violated if an acknowledged message is not delivered.
     Lost,
-    /// No message is delivered twice.
+    /// Violated if a message is delivered twice to one subscriber.
     Duplicated,
-    /// Messages are delivered in the order of publishing.
+    /// Violated if messages are not delivered in the order of publishing.
     OutOfOrder,
-    /// Only published messages are delivered.
+    /// Violated if a subscriber gets a message that was not published, or that it has not subscribed to.
     Phantom,
-    /// Sessions outlive connections.
+    /// Violated if Session Present is wrong, as when a persistent session does not survive a reconnect.
     SessionLost,
-    /// The broker sends nothing that the standard forbids.
+    /// Violated if the broker sends something that the MQTT standard forbids.
     Forbidden,
-    /// Every handshake and queue is finished at the end.
+    /// Violated if a handshake or a queue is unfinished at the end of the run.
     LeftInFlight,
-    /// Every node serves again after a fault.
+    /// Violated if a node does not serve clients again after its fault has ended.
     NotServing,
-    /// The positions of a stream follow each other.
+    /// Violated if a reader gets the positions of a stream out of sequence.
     Misplaced,
-    /// A key has one open job at a time.
+    /// Violated if a work queue has two jobs with the same key in progress at once.
     Overlapping,
-    /// A delayed message waits for its time.
+    /// Violated if a delayed message is delivered before its delay has passed.
     Early,
-    /// A message stays within its tenant.
+    /// Violated if a message is delivered to a client of another tenant.
     Crossed,
 }
 
-/// One violation.
+/// One violation of a guarantee: when and where it was seen, and what happened.
 #[derive(Clone, Debug, Serialize)]
 pub struct Violation {
     /// Time in microseconds since the run began.
     pub at: Micros,
-    /// The client or node.
+    /// The name of the client or node at which the violation was seen.
     pub place: String,
-    /// The description. Messages are named publisher/topic#number.
+    /// A description of the violation. It names messages as `publisher/topic#number`.
     pub said: String,
 }
 
 /// All violations of one property.
 #[derive(Clone, Debug, Serialize)]
 pub struct Violations {
-    /// The property.
+    /// The property that these violations break.
     pub property: Property,
     /// Number of violations.
     pub count: u64,
-    /// The first violations.
+    /// The first violations that were found, at most `MAXIMUM_EXAMPLES`.
     pub examples: Vec<Violation>,
 }
 
-/// Examples kept of one property: enough to see a pattern.
+/// The maximum number of violations that are kept in detail for each property. It is enough to see a pattern.
 const MAXIMUM_EXAMPLES: usize = 20;
 
-/// The verdict.
+/// The result of checking a chaos run: its message counts, and the violations of each property.
 #[derive(Clone, Debug, Serialize)]
 pub struct Verdict {
     /// Number of messages sent.
@@ -71,12 +71,13 @@ pub struct Verdict {
     pub acknowledged: u64,
     /// Number of deliveries to all subscribers.
     pub delivered: u64,
-    /// Number of deliveries after the first one at QoS 1, where they are no violation; none at QoS 2.
+    /// The number of duplicate deliveries in a QoS 1 run, where they are allowed. `None` at QoS 2.
     pub repeated: Option<u64>,
-    /// Number of deliveries that came again or late because a main site was lost.
+    /// The number of duplicated or reordered deliveries that were tolerated because the main site was lost and a standby promoted. `None`
+    /// if that never happened.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub allowed_by_promotions: Option<u64>,
-    /// One entry for each property.
+    /// The violations, grouped by property. Every property has an entry, even with a count of 0.
     pub violations: Vec<Violations>,
 }
 
@@ -112,7 +113,7 @@ impl From<&Observation> for Violation {
     }
 }
 
-/// "0 lost, 0 duplicated, 0 out of order of 104,331", followed by the other properties that were violated.
+/// Formats the verdict as "0 lost, 0 duplicated, 0 out of order of 104,331", followed by any other violated properties.
 impl fmt::Display for Verdict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let always = [Property::Lost, Property::Duplicated, Property::OutOfOrder];

@@ -1,4 +1,4 @@
-//! Where in a conversation a client ends its connection, and how.
+//! Defines a *cut*: the protocol step at which a client deliberately ends its connection, and how it does so.
 //!
 //! ```text
 //!   we send        HalfSent   the first half of the packet is sent
@@ -7,7 +7,7 @@
 //!                  Read       the session state knows it, and no answer was sent
 //! ```
 //!
-//! These moments of all packets of a handshake are all the places where a connection can end.
+//! Applied to each packet of a handshake, these four moments cover all the points at which a connection can end.
 
 use std::fmt;
 
@@ -16,7 +16,7 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-/// A moment while a packet is sent or received.
+/// The stage of sending or receiving a packet at which a connection can be cut.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum PacketMoment {
     /// Half of the packet is sent.
@@ -29,10 +29,10 @@ pub enum PacketMoment {
     Read,
 }
 
-/// A place in a conversation.
+/// A protocol step at which a client can cut its connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CutPoint {
-    /// The moment.
+    /// The stage of sending or receiving the packet.
     pub moment: PacketMoment,
     /// The packet's type.
     pub packet: PacketType,
@@ -61,18 +61,18 @@ pub enum ClientRole {
     Subscriber,
 }
 
-/// The end of a connection, decided before it begins.
+/// A plan for deliberately ending a connection: at which protocol step, and how.
 #[derive(Clone, Copy, Debug)]
 pub struct Cut {
-    /// The place.
+    /// The protocol step at which the connection ends.
     pub point: CutPoint,
-    /// The manner.
+    /// How the connection ends.
     pub manner: CutManner,
-    /// How many times the connection passes the place before it ends there.
+    /// How many times the connection gets past `point` unharmed before it is cut there.
     pub passes: u8,
 }
 
-/// Places while a connection is opened.
+/// The points at which a connection can be cut during CONNECT and CONNACK.
 const OPENING: [CutPoint; 4] = [
     at(PacketMoment::HalfSent, PacketType::Connect),
     at(PacketMoment::Sent, PacketType::Connect),
@@ -80,7 +80,7 @@ const OPENING: [CutPoint; 4] = [
     at(PacketMoment::Read, PacketType::ConnAck),
 ];
 
-/// Places while a client subscribes.
+/// The points at which a connection can be cut during SUBSCRIBE and SUBACK.
 const SUBSCRIBING: [CutPoint; 4] = [
     at(PacketMoment::HalfSent, PacketType::Subscribe),
     at(PacketMoment::Sent, PacketType::Subscribe),
@@ -88,7 +88,7 @@ const SUBSCRIBING: [CutPoint; 4] = [
     at(PacketMoment::Read, PacketType::SubAck),
 ];
 
-/// Places in a QoS 2 handshake of a publisher.
+/// The points at which a publisher can cut its connection in a QoS 2 handshake.
 const SENDING: [CutPoint; 8] = [
     at(PacketMoment::HalfSent, PacketType::Publish),
     at(PacketMoment::Sent, PacketType::Publish),
@@ -100,7 +100,7 @@ const SENDING: [CutPoint; 8] = [
     at(PacketMoment::Read, PacketType::PubComp),
 ];
 
-/// Places in a QoS 2 handshake of a subscriber.
+/// The points at which a subscriber can cut its connection in a QoS 2 handshake.
 const RECEIVING: [CutPoint; 8] = [
     at(PacketMoment::Unread, PacketType::Publish),
     at(PacketMoment::Read, PacketType::Publish),
@@ -112,7 +112,7 @@ const RECEIVING: [CutPoint; 8] = [
     at(PacketMoment::Sent, PacketType::PubComp),
 ];
 
-/// Places in a QoS 1 handshake of a publisher.
+/// The points at which a publisher can cut its connection in a QoS 1 handshake.
 const SENDING_QOS_1: [CutPoint; 4] = [
     at(PacketMoment::HalfSent, PacketType::Publish),
     at(PacketMoment::Sent, PacketType::Publish),
@@ -120,7 +120,7 @@ const SENDING_QOS_1: [CutPoint; 4] = [
     at(PacketMoment::Read, PacketType::PubAck),
 ];
 
-/// Places in a QoS 1 handshake of a subscriber.
+/// The points at which a subscriber can cut its connection in a QoS 1 handshake.
 const RECEIVING_QOS_1: [CutPoint; 4] = [
     at(PacketMoment::Unread, PacketType::Publish),
     at(PacketMoment::Read, PacketType::Publish),
@@ -132,21 +132,21 @@ const fn at(moment: PacketMoment, packet: PacketType) -> CutPoint {
     CutPoint { moment, packet }
 }
 
-/// The most times that a connection passes its place before it ends there.
+/// The maximum number of times that a connection gets past its cut point before it is cut there.
 const MAXIMUM_PASSES: u8 = 4;
 
 impl Cut {
-    /// A cut while a connection is opened.
+    /// Draws a random cut during CONNECT or CONNACK.
     pub fn opening(rng: &mut StdRng) -> Self {
         Self::among(&OPENING, 0, rng)
     }
 
-    /// A cut while a client subscribes.
+    /// Draws a random cut during SUBSCRIBE or SUBACK.
     pub fn subscribing(rng: &mut StdRng) -> Self {
         Self::among(&SUBSCRIBING, 0, rng)
     }
 
-    /// A cut in a handshake.
+    /// Draws a random cut during a PUBLISH handshake of this role and QoS.
     pub fn handshake(role: ClientRole, qos: QoS, rng: &mut StdRng) -> Self {
         let passes = rng.random_range(0..=MAXIMUM_PASSES);
         let points: &[CutPoint] = match (role, qos) {
@@ -171,7 +171,7 @@ impl Cut {
         Self { point, manner, passes }
     }
 
-    /// All places where a client of this role can end a connection at QoS 2.
+    /// All protocol steps at which a client of this role can cut its connection in a QoS 2 run.
     pub fn points(role: ClientRole) -> Vec<CutPoint> {
         match role {
             ClientRole::Publisher => OPENING.into_iter().chain(SENDING).collect(),
@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_place_is_drawn() {
+    fn random_cuts_cover_every_cut_point() {
         let mut rng = StdRng::seed_from_u64(1);
         for role in [ClientRole::Publisher, ClientRole::Subscriber] {
             let mut seen = std::collections::BTreeSet::new();
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn places_are_described() {
+    fn cut_point_is_displayed_as_a_readable_phrase() {
         let point = at(PacketMoment::Unread, PacketType::PubComp);
         assert_eq!(point.to_string(), "before reading PUBCOMP");
     }

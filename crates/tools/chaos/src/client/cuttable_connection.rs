@@ -1,4 +1,4 @@
-//! One connection to a broker, which ends where its [`Cut`] says.
+//! A connection to a broker that deliberately ends at the protocol step given by its [`Cut`].
 
 use std::time::Duration;
 
@@ -10,26 +10,26 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::cut::{Cut, CutManner, PacketMoment};
 
-/// How long a node may take to accept a connection or to take bytes. The kernel accepts for a stopped process at once; behind
-/// a network that drops packets nothing accepts.
+/// The timeout for opening a TCP connection, and for writing to it. The kernel accepts connections at once even for a suspended process,
+/// but a network that drops packets makes the attempt hang.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long an old connection stays open beside the next one.
 const LINGER: Duration = Duration::from_millis(800);
 
-/// When the rest of a half-sent packet follows on a connection that was taken over.
+/// The delay after which the rest of a half-sent packet is written to a connection that has been taken over.
 const LATE: Duration = Duration::from_millis(150);
 
 /// Why a connection ended.
 #[derive(Debug)]
 pub(crate) enum ConnectionEnd {
-    /// The client ended it on purpose.
+    /// The client ended the connection on purpose.
     Cut {
         manner: CutManner,
         /// The rest of a half-sent packet.
         rest: BytesMut,
     },
-    /// The broker or the network ended it.
+    /// The broker or the network ended the connection, for the given reason.
     Lost(String),
     /// The broker sent something that the standard forbids.
     Forbidden(String),
@@ -57,11 +57,11 @@ pub(crate) async fn connect(address: &str, version: Version) -> Result<Connectio
     }
 }
 
-/// An open connection.
+/// An open MQTT connection that can be set to end at a chosen protocol step.
 #[derive(Debug)]
 pub(crate) struct CuttableConnection {
     connection: Connection,
-    /// Where the connection ends.
+    /// The planned end of this connection. `None` if it is not to be cut.
     pub(crate) cut: Option<Cut>,
 }
 
@@ -76,7 +76,7 @@ impl CuttableConnection {
         self.connection.last_read.elapsed()
     }
 
-    /// The next packet but PINGRESP. Cancelling it loses nothing.
+    /// Returns the next packet other than PINGRESP. This method is cancel safe.
     pub(crate) async fn receive(&mut self) -> Result<Packet, ConnectionEnd> {
         loop {
             match self.connection.receive().await? {
@@ -92,7 +92,7 @@ impl CuttableConnection {
         }
     }
 
-    /// Called when the session state has taken a packet, before the answer is sent.
+    /// Cuts the connection if it is planned to end after this packet is processed and before it is answered.
     pub(crate) fn was_read(&mut self, packet: PacketType) -> Result<(), ConnectionEnd> {
         self.pass(PacketMoment::Read, packet)
     }
@@ -116,14 +116,14 @@ impl CuttableConnection {
     }
 
     async fn flush(&mut self) -> Result<(), ConnectionEnd> {
-        // A stopped node takes bytes until its buffers are full.
+        // The write needs a timeout, because it blocks once the socket buffers of a suspended node are full.
         match timeout(ACCEPT_TIMEOUT, self.connection.flush()).await {
             Err(_) => Err(ConnectionEnd::Lost("nothing could be sent in time".to_owned())),
             Ok(written) => written.map_err(|error| ConnectionEnd::Lost(error.to_string())),
         }
     }
 
-    /// An error if the connection is to end at this moment.
+    /// Returns `ConnectionEnd::Cut` if the connection is planned to end at this moment of this packet type.
     fn pass(&mut self, moment: PacketMoment, packet: PacketType) -> Result<(), ConnectionEnd> {
         let Some(cut) = &mut self.cut else { return Ok(()) };
         if (cut.point.moment, cut.point.packet) != (moment, packet) {
@@ -136,12 +136,12 @@ impl CuttableConnection {
         Err(ConnectionEnd::Cut { manner: cut.manner, rest: BytesMut::new() })
     }
 
-    /// Ends the connection in this manner. A connection that is taken over stays open for a moment in a task.
+    /// Ends the connection as `manner` says. With `TakenOver`, a background task keeps it open a little longer.
     pub(crate) async fn end(mut self, manner: CutManner, rest: BytesMut) {
         match manner {
             CutManner::Closed => {}
             CutManner::Reset => {
-                // A system without this option closes the socket in order, which is a valid manner too.
+                // If zero linger cannot be set, the socket is closed normally instead of reset, which is also a valid way to end it.
                 let _set = self.connection.stream.set_zero_linger();
             }
             CutManner::TakenOver => {
@@ -154,12 +154,12 @@ impl CuttableConnection {
         }
     }
 
-    /// Sends the rest late, and discards what comes.
+    /// Keeps a taken-over connection open for `LINGER`: sends the `rest` of a half-sent packet after a delay, and discards all input.
     async fn linger(mut self, rest: BytesMut) {
         let until = Instant::now() + LINGER;
         sleep(LATE).await;
         self.connection.output = rest;
-        // The broker may have closed the connection already, as it should.
+        // Ignore a write error, because the broker should already have closed the taken-over connection.
         let _sent = self.flush().await;
         let mut bytes = [0; 4096];
         while let Ok(Ok(1..)) = timeout_at(until, self.connection.stream.read(&mut bytes)).await {}

@@ -5,8 +5,7 @@
 //!   payload   RUN PUBLISHER TOPIC NUMBER ....   padded to the size of the options; every byte follows from the name
 //! ```
 //!
-//! So a delivery can be judged by itself. If payload and topic do not match, or one byte differs, no publisher sent the
-//! message.
+//! Each delivery can thus be verified on its own: if payload and topic do not match, or one byte differs, no publisher sent the message.
 
 use std::fmt;
 
@@ -16,7 +15,7 @@ use quartet_packet::{Publish, Topic};
 use crate::Tenants;
 use crate::passage::delayed_prefix;
 
-/// One message of a run.
+/// Identifies one message of a run by its publisher, topic and sequence number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MessageName {
     /// Number of the publisher, from 0.
@@ -42,7 +41,7 @@ pub struct RunName {
 }
 
 impl RunName {
-    /// `name` consists of letters and digits.
+    /// Creates the name of a run without tenants. `name` must consist of letters and digits.
     pub fn new(name: impl Into<String>) -> Self {
         Self::with_tenants(name, Tenants(0))
     }
@@ -51,7 +50,7 @@ impl RunName {
         Self { name: name.into(), tenants }
     }
 
-    /// The name alone.
+    /// Returns the run's name as text.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -71,7 +70,7 @@ impl RunName {
         format!("chaos-{}-w{}", self.name, self.tenants.within(number))
     }
 
-    /// Client id that asks a node whether it serves.
+    /// The client id of the probe that checks whether this node serves clients.
     pub fn probe(&self, node: usize) -> String {
         format!("chaos-{}-probe{node}", self.name)
     }
@@ -81,12 +80,12 @@ impl RunName {
         format!("chaos/{}", self.name)
     }
 
-    /// One topic of a publisher.
+    /// The MQTT topic name for a publisher's topic number.
     pub fn topic(&self, publisher: u16, topic: u8) -> String {
         format!("chaos/{}/{}/{topic}", self.name, self.tenants.within(publisher))
     }
 
-    /// The payload of a message: `size` bytes, or more if its name needs more.
+    /// Builds the payload of a message. It has `size` bytes, or more if the text that identifies the message is longer.
     pub fn payload(&self, message: MessageName, size: usize) -> Bytes {
         let MessageName { publisher, topic, number } = message;
         let mut payload = format!("{} {publisher} {topic} {number} ", self.name).into_bytes();
@@ -96,7 +95,7 @@ impl RunName {
         Bytes::from(payload)
     }
 
-    /// The name of a message, if it is an unaltered one of this run.
+    /// Identifies the message in a PUBLISH. `None` if it was altered or does not belong to this run.
     pub fn read(&self, publish: &Publish) -> Option<MessageName> {
         let head = publish.payload.get(..publish.payload.len().min(80))?;
         let end = head.iter().enumerate().filter(|(_, byte)| **byte == b' ').nth(3)?.0;
@@ -109,7 +108,7 @@ impl RunName {
             number: words.next()?.parse().ok()?,
         };
         let topic = publish.topic.as_ref().map(Topic::as_str)?;
-        // Its publisher reads it too.
+        // Strip the `$delayed` prefix, because publishers also call this on the packets that they have sent.
         let topic = if topic.starts_with('$') { topic.strip_prefix(&delayed_prefix())? } else { topic };
         let whole = run == self.name
             && topic == self.topic(message.publisher, message.topic)
@@ -128,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_read_back() {
+    fn message_name_is_recovered_from_payloads_of_any_size() {
         let run = RunName::new("r1");
         for size in [0, 8, 12, 100, 5000] {
             let name = MessageName { publisher: 3, topic: 1, number: 12_345 };
@@ -137,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn an_altered_message_is_unknown() {
+    fn message_with_altered_payload_topic_or_run_name_is_not_recognised() {
         let run = RunName::new("r1");
         let name = MessageName { publisher: 3, topic: 1, number: 7 };
         let good = publish(&run, name, 64);

@@ -1,4 +1,4 @@
-//! One client: many connections to many nodes, one session state.
+//! A publisher or subscriber of a chaos run. It keeps one session across many connections to different nodes.
 //!
 //! ```text
 //!        ┌────────────────────────────────────────────────────────────┐
@@ -7,11 +7,12 @@
 //!                                 └─ Session Present is checked against what the client knows
 //! ```
 //!
-//! CONNECT never asks for a clean start, because a late CONNECT of an old connection could then end the session at any
-//! broker. The first CONNECT of a client must find no session, and a CONNECT after a CONNACK must find it. In between,
-//! after a first CONNECT without an answer, both are right.
+//! During the run, CONNECT never sets Clean Start, because on any broker a delayed CONNECT of an old connection could then end the session.
+//! Session Present must be 0 for a client's first CONNECT, and 1 once the client has read a CONNACK. After an unanswered first CONNECT,
+//! both values are correct.
 //!
-//! At QoS 1 a session without a subscription holds nothing, and some brokers do not store it. There it must exist from SUBACK on.
+//! At QoS 1, a session without subscriptions holds no state, and some brokers do not store it. So QoS 1 runs require Session Present only
+//! after the first SUBACK.
 
 use std::collections::HashMap;
 use std::num::NonZeroU16;
@@ -38,26 +39,27 @@ use crate::run_state::{ClientStatus, Load, RunPhase, RunState};
 /// How long a node may take to answer CONNECT before the client tries another one.
 pub(super) const CONNACK_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The client leaves a broker that sends nothing for so long, not even PINGRESP: the node is stopped or cut off.
+/// A client drops its connection after receiving nothing for this long, not even PINGRESP. The node is then presumably suspended or cut
+/// off.
 pub(super) const SILENCE: Duration = Duration::from_secs(3);
 
 /// Time between two PINGREQs.
 pub(super) const PING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long to wait for the place of a cut. After that the connection is closed where it is.
+/// How long a connection may take to reach the protocol step at which it is to be cut. After that, it is closed anyway.
 pub(super) const CUT_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// Wait between two tries to connect, in milliseconds.
 pub(super) const RETRY_WAIT: std::ops::Range<u64> = 20..150;
 
-/// How long sessions outlive their connections, in seconds: longer than any run, and sessions that could not be removed end
-/// some time after it.
+/// The Session Expiry Interval, in seconds. It is longer than any run, but finite, so that sessions which could not be removed expire
+/// eventually.
 pub(super) const SESSION_EXPIRY: u32 = 6 * 3600;
 
 /// Keep Alive in seconds: far longer than a client here waits for a silent broker.
 pub(super) const KEEP_ALIVE: u16 = 60;
 
-/// A client.
+/// A publisher or subscriber of a chaos run, with its session state.
 pub(crate) struct Participant {
     run: Arc<RunState>,
     role: ClientRole,
@@ -70,19 +72,19 @@ pub(crate) struct Participant {
     phase: watch::Receiver<RunPhase>,
     hops: watch::Receiver<u64>,
     node: usize,
-    /// A CONNECT may have been sent.
+    /// Whether the client has ever tried to send a CONNECT, so that the broker may have a session for it.
     tried: bool,
     /// A CONNACK was read, so the session exists.
     established: bool,
     subscribed: bool,
-    /// The places in the history of the jobs that wait for PUBREL.
+    /// The received jobs that await PUBREL: for each packet identifier, the job's index in `History::jobs`.
     jobs: HashMap<Option<PacketId>, usize>,
     window: usize,
     next_publish: Instant,
 }
 
 impl Participant {
-    /// A publisher or subscriber. Every choice follows from the run's seed.
+    /// Creates a publisher or subscriber. All its random choices derive from the run's seed.
     pub(crate) fn new(run: Arc<RunState>, role: ClientRole, index: u16, filters: Vec<TopicFilter>) -> Self {
         let salt = match role {
             ClientRole::Publisher => 1,
@@ -91,7 +93,7 @@ impl Participant {
         let seed = run.seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) ^ (u64::from(index) << 8 | salt);
         let mut rng = StdRng::seed_from_u64(seed);
         let order = if rng.random_bool(0.5) { IdentifierOrder::Lowest } else { IdentifierOrder::Next };
-        // Neighbours differ, so that a run of any size has both versions.
+        // Alternate the MQTT version by client number, so that even a small run has both versions.
         let mixed =
             if run.name.tenants.within(index).is_multiple_of(2) { Version::V5 } else { Version::V3_1_1 };
         let version = run.load.version.unwrap_or(mixed);
@@ -126,7 +128,7 @@ impl Participant {
         self.end_session().await;
     }
 
-    /// A reader of a stream begins under load, each at another time.
+    /// Delays a stream reader's first connection, so that each reader joins at a different time while messages are flowing.
     async fn stay_away(&mut self) {
         self.update_status(|status| status.ready = true);
         let Load { duration, subscribers, .. } = self.run.load;
@@ -166,7 +168,7 @@ impl Participant {
         }
     }
 
-    /// Everything from CONNECT to the end of the connection; `Ok` when the run is over.
+    /// Runs one connection from CONNECT to its end. Returns `Ok` if the chaos run is over, and otherwise why the connection ended.
     async fn converse(&mut self, connection: &mut CuttableConnection) -> Result<(), ConnectionEnd> {
         let last = *self.phase.borrow() == RunPhase::Draining;
         let calm = last || self.run.load.hop.is_none();
@@ -222,7 +224,7 @@ impl Participant {
         }
         self.subscribed = false;
         if !exactly_once {
-            // Publishing again does no harm at QoS 1.
+            // Resend the unacknowledged messages even in a new session, because duplicates are allowed at QoS 1.
             return self.session.resume(false);
         }
         for publish in self.session.discard() {
@@ -236,7 +238,7 @@ impl Participant {
         connection: &mut CuttableConnection,
         calm: bool,
     ) -> Result<(), ConnectionEnd> {
-        // A second SUBSCRIBE replaces the subscription by the same one, and no message may be missed `[MQTT-3.8.4-3]`.
+        // Sometimes subscribe again, to check that replacing a subscription with an identical one loses no message `[MQTT-3.8.4-3]`.
         let again = self.subscribed && !calm && self.rng.random_bool(0.1);
         if self.role == ClientRole::Publisher || (self.subscribed && !again) {
             self.update_status(|status| status.ready = true);
@@ -292,7 +294,8 @@ impl Participant {
                         cut_at = Instant::now() + CUT_TIMEOUT;
                     }
                 }
-                // The loop reads the phase. This is never an error: the run state holds the sender.
+                // Only wake up, because the top of the loop reads the new phase. `changed` cannot fail, because the run state holds the
+                // sender.
                 Ok(()) = self.phase.changed() => {}
             }
         }
@@ -303,7 +306,7 @@ impl Participant {
         let topic = self.rng.random_range(0..crate::TOPICS);
         let interval = Duration::from_secs(u64::from(load.publishers)) / load.rate;
         let now = Instant::now();
-        // Messages that could not be published in time do not follow in one burst.
+        // Catch up by at most one interval, so that overdue messages are not sent in a burst.
         self.next_publish = (self.next_publish + interval).max(now - interval);
         let name = self.run.history.lock().send(self.index, topic, self.run.now());
         let payload = self.run.name.payload(name, load.size);
@@ -318,7 +321,7 @@ impl Participant {
         connection.send(&packet).await
     }
 
-    /// Takes a packet: first into the session state, then into the history; then it is answered.
+    /// Handles a packet from the broker: updates the session state, records the event in the history, and then sends the reply.
     async fn receive(
         &mut self,
         connection: &mut CuttableConnection,
@@ -332,7 +335,7 @@ impl Participant {
         }
         let received = self.session.receive(packet);
         match received.event {
-            // A broker may fail for a moment. The next connection subscribes again.
+            // Treat an unspecified error in SUBACK as temporary: reconnect, and subscribe again.
             Some(SessionEvent::Subscribed(reasons)) if reasons.contains(&ReasonCode::UnspecifiedError) => {
                 return Err(ConnectionEnd::Lost("SUBACK reports a failure".to_owned()));
             }
@@ -366,7 +369,7 @@ impl Participant {
                         publish.qos as u8, qos as u8
                     ));
                 }
-                // A message at the wrong QoS is not lost.
+                // Record the delivery even if its QoS is wrong, so that the message is not also counted as lost.
                 self.delivered(&publish);
             }
             SessionEvent::IdentifierReused(packet_id) => self.note_forbidden(format!(
@@ -424,7 +427,7 @@ impl Participant {
             ClientRole::Publisher => self.run.name.publisher(self.index),
             ClientRole::Subscriber => self.run.name.subscriber(self.index),
         };
-        // Letters, digits and dashes are always valid.
+        // The conversion cannot fail, because a client id has only letters, digits and dashes.
         let mut connect = Connect::new(self.version, Utf8String::try_from(client_id).unwrap_or_default());
         connect.clean_start = clean_start;
         connect.keep_alive = KEEP_ALIVE;
@@ -499,7 +502,7 @@ mod tests {
     use crate::history::History;
 
     #[test]
-    fn at_qos_1_a_session_must_exist_from_suback_on() {
+    fn at_qos_1_a_missing_session_is_a_violation_only_after_suback() {
         let load = Plan { qos: QoS::AtLeastOnce, ..Plan::default() }.load();
         let addresses = vec!["localhost:1883".to_owned()];
         let run = Arc::new(RunState::new(RunName::new("r"), load, 1, addresses, History::default()));
@@ -514,7 +517,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subscription_below_qos_2_is_a_refusal() {
+    fn suback_granting_less_than_qos_2_is_recorded_as_a_refusal() {
         let (name, addresses) = (RunName::new("r"), vec!["localhost:1883".to_owned()]);
         let run = Arc::new(RunState::new(name, Plan::default().load(), 1, addresses, History::default()));
         let mut subscriber = Participant::new(Arc::clone(&run), ClientRole::Subscriber, 0, Vec::new());

@@ -1,4 +1,4 @@
-//! A program that is killed again and again, and keeps only what it has stored.
+//! Simulates a client application that is killed again and again, and keeps only what it has stored durably.
 //!
 //! ```text
 //!   publisher ── chaos/… ──► work queue ──► worker ── done/chaos/… ──► consumer
@@ -6,8 +6,9 @@
 //!   the message's name                      job's id                   and then acknowledges
 //! ```
 //!
-//! Each connection is one life: it begins without open handshakes, and ends at a step that was drawn before. The history gets what a consumer
-//! stores. The control has no keys and no ids, and so stores some messages twice.
+//! Each connection stands for one *life* of the program: it begins without open handshakes, and ends at a randomly chosen protocol step. A
+//! delivery is recorded in the history when a consumer stores it. The control run (`--no-keys`) uses no idempotency keys or message ids,
+//! and so stores some messages twice.
 
 use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
 use std::sync::Arc;
@@ -32,13 +33,13 @@ use crate::history::{Observation, PublishResult};
 use crate::run_state::{ClientStatus, RunPhase, RunState};
 use crate::{Passage, TOPICS};
 
-/// What stands before the topic of a worker's result.
+/// The prefix that a worker adds to a job's topic when it publishes the result.
 pub(crate) const DONE: &str = "done/";
 
-/// The number of workers. Several take over each other's jobs.
+/// The number of workers. There are several, so that one takes over the jobs of another that is killed.
 pub(crate) const WORKERS: u16 = 3;
 
-/// What a program does, with what it has stored.
+/// The role of a simulated program, with the data that survives its restarts.
 pub(crate) enum Duty {
     /// Publishes the messages of its outbox until they are acknowledged.
     Publisher { outbox: BTreeSet<(u32, u8)>, next_at: Instant },
@@ -51,25 +52,25 @@ pub(crate) enum Duty {
 pub(crate) struct Program {
     run: Arc<RunState>,
     duty: Duty,
-    /// Its number among the programs with this duty.
+    /// The program's number among those with the same `Duty`.
     index: u16,
     version: Version,
     rng: StdRng,
 }
 
-/// What a program has only in memory.
+/// The in-memory state of a program, which is lost when it is killed.
 struct Life {
     connection: CuttableConnection,
     session: SessionState,
-    /// The messages of the outbox that this life has not sent.
+    /// The outbox messages, as (number, topic), that have not been sent since the program last started.
     unsent: VecDeque<(u32, u8)>,
-    /// The acknowledgement of each job, until its result is acknowledged.
+    /// The withheld PUBACK of each job, by the packet identifier of the job's result. It is sent once that result is acknowledged.
     jobs: HashMap<Option<PacketId>, Packet>,
 }
 
 impl Program {
     pub(crate) fn new(run: Arc<RunState>, duty: Duty, index: u16) -> Self {
-        // Only MQTT 5.0 has ids. A publisher of 3.1.1 has its key in the topic.
+        // Only publishers use both MQTT versions, because message ids need 5.0. A 3.1.1 publisher puts its idempotency key into the topic.
         let mixed =
             if run.name.tenants.within(index).is_multiple_of(2) { Version::V5 } else { Version::V3_1_1 };
         let (salt, version) = match duty {
@@ -83,7 +84,7 @@ impl Program {
         Self { run, duty, index, version, rng }
     }
 
-    /// Starts again and again until the run is over, then ends the session.
+    /// Restarts the program after each lost connection until the run is over, then deletes its session.
     pub(crate) async fn run(mut self) {
         while *self.run.phase.borrow() != RunPhase::Over {
             let address =
@@ -115,7 +116,7 @@ impl Program {
         }
     }
 
-    /// One life; `Ok` when the run is over.
+    /// Runs the program from one start until it is killed or loses its connection. Returns `Ok` if the chaos run is over.
     async fn live(&mut self, address: &str) -> Result<(), ConnectionEnd> {
         let mut life = self.start(address).await?;
         let far = Instant::now() + Duration::from_secs(86_400);
@@ -184,7 +185,7 @@ impl Program {
             }
         };
         if let Some(Err(why)) = feature.map(|feature| feature.confirmed_in(&connack.user_properties)) {
-            // A new cluster may not have its settings yet, so the program tries again.
+            // The broker has not confirmed the feature. Reconnect and retry, because a new cluster may not have applied its settings yet.
             return Err(ConnectionEnd::Lost(why.to_owned()));
         }
         self.run.history.lock().connections.accepted += 1;
@@ -260,7 +261,7 @@ impl Program {
         keyed.ok_or_else(|| ConnectionEnd::Forbidden(format!("{name} has no id")))
     }
 
-    /// A program may die when it has done the work, and before it has answered.
+    /// Handles a packet from the broker. A planned cut can kill the program after it has done the work, and before it has acknowledged it.
     #[deny(clippy::wildcard_enum_match_arm)]
     async fn receive(&mut self, life: &mut Life, packet: Packet) -> Result<(), ConnectionEnd> {
         let packet_type = packet.packet_type();
@@ -276,7 +277,7 @@ impl Program {
             Some(SessionEvent::Subscribed(_)) => {
                 self.update_status(|status| (status.ready, status.connected) = (true, true))
             }
-            // The next life tries again.
+            // The broker refused the message. End the connection, so that the message is retried after the restart.
             Some(SessionEvent::Acknowledged(_, reason)) if reason.is_error() => {
                 return Err(ConnectionEnd::Lost(format!("a refusal: {reason:?}")));
             }
@@ -313,7 +314,7 @@ impl Program {
         }
     }
 
-    /// Stores a result, or returns the result of a job.
+    /// Processes a received message. A consumer stores it, unless it knows its id. A worker returns the result to publish.
     fn work_on(&mut self, publish: &Publish) -> Result<Option<Publish>, ConnectionEnd> {
         let id = publish.properties.last_user_property(Feature::MessageIds.property());
         match (self.name_of(publish), &mut self.duty) {
@@ -326,7 +327,7 @@ impl Program {
             (Some(name), _) => {
                 self.message(DONE, name, QoS::AtLeastOnce, id.as_deref().unwrap_or_default()).map(Some)
             }
-            // The queue may have jobs of an earlier run.
+            // Workers ignore unknown messages, because the queue may still hold jobs of an earlier run.
             (None, Duty::Worker) => Ok(None),
             (None, _) => Err(ConnectionEnd::Forbidden(format!(
                 "{} bytes that no publisher sent",
@@ -335,7 +336,7 @@ impl Program {
         }
     }
 
-    /// The name of a message, a job or a result.
+    /// Identifies the run's message in a PUBLISH, ignoring any topic prefix such as `done/`.
     fn name_of(&self, publish: &Publish) -> Option<MessageName> {
         let topic = publish.topic.as_ref()?.as_str();
         let topic = topic.get(topic.find(&self.run.name.prefix())?..)?.try_into().ok()?;
@@ -348,7 +349,7 @@ impl Program {
             Duty::Worker => self.run.name.worker(self.index),
             Duty::Consumer { .. } => self.run.name.subscriber(self.index),
         };
-        // Letters, digits and dashes are always valid.
+        // The conversion cannot fail, because a client id has only letters, digits and dashes.
         client_id.try_into().unwrap_or_default()
     }
 
@@ -356,7 +357,8 @@ impl Program {
         Observation { at: self.run.now(), place: self.client_id().as_str().to_owned(), said }
     }
 
-    /// A worker has no status: the consumers show whether the work is done.
+    /// Changes this program's entry in the run's table of client statuses. Workers have none, because the consumers show whether the work
+    /// is done.
     fn update_status(&self, change: impl FnOnce(&mut ClientStatus)) {
         let index = match self.duty {
             Duty::Publisher { .. } => usize::from(self.index),

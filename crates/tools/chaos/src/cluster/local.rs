@@ -1,4 +1,4 @@
-//! A cluster of `quartet server` processes on this machine, linked through proxies that can cut the wires.
+//! A cluster of `quartet server` processes on this machine. The nodes talk through proxies, which can block the traffic between them.
 //!
 //! ```text
 //!   DIR/node-K/quartet.toml   DIR/node-K/log   DIR/node-K/data/      written for one run
@@ -9,8 +9,8 @@
 //!     1893 + K   MQTT of the first tenant, and so on
 //! ```
 //!
-//! On Linux all of 127.0.0.0/8 is this machine, and outgoing connections come from 127.0.0.1. So the port of a dead node stays
-//! free for its next process.
+//! On Linux, all of 127.0.0.0/8 is local, but outgoing connections use 127.0.0.1. So no outgoing connection can take the port of a dead
+//! node before it restarts.
 
 mod sites;
 
@@ -31,15 +31,15 @@ use crate::brokers::{Abilities, BrokerAction, Brokers};
 use crate::cluster::Ailment;
 use crate::{Error, Scenario, Tenants, tenants};
 
-/// Node K listens on these ports plus K.
+/// The base ports for MQTT and gRPC. Node K listens on each base plus K.
 const MQTT: u16 = 1883;
 const GRPC: u16 = 2883;
-/// A listener on this port reserves the address.
+/// A run reserves its loopback IP address against other runs by listening on this port.
 const OWNING_PORT: u16 = 1880;
-/// Most tries to find a free address or port. A try fails only if another program uses the same one.
+/// The maximum number of attempts to find a free address or port. An attempt fails only if another program uses the chosen one.
 const TRIES: usize = 100;
 
-/// The processes, wires and directories of a cluster.
+/// A cluster that runs on this machine: its processes, the proxies between them, and their directories.
 #[derive(Debug)]
 pub struct LocalCluster {
     root: PathBuf,
@@ -48,7 +48,7 @@ pub struct LocalCluster {
     processes: Processes,
     wires: Wires,
     layout: Option<SiteLayout>,
-    /// The site whose nodes serve no clients now.
+    /// The name of the current standby site, whose nodes serve no clients.
     standby_site: Mutex<&'static str>,
     mqtt: Vec<SocketAddr>,
     grpc: Vec<SocketAddr>,
@@ -66,11 +66,11 @@ impl LocalCluster {
         Self::start_with(root, binaries, nodes, settings, Scenario::All, Tenants(0))
     }
 
-    /// Starts a cluster whose nodes can have the faults of a scenario. Call it within a runtime.
+    /// Starts a cluster that is set up for the faults of `scenario`. It must be called within a Tokio runtime.
     ///
     /// # Errors
     ///
-    /// As [`start`](Self::start).
+    /// Fails in the same cases as [`start`](Self::start).
     pub fn start_with(
         root: &Path,
         binaries: &[PathBuf],
@@ -137,7 +137,7 @@ impl LocalCluster {
         Ok(local)
     }
 
-    /// Gives a node's machine a fault, or ends one.
+    /// Sets a simulated disk or clock fault on a node. A value from `Ailment::NONE` ends the fault.
     ///
     /// # Errors
     ///
@@ -146,7 +146,7 @@ impl LocalCluster {
         ailment.write(&self.root.join(format!("node-{}", node + 1))).map(drop)
     }
 
-    /// Suspends nodes, and takes from their disks what is not synced. Kill them afterwards.
+    /// Simulates a power cut: suspends the nodes, and discards their unsynced writes. The caller must kill the nodes afterwards.
     pub(crate) async fn cut_disks(&self, nodes: &[usize]) -> Result<(), Error> {
         for &node in nodes {
             self.pause(node).await?;
@@ -166,7 +166,7 @@ impl LocalCluster {
         self.command(0, &["status"]).await.is_ok()
     }
 
-    /// Runs a command of `quartet` as on the machine of a node, and returns what it has said.
+    /// Runs a `quartet` subcommand with the configuration of `node`. Returns its standard output followed by its standard error.
     pub(crate) async fn command(&self, node: usize, words: &[&str]) -> Result<String, Error> {
         let Program { path, configuration, .. } = &self.programs[node];
         let output = tokio::process::Command::new(path)
@@ -184,7 +184,7 @@ impl LocalCluster {
         }
     }
 
-    /// The listeners of a tenant, by node.
+    /// The address of this tenant's MQTT listener on each node.
     pub(crate) fn tenant_addresses(&self, tenant: u16) -> Vec<String> {
         self.mqtt
             .iter()
@@ -207,7 +207,7 @@ impl LocalCluster {
         self.running.iter().enumerate().filter_map(look).collect()
     }
 
-    /// Stops every node in order, at the same time.
+    /// Shuts all nodes down gracefully and concurrently.
     ///
     /// # Errors
     ///
@@ -220,7 +220,7 @@ impl LocalCluster {
     /// Removes the nodes' data and keeps their logs and configurations.
     pub fn remove_data(&self) {
         for number in 1..=self.programs.len() {
-            // Data that cannot be removed does no harm.
+            // Ignore errors, because leftover data does no harm.
             let _removed = fs::remove_dir_all(self.root.join(format!("node-{number}")).join("data"));
             let _removed = self.programs[number - 1].disk.as_ref().map(|disk| fs::remove_file(&disk.image));
         }
@@ -237,7 +237,8 @@ impl LocalCluster {
         self.running[node].lock().take()
     }
 
-    /// Closes the proxy of a node whose process has ended. While a node stops, its peers still reach it.
+    /// Closes the proxy of a node whose process has ended. It is called only after the exit, so that peers can reach the node while it
+    /// shuts down.
     fn process_ended(&self, node: usize) {
         self.processes.send_modify(|processes| processes[node] = None);
     }
@@ -307,7 +308,7 @@ impl Brokers for LocalCluster {
     fn footprint(&self, node: usize) -> Option<(Option<u64>, u64)> {
         let pid = self.running.get(node)?.lock().as_ref().map(ServerProcess::pid);
         let data = self.root.join(format!("node-{}", node + 1)).join("data");
-        // Only its process has a loop disk mounted.
+        // A loop disk is mounted only in the node's own mount namespace, so it must be reached through that process.
         let data = match self.programs[node].disk {
             Some(_) => path_of_process(pid?, &data),
             None => data,
@@ -316,17 +317,18 @@ impl Brokers for LocalCluster {
     }
 }
 
-/// A tenant's listener on the node with this MQTT address. A cluster has fewer than ten nodes.
+/// The address of a tenant's listener on the node with this MQTT address. Tenants are ten ports apart, because a cluster has fewer than ten
+/// nodes.
 fn tenant_address(node: SocketAddr, tenant: u16) -> SocketAddr {
     SocketAddr::new(node.ip(), node.port() + 10 * (tenant + 1))
 }
 
-/// A free address of this machine, and the listener that reserves it.
+/// Picks a random unused loopback IP address. Returns it with the listener that reserves it.
 fn own_address(root: &Path) -> Result<(Ipv4Addr, TcpListener), Error> {
     let mut last = None;
     for _ in 0..TRIES {
         let [a, b, c] = rand::random::<[u8; 3]>();
-        // Clear of 127.0.0.x, where other programs listen, and of network and broadcast addresses.
+        // Avoid 127.0.0.x, where other programs listen, and network and broadcast addresses.
         let address = Ipv4Addr::new(127, a.clamp(1, 254), b, c.clamp(1, 254));
         match TcpListener::bind((address, OWNING_PORT)) {
             Ok(owner) => return Ok((address, owner)),
@@ -355,9 +357,9 @@ fn proxies(root: &Path, nodes: usize) -> Result<Vec<SocketAddr>, Error> {
     Err(Error::File { path: root.to_owned(), cause: std::io::ErrorKind::AddrInUse.into() })
 }
 
-/// The configuration of node `number`. The seeds are the proxies, with a host name: an IP address would have to be the one that
-/// the node listens on. Storage limits are low, so that a run of minutes includes checkpoints under load, a purged log, snapshots
-/// to nodes that were away, and messages read back from disk.
+/// Builds the `quartet.toml` of node `number`. Its seeds are the proxies, given by host name, because an IP address would have to match the
+/// one that the node listens on. Storage limits are low, so that a run of minutes includes checkpoints under load, log purges, snapshots to
+/// lagging nodes, and messages read back from disk.
 fn configuration(
     number: usize,
     mqtt: SocketAddr,

@@ -1,27 +1,27 @@
-//! A node's disk as a file system in a file, so that its power can be cut. It needs root.
+//! Gives a node a file system in an image file, on a loop device, so that a power cut can be simulated. This needs root.
 //!
-//! Only the node's own process has it mounted, so no mount outlives a run. The file has what the kernel has written to the disk. A copy
-//! that is taken while the node is suspended lacks all that was only cached, and the next process starts from that copy.
+//! The image is mounted only in the node's own process, so no mount outlives a run. The image file holds only what the kernel has written
+//! to the device. A copy taken while the node is suspended thus lacks all cached writes, and the next process starts from that copy.
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Far above a node's reserve. The file is sparse.
+/// The size of the disk image, far above the free space that a node keeps in reserve. The file is sparse.
 const SIZE: &str = "4G";
 
-/// Most attempts at a copy during which the kernel writes nothing. It does so every few seconds.
+/// The maximum number of attempts to copy the image without the kernel writing to it meanwhile, which it does every few seconds.
 const COPIES: usize = 20;
 
-/// The disk in one node's directory.
+/// The disk image file in one node's directory.
 #[derive(Clone, Debug)]
 pub(super) struct LoopDisk {
     pub(super) image: PathBuf,
 }
 
 impl LoopDisk {
-    /// Formats the disk, and checks that it can be mounted. Blocks.
+    /// Creates and formats the disk image, and checks that it can be mounted. This call blocks.
     pub(super) fn create(directory: &Path) -> io::Result<Self> {
         let disk = Self { image: directory.join("disk.img") };
         fs::create_dir(directory.join("data"))?;
@@ -30,7 +30,7 @@ impl LoopDisk {
         Ok(disk)
     }
 
-    /// Runs a program that has this disk at `data`.
+    /// Builds a command that runs `program` in its own mount namespace, with this image mounted on the node's `data` directory.
     pub(super) fn command(&self, program: &Path) -> Command {
         let mut command = Command::new("unshare");
         command.args([
@@ -43,7 +43,8 @@ impl LoopDisk {
         command
     }
 
-    /// Nothing that its suspended process has not synced reaches the disk from now on. Blocks.
+    /// Simulates a power cut for the suspended node: replaces the image with a copy, so that cached writes never reach it. This call
+    /// blocks.
     pub(super) fn cut(&self) -> io::Result<()> {
         let (copy, written) = (self.image.with_extension("cut"), || fs::metadata(&self.image)?.modified());
         for _ in 0..COPIES {

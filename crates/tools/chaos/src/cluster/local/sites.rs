@@ -1,4 +1,4 @@
-//! The sites of a local cluster, and what their operator does.
+//! Splits a local cluster into sites, and runs the operator commands that promote a site and rejoin its nodes.
 
 use std::fs;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::error::Error;
 /// The delay between two sites in each direction.
 const APART: Duration = Duration::from_millis(25);
 
-/// A node of a replaced cluster must have ended after this time.
+/// The time within which a node of the old cluster must stop itself, once a promoted standby site has replaced that cluster.
 const FENCED_WITHIN: Duration = Duration::from_secs(30);
 
 impl LocalCluster {
@@ -32,7 +32,7 @@ impl LocalCluster {
         if self.stands_by(0) { "west" } else { "east" }
     }
 
-    /// Opens the wires, but those between the site `cut` and the others.
+    /// Configures the proxies between the nodes: traffic between sites is delayed by `APART`, and the site `cut`, if any, is isolated.
     pub(crate) fn connect_sites(&self, cut: Option<&str>) {
         self.wires.set(|from, to| match [self.site(from), self.site(to)] {
             [one, other] if one == other => WireState::Open,
@@ -50,7 +50,8 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Waits until a node of the lost site has fenced itself, lets it join, and publishes what it has saved.
+    /// Waits until a node of the replaced site has stopped itself. Then runs `quartet site rejoin`, republishes the messages that it saved,
+    /// and restarts the node.
     pub(crate) async fn rejoin_fenced(&self, node: usize) -> Result<(), Error> {
         let ends = async {
             while self.ended().iter().all(|(ended, _)| *ended != node) {
