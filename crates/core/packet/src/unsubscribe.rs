@@ -9,7 +9,7 @@ use crate::topic_filter::InvalidTopicFilter;
 use crate::writer::ByteSink;
 use crate::{PacketId, PacketProblem, TopicFilter, UserProperties, Version};
 
-/// UNSUBSCRIBE; at least one filter `[MQTT-3.10.3-2]`, of which [`MAX_FILTERS`] are processed.
+/// An UNSUBSCRIBE packet. It has at least one filter `[MQTT-3.10.3-2]`; only the first [`MAX_FILTERS`] are processed.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Unsubscribe {
     /// Packet identifier, repeated by UNSUBACK.

@@ -1,8 +1,8 @@
 //! The UTF-8 encoded string of MQTT 5.0 section 1.5.4: valid UTF-8 without U+0000, at most 65 535 bytes.
 //!
-//! The text is kept as `Bytes`, mostly a slice of the read buffer. A clone only counts a reference. A string that is kept keeps the whole
-//! read buffer in memory until [`Utf8String::detach`] copies it. The decoder accepts [disallowed code points](Utf8String::disallowed):
-//! stored data of an older release may have them, and the answer to the packet can name them.
+//! The text is stored as `Bytes`, usually a slice of the read buffer, so cloning is cheap. Such a slice keeps the whole read buffer in
+//! memory until [`Utf8String::detach`] copies it. The decoder accepts [disallowed code points](Utf8String::disallowed), because data stored
+//! by an older release may have them, and so that the caller can reject them with a specific reason.
 
 use alloc::string::String;
 use core::borrow::Borrow;
@@ -38,14 +38,14 @@ impl Utf8String {
         Ok(Self(bytes))
     }
 
-    /// For callers that have made a stricter check themselves (topics).
+    /// Wraps bytes without validating them. For callers such as `Topic` that have already made a stricter check.
     pub(crate) fn from_checked(bytes: Bytes) -> Self {
         debug_assert!(check(&bytes).is_ok());
         Self(bytes)
     }
 
-    /// The text. It checks the bytes again, because the crate has no `unsafe`: on hot paths prefer [`as_bytes`](Self::as_bytes), or keep
-    /// the `&str`.
+    /// Returns the text as `&str`. This validates the UTF-8 again, because the crate has no `unsafe`: on hot paths prefer
+    /// [`as_bytes`](Self::as_bytes), or keep the `&str`.
     pub fn as_str(&self) -> &str {
         str::from_utf8(&self.0).expect("the string was checked when it was created")
     }
@@ -78,7 +78,7 @@ impl Utf8String {
 
     /// A copy in a buffer of its own, for callers that keep the string longer than the packet.
     pub fn detach(&self) -> Self {
-        // With the word of the count, these sizes fill blocks of the allocator.
+        // Together with the 8-byte reference count, 24 and 40 bytes exactly fill allocator blocks of 32 and 48 bytes.
         Self(match self.0.len() {
             1..=24 => copy_beside_count::<24>(&self.0),
             25..=40 => copy_beside_count::<40>(&self.0),
@@ -87,7 +87,8 @@ impl Utf8String {
     }
 }
 
-/// A copy of at most `N` bytes, in one block with its reference count. A usual `Bytes` allocates a second block at its first clone.
+/// Copies at most `N` bytes into a single allocation that also holds the reference count. An ordinary `Bytes` needs a second allocation at
+/// its first clone.
 fn copy_beside_count<const N: usize>(bytes: &[u8]) -> Bytes {
     let mut array = [0; N];
     array.split_at_mut(bytes.len()).0.copy_from_slice(bytes);
@@ -96,9 +97,9 @@ fn copy_beside_count<const N: usize>(bytes: &[u8]) -> Bytes {
     copy
 }
 
-/// See [`Utf8String::disallowed`]; `None` if the bytes are not UTF-8.
+/// Returns the first control character or non-character, like [`Utf8String::disallowed`]. Also returns `None` if the bytes are not UTF-8.
 pub(crate) fn disallowed(bytes: &[u8]) -> Option<char> {
-    // Without an early end, the compiler can check many bytes at a time.
+    // Fast path for printable ASCII. `fold` has no early exit, so the compiler can vectorize the loop.
     if !bytes.iter().fold(false, |found, &byte| found | !(0x20..0x7F).contains(&byte)) {
         return None;
     }
@@ -110,7 +111,7 @@ fn is_disallowed(character: char) -> bool {
     character.is_control() || is_last_of_plane || ('\u{FDD0}'..='\u{FDEF}').contains(&character)
 }
 
-/// Checks length, encoding and U+0000.
+/// Checks that the bytes are a valid MQTT string: at most 65 535 bytes of UTF-8, without U+0000.
 pub(crate) fn check(bytes: &[u8]) -> Result<(), StringProblem> {
     check_length_and_encoding(bytes)?;
     if bytes.contains(&0) {
@@ -119,7 +120,7 @@ pub(crate) fn check(bytes: &[u8]) -> Result<(), StringProblem> {
     Ok(())
 }
 
-/// Checks length and encoding. Topics look for U+0000 in their own pass.
+/// Checks only the length limit and the UTF-8 encoding. `Topic` uses this, and looks for U+0000 together with wildcards.
 pub(crate) fn check_length_and_encoding(bytes: &[u8]) -> Result<(), StringProblem> {
     if bytes.len() > Utf8String::MAX_LENGTH {
         return Err(StringProblem::TooLong(bytes.len()));
@@ -130,7 +131,7 @@ pub(crate) fn check_length_and_encoding(bytes: &[u8]) -> Result<(), StringProble
     }
 }
 
-/// The problem of a string that contains U+0000.
+/// Returns the error for a string that contains U+0000, with the position of the first one.
 pub(crate) fn nul(bytes: &[u8]) -> StringProblem {
     StringProblem::Nul(bytes.iter().position(|&b| b == 0).unwrap_or_default())
 }
@@ -221,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn a_copy_of_any_length_is_equal() {
+    fn detached_copy_equals_the_original_string_at_every_length() {
         for length in 0..50 {
             let text = Utf8String::try_from("x".repeat(length).as_str()).expect("a string");
             assert_eq!(text.detach(), text);

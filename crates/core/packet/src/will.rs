@@ -28,7 +28,7 @@ pub struct Will {
 }
 
 impl Will {
-    /// A will without properties, published at once.
+    /// Creates a QoS 0 will without RETAIN, delay or properties.
     pub fn new(topic: Topic, payload: Bytes) -> Self {
         Self {
             qos: QoS::AtMostOnce,
@@ -41,7 +41,8 @@ impl Will {
         }
     }
 
-    /// As [`Publish::payload_format_valid`](crate::Publish::payload_format_valid) (section 3.1.3.2.3).
+    /// Returns `false` if the will's payload is declared as UTF-8 but is not, like
+    /// [`Publish::payload_format_valid`](crate::Publish::payload_format_valid) (section 3.1.3.2.3).
     pub fn payload_format_valid(&self) -> bool {
         !self.properties.payload_is_utf8() || core::str::from_utf8(&self.payload).is_ok()
     }

@@ -16,7 +16,7 @@ pub(crate) trait ByteSink {
     fn put(&mut self, bytes: &[u8]);
 }
 
-/// Counts the bytes.
+/// A `ByteSink` that only counts the bytes written to it.
 #[derive(Debug, Default)]
 pub(crate) struct ByteCounter(pub(crate) usize);
 
@@ -50,7 +50,7 @@ impl dyn ByteSink + '_ {
         self.put(bytes.get(..length).unwrap_or_default());
     }
 
-    /// Writes two bytes of length, then the bytes. The packet's check has refused more than 65 535.
+    /// Writes a two-byte length, then the bytes. The packet's `check` has already rejected data over 65 535 bytes.
     pub(crate) fn binary(&mut self, bytes: &[u8]) {
         debug_assert!(bytes.len() <= Utf8String::MAX_LENGTH);
         self.u16(u16::try_from(bytes.len()).unwrap_or(u16::MAX));
@@ -112,8 +112,8 @@ impl dyn ByteSink + '_ {
     }
 }
 
-/// The bytes of a variable byte integer and how many of the four are used. Callers refuse packets with a value over
-/// [`MAX_VARIABLE_BYTE_INTEGER`] before.
+/// Encodes a Variable Byte Integer. Returns a four-byte array and the number of bytes used. Callers must reject values over
+/// [`MAX_VARIABLE_BYTE_INTEGER`] first.
 #[inline]
 pub(crate) fn variable_byte_integer(value: usize) -> ([u8; 4], usize) {
     let mut rest = value.min(MAX_VARIABLE_BYTE_INTEGER);

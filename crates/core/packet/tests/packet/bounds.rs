@@ -1,4 +1,4 @@
-//! The limits of this crate, each at its edge and one beyond, and packets that cannot be encoded.
+//! Tests each size and count limit of the codec, at the limit and just above it, and the errors for packets that cannot be encoded.
 
 use bytes::{Bytes, BytesMut};
 use quartet_packet::{
@@ -25,7 +25,7 @@ fn refused(packet: Packet, version: quartet_packet::Version) -> EncodeError {
 }
 
 #[test]
-fn filters_in_one_packet_are_bounded() {
+fn filters_over_the_per_packet_limit_are_only_validated_and_counted() {
     for (first, one) in [(0x82, &b"\0\x01t\0"[..]), (0xA2, b"\0\x01t")] {
         let with = |count| server_reads(V3_1_1, &frame(first, &join(&[&[0, 1], &one.repeat(count)])));
         for count in [4_097, MAX_FILTERS, MAX_FILTERS + 3] {
@@ -47,7 +47,7 @@ fn filters_in_one_packet_are_bounded() {
 }
 
 #[test]
-fn user_properties_in_one_block_are_bounded() {
+fn too_many_user_properties_in_one_block_are_rejected() {
     let publish = |count| {
         let properties = block(&PAIR.repeat(count));
         server_reads(V5, &frame(0x30, &join(&[&binary(b"t"), &properties])))
@@ -61,7 +61,7 @@ fn user_properties_in_one_block_are_bounded() {
 }
 
 #[test]
-fn a_connect_is_bounded_before_it_is_read() {
+fn oversized_connect_is_rejected_from_its_header_alone() {
     let of_size = |size: usize| {
         let fixed = connect(4, 0x06, &[], &join(&[&binary(b""), &binary(b"t"), &binary(b"")])).len();
         // Over 16383 bytes the Remaining Length takes three bytes instead of one.
@@ -78,7 +78,7 @@ fn a_connect_is_bounded_before_it_is_read() {
 }
 
 #[test]
-fn only_forwarded_properties_are_kept() {
+fn property_constructors_reject_disallowed_repeated_or_oversized_properties() {
     let expiry = Bytes::from_static(&[0x02, 0, 0, 0, 1]);
     let problem = PublishProperties::from_bytes(expiry).unwrap_err();
     assert_eq!(problem, PacketProblem::PropertyNotAllowed(0x02));
@@ -94,7 +94,7 @@ fn only_forwarded_properties_are_kept() {
 }
 
 #[test]
-fn properties_between_others_are_kept_in_order() {
+fn user_properties_interleaved_with_other_properties_keep_their_order() {
     let pair = |text: &[u8]| join(&[&[0x26], &binary(text), &binary(text)]);
     let properties = join(&[&pair(b"1"), &[2, 0, 0, 0, 9], &pair(b"2"), &[0x23, 0, 1], &pair(b"3")]);
     let bytes = frame(0x30, &join(&[&binary(b"t"), &block(&properties)]));
@@ -119,7 +119,7 @@ fn packets_over_the_receivers_limit_are_not_encoded() {
 }
 
 #[test]
-fn user_properties_are_left_out_before_the_reason_string() {
+fn user_properties_are_dropped_before_the_reason_string_to_fit_a_size_limit() {
     let text = |text: &str| Utf8String::try_from(text).unwrap();
     let mut puback = PubAck::with_reason(PacketId::MIN, ReasonCode::NotAuthorized);
     puback.reason_string = Some(text("why"));
@@ -152,7 +152,7 @@ fn remaining_lengths_of_one_to_four_bytes_round_trip() {
 }
 
 #[test]
-fn the_largest_packet_has_the_largest_remaining_length() {
+fn publish_beyond_the_largest_remaining_length_is_too_large_to_encode() {
     let publish = publish();
     let header = PublishHeader::of(&publish);
     let most = MAX_PACKET_SIZE - 5 - 3;
@@ -164,7 +164,7 @@ fn the_largest_packet_has_the_largest_remaining_length() {
 }
 
 #[test]
-fn packets_without_a_valid_encoding_are_refused() {
+fn encoder_rejects_invalid_packets_and_writes_nothing() {
     let mut without_id = publish();
     without_id.qos = QoS::AtLeastOnce;
     assert_eq!(refused(Packet::Publish(without_id), V5), EncodeError::NoPacketId);
@@ -201,7 +201,7 @@ fn packets_without_a_valid_encoding_are_refused() {
 }
 
 #[test]
-fn a_failed_subscription_has_one_code_before_5_0() {
+fn suback_error_is_encoded_as_0x80_before_mqtt_5() {
     let reasons = vec![ReasonCode::GrantedQos2, ReasonCode::TopicFilterInvalid];
     let suback = Packet::SubAck(SubAck::new(PacketId::MIN, reasons));
     let mut bytes = BytesMut::new();

@@ -19,7 +19,7 @@ fn refused(bytes: &[u8]) -> DecodeError {
 }
 
 #[test]
-fn each_version_is_known_by_name_and_level() {
+fn mqtt_version_is_detected_from_protocol_name_and_level() {
     for version in Version::ALL {
         let bytes = named(version.protocol_name().as_bytes(), version.level());
         match server_reads(version, &bytes) {
@@ -39,7 +39,7 @@ fn an_unknown_protocol_name_gets_no_connack() {
 }
 
 #[test]
-fn an_unknown_level_is_answered_with_return_code_1() {
+fn unknown_protocol_level_is_answered_with_return_code_1() {
     let cases = [
         (&b"MQTT"[..], 0),
         (b"MQTT", 3),
@@ -64,7 +64,7 @@ fn an_unknown_level_is_answered_with_return_code_1() {
 }
 
 #[test]
-fn only_5_0_answers_a_malformed_connect() {
+fn malformed_connect_gets_a_connack_only_in_mqtt_5() {
     for level in [4, 5] {
         let reserved = connect(level, 3, &[], &binary(b"c"));
         let cut = connect(level, 2, &[], &[0, 9, b'c']);
@@ -78,7 +78,7 @@ fn only_5_0_answers_a_malformed_connect() {
 }
 
 #[test]
-fn every_refusal_has_a_reason_that_connack_may_carry() {
+fn connect_decode_errors_have_reason_codes_that_connack_may_carry() {
     let will = |topic: &[u8]| join(&[&binary(b"c"), &[0], &binary(topic), &binary(b"w")]);
     let pairs = [0x26, 0, 0, 0, 0].repeat(1025);
     let cases = [
@@ -98,7 +98,7 @@ fn every_refusal_has_a_reason_that_connack_may_carry() {
 }
 
 #[test]
-fn will_flags_must_agree() {
+fn will_flags_must_agree_with_each_other_and_with_the_payload() {
     for level in [4, 5] {
         for flags in [0x08, 0x10, 0x18, 0x20, 0x1C, 0x3C] {
             let error = refused(&connect(level, flags, &[], &binary(b"c")));
@@ -128,7 +128,8 @@ fn user_name_and_password_flags_must_agree_with_the_payload() {
                 let read = server_reads(V5, &connect(level, announced << 6 | 2, &[], &payload));
                 let alone_is_legal = level == 5 || announced != 1;
                 let same_count = announced.count_ones() == present.count_ones();
-                // A single string could be either of the two, whichever flag is set.
+                // Only the number of fields must match the flags, because a single string can be read as either the user name or the
+                // password.
                 assert_eq!(read.is_ok(), alone_is_legal && same_count, "{announced} {present}");
             }
         }
@@ -149,7 +150,7 @@ fn the_decoder_accepts_an_empty_client_identifier() {
 }
 
 #[test]
-fn secrets_are_not_shown() {
+fn debug_output_of_connect_hides_the_password() {
     let payload = join(&[&binary(b"c"), &binary(b"user"), &binary(b"hunter2")]);
     let packet = server_reads(V3_1_1, &connect(4, 0xC2, &[], &payload)).unwrap();
     let shown = format!("{packet:?}");
@@ -159,7 +160,7 @@ fn secrets_are_not_shown() {
 }
 
 #[test]
-fn before_5_0_a_connack_has_return_codes() {
+fn connack_reason_codes_map_to_return_codes_before_mqtt_5() {
     let said = |reason, version| {
         let mut bytes = BytesMut::new();
         let connack = Packet::ConnAck(ConnAck::new(reason).into());

@@ -31,7 +31,7 @@ fn decode_all(decoder: &mut Decoder, buffer: &mut BytesMut) -> (Vec<Packet>, Opt
     }
 }
 
-/// Random bytes rarely have a valid length, so they become the body of a packet with this first byte.
+/// Frames `body` as a packet with this first byte and a correct Remaining Length, which purely random bytes would rarely have.
 fn as_packet(first: u8, body: &[u8]) -> Vec<u8> {
     let body = &body[..body.len().min(16_000)];
     let length = u16::try_from(body.len()).unwrap();
@@ -92,12 +92,12 @@ fn connect() {
 }
 
 #[test]
-fn decode_v3() {
+fn arbitrary_mqtt_3_packet_is_rejected_or_round_trips() {
     decode_bodies(Version::V3_1_1);
 }
 
 #[test]
-fn decode_v5() {
+fn arbitrary_mqtt_5_packet_is_rejected_or_round_trips() {
     decode_bodies(Version::V5);
 }
 

@@ -1,4 +1,4 @@
-//! Inputs that MQTT libraries treat differently, each with the standard's answer.
+//! Tests malformed and borderline packets on which MQTT libraries disagree, each against the result that the standard requires.
 //!
 //! Every row is a complete packet, or enough of one to be refused, so the decoder never waits for more.
 
@@ -166,9 +166,9 @@ fn check(row: &Row) {
 }
 
 #[test]
-fn every_packet_gets_the_standards_answer() {
+fn borderline_packets_are_accepted_or_rejected_as_the_standard_requires() {
     let rows: Vec<Row> = publish_rows().into_iter().chain(connect_rows()).chain(other_rows()).collect();
-    // The two size limits below are tested separately.
+    // Two of the 67 cases concern size limits, and have their own tests below.
     assert_eq!(rows.len() + 2, 67);
     rows.iter().for_each(check);
 }
@@ -212,7 +212,7 @@ fn nothing_is_decoded_after_a_refused_packet() {
 }
 
 #[test]
-fn matching_does_not_cut_characters() {
+fn topic_matching_handles_multibyte_characters() {
     let topic = Topic::try_from("é/a").unwrap();
     for (filter, expected) in [("#", true), ("é/+", true), ("+/é", false)] {
         let filter = TopicFilter::try_from(filter).unwrap();

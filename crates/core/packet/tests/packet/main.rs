@@ -1,4 +1,4 @@
-//! Tests of packets and their bytes. Each module is one subject, and `strategies` and `wire` make their inputs.
+//! Tests the encoding and decoding of MQTT packets. The modules `strategies` and `wire` build the inputs for the other modules.
 #![allow(clippy::unwrap_used, reason = "a test that panics has failed")]
 
 mod bounds;

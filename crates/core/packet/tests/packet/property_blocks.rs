@@ -9,7 +9,7 @@ fn property(id: u8, value: &[u8]) -> Vec<u8> {
     join(&[&[id], value])
 }
 
-/// Packets of 5.0 with a property block: the bytes before it and after it.
+/// A template for an MQTT 5.0 packet into which a test inserts a property block: the bytes before the block and after it.
 struct Carrier {
     name: &'static str,
     role: DecoderRole,
@@ -58,7 +58,7 @@ impl Carrier {
         decoder_for(&bytes, self.role, V5).decode(&mut BytesMut::from(&bytes[..]))
     }
 
-    /// AUTH and Authentication Data also need a method.
+    /// Decodes the packet with `properties`. Adds an Authentication Method where one is required: in AUTH, and with Authentication Data.
     fn read_with(&self, id: u8, properties: &[u8]) -> Result<Option<Packet>, DecodeError> {
         let needs_method =
             (self.name == "auth" && id != 0x15) || (id == 0x16 && matches!(self.name, "connect" | "connack"));
@@ -115,7 +115,7 @@ fn table() -> Vec<(u8, Vec<u8>, Vec<&'static str>)> {
 }
 
 #[test]
-fn each_property_is_read_where_it_may_be_and_nowhere_else() {
+fn each_property_is_accepted_only_in_the_packets_that_may_carry_it() {
     let table = table();
     assert_eq!(table.len(), 27);
     for (id, value, allowed) in table {
@@ -134,7 +134,7 @@ fn each_property_is_read_where_it_may_be_and_nowhere_else() {
 }
 
 #[test]
-fn each_property_but_two_comes_once() {
+fn only_user_property_and_subscription_identifier_may_repeat() {
     for (id, value, allowed) in table() {
         for carrier in carriers().iter().filter(|carrier| allowed.contains(&carrier.name)) {
             let twice = property(id, &value).repeat(2);
@@ -160,7 +160,7 @@ fn unknown_properties_are_malformed() {
 }
 
 #[test]
-fn property_lengths_must_fit() {
+fn property_block_with_a_wrong_length_is_malformed() {
     for carrier in carriers() {
         let pair = join(&[&[0x26], &binary(b"name"), &binary(b"value")]);
         for length in 1..pair.len() {
@@ -191,7 +191,7 @@ fn flag_properties_must_be_0_or_1() {
 }
 
 #[test]
-fn zero_is_refused_where_it_is_forbidden() {
+fn zero_receive_maximum_packet_size_or_subscription_identifier_is_rejected() {
     let zero = |name: &str, bytes: &[u8]| {
         let carriers = carriers();
         let carrier = carriers.iter().find(|carrier| carrier.name == name).unwrap();

@@ -6,11 +6,11 @@ use quartet_packet::{DecoderRole, Packet, PacketType, ReasonCode, Version};
 
 use crate::wire;
 
-/// Type, first byte, bytes before the code, the role that reads the packet, and the codes of its table.
+/// One test case: the packet type, its first byte, the body bytes before the reason code, the decoding role, and the allowed reason codes.
 type Table = (PacketType, u8, &'static [u8], DecoderRole, &'static [u8]);
 
 const TABLES: [Table; 9] = [
-    // 3.2.2.2
+    // The reason codes of CONNACK (MQTT 5.0 section 3.2.2.2).
     (
         PacketType::ConnAck,
         0x20,
@@ -21,13 +21,13 @@ const TABLES: [Table; 9] = [
             0x99, 0x9a, 0x9b, 0x9c, 0x9d, 0x9f,
         ],
     ),
-    // 3.4.2.1, 3.5.2.1
+    // The reason codes of PUBACK and PUBREC (MQTT 5.0 sections 3.4.2.1 and 3.5.2.1).
     (PacketType::PubAck, 0x40, &[0, 1], DecoderRole::Server, PUBLISHED),
     (PacketType::PubRec, 0x50, &[0, 1], DecoderRole::Server, PUBLISHED),
-    // 3.6.2.1, 3.7.2.1
+    // The reason codes of PUBREL and PUBCOMP (MQTT 5.0 sections 3.6.2.1 and 3.7.2.1).
     (PacketType::PubRel, 0x62, &[0, 1], DecoderRole::Server, &[0x00, 0x92]),
     (PacketType::PubComp, 0x70, &[0, 1], DecoderRole::Server, &[0x00, 0x92]),
-    // 3.9.3, after an empty property block
+    // The reason codes of SUBACK (MQTT 5.0 section 3.9.3). Here they follow an empty property block.
     (
         PacketType::SubAck,
         0x90,
@@ -35,7 +35,7 @@ const TABLES: [Table; 9] = [
         DecoderRole::Client,
         &[0x00, 0x01, 0x02, 0x80, 0x83, 0x87, 0x8f, 0x91, 0x97, 0x9e, 0xa1, 0xa2],
     ),
-    // 3.11.3
+    // The reason codes of UNSUBACK (MQTT 5.0 section 3.11.3).
     (
         PacketType::UnsubAck,
         0xb0,
@@ -43,7 +43,7 @@ const TABLES: [Table; 9] = [
         DecoderRole::Client,
         &[0x00, 0x11, 0x80, 0x83, 0x87, 0x8f, 0x91],
     ),
-    // 3.14.2.1: all codes; the receiver checks which side may send them
+    // The reason codes of DISCONNECT in both directions (MQTT 5.0 section 3.14.2.1). The decoder does not check which side may send which.
     (
         PacketType::Disconnect,
         0xe0,
@@ -54,15 +54,15 @@ const TABLES: [Table; 9] = [
             0x96, 0x97, 0x98, 0x99, 0x9a, 0x9b, 0x9c, 0x9d, 0x9e, 0x9f, 0xa0, 0xa1, 0xa2,
         ],
     ),
-    // 3.15.2.1, followed by a method, since AUTH needs one
+    // The reason codes of AUTH (MQTT 5.0 section 3.15.2.1). The test appends the required Authentication Method.
     (PacketType::Auth, 0xf0, &[], DecoderRole::Server, &[0x00, 0x18, 0x19]),
 ];
 
 const PUBLISHED: &[u8] = &[0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99];
 
-/// Every byte is accepted or refused as a reason code as the table says, and accepted ones are encoded unchanged.
+/// Tries all 256 byte values as the reason code. Exactly those in the standard's table are accepted, and decode to the same value.
 #[test]
-fn each_packet_has_the_codes_of_its_table() {
+fn each_packet_type_accepts_exactly_the_reason_codes_of_the_standard() {
     for (packet_type, first, before, role, codes) in TABLES {
         for code in 0..=255_u8 {
             let mut body = [before, &[code]].concat();

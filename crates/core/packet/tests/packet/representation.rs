@@ -25,7 +25,8 @@ fn property(id: u8, value: &[u8]) -> Vec<u8> {
     join(&[&[id], value])
 }
 
-/// A packet around the given bytes for every field in which a client sends a string.
+/// Returns one packet for each string field that a client can send, with `text` in that field, along with the field's name and the MQTT
+/// version.
 fn places(text: &[u8]) -> Vec<(&'static str, Version, Vec<u8>)> {
     let s = binary(text);
     let ok = binary(b"c");
@@ -70,7 +71,7 @@ fn places(text: &[u8]) -> Vec<(&'static str, Version, Vec<u8>)> {
 }
 
 #[test]
-fn ill_formed_strings_are_malformed_in_every_place() {
+fn invalid_utf8_or_nul_is_malformed_in_every_string_field() {
     for text in ILL_FORMED {
         for (place, version, bytes) in places(text) {
             let error = server_reads(version, &bytes).expect_err(place);
@@ -85,7 +86,7 @@ fn ill_formed_strings_are_malformed_in_every_place() {
 }
 
 #[test]
-fn byte_order_marks_and_odd_characters_pass_unchanged() {
+fn decoder_keeps_byte_order_marks_and_control_characters_in_strings() {
     let texts = ["\u{FEFF}a", "\u{1}\u{1F}\u{7F}\u{9F}", "\u{FFFE}\u{FFFF}\u{1FFFF}", "𝄞/é"];
     for text in texts {
         for (place, version, bytes) in places(text.as_bytes()) {
@@ -102,7 +103,7 @@ fn byte_order_marks_and_odd_characters_pass_unchanged() {
 }
 
 #[test]
-fn binary_data_is_any_bytes() {
+fn binary_fields_accept_all_byte_values() {
     let all: Vec<u8> = (0..=255).collect();
     let data = binary(&all);
     let correlated = join(&[&binary(b"t"), &block(&property(0x09, &data)), &all]);
@@ -121,7 +122,7 @@ fn binary_data_is_any_bytes() {
 }
 
 #[test]
-fn a_fifth_length_byte_is_refused_before_it_comes() {
+fn remaining_length_over_four_bytes_is_rejected_without_waiting_for_the_fifth() {
     for packet_type in 1..=15_u8 {
         for digits in [[0xFF; 4], [0x80; 4]] {
             let flags = if matches!(packet_type, 6 | 8 | 10) { 2 } else { 0 };
@@ -140,7 +141,7 @@ fn a_fifth_length_byte_is_refused_before_it_comes() {
 }
 
 #[test]
-fn overlong_lengths_are_malformed() {
+fn overlong_variable_byte_integers_are_malformed() {
     let publish = |block: &[u8]| frame(0x30, &join(&[&binary(b"t"), block]));
     let identifier = |digits: &[u8]| {
         let properties = join(&[&[0x0B], digits]);
@@ -163,7 +164,7 @@ fn overlong_lengths_are_malformed() {
 }
 
 #[test]
-fn an_announced_length_reserves_nothing() {
+fn large_remaining_length_does_not_make_the_decoder_allocate() {
     let mut decoder = decoder(DecoderRole::Server, V3_1_1);
     let mut buffer = BytesMut::from(&[0x30, 0xFF, 0xFF, 0xFF, 0x7F][..]);
     let before = buffer.capacity();
@@ -183,7 +184,7 @@ fn packet_identifier_0_is_refused() {
 }
 
 #[test]
-fn only_the_prescribed_flags_pass() {
+fn fixed_header_flags_must_have_the_values_that_the_standard_prescribes() {
     let bodies: [(u8, u8, Vec<u8>); 13] = [
         (2, 0, vec![0, 0]),
         (4, 0, vec![0, 1]),
@@ -207,7 +208,8 @@ fn only_the_prescribed_flags_pass() {
                 let bytes = frame(packet_type << 4 | flags, body);
                 let mut decoder = decoder_for(&bytes, role, version);
                 let read = decoder.decode(&mut BytesMut::from(&bytes[..]));
-                // 3.1 checks only the QoS of PUBREL, SUBSCRIBE and UNSUBSCRIBE. The CONNECT here is of 3.1.1.
+                // MQTT 3.1 checks only the QoS bits of PUBREL, SUBSCRIBE and UNSUBSCRIBE. The CONNECT in this test is always 3.1.1, so all
+                // its flags are checked.
                 let used = if version == V3_1 && *packet_type != 1 { right | right << 1 } else { 15 };
                 if flags & used == *right {
                     assert!(matches!(read, Ok(Some(_))), "{packet_type} {flags}: {read:?}");
@@ -222,7 +224,7 @@ fn only_the_prescribed_flags_pass() {
 }
 
 #[test]
-fn packets_that_only_the_other_side_sends_are_refused() {
+fn packets_sent_in_the_wrong_direction_are_rejected() {
     for version in Version::ALL {
         for first in [0x20, 0x90, 0xB0, 0xD0] {
             let error = server_reads(version, &[first]).unwrap_err();
@@ -240,7 +242,7 @@ fn packets_that_only_the_other_side_sends_are_refused() {
 }
 
 #[test]
-fn connect_comes_first_and_once() {
+fn connect_must_be_the_first_packet_and_may_not_repeat() {
     for packet_type in 2..=15_u8 {
         let mut decoder = Decoder::new(DecoderRole::Server);
         let error = decoder.decode(&mut BytesMut::from(&[packet_type << 4][..])).unwrap_err();
@@ -254,7 +256,7 @@ fn connect_comes_first_and_once() {
     assert_eq!((error.problem, error.connack()), (PacketProblem::SecondConnect, None));
 }
 
-/// A simple packet of each type that can end wrongly.
+/// Returns a simple valid packet of most types, with the role that decodes it, for tests that truncate or extend packets.
 fn samples(version: Version) -> Vec<(DecoderRole, Vec<u8>)> {
     let property_block: &[u8] = if version == V5 { &[0] } else { &[] };
     let id = [&[0, 1], property_block].concat();
@@ -292,7 +294,8 @@ fn bytes_after_the_last_field_are_malformed() {
         for (role, bytes) in samples(version) {
             let (first, body) = (bytes[0], &bytes[2..]);
             assert!(matches!(read(role, version, first, body), Ok(Some(_))), "{first:#x}");
-            // 0xEE is no valid length, reason code or identifier; three of them are no valid field.
+            // 0xEE is not a valid reason code or property identifier, and as a length it is too large. So these three bytes cannot form a
+            // valid field.
             let trailing = join(&[body, &[0xEE; 3]]);
             let error = read(role, version, first, &trailing).unwrap_err();
             assert_eq!(error.reason, ReasonCode::MalformedPacket, "{first:#x} {version:?}");
@@ -344,7 +347,7 @@ fn packets_may_arrive_one_byte_at_a_time() {
 }
 
 #[test]
-fn a_payload_is_a_slice_of_what_was_read() {
+fn decoded_payload_and_topic_share_the_read_buffer_without_copying() {
     let bytes = frame(0x30, &join(&[&binary(b"topic"), &[7; 64]]));
     let mut buffer = BytesMut::from(&bytes[..]);
     let span = buffer.as_ptr_range();
@@ -359,7 +362,7 @@ fn a_payload_is_a_slice_of_what_was_read() {
 }
 
 #[test]
-fn every_subscription_options_byte_is_checked() {
+fn only_valid_subscription_options_bytes_are_accepted() {
     for options in 0..=255_u8 {
         let old = frame(0x82, &join(&[&[0, 1], &binary(b"t"), &[options]]));
         assert_eq!(server_reads(V3_1_1, &old).is_ok(), options < 3, "{options:#010b}");
@@ -378,7 +381,7 @@ fn every_subscription_options_byte_is_checked() {
 }
 
 #[test]
-fn every_connack_of_two_bytes_is_checked() {
+fn only_valid_combinations_of_connack_flags_and_code_are_accepted() {
     for version in Version::ALL {
         for flags in 0..=255_u8 {
             for code in 0..=255_u8 {
@@ -388,7 +391,7 @@ fn every_connack_of_two_bytes_is_checked() {
                     V3_1 | V3_1_1 => code <= 5,
                     V5 => ReasonCode::from_u8(code).is_some_and(|c| c.allowed_in(PacketType::ConnAck)),
                 };
-                // 3.1 has no session present and reserves the flags; later versions allow none with an error.
+                // MQTT 3.1 ignores the flags byte. Later versions allow only Session Present there, and only with a success code.
                 let right = version == V3_1 || flags == 0 || (flags == 1 && code == 0);
                 assert_eq!(read.is_ok(), known && right, "{version:?} {flags:#x} {code:#x}");
             }

@@ -1,4 +1,4 @@
-//! Every packet decodes to what was encoded, however its bytes are cut, mixed and limited.
+//! Property tests: every packet decodes to what was encoded, also when its bytes are split across reads or a size limit applies.
 
 use bytes::{BufMut, BytesMut};
 use proptest::collection::vec;
@@ -14,12 +14,12 @@ fn encoded(packet: &Packet, version: Version) -> BytesMut {
     bytes
 }
 
-/// All packets of the buffer.
+/// Decodes and returns all complete packets in the buffer.
 fn drain(decoder: &mut Decoder, buffer: &mut BytesMut) -> Vec<Packet> {
     std::iter::from_fn(|| decoder.decode(buffer).unwrap()).collect()
 }
 
-/// Several packets of one connection, in order.
+/// Generates a decoder role, an MQTT version, and one to five packets for that role and version.
 fn conversation() -> impl Strategy<Value = (DecoderRole, Version, Vec<Packet>)> {
     let role = prop_oneof![Just(DecoderRole::Server), Just(DecoderRole::Client)];
     (role, strategies::version()).prop_flat_map(|(role, version)| {
@@ -50,7 +50,7 @@ proptest! {
     }
 
     #[test]
-    fn cuts_between_reads_do_not_matter(
+    fn decoded_packets_do_not_depend_on_how_the_bytes_are_split(
         (role, version, packets) in conversation(),
         sizes in vec(1..40_usize, 1..30),
     ) {
@@ -73,7 +73,7 @@ proptest! {
     }
 
     #[test]
-    fn a_changed_packet_is_refused_or_round_trips(
+    fn corrupted_packet_is_rejected_or_round_trips(
         (role, version, packet) in any_packet(),
         changes in vec((any::<prop::sample::Index>(), any::<u8>(), 0..3_u8), 1..4),
     ) {
@@ -101,7 +101,7 @@ proptest! {
     }
 
     #[test]
-    fn only_explanations_are_left_out_to_fit_a_limit(
+    fn only_reason_string_and_user_properties_are_dropped_to_fit_a_size_limit(
         (role, version, packet) in any_packet(),
         limit in 0..120_usize,
     ) {
@@ -127,7 +127,7 @@ proptest! {
     }
 
     #[test]
-    fn header_and_payload_make_the_packet(
+    fn publish_header_followed_by_payload_equals_the_fully_encoded_packet(
         (version, publish) in strategies::version()
             .prop_flat_map(|version| (Just(version), publish(DecoderRole::Client, version))),
     ) {
@@ -140,7 +140,7 @@ proptest! {
     }
 
     #[test]
-    fn properties_come_back_from_their_bytes(
+    fn publish_properties_round_trip_through_their_bytes(
         properties in strategies::publish_properties(Version::V5),
     ) {
         let again = PublishProperties::from_bytes(properties.as_bytes().clone()).unwrap();
@@ -149,7 +149,7 @@ proptest! {
     }
 }
 
-/// The packet without its optional explanations.
+/// Returns the packet without its optional Reason String and User Properties.
 fn bare(mut packet: Packet) -> Packet {
     macro_rules! strip {
         ($p:expr) => {{
