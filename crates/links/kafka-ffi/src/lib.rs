@@ -1,7 +1,7 @@
-//! The calls of librdkafka that the crate rdkafka lacks. It cannot ask for the id of a topic, does not say which partition has failed
-//! or ended, and panics at a header whose name is no UTF-8.
+//! Safe wrappers for librdkafka calls that the `rdkafka` crate lacks. That crate cannot query a topic's id, does not say which partition
+//! has failed or ended, and panics on a header name that is not UTF-8.
 //!
-//! Each function copies what it returns, so no pointer leaves it.
+//! Each function returns owned copies, so no pointer into librdkafka's memory reaches the caller.
 
 mod poll;
 mod topics;
@@ -12,12 +12,12 @@ use std::time::Duration;
 pub use poll::{Event, Fetched, Polled, poll};
 pub use topics::{TopicDescription, describe_topics};
 
-/// An object of the library, and the function that frees it.
+/// Owns a pointer to a librdkafka object, and frees it on drop with the stored destructor.
 struct Owned<T>(*mut T, unsafe extern "C" fn(*mut T));
 
 impl<T> Owned<T> {
     /// # Safety
-    /// `pointer` is null, or an object that nobody else frees and that `destroy` takes.
+    /// `pointer` must be null, or point to an object that `destroy` can free and that nothing else frees.
     unsafe fn new(pointer: *mut T, destroy: unsafe extern "C" fn(*mut T)) -> Option<Self> {
         (!pointer.is_null()).then(|| Self(pointer, destroy))
     }
@@ -25,25 +25,25 @@ impl<T> Owned<T> {
 
 impl<T> Drop for Owned<T> {
     fn drop(&mut self) {
-        // SAFETY: by the contract of `new`.
+        // SAFETY: the caller of `new` guaranteed that this destructor fits the pointer, and that nothing else frees it.
         unsafe { (self.1)(self.0) }
     }
 }
 
 /// # Safety
-/// `pointer` is null, or has `count` items.
+/// `pointer` must be null, or point to `count` valid items.
 unsafe fn copied<T: Copy>(pointer: *const T, count: usize) -> Option<Vec<T>> {
-    // SAFETY: by the contract.
+    // SAFETY: the caller guarantees that a non-null `pointer` points to `count` valid items.
     (!pointer.is_null()).then(|| unsafe { std::slice::from_raw_parts(pointer, count) }.to_vec())
 }
 
 /// # Safety
-/// `pointer` is null, or a string that ends with NUL.
+/// `pointer` must be null, or point to a NUL-terminated string.
 unsafe fn text(pointer: *const c_char) -> String {
     if pointer.is_null() {
         return String::new();
     }
-    // SAFETY: by the contract.
+    // SAFETY: `pointer` is not null here, so the caller guarantees that it points to a NUL-terminated string.
     unsafe { CStr::from_ptr(pointer) }.to_string_lossy().into_owned()
 }
 

@@ -1,4 +1,4 @@
-//! The next record of a consumer, or what has happened in its place.
+//! Polls a Kafka consumer for its next record, end-of-partition event or error.
 
 use std::ptr::{null, null_mut};
 use std::time::{Duration, Instant};
@@ -9,47 +9,48 @@ use rdkafka::error::RDKafkaErrorCode;
 
 use crate::{Owned, copied, milliseconds, text};
 
-/// An event and its place.
+/// A consumer event, with the Kafka topic, partition and offset that it concerns.
 #[derive(Debug)]
 pub struct Polled {
-    /// Empty for an error of the whole client.
+    /// The Kafka topic. Empty for an error that concerns the whole client.
     pub topic: String,
-    /// Negative if the event has none.
+    /// The partition number. Negative if the event concerns no partition.
     pub partition: i32,
     /// The record's offset, or the next offset if the event is not a record.
     pub offset: i64,
-    /// What has happened.
+    /// The record, end of partition or error that was polled.
     pub event: Event,
 }
 
 /// What a consumer reports. The events of a partition are in the order of their offsets.
 #[derive(Debug)]
 pub enum Event {
-    /// A record.
+    /// A record was fetched from the partition.
     Record(Fetched),
     /// The partition has no further record. This needs `enable.partition.eof`.
     End,
-    /// An error, and its words.
+    /// An error, with librdkafka's code and message.
     Error(RDKafkaErrorCode, String),
 }
 
 /// The content of a record.
 #[derive(Debug)]
 pub struct Fetched {
-    /// Milliseconds since 1970, or -1.
+    /// The record's timestamp in milliseconds since the Unix epoch, or -1 if it has none.
     pub time: i64,
     /// The record's key.
     pub key: Option<Vec<u8>>,
-    /// Empty for a tombstone.
+    /// The record's value. Empty for a tombstone (a null value).
     pub value: Vec<u8>,
-    /// Bytes of a name that are no UTF-8 are replaced.
+    /// The record's headers as (name, value). Invalid UTF-8 in a name is replaced by U+FFFD.
     pub headers: Vec<(String, Vec<u8>)>,
 }
 
 /// Waits for the next record or error of a consumer that has a `group.id`. Other events, such as log lines, are dropped.
 pub fn poll<C: ConsumerContext>(consumer: &BaseConsumer<C>, timeout: Duration) -> Option<Polled> {
     let began = Instant::now();
-    // SAFETY: the consumer is borrowed, so its handle lives. The reference to the queue and each event are ours.
+    // SAFETY: the consumer is borrowed, so its native handle stays valid. We own the queue reference and each polled event, and `Owned`
+    // frees them.
     unsafe {
         let queue = Owned::new(
             c::rd_kafka_queue_get_consumer(consumer.client().native_ptr()),
@@ -68,7 +69,7 @@ pub fn poll<C: ConsumerContext>(consumer: &BaseConsumer<C>, timeout: Duration) -
 }
 
 fn record(event: &Owned<c::rd_kafka_event_t>) -> Option<Polled> {
-    // SAFETY: the message, its topic and its bytes belong to the event.
+    // SAFETY: the message, its topic and its bytes are owned by `event`, which outlives this block.
     unsafe {
         let message = c::rd_kafka_event_message_next(event.0);
         let c::rd_kafka_message_t { rkt, partition, payload, len, key, key_len, offset, .. } =
@@ -89,7 +90,8 @@ fn record(event: &Owned<c::rd_kafka_event_t>) -> Option<Polled> {
 }
 
 fn error(event: &Owned<c::rd_kafka_event_t>) -> Polled {
-    // SAFETY: the words belong to the event. The place is a copy, which is ours.
+    // SAFETY: the error string is owned by `event`, which outlives this block. The topic partition is returned as a copy, which `Owned`
+    // frees.
     unsafe {
         let place =
             Owned::new(c::rd_kafka_event_topic_partition(event.0), c::rd_kafka_topic_partition_destroy);
@@ -106,11 +108,11 @@ fn error(event: &Owned<c::rd_kafka_event_t>) -> Polled {
 }
 
 /// # Safety
-/// `message` is a live message of the library.
+/// `message` must point to a librdkafka message that has not been freed.
 unsafe fn headers(message: *const c::rd_kafka_message_t) -> Vec<(String, Vec<u8>)> {
     const FOUND: c::rd_kafka_resp_err_t = c::rd_kafka_resp_err_t::RD_KAFKA_RESP_ERR_NO_ERROR;
     let (mut list, mut name, mut value, mut size, mut all) = (null_mut(), null(), null(), 0, Vec::new());
-    // SAFETY: the list, its names and its values belong to the message. They are read only after the library has set them.
+    // SAFETY: the header list, its names and its values are owned by `message`. Each out-pointer is read only after librdkafka has set it.
     unsafe {
         if c::rd_kafka_message_headers(message, &mut list) == FOUND {
             while c::rd_kafka_header_get_all(list, all.len(), &mut name, &mut value, &mut size) == FOUND {

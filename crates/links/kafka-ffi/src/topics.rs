@@ -1,4 +1,4 @@
-//! The ids and partitions of topics.
+//! Asks a Kafka broker for the ids and partitions of topics.
 
 use std::ffi::CString;
 use std::time::Duration;
@@ -9,23 +9,23 @@ use rdkafka::{ClientContext, bindings as c};
 
 use crate::{Owned, copied, milliseconds, text};
 
-/// What a broker knows of a topic.
+/// A Kafka broker's metadata for one topic.
 #[derive(Debug)]
 pub struct TopicDescription {
     /// The topic's name.
     pub name: String,
     /// The error that kept the broker from describing the topic.
     pub error: Option<RDKafkaErrorCode>,
-    /// A topic that is made anew gets another. Kafka before 2.8 has none.
+    /// The topic's UUID in hex, which changes if the topic is deleted and recreated. `None` for Kafka before 2.8.
     pub id: Option<String>,
     /// The number of each partition, and whether it has a leader.
     pub partitions: Vec<(i32, bool)>,
 }
 
-/// Asks a broker, and not the client's cache. It creates no topic.
+/// Fetches the metadata of these topics from a Kafka broker, bypassing the client's cache. It never auto-creates a topic.
 ///
 /// # Errors
-/// The code of the failed request.
+/// Returns librdkafka's error code if the request as a whole fails or times out.
 pub fn describe_topics(
     client: &Client<impl ClientContext>,
     names: &[String],
@@ -39,8 +39,8 @@ pub fn describe_topics(
         .map_err(|_| InvalidArgument)?;
     let (mut pointers, handle, mut words, mut count) =
         (Vec::from_iter(names.iter().map(|name| name.as_ptr())), client.native_ptr(), [0; 128], 0);
-    // SAFETY: the client is borrowed, so its handle lives. The request copies names and options, and counts its reference to the
-    // queue. The descriptions belong to the event, which is dropped after they are copied.
+    // SAFETY: the client is borrowed, so its native handle stays valid. The request copies the names and options, and holds its own
+    // reference to the queue. The descriptions are owned by the event, which is dropped after they are copied.
     unsafe {
         let topics = Owned::new(
             c::rd_kafka_TopicCollection_of_topic_names(pointers.as_mut_ptr(), pointers.len()),
@@ -75,9 +75,9 @@ pub fn describe_topics(
 }
 
 /// # Safety
-/// `topic` is a live description.
+/// `topic` must point to a librdkafka topic description that has not been freed.
 unsafe fn description(topic: *const c::rd_kafka_TopicDescription_t) -> TopicDescription {
-    // SAFETY: all of these are parts of the description. Only its error may be null.
+    // SAFETY: every pointer read here is owned by the valid description `topic`. Its error may be null, and is checked before use.
     unsafe {
         let (id, error, mut count) =
             (c::rd_kafka_TopicDescription_topic_id(topic), c::rd_kafka_TopicDescription_error(topic), 0);

@@ -1,4 +1,5 @@
-//! Carries records to a target that takes them in batches. [`Batches`] decides each step.
+//! Writes a link's messages (records) in batches to its target, such as PostgreSQL, Kafka or an HTTP server. The state machine [`Batches`]
+//! decides each step, and this module performs the I/O.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -17,27 +18,28 @@ use crate::intake::Intake;
 use crate::timeouts::{WRITE_TIMEOUT, within};
 use crate::{LinkProgress, LinkSession, Runner, losses, relay};
 
-/// The least time between small batches. Each costs the target a commit.
+/// The minimum interval between batches that are not full, because each batch costs the target a commit.
 const BATCH_INTERVAL: Duration = Duration::from_millis(5);
 
-/// A batch ends with the record that reaches this size: a quarter of the session's window, and quick to send.
+/// The size in bytes at which a batch is closed. It is a quarter of what the link's session may have in flight, and is quick to send.
 const BATCH_BYTES: usize = 4 << 20;
 
 /// A batch also ends when transforming its content has taken this long: other links share the thread.
 const BATCH_WORK: Duration = Duration::from_millis(100);
 
-/// How long a suspect waits for a later record.
+/// How long to wait for a later record after the target has rejected one. The later record shows whether the target or the rejected record
+/// is at fault.
 pub(crate) const DOUBT: Duration = Duration::from_secs(1);
 
-/// A link says that it waits when its target has not answered for this long.
+/// A link reports itself as stalled once its target has not answered for this long.
 const LATE: Duration = Duration::from_secs(5);
 
-/// A server that a record has brought down may need this time to come back.
+/// How long to keep trying to reconnect after a failed write. A server that a bad record has crashed may need this time to restart.
 const RESTART: Duration = Duration::from_secs(5);
 
-/// A connected target.
+/// An open connection to an external system to which a link writes batches of records.
 pub(crate) trait BatchTarget: Send {
-    /// The position that the target has stored for this stream, if it stores one.
+    /// Returns the position (sequence number) up to which the target has this link's records. `None` if the target stores no position.
     fn position(&self) -> Option<u64>;
 
     /// Whether the target forgets its stored position when the link is idle for long.
@@ -45,24 +47,25 @@ pub(crate) trait BatchTarget: Send {
         false
     }
 
-    /// Writes the first records without a commit. A target without transactions has them for good.
+    /// Writes a prefix of `records` without committing. On a target without transactions the write is already final.
     async fn stage(&mut self, records: &[Record]) -> Result<Answer, Failure>;
 
-    /// Connects again after a failure of [`stage`](Self::stage). If that works, a record may have been the cause.
+    /// Reconnects after [`stage`](Self::stage) has failed. If reconnecting works, the failure may have been caused by a record instead of
+    /// an outage.
     async fn reopen(&mut self) -> Result<(), Failure>;
 
-    /// Rolls back what is staged.
+    /// Rolls back the records that were written but not committed.
     async fn undo(&mut self) -> Result<(), Failure>;
 
-    /// Commits what is staged, the position, and a note for each refused record.
+    /// Commits the staged records, together with the new position `until` and a note for each rejected record.
     async fn commit(&mut self, until: u64, refused: &[(Record, Refusal)]) -> Result<(), Failure>;
 }
 
-/// What the first records of a batch become.
+/// The result of converting a prefix of a batch's records to the target's format, such as rows or Kafka records.
 pub(crate) struct Shaped<T> {
-    /// The disposition of each record: `Written` until the target says otherwise.
+    /// The outcome of each record. A converted record counts as `Written` unless the target later rejects it.
     pub(crate) dispositions: Vec<Disposition>,
-    /// The parts of those that have any, with the record's place in the batch.
+    /// For each record that produced output: its index in the batch, and the items to write.
     pub(crate) parts: Vec<(usize, Vec<T>)>,
 }
 
@@ -99,7 +102,7 @@ impl<T> Shaped<T> {
     }
 }
 
-/// Runs until something fails.
+/// Writes the link's messages to `target`, batch after batch. Returns only with a failure.
 pub(crate) async fn carry(
     runner: &Runner,
     session: &mut dyn LinkSession,
@@ -113,7 +116,8 @@ pub(crate) async fn carry(
         if view.queued == 0 && view.last_position <= target.position().unwrap_or(0).max(view.position()) {
             runner.progress.carried(0);
         }
-        // Only now can no earlier runner add a mark.
+        // Read the link's marks (its skipped and dead-lettered positions) only after taking the link, when the previous runner can no
+        // longer add any.
         let batches = Batches::new(
             target.position(),
             session.view()?.link.marks,
@@ -135,19 +139,20 @@ pub(crate) async fn carry(
     }
 }
 
-/// Takes the steps of one window.
+/// Performs the steps that `Batches` requests, for as long as the link keeps one size of its in-flight window.
 struct Carrier<'a, T> {
     runner: &'a Runner,
     session: &'a mut dyn LinkSession,
     intake: Intake<'a>,
     target: &'a mut T,
     batches: Batches,
-    /// The target has failed, and is not open again yet.
+    /// Whether the connection to the target must be reopened before the next write.
     is_broken: bool,
 }
 
 impl<T: BatchTarget> Carrier<'_, T> {
-    /// A window that `is_wide` ends with its search, since it takes much memory.
+    /// Runs the write loop. `is_wide` means that the in-flight window was enlarged to search for a bad record. The loop then returns once
+    /// the search is over, because that window takes much memory.
     async fn run(&mut self, is_wide: bool) -> Result<(), Failure> {
         let (progress, mut began, mut was_full) = (&*self.runner.progress, Instant::now(), false);
         loop {
@@ -196,7 +201,7 @@ impl<T: BatchTarget> Carrier<'_, T> {
         }
     }
 
-    /// Takes these events, and for `--linger` those that follow.
+    /// Adds the records in `events` to the pending batch, then waits up to the link's `--linger` time for more records to fill it.
     async fn take_in(&mut self, mut events: Vec<SessionEvent>) -> Result<(), Failure> {
         let (linger, began) = (self.runner.plan.linger, Instant::now());
         loop {
@@ -212,7 +217,8 @@ impl<T: BatchTarget> Carrier<'_, T> {
         }
     }
 
-    /// Whatever the failure, a record may be its cause.
+    /// Writes `records` without committing, and reports the result to `Batches`. Any failed write is reported as a rejection of the batch,
+    /// because a record may have caused it.
     async fn stage(&mut self, records: &[Record]) -> Result<(), Failure> {
         if let Some(pause) = Some(self.batches.pause()).filter(|pause| !pause.is_zero()) {
             let why =
@@ -241,7 +247,7 @@ impl<T: BatchTarget> Carrier<'_, T> {
         Ok(())
     }
 
-    /// Returns how many records the target has got.
+    /// Commits the staged records at the target and acknowledges them to the session. Returns the number of records written.
     async fn commit(&mut self, until: u64, refused: &[(Record, Refusal)]) -> Result<u64, Failure> {
         self.repair().await?;
         watched(&self.runner.progress, self.target.commit(until, refused)).await?;
@@ -272,7 +278,7 @@ impl<T: BatchTarget> Carrier<'_, T> {
     }
 }
 
-/// Bounds a wait for the target, and says so while it lasts long.
+/// Runs a call to the target with `WRITE_TIMEOUT`, and reports the link as stalled if it takes longer than `LATE`.
 async fn watched<T>(
     progress: &LinkProgress,
     work: impl Future<Output = Result<T, Failure>>,

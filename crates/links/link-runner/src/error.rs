@@ -1,4 +1,4 @@
-//! Why an attempt of a runner ends. Operators read the text as the link's last error.
+//! The errors that end a link's attempt to use its target. Operators see their text as the link's last error.
 
 mod library;
 mod secret;
@@ -16,10 +16,10 @@ pub use library::{Cause, LibraryError};
 pub use secret::SecretError;
 pub use targets::{KafkaFailure, MqttError, PostgresError};
 
-/// Errors in one line share so many characters, which fit into the link's error.
+/// The total number of characters for several errors joined into one line, chosen to fit the link's last-error text.
 const ERROR_LENGTH: usize = 420;
 
-/// Why an attempt ends. The runner tries again, unless the link is `Lost`.
+/// Why a link's attempt to use its target has failed. The task that runs the link tries again, except after `Lost`.
 #[expect(missing_docs, reason = "the texts say it")]
 #[derive(Debug, thiserror::Error)]
 pub enum Failure {
@@ -41,7 +41,7 @@ pub enum Failure {
     InStep { doing: &'static str, why: Box<Self> },
     #[error("{why}; it has not answered {awaited}")]
     WhileAwaiting { why: Box<Self>, awaited: Awaited },
-    /// No host can be used. This has the failure of each address that was tried.
+    /// None of the target's hosts could be used. Holds the failure of each address that was tried.
     #[error("{}", of_hosts(.0))]
     NoHost(Vec<(Host, Self)>),
     #[error(transparent)]
@@ -95,18 +95,18 @@ pub enum TrialRefusal {
     Database(#[from] PostgresError),
 }
 
-/// The failure for an error of a library.
+/// Converts a library's error to a `Failure` whose text includes its sources and, if the cause is recognized, a remedy.
 pub(crate) fn explained(error: &(dyn Error + 'static)) -> Failure {
     LibraryError::new(error).into()
 }
 
-/// Errors in one line. A long one does not push out the others.
+/// Joins errors into one line. Each is truncated to an equal share of `ERROR_LENGTH`, so that a long one does not crowd out the others.
 pub(crate) fn joined(errors: impl ExactSizeIterator<Item = String>) -> String {
     let share = ERROR_LENGTH / errors.len().max(1);
     Vec::from_iter(errors.map(|error| error.chars().take(share).collect::<String>())).join(" | ")
 }
 
-/// The addresses of one host often fail alike, and are then shown once.
+/// Formats the failures of several hosts as one line. Identical failures of one host's addresses are shown only once.
 fn of_hosts(failures: &[(Host, Failure)]) -> String {
     let mut lines = Vec::from_iter(failures.iter().map(|(host, why)| (host, why.to_string())));
     lines.dedup();

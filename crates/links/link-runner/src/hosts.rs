@@ -10,21 +10,22 @@ use crate::Runner;
 use crate::error::{Failure, explained};
 use crate::timeouts::{CONNECT_TIMEOUT, step};
 
-/// Most addresses of one name that are tried. Each may cost a time-out.
+/// The maximum number of IP addresses tried for one host name, because each attempt may take a full timeout.
 const ADDRESSES: usize = 4;
 
-/// The place of the host that a runner tries first: the last one that has let it in.
+/// The index of the target host to try first, which is normally the last host that accepted a connection.
 #[derive(Debug, Default)]
 pub struct HostOrder(AtomicUsize);
 
 impl HostOrder {
-    /// The host has let the link in, and then failed.
+    /// Moves on to the next host, after the current one accepted the connection and then failed.
     pub(crate) fn pass(&self) {
         self.0.fetch_add(1, Relaxed);
     }
 }
 
-/// The first connection that `open` makes, or the error of each host. `open` bounds its own steps.
+/// Calls `open` for the addresses of each target host in turn. Returns the first connection that succeeds, or all the errors. `open` must
+/// apply its own timeouts.
 pub(crate) async fn first_open<'a, T, F: Future<Output = Result<T, Failure>>>(
     runner: &'a Runner,
     open: impl Fn(&'a Host, SocketAddr) -> F,

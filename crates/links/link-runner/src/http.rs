@@ -1,4 +1,4 @@
-//! An HTTP server as a target, at least once. Idempotency keys let the server drop what it has already.
+//! Delivers a link's messages to an HTTP server, at least once. Idempotency keys let the server discard duplicates.
 
 mod masking;
 
@@ -23,16 +23,16 @@ use crate::hosts::first_open;
 use crate::socket::Dialer;
 use masking::Masking;
 
-/// The longest `Retry-After`, so that a wrong one does not stop the link for days.
+/// The cap on a server's `Retry-After`, so that a wrong value does not stop the link for days.
 const LONGEST_RETRY_AFTER: Duration = Duration::from_secs(3600);
 
-/// Most characters of the server's answer in an error.
+/// The maximum number of characters of a response body that an error message quotes.
 const LONGEST_ANSWER: usize = 300;
 
-/// The status is the answer, so the link waits only this long for the body.
+/// How long to wait for a response body. It is short, because the status code alone decides success or failure.
 const BODY_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How many requests of a record the server has taken, by its position. Only open records have an entry.
+/// For each unfinished record that needs several HTTP requests: its position, and how many of its requests the server has accepted.
 pub(crate) type TakenRequests = BTreeMap<u64, usize>;
 
 pub(crate) struct HttpTarget<'a> {
@@ -40,7 +40,7 @@ pub(crate) struct HttpTarget<'a> {
     plan: &'a HttpPlan,
     dialer: Dialer,
     headers: HeaderMap,
-    /// The path of `--url-secret`.
+    /// The request path from the URL in `--url-secret`. If set, it replaces the path of every request.
     secret_path: Option<String>,
     masking: Masking,
     connection: HttpConnection,
@@ -71,7 +71,7 @@ impl<'a> HttpTarget<'a> {
         })
     }
 
-    /// Returns the rejection, if there is one.
+    /// Sends one HTTP request. Returns `None` for a 2xx response, and otherwise why the request was rejected.
     async fn send(&mut self, request: HttpRequest) -> Result<Option<Rejection>, Failure> {
         let builder = Request::builder()
             .method(self.plan.method)
@@ -82,13 +82,13 @@ impl<'a> HttpTarget<'a> {
             built.headers_mut().insert(name, value.try_into().map_err(|error| explained(&error))?);
         }
         built.headers_mut().extend(self.headers.clone());
-        // Servers close connections that are idle.
+        // Reconnect if necessary, because servers close idle connections.
         if !self.connection.is_ready().await {
             self.connection = connect(self.runner, &self.dialer).await?;
         }
         let (head, body) = match self.connection.send(built).await {
             Ok(response) => response.into_parts(),
-            // Some servers close the connection at a request that is too large.
+            // Treat a broken connection as a rejection of this request, because some servers simply close when a request is too large.
             Err(error) => {
                 return Ok(Some(Rejection {
                     code: Some(0),
@@ -96,7 +96,7 @@ impl<'a> HttpTarget<'a> {
                 }));
             }
         };
-        // It is read in any case, to use the connection again.
+        // Read the body even on success, so that the connection can be reused.
         let body = tokio::time::timeout(BODY_TIMEOUT, read_body(body))
             .await
             .ok()
@@ -105,7 +105,8 @@ impl<'a> HttpTarget<'a> {
         Ok((!head.status.is_success()).then(|| self.judge(&head, &body)))
     }
 
-    /// The status decides how long a message waits and how many tries it gets, but not whose fault the failure is.
+    /// Converts an HTTP error response to a `Rejection`. The status decides the pauses and the number of retries, but not whether the
+    /// message or the server is blamed.
     fn judge(&self, head: &Parts, body: &Bytes) -> Rejection {
         let (status, wait) = (head.status.as_u16(), retry_after(&head.headers));
         let answer = match self.shown(body) {
@@ -137,7 +138,7 @@ impl<'a> HttpTarget<'a> {
         Rejection { code: Some(status), says_later, ..Rejection::new(hint, why) }
     }
 
-    /// The beginning of a text of the server, without the link's secrets.
+    /// Prepares text from the server for an error message: masks the link's secrets, collapses whitespace, and truncates it.
     fn shown(&self, bytes: &[u8]) -> String {
         let text = self.masking.apply(&String::from_utf8_lossy(bytes));
         text.split_whitespace().collect::<Vec<_>>().join(" ").chars().take(LONGEST_ANSWER).collect()
@@ -164,12 +165,13 @@ impl BatchTarget for HttpTarget<'_> {
                 )
             }
         };
-        // One request for each call, so that each has the whole time-out.
+        // Send only one request per call of `stage`, so that each request gets the full write timeout.
         let next = self.taken.get(&position).copied().unwrap_or(0);
         if let Some(request) = requests.get(next)
             && let Some(mut rejection) = self.send(request.clone()).await?
         {
-            // The query often has values, and the path names the device.
+            // If the URL's path is a template, record which path was rejected, because it typically identifies a device. Ignore the query,
+            // which often holds changing values.
             let path = request
                 .path
                 .split('?')
@@ -219,7 +221,7 @@ fn secret_path(runner: &Runner) -> Result<Option<String>, SecretError> {
     Ok(Some(url.ok_or(SecretError::OtherUrl)?.request_path()))
 }
 
-/// The headers of all requests, and the secrets in them.
+/// Returns the headers that every request carries, and the secret values in them, which must be masked in errors.
 fn headers(runner: &Runner, plan: &HttpPlan) -> Result<(HeaderMap, Vec<String>), SecretError> {
     let (url, mut secrets) = (&runner.plan.url, Vec::new());
     let host = url.host_list();
@@ -241,7 +243,7 @@ fn headers(runner: &Runner, plan: &HttpPlan) -> Result<(HeaderMap, Vec<String>),
                 .map_err(|error| SecretError::HeaderName { name: name.clone(), error })?,
             runner.secrets.read(secret)?,
         );
-        // The last word of `Token abc` is the secret.
+        // In a header value such as `Token abc`, only the last word is the secret to mask.
         secrets.extend(value.split_whitespace().next_back().map(str::to_owned));
         texts.push((name, value));
     }

@@ -1,4 +1,5 @@
-//! Turns the events of a link's session into records that are ready for its shape.
+//! Extracts the records (messages) from the events of a link's session. If the link decodes Sparkplug, attaches the birth data that each
+//! record needs.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,20 +12,22 @@ use quartet_link::{Record, SessionEvent};
 use crate::relay::relay_all;
 use crate::{LinkLost, LinkSession, Runner};
 
-/// How often an idle link looks whether a rebirth may be asked for.
+/// How often an idle link checks whether a pending Sparkplug rebirth request may be sent.
 const REBIRTH_POLL: Duration = Duration::from_secs(1);
 
 pub(crate) struct Intake<'a> {
     runner: &'a Runner,
-    /// Present if the link decodes Sparkplug.
+    /// The known Sparkplug birth messages. `Some` only if the link decodes Sparkplug.
     births: Option<Births>,
-    /// Present if it has done so, and may still get messages that it does not write.
+    /// Set if the link no longer decodes Sparkplug, but may still receive messages that were needed only for decoding and must not be
+    /// written.
     former_scope: Option<Scope>,
     rebirths: Rebirths,
 }
 
 impl<'a> Intake<'a> {
-    /// Call it after the link is taken. Only then can no earlier runner add a note.
+    /// Creates the intake from the link's replicated notes. Call it only after this node has taken the link, when the previous runner can
+    /// no longer add notes.
     pub(crate) fn new(runner: &'a Runner, session: &dyn LinkSession) -> Self {
         let definition = &runner.plan.definition;
         let scope = session.scope(definition.from_stream.as_deref());
@@ -36,13 +39,15 @@ impl<'a> Intake<'a> {
                 former_scope: Some(scope).filter(Scope::is_wider_than_filters),
             };
         }
-        // A runner of 0.5.0 keeps no `seq`, and its turn would look like a break.
+        // Check Sparkplug sequence numbers only in an upgraded cluster. A 0.5.0 node does not record `seq`, so the time in which it ran the
+        // link would look like a gap.
         let checks_seq = !definition.no_seq_check && Capability::LinkHistory.is_in(session.cluster_version());
         let births = Births::new(scope, checks_seq, |prefix| session.notes(prefix, usize::MAX));
         Self { runner, births: Some(births), rebirths: Rebirths::default(), former_scope: None }
     }
 
-    /// Waits for events. There may be none, if [`records`](Self::records) has other work.
+    /// Waits for events from the link's session. While rebirth requests are pending it may return none, so that [`records`](Self::records)
+    /// can send those requests.
     pub(crate) async fn receive(&self, session: &mut dyn LinkSession) -> Result<Vec<SessionEvent>, LinkLost> {
         if self.rebirths.is_empty() {
             return session.receive().await;
@@ -92,7 +97,7 @@ impl<'a> Intake<'a> {
         if !self.rebirths.is_empty()
             && let Some(step) = self.rebirths.step(&session.note(rebirth::NOTE), session.date())
         {
-            // If a limit refuses the requests, the next data asks again.
+            // Publish the Sparkplug rebirth requests. If a limit rejects them, the next data message triggers them again.
             session.relay(vec![step]).await?;
         }
         Ok(records)

@@ -1,7 +1,8 @@
-//! Kafka as a target: a transactional producer that is named after the link's stream.
+//! Writes a link's messages to Kafka through a transactional producer. The transactional id is `Runner::stream`, a name unique to the link.
 //!
-//! A new runner starts that producer again. Kafka then aborts the open transaction and fences the producer before it. After that the runner
-//! reads the position: the offset of a consumer group without members, which each transaction commits together with its records.
+//! A node that takes over the link starts a producer with the same transactional id, so Kafka aborts the open transaction and fences the
+//! old producer. The node then reads how far the link has written. That position is stored as the offset of a consumer group without
+//! members, and each transaction commits it together with its records.
 
 mod client;
 mod producer;
@@ -84,7 +85,7 @@ impl BatchTarget for KafkaTarget<'_> {
     }
 }
 
-/// The Kafka record that stands in for a dead letter, so that Kafka's users can find what is missing.
+/// Builds the Kafka record that reports a message which became a dead letter, so that Kafka's users can see what is missing.
 fn note(stream: &str, record: &Record, refusal: &Refusal) -> KafkaRecord {
     let topic = record.message.topic.as_str();
     let note = json!({ "position": record.position(), "time": record.time_text(), "topic": topic, "reason": refusal.answer });

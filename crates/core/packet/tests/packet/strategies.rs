@@ -1,4 +1,4 @@
-//! Random packets that can be encoded, with the fields of each version and from zero to some dozens of bytes in each.
+//! Proptest strategies that generate valid packets for each MQTT version, with fields of up to a few dozen bytes.
 
 use std::num::{NonZeroU16, NonZeroU32};
 
@@ -47,7 +47,7 @@ fn user_properties(version: Version) -> BoxedStrategy<UserProperties> {
     vec((text(), text()), count).prop_map(|pairs| UserProperties::new(pairs).unwrap()).boxed()
 }
 
-/// `None` before 5.0.
+/// Generates an optional `value` for MQTT 5.0, and always `None` for earlier versions.
 fn v5<S: Strategy + 'static>(version: Version, value: S) -> BoxedStrategy<Option<S::Value>>
 where
     S::Value: Clone,
@@ -55,7 +55,7 @@ where
     if version.is_v5() { of(value).boxed() } else { Just(None).boxed() }
 }
 
-/// The default before 5.0.
+/// Generates `value` for MQTT 5.0, and always `default` for earlier versions.
 fn v5_or<S: Strategy + 'static>(version: Version, value: S, default: S::Value) -> BoxedStrategy<S::Value>
 where
     S::Value: Clone,
@@ -138,7 +138,7 @@ fn will(version: Version) -> impl Strategy<Value = Will> {
         })
 }
 
-/// An authentication method, or method and data.
+/// Generates an optional Authentication Method and optional Authentication Data, but never data without a method.
 fn authentication(version: Version) -> BoxedStrategy<(Option<Utf8String>, Option<Bytes>)> {
     v5(version, (text(), of(bytes())))
         .prop_map(|both| match both {
@@ -331,7 +331,7 @@ fn auth() -> impl Strategy<Value = Auth> {
     prop_oneof![1 => Just(Auth::default()), 9 => full]
 }
 
-/// Any packet that this role reads, except CONNECT.
+/// Generates any packet that a decoder with this role accepts, except CONNECT.
 pub(crate) fn packet(role: DecoderRole, version: Version) -> BoxedStrategy<Packet> {
     let mut all = vec![
         publish(role, version).prop_map(Packet::Publish).boxed(),

@@ -10,7 +10,7 @@ fn filter(text: &str) -> Result<TopicFilter, FilterProblem> {
 }
 
 #[test]
-fn the_grammar_of_filters() {
+fn filter_is_valid_only_if_wildcards_fill_whole_levels_and_hash_comes_last() {
     use FilterProblem::{Empty, MultiLevelNotLast, WildcardNotAlone};
     let cases = [
         ("#", Ok(())),
@@ -41,7 +41,7 @@ fn the_grammar_of_filters() {
 }
 
 #[test]
-fn the_grammar_of_shared_subscriptions() {
+fn shared_filter_needs_a_valid_share_name_and_pattern() {
     use FilterProblem::{BadShareName, Empty, EmptyShareName, WildcardNotAlone};
     let cases = [
         ("$share/", Err(BadShareName)),
@@ -69,7 +69,7 @@ fn the_grammar_of_shared_subscriptions() {
 }
 
 #[test]
-fn what_matches_what() {
+fn filters_match_topics_by_the_mqtt_wildcard_rules() {
     let table = [
         ("sport/#", "sport", true),
         ("sport/#", "sport/a/b", true),
@@ -106,7 +106,7 @@ fn what_matches_what() {
 }
 
 #[test]
-fn what_covers_what() {
+fn filter_covers_another_only_if_it_matches_all_of_its_topics() {
     for (wide, narrow) in
         [("#", "+/a"), ("#", "$SYS/#"), ("a/#", "a"), ("a/#", "a/+/#"), ("a/+", "a/"), ("+/b", "a/b")]
     {
@@ -118,7 +118,7 @@ fn what_covers_what() {
 }
 
 #[test]
-fn levels_are_bounded() {
+fn topics_and_filters_with_too_many_levels_are_rejected() {
     let deep = |levels: usize| vec!["a"; levels].join("/");
     let most = Topic::try_from(deep(MAX_LEVELS).as_str()).unwrap();
     assert_eq!(most.levels().count(), MAX_LEVELS);
@@ -127,12 +127,12 @@ fn levels_are_bounded() {
     assert_eq!(problem, TopicProblem::TooManyLevels(levels));
     assert!(filter(&deep(MAX_LEVELS)).is_ok());
     assert_eq!(filter(&deep(levels)), Err(FilterProblem::TooManyLevels));
-    // The limit holds for the pattern, without the share name.
+    // The level limit does not count the `$share/g/` prefix.
     assert!(filter(&format!("$share/g/{}", deep(MAX_LEVELS))).is_ok());
 }
 
 #[test]
-fn the_first_fault_of_a_topic_is_reported() {
+fn invalid_topic_error_names_the_problem_and_its_position() {
     let cases: [(&[u8], TopicProblem); 5] = [
         (b"", TopicProblem::Empty),
         (b"a/+", TopicProblem::Wildcard(2)),
@@ -146,7 +146,7 @@ fn the_first_fault_of_a_topic_is_reported() {
 }
 
 #[test]
-fn strings_end_at_65535_bytes() {
+fn string_over_65535_bytes_is_rejected() {
     let longest = "é".repeat(32_767) + "a";
     assert_eq!(longest.len(), Utf8String::MAX_LENGTH);
     assert!(Utf8String::try_from(longest.as_str()).is_ok());

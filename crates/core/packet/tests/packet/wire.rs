@@ -1,9 +1,9 @@
-//! Packets written byte by byte, as a peer might send them, and decoders for them.
+//! Test helpers that build raw packet bytes without the encoder, and decode them.
 
 use bytes::BytesMut;
 use quartet_packet::{DecodeError, Decoder, DecoderRole, MAX_PACKET_SIZE, Packet, Version};
 
-/// First byte, shortest Remaining Length, body.
+/// Builds a packet from its first byte, the Remaining Length in its shortest form, and `body`.
 pub(crate) fn frame(first: u8, body: &[u8]) -> Vec<u8> {
     let mut bytes = vec![first];
     bytes.extend(variable_byte_integer(body.len()));
@@ -24,14 +24,14 @@ pub(crate) fn variable_byte_integer(mut value: usize) -> Vec<u8> {
     }
 }
 
-/// Two bytes of length and the bytes.
+/// Encodes MQTT Binary Data: a two-byte length, followed by the bytes.
 pub(crate) fn binary(bytes: &[u8]) -> Vec<u8> {
     let mut out = u16::try_from(bytes.len()).unwrap().to_be_bytes().to_vec();
     out.extend_from_slice(bytes);
     out
 }
 
-/// Joins the parts.
+/// Concatenates byte slices.
 pub(crate) fn join(parts: &[&[u8]]) -> Vec<u8> {
     parts.concat()
 }
@@ -55,7 +55,7 @@ pub(crate) fn decoder(role: DecoderRole, version: Version) -> Decoder {
     decoder
 }
 
-/// A decoder for these bytes: one that expects CONNECT if they begin with it.
+/// Returns a fresh server decoder if `bytes` begin with a CONNECT, and otherwise a decoder that is already past CONNECT.
 pub(crate) fn decoder_for(bytes: &[u8], role: DecoderRole, version: Version) -> Decoder {
     if role == DecoderRole::Server && bytes.first().is_some_and(|first| first >> 4 == 1) {
         Decoder::new(DecoderRole::Server)

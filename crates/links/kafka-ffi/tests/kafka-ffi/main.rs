@@ -1,4 +1,4 @@
-//! The calls, against librdkafka's own mock of a broker.
+//! Tests the FFI wrappers against librdkafka's mock Kafka cluster.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use rdkafka::{ClientConfig, Offset, TopicPartitionList};
 const WAIT: Duration = Duration::from_secs(30);
 
 #[test]
-fn a_header_in_latin_1_is_read_and_the_end_has_its_offset() -> rdkafka::error::KafkaResult<()> {
+fn poll_reads_a_non_utf8_header_name_and_reports_the_partition_end_offset() -> rdkafka::error::KafkaResult<()> {
     let cluster = rdkafka::mocking::MockCluster::new(1)?;
     cluster.create_topic("t", 1, 1)?;
     let mut settings = ClientConfig::new();
     let (producer, headers): (BaseProducer, _) =
         (settings.set("bootstrap.servers", cluster.bootstrap_servers()).create()?, OwnedHeaders::new());
-    // SAFETY: borrowed headers are the library's list, which copies the name.
+    // SAFETY: a reference to the borrowed headers points to librdkafka's own header list, and the call copies the name.
     unsafe {
         rdkafka::bindings::rd_kafka_header_add(
             std::ptr::from_ref(headers.as_borrowed()).cast_mut().cast(),

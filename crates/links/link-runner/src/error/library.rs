@@ -6,7 +6,8 @@ use std::fmt;
 use quartet_egress::tls;
 use rustls::{AlertDescription, CertificateError, InvalidMessage};
 
-/// librdkafka, tokio-postgres and the resolver report these causes only as text. A changed text loses the remedy, and nothing else.
+/// Maps phrases in error messages to their causes, which librdkafka, tokio-postgres and the resolver report only as text. If a library
+/// changes its wording, only the suggested remedy is lost.
 const PHRASES: [(&str, Cause); 6] = [
     ("certificate verify failed", Cause::UnverifiedCertificate),
     ("SASL authentication error", Cause::SaslLogin),
@@ -20,11 +21,11 @@ const PHRASES: [(&str, Cause); 6] = [
 #[derive(Debug, thiserror::Error)]
 pub struct LibraryError {
     text: String,
-    /// The causes that were recognised in it.
+    /// The known causes that were recognized in this error. Each adds a remedy to its text.
     pub causes: Vec<Cause>,
 }
 
-/// A cause for which there is a remedy.
+/// A common cause of a connection error, for which the error text suggests a remedy.
 #[expect(missing_docs, reason = "the names say it")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
@@ -41,7 +42,7 @@ pub enum Cause {
 }
 
 impl LibraryError {
-    /// The text includes each source that the error does not quote itself.
+    /// Builds the error text from `error` and its chain of sources, skipping sources that are already quoted, and detects a known cause.
     pub(super) fn new(error: &(dyn Error + 'static)) -> Self {
         let mut text = error.to_string();
         for source in std::iter::successors(error.source(), |&inner| inner.source()).map(ToString::to_string)
@@ -54,7 +55,7 @@ impl LibraryError {
         Self { text, causes: Vec::from_iter(cause) }
     }
 
-    /// `text` has the errors of a call and of the brokers.
+    /// Builds an error from `text`, the messages of a failed librdkafka call and of the Kafka brokers, and detects known causes.
     pub(crate) fn of_kafka(text: String) -> Self {
         let denied = text.to_lowercase().contains("authorization").then_some(Cause::KafkaAuthorization);
         Self { causes: Cause::of_text(&text).into_iter().chain(denied).collect(), text }

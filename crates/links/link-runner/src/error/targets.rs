@@ -1,4 +1,4 @@
-//! The errors that only one kind of target has.
+//! The errors that are specific to PostgreSQL, Kafka or MQTT as the target of a link.
 
 use std::error::Error;
 
@@ -8,7 +8,8 @@ use rdkafka::error::RDKafkaErrorCode;
 
 use super::library::LibraryError;
 
-/// The beginnings of SQLSTATEs that say "later": a deadlock or a conflict, no disk or memory, an object in use, a lock, a server that starts.
+/// The SQLSTATE prefixes of temporary errors: a deadlock or conflict, no disk space or memory, an object in use, an unavailable lock, and a
+/// server that is starting.
 const LATER: [&str; 5] = ["40", "53", "55006", "55P03", "57P03"];
 
 /// Why PostgreSQL cannot be used.
@@ -87,7 +88,7 @@ pub enum KafkaFailure {
     /// A call of librdkafka has failed.
     #[error(transparent)]
     Call(LibraryError),
-    /// A write has failed with a code that says "later".
+    /// A write has failed with a temporary error, and may succeed later.
     #[error(transparent)]
     Postponed(LibraryError),
 }

@@ -1,20 +1,23 @@
-//! Keeps the keys of a link out of its errors. A server may repeat a request in its answer, and operators who only read see the errors.
+//! Masks a link's secrets, such as API keys, in error messages. A server may echo the request in its response, and read-only operators can
+//! see these errors.
 
 use std::cmp::Reverse;
 
 use percent_encoding::percent_decode_str;
 
-/// A text of so many bytes is masked wherever it stands. A shorter one is also a part of harmless words.
+/// A URL part or header value of at least this many bytes is masked wherever it occurs. A shorter one is masked only at the end of a word,
+/// because it may be part of harmless words.
 const DISTINCT: usize = 8;
 
-/// A shorter value, as in `v=1`, is masked only behind its name: alone it is any number in the answer.
+/// The minimum length in bytes at which a query or header value is masked by itself. A shorter value, as in `v=1`, is masked only together
+/// with its name, or it would match unrelated numbers.
 const SHORTEST_ALONE: usize = 4;
 
-/// The texts that no error may show, each with whether it counts only as a whole word.
+/// The strings to mask in error messages, each with a flag that says whether it matches only at the end of a word.
 pub(super) struct Masking(Vec<(String, bool)>);
 
 impl Masking {
-    /// For a link with these secrets, this path with its query, and these headers as `NAME=VALUE`.
+    /// Collects the strings to mask from a link's secrets, its URL path with the query, and its headers in the form `NAME=VALUE`.
     pub(super) fn new(secrets: Vec<String>, path: &str, headers: &[String]) -> Self {
         let (path, query) = path.split_once('?').unwrap_or((path, ""));
         let segments = path.split('/').filter(|segment| !segment.is_empty());
@@ -22,11 +25,11 @@ impl Masking {
             if segment.len() < DISTINCT { format!("/{segment}") } else { segment.to_owned() }
         }));
         for pair in query.split('&').chain(headers.iter().map(String::as_str)) {
-            // The last word of `Token abc` is the key.
+            // In a value such as `Token abc`, only the last word is the secret.
             let value = pair.split_once('=').and_then(|(_, value)| value.split_whitespace().next_back());
             pieces.push(value.filter(|value| value.len() >= SHORTEST_ALONE).unwrap_or(pair).to_owned());
         }
-        // A server may escape the signs between them.
+        // Also mask each long part of the URL by itself, because a server may escape the separators when it echoes the URL.
         let parts = [path, query].into_iter().flat_map(|text| text.split(['/', '?', '&', '=']));
         pieces.extend(parts.filter(|part| part.len() >= DISTINCT).map(str::to_owned));
         let pieces = pieces
@@ -35,7 +38,7 @@ impl Masking {
         let mut all = Vec::from_iter(secrets.into_iter().map(|secret| (secret, false)));
         all.extend(pieces.map(|piece| (piece.clone(), piece.len() < DISTINCT)));
         all.retain(|(key, _)| !key.is_empty());
-        // One key may contain another.
+        // Mask the longest strings first, because one secret may contain another.
         all.sort_by_key(|(key, _)| Reverse(key.len()));
         Self(all)
     }
@@ -47,7 +50,8 @@ impl Masking {
     }
 }
 
-/// Only the end of a word is looked for, since an escaped sign such as `%3D` may stand before it.
+/// Replaces `word` by `…` wherever no letter or digit follows it. The preceding character is not checked, because it may belong to an
+/// escape such as `%3D`.
 fn without_word(text: &str, word: &str) -> String {
     let mut parts = text.split(word);
     let first = parts.next().unwrap_or_default().to_owned();
@@ -63,7 +67,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_of_any_length_are_masked_and_other_words_stay() {
+    fn short_and_long_secrets_are_masked_but_unrelated_words_are_not() {
         let masking = Masking::new(
             vec!["pw".into()],
             "/in/T0123456?key=sesame7&v=1&sig=a%2Bbc",

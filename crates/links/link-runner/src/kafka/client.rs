@@ -1,4 +1,4 @@
-//! What all clients of librdkafka need: settings, the reason of a failure, and threads on which their calls may block.
+//! Shared code for librdkafka producers and consumers: their settings, error reporting, and threads for their blocking calls.
 
 use quartet_kafka_ffi::{Event, poll};
 
@@ -18,17 +18,18 @@ use crate::error::{Failure, KafkaFailure, LibraryError, SecretError, joined};
 use crate::timeouts::CONNECT_TIMEOUT;
 use crate::tls::{self, Check};
 
-/// Longest wait of one call. It is shorter than the runner's own, so that the error has Kafka's reason.
+/// The timeout of one librdkafka call. It is shorter than the link's overall timeout, so that the error carries Kafka's reason.
 pub(super) const CALL_TIMEOUT: Duration = CONNECT_TIMEOUT;
 
 const LONGEST_REASON: usize = 380;
-/// Most brokers whose errors are shown. More would not fit into `LONGEST_REASON`.
+/// The maximum number of Kafka brokers whose errors are shown. More would not fit into `LONGEST_REASON`.
 const SHOWN_BROKERS: usize = 3;
 
-/// The library names one of its own settings.
+/// Advice that is removed from librdkafka's error messages, because it names a setting of the library and not of Quartet.
 const ADVICE: &str = ", verify that ssl.ca.location is correctly configured or root CA certificates are installed (install ca-certificates package)";
 
-/// Most clients of this process. One that hangs past its time-outs keeps its threads, and the link goes on with a new one.
+/// Limits the number of librdkafka clients in this process. A client that hangs past its timeouts keeps its threads, while its link
+/// continues with a new client.
 static CLIENTS: Semaphore = Semaphore::const_new(2 * quartet_broker::MAX_LINKS);
 
 pub(super) fn settings(runner: &Runner, sasl: &str) -> Result<ClientConfig, SecretError> {
@@ -47,7 +48,7 @@ pub(super) fn settings(runner: &Runner, sasl: &str) -> Result<ClientConfig, Secr
         .set("socket.keepalive.enable", "true")
         .set("socket.connection.setup.timeout.ms", "5000")
         .set("reconnect.backoff.max.ms", "1000")
-        // New partitions are used soon.
+        // Refresh topic metadata every 10 s, so that new partitions are used soon.
         .set("topic.metadata.refresh.interval.ms", "10000")
         .set("enable.metrics.push", "false")
         .set_log_level(RDKafkaLogLevel::Warning);
@@ -55,7 +56,7 @@ pub(super) fn settings(runner: &Runner, sasl: &str) -> Result<ClientConfig, Secr
         settings.set("sasl.mechanism", sasl).set("sasl.username", user).set("sasl.password", password);
     }
     if url.tls {
-        // Only for its errors, which name the secret and do not quote it.
+        // Build a TLS configuration only to validate the secrets, because its errors name a bad secret without quoting the content.
         tls::config(runner, Check::AuthorityAndHost)?;
         settings.set(
             "ssl.ca.pem",
@@ -76,7 +77,7 @@ fn authorities_of_machine() -> String {
     rustls_native_certs::load_native_certs().certs.iter().filter_map(|certificate| pem(certificate)).collect()
 }
 
-/// The last error of each broker. A call itself only says that it has timed out.
+/// Collects the last error of each Kafka broker, because a failed librdkafka call itself reports only a timeout.
 #[derive(Clone, Default)]
 pub(super) struct BrokerErrors(Arc<Mutex<BTreeMap<String, String>>>);
 
@@ -85,10 +86,10 @@ impl BrokerErrors {
         !self.0.lock().is_empty()
     }
 
-    /// Takes the errors of a consumer that reads nothing. Unlike a producer, it does not report them by itself.
+    /// Polls an otherwise idle consumer to collect its broker errors. Unlike a producer, a consumer reports them only when polled.
     pub(super) fn hear(consumer: &BaseConsumer<Self>) {
         while let Some(polled) = poll(consumer, Duration::ZERO) {
-            // The link needs no group.
+            // Ignore group authorization errors, because the link does not need the consumer group.
             if let Event::Error(code, why) = polled.event
                 && code != RDKafkaErrorCode::GroupAuthorizationFailed
             {
@@ -97,7 +98,7 @@ impl BrokerErrors {
         }
     }
 
-    /// The failure of a call, with the brokers' last errors.
+    /// Builds the `Failure` for a failed librdkafka call, including the last errors of the Kafka brokers. `doing` names the operation.
     pub(super) fn explain(&self, doing: &str, error: &KafkaError) -> Failure {
         let own = match error {
             KafkaError::Transaction(error) => error.string(),
@@ -114,7 +115,7 @@ impl BrokerErrors {
                 }
             },
         );
-        // The remedy has to fit into the link's error.
+        // Truncate the text, so that the remedy appended to it still fits the link's error message.
         let text: String = text.chars().take(LONGEST_REASON).collect();
         KafkaFailure::Call(LibraryError::of_kafka(text)).into()
     }
@@ -126,7 +127,7 @@ impl ClientContext for BrokerErrors {
     }
 
     fn error(&self, error: KafkaError, reason: &str) {
-        // That one follows the others, and says nothing more.
+        // Skip `AllBrokersDown`: it follows the errors of the individual brokers, and adds no information.
         if error.rdkafka_error_code() != Some(RDKafkaErrorCode::AllBrokersDown) {
             let (mut all, broker) = (self.0.lock(), reason.split_once(": ").unwrap_or_default().0);
             let broker = broker.rsplit_once('/').unwrap_or_default().0;
@@ -140,7 +141,8 @@ impl ClientContext for BrokerErrors {
 
 impl ConsumerContext for BrokerErrors {}
 
-/// A client whose calls block, and whose end does too. A call that is given up takes the client with it.
+/// Runs a librdkafka client's calls and its drop on other threads, because both block. If a call is cancelled, the client is lost and later
+/// calls fail.
 pub(super) struct Blocking<T: Send + 'static>(Option<(T, SemaphorePermit<'static>)>);
 
 impl<T: Send + 'static> Blocking<T> {
@@ -171,7 +173,7 @@ impl<T: Send + 'static> Drop for Blocking<T> {
     }
 }
 
-/// If no thread can be made, the client is dropped here.
+/// Drops a librdkafka client on a new thread, because that may block. If no thread can be spawned, it is dropped on this one.
 pub(super) fn drop_elsewhere(client: impl Send + 'static) {
     std::thread::Builder::new().name("links".to_owned()).spawn(move || drop(client)).ok();
 }
