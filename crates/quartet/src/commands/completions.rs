@@ -1,4 +1,4 @@
-//! `quartet completions`.
+//! `quartet completions`: prints a tab-completion script for a shell.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -21,7 +21,7 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     let mut command = super::Arguments::command();
-    // The generator panics if it cannot write, as to a closed pipe.
+    // Generate into a buffer, because the generator panics on a write error such as a closed pipe.
     let mut script = Vec::new();
     clap_complete::generate(arguments.shell, &mut command, "quartet", &mut script);
     std::io::stdout().write_all(&script)?;

@@ -1,4 +1,4 @@
-//! `quartet config …`.
+//! The subcommands of `quartet config`, which check and print a node's configuration, and list all its keys.
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -58,7 +58,8 @@ pub(crate) fn run(command: Command) -> anyhow::Result<ExitCode> {
             for warning in config.warnings() {
                 writeln!(out, "warning: {warning}")?;
             }
-            // Only a warning: tools check a file as root before they give it its owner and place.
+            // Check again as the owner of the data directory. A failure is only a warning, because deployment tools validate a file as root
+            // before they set its owner and move it into place.
             if ownership::become_owner(&config.node.data_dir).unwrap_or(false)
                 && let Err(faults) = arguments.load().and_then(|config| Ok(config.check_files()?))
             {

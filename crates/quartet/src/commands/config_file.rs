@@ -22,7 +22,7 @@ pub(super) struct ConfigFile {
 }
 
 impl ConfigFile {
-    /// The file. If there is none, the command line is wrong.
+    /// The path of the configuration file. Returns a usage error if none is found.
     pub(super) fn path(&self) -> anyhow::Result<PathBuf> {
         if let Some(path) = find(self.config.as_deref())? {
             return Ok(path);
@@ -36,7 +36,7 @@ impl ConfigFile {
     }
 }
 
-/// The file of the flag, of the environment, or of the package.
+/// Returns the configuration path from `--config`, else from `QUARTET_CONFIG`, else the package's file if it exists.
 pub(super) fn find(flag: Option<&Path>) -> anyhow::Result<Option<PathBuf>> {
     match flag.map(Path::to_owned).or_else(of_environment) {
         Some(path) => Ok(Some(path)),
@@ -48,16 +48,16 @@ pub(super) fn of_environment() -> Option<PathBuf> {
     std::env::var_os("QUARTET_CONFIG").map(PathBuf::from)
 }
 
-/// The file of the first node that `quartet dev` has made in this directory.
+/// The configuration file of the first node of a `quartet dev` cluster in the current directory, if it exists.
 pub(super) fn of_local_cluster() -> Option<PathBuf> {
     Some(ClusterDirectory::new(Path::new(directory::DEFAULT)).configuration(1)).filter(|path| path.exists())
 }
 
-/// The file of the package, if it is there.
+/// The path of the configuration file that the package installs, if that file exists.
 pub(super) fn installed() -> anyhow::Result<Option<PathBuf>> {
     match File::open(INSTALLED).map_err(|error| error.kind()) {
         Err(ErrorKind::NotFound) => Ok(None),
-        // Its directory is closed on purpose, since keys are kept there.
+        // `/etc/quartet` is closed to other users on purpose, because it holds private keys.
         Err(ErrorKind::PermissionDenied) => bail!(
             "{INSTALLED}: user {} may not read it; write sudo -u quartet before the command",
             ownership::this_user()

@@ -25,7 +25,8 @@ use properties::Properties;
 use route::RouteFlags;
 use unsupported::UnsupportedFlags;
 
-/// Default of -x with -c, in seconds: a day is enough to return, and no session is left for ever by accident.
+/// The default session expiry (`-x`) of a persistent session (`-c`), in seconds. A day is enough to reconnect, and no session stays for
+/// ever by accident.
 const EXPIRY_OF_KEPT: u32 = 86_400;
 
 /// The broker to connect to, and the client that connects.
@@ -108,11 +109,11 @@ pub(crate) struct ConnectFlags {
     help: Option<bool>,
 }
 
-/// What the flags say, checked and with the defaults of a dialect.
+/// The validated connection flags, with the defaults of Quartet or of Mosquitto filled in.
 pub(super) struct ClientPlan {
     pub(super) options: Options,
     pub(super) properties: Properties,
-    /// The topic in `-L`.
+    /// The topic from the path of the `-L` URL, if it has one.
     pub(super) topic: Option<String>,
     pub(super) persistent: bool,
     /// The session expiry interval in seconds. `None` leaves it to the command.
@@ -136,7 +137,8 @@ impl ConnectFlags {
         if self.property.is_empty() { self.version.unwrap_or(usual) } else { Version::V5 }
     }
 
-    /// `role` goes into a random client id. `own_packets` are those that `-D` may name for this command only.
+    /// Validates the flags and builds the client's options. `role`, such as `pub`, becomes part of a random client id. `own_packets` are
+    /// the command-specific packets that `-D` may name.
     pub(super) fn plan(
         self,
         role: &str,
@@ -179,7 +181,7 @@ impl ConnectFlags {
         });
         let mut disconnect = properties.disconnect.clone();
         if dialect == Dialect::Mosquitto {
-            // There the session lasts for -x also without -c.
+            // With Mosquitto's clients, the session outlives the command by `-x` seconds even without `-c`.
             disconnect.session_expiry = disconnect.session_expiry.or(given_expiry);
         }
         let log = || Arc::new(PacketLog::new(client_id.clone(), version)) as Arc<dyn PacketObserver>;
@@ -218,7 +220,7 @@ pub(super) fn reporter(quiet: bool) -> impl FnMut(&str) {
     move |line| {
         if !quiet && line != last {
             line.clone_into(&mut last);
-            // If standard error is closed, nobody reads this.
+            // Ignore a write error: if stderr is closed, nobody would read the line.
             let _written = writeln!(anstream::stderr().lock(), "{WARNING}{line}{WARNING:#}");
         }
     }

@@ -1,4 +1,4 @@
-//! `quartet delayed …`.
+//! The subcommands of `quartet delayed`, which list and cancel the messages that wait for delayed publishing.
 
 use std::io::Write;
 use std::process::ExitCode;

@@ -1,4 +1,5 @@
-//! The program under the names of Mosquitto's programs, and the exit codes of `pub`, `sub` and `rr` under each name.
+//! Lets the binary stand in for Mosquitto's tools when it is invoked under their names, such as `mosquitto_pub`. Also defines the exit
+//! codes of `pub`, `sub` and `rr`.
 //!
 //! Some defaults and exit codes of ours differ from Mosquitto's, and scripts rely on both. The name of the program decides.
 
@@ -15,14 +16,14 @@ use quartet_packet::{ReasonCode, Version};
 use super::style::BAD;
 use super::{block_on, help, passwd, publish, request, subscribe};
 
-/// Whose defaults and exit codes apply.
+/// Whether a command uses Quartet's defaults and exit codes, or those of Mosquitto's tools.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Dialect {
     Quartet,
     Mosquitto,
 }
 
-/// The time of `-W` is over. Scripts look for these words.
+/// The error for an expired `-W` time-out. Scripts look for its exact text.
 #[derive(Debug, thiserror::Error)]
 #[error("Timed out")]
 pub(super) struct TimedOut;
@@ -31,7 +32,7 @@ pub(super) struct TimedOut;
 #[error("{0}")]
 struct WrongUsage(String);
 
-/// A mistake on the command line that clap cannot see.
+/// Builds the error for a command-line mistake that clap cannot detect.
 pub(super) fn wrong_usage(text: impl Into<String>) -> anyhow::Error {
     WrongUsage(text.into()).into()
 }
@@ -49,7 +50,7 @@ pub(crate) fn run_as_mosquitto() -> Option<anyhow::Result<ExitCode>> {
     }
 }
 
-/// Runs a client, with the default flags of its user.
+/// Runs a client command as the Mosquitto tool `name`, with the default flags from the user's configuration file for that tool.
 fn run<A: Args>(
     name: &'static str,
     command: impl AsyncFnOnce(A, Dialect) -> anyhow::Result<ExitCode>,
@@ -76,7 +77,7 @@ fn parse_and_run<A: Args>(
     let matches = help::fitted(parser).try_get_matches_from(words);
     match matches.and_then(|matches| A::from_arg_matches(&matches)) {
         Ok(arguments) => command(arguments, Dialect::Mosquitto),
-        // Mosquitto's clients end with 1 after the help too.
+        // Like Mosquitto's clients, exit with code 1 even after printing the help.
         Err(error) => Ok(error.print().map(|()| ExitCode::FAILURE)?),
     }
 }
@@ -93,7 +94,8 @@ fn read_defaults(name: &str) -> anyhow::Result<String> {
     }
 }
 
-/// Each line has a flag and perhaps its value. A URL on the command line replaces host and port.
+/// Parses a Mosquitto client's defaults file, where each line has a flag and an optional value. Host and port are dropped if the command
+/// line has a URL.
 fn default_flags(text: &str, has_url: bool) -> Vec<OsString> {
     let lines = text.lines().map(str::trim_start).filter(|line| !line.starts_with('#'));
     let pairs = lines.map(|line| line.split_once(' ').unwrap_or((line, "")));
@@ -109,7 +111,8 @@ pub(super) struct ExitStyle {
 }
 
 impl ExitStyle {
-    /// An error that is returned is printed by `main`, and ends the program with 1.
+    /// Converts a command's result to its exit code, and prints the error unless `quiet`. For exit code 1 the error is returned instead,
+    /// for `main` to print.
     pub(super) fn exit_code(&self, result: anyhow::Result<()>) -> anyhow::Result<ExitCode> {
         let Err(error) = result else { return Ok(ExitCode::SUCCESS) };
         let code = match self.dialect {
@@ -117,7 +120,7 @@ impl ExitStyle {
             Dialect::Quartet => 1,
             Dialect::Mosquitto => mosquitto_code(&error, self.version),
         };
-        // If standard error is closed, the exit code still counts.
+        // Ignore a write error: the exit code must be returned even if stderr is closed.
         let _written = match code {
             _ if self.quiet && !error.is::<WrongUsage>() => Ok(()),
             1 => return Err(error),
@@ -128,7 +131,7 @@ impl ExitStyle {
     }
 }
 
-/// The code of CONNACK, or the number of the error in libmosquitto.
+/// The exit code that Mosquitto's clients use for this error: the CONNACK code, or libmosquitto's error number.
 fn mosquitto_code(error: &anyhow::Error, version: Version) -> u8 {
     match error.downcast_ref() {
         Some(Error::Refused { code, .. }) => connack_code(*code, version),
@@ -142,7 +145,7 @@ fn mosquitto_code(error: &anyhow::Error, version: Version) -> u8 {
     }
 }
 
-/// The number in a CONNACK of this version.
+/// The numeric code that a CONNACK of this MQTT version has for `reason`.
 pub(super) fn connack_code(reason: ReasonCode, version: Version) -> u8 {
     reason.connect_return_code().filter(|_| !version.is_v5()).unwrap_or(reason.value())
 }

@@ -1,4 +1,5 @@
-//! `quartet doctor`: a file for each check. A check reports what it found, and what to do about it.
+//! `quartet doctor`: checks whether this machine can run a node. Each check has its own file, and reports what it found and what to do
+//! about it.
 
 mod certificates;
 mod clock;

@@ -1,4 +1,4 @@
-//! `quartet cluster recover`.
+//! `quartet cluster recover`: makes a new one-node cluster from a stopped node's disk, after a majority of the disks is lost.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -112,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_disk_is_described() {
+    fn disk_summary_shows_last_entry_members_and_state_and_warns_if_not_a_seed() {
         let identity = "node 2 (b) of cluster 00000000000000000000000000000007";
         let mut remains = DiskSummary {
             identity: quartet_replica::Identity { cluster_id: 7, node_id: 2, name: "b".into() },

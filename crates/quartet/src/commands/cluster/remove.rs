@@ -1,4 +1,4 @@
-//! `quartet cluster remove`.
+//! `quartet cluster remove`: permanently removes a node from the cluster. A leader first hands over its leadership.
 
 use std::io::Write;
 use std::process::ExitCode;

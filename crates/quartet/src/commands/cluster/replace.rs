@@ -1,4 +1,4 @@
-//! `quartet cluster replace`.
+//! `quartet cluster replace`: gives a node whose disk is lost a new Raft id, and waits until it serves clients.
 
 use std::io::Write;
 use std::process::ExitCode;

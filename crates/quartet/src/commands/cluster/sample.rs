@@ -10,7 +10,7 @@ fn sample(number: u64, answer: impl FnOnce(&str, String) -> Result<Node, Error>)
     Member { name, address: Address::plain(at), voter: true, status }
 }
 
-/// `node-<number>` in this role, which serves.
+/// A member named `node-<number>` that has this Raft role and serves clients.
 pub(super) fn member(number: u64, role: Role) -> Member {
     sample(number, |name, _| {
         let mut status = Node { name: name.to_owned(), node_id: number, term: 3, ..Default::default() };
@@ -22,7 +22,7 @@ pub(super) fn member(number: u64, role: Role) -> Member {
     })
 }
 
-/// `node-<number>`, which does not answer.
+/// A member named `node-<number>` that refuses connections.
 pub(super) fn down(number: u64) -> Member {
     sample(number, |_, address| Err(Error::Refused(address)))
 }

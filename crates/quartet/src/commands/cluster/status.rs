@@ -1,4 +1,4 @@
-//! `quartet cluster status`.
+//! `quartet cluster status`: prints a table of all nodes, and the cluster's health.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -107,7 +107,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     Ok(health.exit_code())
 }
 
-/// A line about the ACL, from the node that has applied most.
+/// The status line about the ACL, as reported by the serving node with the highest applied index.
 fn access_list(members: &[Member]) -> Option<String> {
     let known = members.iter().filter_map(|member| member.status.as_ref().ok());
     let newest = known.filter(|status| status.serving).max_by_key(|status| status.applied)?;
@@ -117,7 +117,7 @@ fn access_list(members: &[Member]) -> Option<String> {
     })
 }
 
-/// A line about the idempotency keys, if there are any.
+/// The status line about the number, size and lifetime of the stored idempotency keys, if there are any.
 fn idempotency_keys(members: &[Member]) -> Option<String> {
     let known = members.iter().filter_map(|member| member.status.as_ref().ok());
     let keys = known.filter(|status| status.serving).max_by_key(|status| status.applied)?.idempotency_keys?;
@@ -130,7 +130,7 @@ fn idempotency_keys(members: &[Member]) -> Option<String> {
     ))
 }
 
-/// A line about the nodes that run with switches for tests.
+/// A warning line that names the nodes on which test-only switches are set. `None` if there are none.
 fn test_switches(members: &[Member]) -> Option<String> {
     let mut nodes = BTreeMap::<&str, Vec<&str>>::new();
     for status in members.iter().flat_map(|member| &member.status) {
@@ -142,7 +142,7 @@ fn test_switches(members: &[Member]) -> Option<String> {
         .then(|| format!("switches for tests are set: {}; unset them in production", each.join("; ")))
 }
 
-/// Whether the digest of a node's state agrees with the majority's.
+/// The `state` cell of a node: whether the digest of its replicated state agrees with the majority's.
 fn state(status: &Node, verdict: Option<&Digests>) -> Cell {
     match verdict.map(|digests| (digests.verdict(), digests.differing.contains(&status.node_id))) {
         Some((Verdict::Agreed, _) | (Verdict::Minority, false)) => Cell::plain("agrees"),
@@ -213,7 +213,7 @@ mod tests {
     use crate::commands::cluster::sample::{down, member};
 
     #[test]
-    fn every_node_has_a_row() {
+    fn status_table_has_a_row_for_every_node_even_if_it_is_down() {
         let members = [member(1, Role::Follower), member(2, Role::Leader), down(3)];
         let plain = anstream::adapter::strip_str(&table(&members).to_string()).to_string();
         assert_eq!(
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_with_test_switches_are_named() {
+    fn status_warns_about_nodes_that_run_with_test_only_switches() {
         let mut members = [member(1, Role::Leader), member(2, Role::Follower), member(3, Role::Follower)];
         assert_eq!(test_switches(&members), None);
         for (member, switches) in members.iter_mut().zip([&["A"][..], &["A", "B"]]) {
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_that_differs_is_marked() {
+    fn node_whose_state_digest_differs_from_the_majority_is_marked() {
         let mut members = [member(1, Role::Follower), member(2, Role::Leader)];
         let mut says = |at: usize, index, verdict: Verdict, differing| {
             if let Ok(status) = &mut members[at].status {

@@ -1,4 +1,4 @@
-//! `quartet cluster transfer-leader`.
+//! `quartet cluster transfer-leader`: hands the Raft leadership to another node.
 
 use std::io::Write;
 use std::process::ExitCode;

@@ -1,4 +1,4 @@
-//! `quartet cluster upgrade`.
+//! `quartet cluster upgrade`: activates the newest cluster version now, if all nodes support it.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -31,7 +31,7 @@ pub(crate) struct Arguments {
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     let target = arguments.target;
-    // The leader would settle for a lower cluster version that all nodes know.
+    // Check for old nodes here: the leader would not fail, but would choose the highest cluster version that all nodes support.
     let members = target.members().await?;
     if let Some(ClusterVersion { in_force, newest, old, .. }) = ClusterVersion::of(&members)
         && newest > in_force

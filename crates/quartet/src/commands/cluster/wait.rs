@@ -1,4 +1,4 @@
-//! `quartet cluster wait`.
+//! `quartet cluster wait`: blocks until all nodes serve clients.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -34,7 +34,7 @@ pub(crate) struct Arguments {
     timeout: Span,
 }
 
-/// Pause between two questions. Each costs a node next to nothing.
+/// The pause between two status requests. It can be short, because they cost a node next to nothing.
 const PAUSE: Duration = Duration::from_millis(100);
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -66,7 +66,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     anyhow::bail!("after {}: {}", arguments.timeout, unready(&last?));
 }
 
-/// The members that are to vote, and do not yet in the eyes of some node.
+/// The names of the members that should become voters, but that some serving node still lists as learners.
 fn without_vote(members: &[Member]) -> BTreeSet<&str> {
     let known = members
         .iter()
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_vote_is_awaited_unless_the_member_stays_a_learner() {
+    fn wait_includes_a_learners_promotion_unless_it_is_meant_to_stay_a_learner() {
         let mut members = [member(1, Role::Leader), member(2, Role::Learner), member(3, Role::Learner)];
         let learner = |name: &str, stays_learner| KnownMember {
             name: name.into(),

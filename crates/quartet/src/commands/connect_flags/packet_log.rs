@@ -1,4 +1,4 @@
-//! `-d`: a line for each packet, in the form that scripts know from Mosquitto's clients.
+//! The debug flag `-d`: prints a line for each packet, in the format of Mosquitto's clients, on which scripts rely.
 
 use std::io::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,7 +12,7 @@ use crate::commands::dialect::connack_code;
 pub(super) struct PacketLog {
     client_id: Utf8String,
     version: Version,
-    /// Messages sent. Those at QoS 0 have no identifier, and are shown with their number.
+    /// The number of PUBLISH packets sent. It is shown in place of the packet identifier at QoS 0.
     published: AtomicU64,
 }
 
@@ -22,7 +22,7 @@ impl PacketLog {
     }
 
     fn line(&self, verb: &str, packet: &Packet, details: &str) {
-        // A closed output is noticed when a message is printed.
+        // Ignore write errors here. A closed stdout is detected when a message is printed.
         let _written = writeln!(
             std::io::stdout(),
             "Client {} {verb} {}{details}",

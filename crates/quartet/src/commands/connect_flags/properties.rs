@@ -11,10 +11,10 @@ use quartet_packet::{
 
 use super::{parse_string, parse_topic};
 
-/// The packets of both commands.
+/// The packets that `-D` may name in all of `pub`, `sub` and `rr`.
 const COMMON_PACKETS: &[&str] = &["connect", "will", "disconnect"];
 
-/// The largest Variable Byte Integer.
+/// The largest Subscription Identifier: the maximum of MQTT's Variable Byte Integer.
 const LARGEST_IDENTIFIER: u32 = 268_435_455;
 
 pub(super) const HELP: &str = "Add a property to a packet, and use MQTT 5.0; may be repeated. \
@@ -29,7 +29,7 @@ request-response-information, authentication-method, authentication-data (no exc
 
 const UNKNOWN: &str = "this packet has no such property; --help lists them";
 
-/// All properties of a command line.
+/// The MQTT 5.0 properties from all `-D` flags, grouped by packet.
 pub(crate) struct Properties {
     pub(super) connect: Connect,
     pub(super) disconnect: Disconnect,
@@ -42,7 +42,7 @@ pub(crate) struct Properties {
     pub(crate) unsubscribe: UserProperties,
 }
 
-/// What both a message and a will have.
+/// The properties that both a PUBLISH and a will can have.
 #[derive(Default)]
 pub(crate) struct MessageProperties {
     pub(crate) expiry: Option<u32>,
@@ -50,7 +50,7 @@ pub(crate) struct MessageProperties {
 }
 
 impl Properties {
-    /// `words` are those of all `-D` in a row.
+    /// Parses the `-D` flags. `words` holds the arguments of all of them, concatenated.
     pub(super) fn parse(
         mut words: &[String],
         own_packets: &[&str],

@@ -51,7 +51,7 @@ pub(super) struct RouteFlags {
 }
 
 impl RouteFlags {
-    /// The broker with the login and topic of `-L`, and the transport with its files read.
+    /// Combines the flags into the broker's URL, including the login and topic of `-L`, and the transport settings. Reads the TLS files.
     pub(super) fn resolve(self, dialect: Dialect) -> anyhow::Result<(BrokerUrl, Transport)> {
         let url = self.url.as_deref().map(str::parse::<BrokerUrl>).transpose();
         let url = url.map_err(|why| wrong_usage(format!("-L: {why}")))?;
@@ -60,7 +60,7 @@ impl RouteFlags {
         let port = self.port.or(url.as_ref().map(|url| url.port));
         let asks_for_tls = match dialect {
             Dialect::Quartet => self.tls.any(),
-            // There the port turns TLS on, and flags that only adjust it do not.
+            // In Mosquitto's clients, port 8883 turns TLS on, and flags that only adjust TLS do not.
             Dialect::Mosquitto => {
                 port == Some(8883)
                     || TlsFlags { insecure: false, tls_alpn: None, tls_version: None, ..self.tls.clone() }
@@ -82,7 +82,7 @@ impl RouteFlags {
             unix: self.unix,
             proxy,
         };
-        // Certificates name hosts more often than addresses.
+        // With TLS the default host is `localhost`, because certificates list host names more often than IP addresses.
         let here = if scheme.tls || dialect == Dialect::Mosquitto { "localhost" } else { "127.0.0.1" };
         let (host, login, path) = match url {
             Some(url) => (url.host, url.login, url.path),

@@ -6,13 +6,13 @@ use x509_parser::time::ASN1Time;
 
 use super::finding::{Finding, Severity};
 
-/// Checks the files of every listener, of the cluster and of HTTP.
+/// Checks the TLS files of every MQTT listener, of the cluster port and of the HTTP port.
 pub(super) fn check(config: &Config) -> Vec<Finding> {
     config.tls_identities().flat_map(|files| judge(&files)).collect()
 }
 
-/// Reports on the certificate, on a revocation list that is overdue, and on what some clients refuse. This machine cannot know which
-/// clients there are.
+/// Checks one set of TLS files: the certificate's validity, an overdue revocation list, and properties that some clients reject. The last
+/// have the severity `Unknown`, because the clients in use are not known here.
 fn judge(files: &tls::Config) -> Vec<Finding> {
     let what = &files.certificate.setting;
     let read = match TlsConfigs::read(files) {

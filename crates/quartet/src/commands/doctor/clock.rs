@@ -7,7 +7,7 @@ use super::finding::{Finding, Severity};
 
 const WHAT: &str = "clock";
 
-/// This file exists while systemd's own NTP client has the time.
+/// This file exists once systemd's NTP client has synchronised the clock.
 const KEPT: &str = "/run/systemd/timesync/synchronized";
 
 pub(super) fn check() -> Finding {

@@ -8,14 +8,14 @@ use super::finding::{Finding, Severity};
 
 const WHAT: &str = "configuration";
 
-/// What the machine is checked for while there is no configuration.
+/// The single-node configuration that the checks use if there is no configuration file.
 const ONE_NODE: &str = r#"
 node = { name = "node-1", data_dir = "." }
 listener = [{ address = "127.0.0.1:1883", anonymous = "allow" }]
 cluster = { address = "127.0.0.1:2883", seeds = ["node-1=127.0.0.1:2883"] }
 "#;
 
-/// The findings, and as much of the configuration as can be read.
+/// Checks the configuration file. Returns as much of the configuration as can be read, and the findings.
 pub(super) fn check(
     file: Option<&Path>,
     overrides: Overrides,
@@ -27,7 +27,7 @@ pub(super) fn check(
     };
     let (config, mut faults) = Config::examine(file, overrides);
     faults.extend(config.iter().flat_map(Config::faults_of_access_files).map(|(_, fault)| fault));
-    // Each fault ends with its remedy.
+    // These findings need no separate remedy, because each error text already ends with one.
     let mut findings: Vec<_> =
         faults.into_iter().map(|fault| Finding::new(WHAT, Severity::Bad, fault, "")).collect();
     if findings.is_empty() {

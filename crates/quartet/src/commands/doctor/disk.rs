@@ -11,19 +11,20 @@ use quartet_edge::system;
 use super::finding::{Finding, Severity};
 use crate::commands::ownership;
 
-/// The measurement ends after this time …
+/// The maximum duration of the measurement of synced writes.
 const MEASURED_FOR: Duration = Duration::from_secs(1);
 
-/// … or after this number of writes, which is enough for a fast disk.
+/// The maximum number of synced writes that are measured. A fast disk reaches it before `MEASURED_FOR`.
 const MOST_WRITES: usize = 1000;
 
-/// About the size of a log entry with some small messages.
+/// The data of each measured write: about the size of a log entry with a few small messages.
 const BLOCK: [u8; 4096] = [0; 4096];
 
-/// Every client that waits for an acknowledgement notices a median above this. Disks made for databases need a tenth.
+/// A median fsync time from which a disk is rated poor: every client that waits for an acknowledgement notices it. Disks made for databases
+/// need a tenth of this.
 const SLOW: Duration = Duration::from_millis(10);
 
-/// With a median above this, a batch of writes takes as long as an election timeout.
+/// A median fsync time from which a disk is rated bad: a batch of writes then takes as long as an election timeout.
 const TOO_SLOW: Duration = Duration::from_millis(100);
 
 /// Checks the free space.
@@ -103,7 +104,7 @@ impl MeasurementFile {
 
 impl Drop for MeasurementFile {
     fn drop(&mut self) {
-        // If this fails, some blocks are left, and nothing more can be done.
+        // Ignore a failure: it only leaves a small file, and nothing more can be done.
         fs::remove_file(&self.path).ok();
     }
 }
@@ -128,7 +129,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_measurement_leaves_no_file() {
+    fn disk_speed_measurement_removes_its_temporary_file() {
         let directory = tempfile::tempdir().expect("a directory");
         let times = measure(existing(&directory.path().join("data/of/a/node"))).expect("measured");
         assert!(!times.is_empty() && times.is_sorted());

@@ -34,7 +34,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn too_low_a_limit_is_reported_with_the_number_that_is_needed() {
+    fn too_low_open_file_limit_is_reported_with_the_needed_number() {
         assert_eq!(judge(11_024, 10_000).severity, Severity::Good);
         let finding = judge(11_023, 10_000);
         assert_eq!(finding.severity, Severity::Poor);

@@ -1,4 +1,4 @@
-//! The result of a check.
+//! The result of one check of `quartet doctor`, and its output as text and JSON.
 
 use std::fmt;
 
@@ -36,7 +36,7 @@ pub(super) struct Finding {
     pub(super) what: String,
     pub(super) severity: Severity,
     pub(super) found: String,
-    /// What to do about it; empty if there is nothing to do.
+    /// What the operator should do about the finding; empty if there is nothing to do.
     pub(super) remedy: String,
 }
 

@@ -1,4 +1,4 @@
-//! Checks whether the other seeds are found by name, and whether the right nodes answer there.
+//! Checks that the host names of the other seed nodes resolve, and that the expected nodes answer there.
 
 use futures::future::join_all;
 use quartet_admin::nodes::GetNode;
@@ -13,7 +13,7 @@ use super::finding::{Finding, Severity};
 
 /// Checks all peers at once.
 pub(super) async fn check(config: &Config) -> Vec<Finding> {
-    // A fault of this node's certificate has been reported by another check.
+    // Ignore an unusable certificate of this node here: the certificate check reports it.
     let own = address::of(config).ok();
     let others = config.cluster.seeds.iter().filter(|seed| seed.name != config.node.name);
     join_all(others.map(|seed| one(seed, own.as_ref()))).await

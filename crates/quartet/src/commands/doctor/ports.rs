@@ -12,7 +12,8 @@ use quartet_operators::admin::address;
 use super::finding::{Finding, Severity};
 use crate::system::port_holder;
 
-/// The processes that have the node's ports. They are looked up first, since only root sees those of all users.
+/// Describes the processes that listen on the node's configured addresses. They are looked up before root is dropped, because only root
+/// sees the processes of all users.
 #[derive(Default)]
 pub(super) struct Holders(BTreeMap<SocketAddr, String>);
 
@@ -32,14 +33,14 @@ pub(super) async fn check(config: &Config, holders: &Holders) -> Vec<Finding> {
     let judge = |(key, address)| judge(key, address, tcp::bind(address).map(drop), running, holders);
     let for_console = config.http.on_loopback().map(|address| {
         let finding = judge(("http.address, for the console".to_owned(), address));
-        // The node starts without it.
+        // A problem with the console's loopback address is not fatal, because the node starts without that listener.
         let severity = if finding.severity == Severity::Bad { Severity::Poor } else { finding.severity };
         Finding { severity, ..finding }
     });
     addresses(config).map(judge).chain(for_console).collect()
 }
 
-/// Each address with its key.
+/// Each address on which the node listens, with its configuration key.
 fn addresses(config: &Config) -> impl Iterator<Item = (String, SocketAddr)> {
     let listeners = config.listeners.iter().enumerate();
     listeners
@@ -48,7 +49,7 @@ fn addresses(config: &Config) -> impl Iterator<Item = (String, SocketAddr)> {
         .chain(config.http.address.map(|address| ("http.address".to_owned(), address)))
 }
 
-/// Whether this node is running already, and so has its ports.
+/// Whether this node is already running, in which case its ports are expected to be in use.
 async fn is_running(config: &Config) -> bool {
     let Ok(own) = address::of(config) else { return false };
     let status = own.ask(GetNode {}).await;
@@ -88,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_taken_port_is_bad_unless_the_node_itself_has_it() {
+    fn port_in_use_is_reported_as_bad_unless_the_node_itself_is_running() {
         let holder = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
         let address = holder.local_addr().expect("its address");
         let judge = |key, address, bound, running| judge(key, address, bound, running, &Holders::default());
