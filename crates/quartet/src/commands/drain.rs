@@ -1,4 +1,4 @@
-//! `quartet drain`.
+//! `quartet drain`: stops a node gracefully, and waits until it has exited.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -52,7 +52,7 @@ pub(crate) struct Arguments {
 /// Pause between two checks whether the node has stopped.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Time that the process may need beyond the time limits of the node.
+/// Extra time to wait for the process to exit, beyond the drain wait and the time-out that the node reports.
 const MARGIN: Duration = Duration::from_secs(5);
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -71,7 +71,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     while Instant::now() < until {
         sleep(PAUSE).await;
         let stopped = match address.ask(GetNode {}).await {
-            // Another program may have started it again already.
+            // A lower uptime means that the node has stopped, and a supervisor has already restarted it.
             Ok(status) => status.uptime_milliseconds < before.uptime_milliseconds,
             Err(Error::Refused(_)) => true,
             Err(_) => false,

@@ -1,4 +1,4 @@
-//! `quartet export`.
+//! `quartet export`: prints the cluster's ACL, settings, streams, queues, links, limits and users as a file for `quartet apply`.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -33,7 +33,7 @@ pub(crate) async fn run(Arguments { no_users, target }: Arguments) -> anyhow::Re
     for (kind, _) in Kind::ALL.into_iter().filter(|(kind, _)| !no_users || *kind != Kind::User) {
         export.add(kind, listed(&mut member, kind).await?.into_iter().map(|(resource, _)| resource));
     }
-    // Nothing is printed before all is there, since half a file is a valid one.
+    // Print only after everything is fetched, because a partial file would still be valid input for `quartet apply`.
     std::io::stdout().write_all(export.text.as_bytes())?;
     let mut notes = anstream::stderr();
     writeln!(

@@ -1,9 +1,9 @@
-//! Answers to commands that do not exist. clap only knows similar spellings, and offers `session` for `version`.
+//! Suggestions for unknown subcommands. clap only knows similar spellings, and would offer `session` for `version`.
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Command, Error};
 
-/// Words that people try after `quartet`, and what they are looking for.
+/// Words that people try as a subcommand of `quartet`, with a tip about the command that they are looking for.
 const ANSWERS: &[(&[&str], &str)] = &[
     (&["start", "run", "up", "init"], "'quartet dev' runs a local cluster, 'quartet server' one node"),
     (&["stop", "down", "restart"], "'quartet drain NODE' stops a node; Ctrl-C stops 'quartet dev'"),

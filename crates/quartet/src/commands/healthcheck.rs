@@ -1,4 +1,4 @@
-//! `quartet healthcheck`.
+//! `quartet healthcheck`: queries a node's readiness or liveness probe over HTTP, for containers without curl.
 
 use std::io::Write;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -84,7 +84,7 @@ fn configured(file: &Path) -> anyhow::Result<SocketAddr> {
     Ok(SocketAddr::new(local(address.ip()), address.port()))
 }
 
-/// The address at which a listener on this address is reached from the same machine.
+/// Returns the address for reaching a local listener: loopback if it listens on all addresses, and otherwise its own address.
 fn local(listens: IpAddr) -> IpAddr {
     match listens {
         IpAddr::V4(address) if address.is_unspecified() => Ipv4Addr::LOCALHOST.into(),

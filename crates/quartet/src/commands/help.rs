@@ -12,13 +12,13 @@ use super::terminal::{self, fill, wrap};
 
 const WIDEST: usize = 80;
 
-/// Below this, single flags do not fit.
+/// The minimum width of the help, in columns. Below it, single flags do not fit on a line.
 const NARROWEST: usize = 40;
 
-/// The beginning of a line that continues the one above.
+/// The line break and indentation before a continuation line.
 const CONTINUED: &str = "\n      ";
 
-/// The command line, with help that fits standard output.
+/// Returns the clap command with its help wrapped to the terminal's width, and its subcommands listed in groups.
 pub(super) fn fitted(mut command: Command) -> Command {
     command.build();
     let width = terminal::width().unwrap_or(WIDEST).clamp(NARROWEST, WIDEST);
@@ -41,7 +41,7 @@ fn fit(mut command: Command, width: usize) -> Command {
     command.term_width(width).mut_subcommands(|command| fit(command, width))
 }
 
-/// One form of a usage, broken before flags and between alternatives.
+/// Wraps one usage line to `width`, breaking it before flags and between alternatives.
 fn usage_lines(form: &str, width: usize) -> String {
     const INDENT: &str = "\n         ";
     let parts = form.replace(" -", "\n-").replace(" <-", "\n<-").replace(" [", "\n[").replace('|', "\n| ");
@@ -69,7 +69,8 @@ fn reflow(text: &str, width: usize) -> String {
     blocks.collect::<Vec<_>>().join("\n")
 }
 
-/// A line of a block that is too wide: an example or a term, and perhaps its description after two spaces.
+/// Wraps one line of an indented block that is too wide. The line is an example or a term, optionally followed by two spaces and a
+/// description.
 fn indented(line: &str, width: usize) -> String {
     let (subject, description) = line.trim().split_once("  ").unwrap_or((line.trim(), ""));
     let (description, room) = (description.trim(), width - CONTINUED.len());
@@ -79,12 +80,12 @@ fn indented(line: &str, width: usize) -> String {
     }
     let comment = fill(description.trim_start_matches('#').split_whitespace(), room, room);
     let comment: String = comment.iter().map(|line| format!("  # {line}\n")).collect();
-    // Two columns before the first line, and two for the backslash.
+    // Leave two columns for the first line's indentation, and two for the trailing space and backslash.
     let lines = fill(shell_words(subject), width - 4, room - 2);
     format!("{comment}  {}", lines.join(&format!(" \\{CONTINUED}")))
 }
 
-/// The parts between which a command may be broken: not within quotes, and not after a flag.
+/// Splits a shell command at the points where a line break is allowed: not within quotes, and not between a flag and its value.
 fn shell_words(command: &str) -> Vec<String> {
     let mut quote = None;
     let words = command.split(|character| {

@@ -1,4 +1,4 @@
-//! `quartet import`: from the files of another broker, or from one that runs.
+//! `quartet import`: migrates from the files of Mosquitto or EMQX, or copies the retained messages of a running broker.
 
 mod directory;
 mod machine;
@@ -108,7 +108,7 @@ fn nodes(hosts: &[String]) -> anyhow::Result<Vec<Node>> {
     }
 }
 
-/// Recognises the kind of file by its first bytes.
+/// Reads an EMQX backup or a Mosquitto configuration. The file's first bytes tell which it is.
 fn read(file: &Path, database: Option<&Path>, nodes: &[Node]) -> anyhow::Result<Installation> {
     let shown = file.display();
     ensure!(!file.is_dir(), "{shown}: it is a directory; name the mosquitto.conf in it");
@@ -129,7 +129,7 @@ fn read(file: &Path, database: Option<&Path>, nodes: &[Node]) -> anyhow::Result<
     );
     let placement =
         if nodes.iter().all(Node::is_here) { Placement::ThisMachine } else { Placement::Elsewhere };
-    // With an absolute path, the directories above it can be searched.
+    // Make the path absolute, so that the importer can also search its parent directories.
     mosquitto::read(&std::path::absolute(file)?, database, placement, &ThisMachine)
         .map_err(|why| anyhow!(why))
 }

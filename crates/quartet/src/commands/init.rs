@@ -1,4 +1,4 @@
-//! `quartet init`.
+//! `quartet init`: writes the configuration, certificates and install files of a new production cluster.
 
 mod directory;
 mod kubernetes;
@@ -169,7 +169,7 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Nodes without a name are numbered.
+/// Parses the list of machines typed at the prompt. Addresses without `NAME=` get the names `node-1`, `node-2` and so on.
 fn read_nodes(answer: &str) -> Result<Vec<PlannedNode>, String> {
     let words = answer.split([' ', ',']).filter(|word| !word.is_empty());
     let read = |(number, word): (u32, &str)| match word.contains('=') {

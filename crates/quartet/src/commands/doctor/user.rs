@@ -1,4 +1,4 @@
-//! Has the checks run as the node's user.
+//! Makes `quartet doctor` run its checks as the operating-system user of the node.
 
 use nix::unistd::Uid;
 use quartet_configuration::Config;
@@ -6,7 +6,7 @@ use quartet_configuration::Config;
 use super::finding::{Finding, Severity};
 use crate::commands::ownership;
 
-/// Root becomes the owner of the data directory. The finding says whose rights the other checks have.
+/// If running as root, switches to the user who owns the data directory. The finding says as which user the other checks run.
 pub(super) fn become_that_of_the_node(config: &Config) -> Finding {
     let (what, data_dir) = ("user", &config.node.data_dir);
     let remedy =

@@ -19,11 +19,11 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Get help", &["help", "completions", "man"]),
 ];
 
-/// Replaces the list of commands in the help of `root`, which must be built.
+/// Replaces the list of subcommands in the help of `root` with the grouped list. `Command::build` must have been called on `root`.
 pub(super) fn grouped(root: Command, width: usize) -> Command {
     let (header, literal) = (*root.get_styles().get_header(), *root.get_styles().get_literal());
     let longest = root.get_subcommands().map(|command| command.get_name().len()).max().unwrap_or(0);
-    // Two spaces stand before the name, and two behind it.
+    // The descriptions begin after the longest name, with two spaces on each side of it.
     let indent = " ".repeat(longest + 4);
     let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
     for (heading, names) in GROUPS {
@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_command_is_in_exactly_one_group() {
+    fn each_command_is_in_exactly_one_help_group() {
         let mut root = crate::commands::Arguments::command();
         root.build();
         let mut commands = Vec::from_iter(root.get_subcommands().map(Command::get_name));

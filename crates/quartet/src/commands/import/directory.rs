@@ -25,13 +25,13 @@ use crate::commands::backup;
 use crate::new_file::{self, PRIVATE};
 use crate::system::port_holder;
 
-/// Most hashes that the report names as unusable.
+/// Maximum number of unusable password hashes that the report lists.
 const MOST_USER_FAULTS: usize = 20;
 
 pub(super) const CONFIGURATION: &str = "quartet.toml";
 pub(crate) const STATE: &str = "state.backup";
 
-/// The data directory of the package.
+/// The data directory of a node that is installed from the Debian package.
 const INSTALLED_DATA: &str = "/var/lib/quartet";
 
 /// The directory of the configuration in the container image.
@@ -47,19 +47,19 @@ pub(super) struct Written {
     pub(super) nodes: Vec<(Node, PathBuf)>,
     /// The addresses of the first node's listeners.
     pub(super) listeners: Vec<String>,
-    /// Whether the nodes use the places of the package.
+    /// Whether the nodes use the paths of the Debian package, and so run as its service.
     pub(super) is_for_package: bool,
-    /// Whether users or rights were carried over.
+    /// Whether any users or ACL rules were imported.
     pub(super) has_users_or_rights: bool,
-    /// The old broker's certificates and keys that the nodes read.
+    /// The old broker's certificate and key files that are not copied: the nodes keep reading them in place.
     pub(super) followed: BTreeSet<PathBuf>,
     pub(super) notes: Vec<Note>,
-    /// The contents of the first state, if there is one.
+    /// A summary of the imported state in `state.backup`, if there was any state to import.
     pub(super) state: Option<BackupContents>,
     pub(super) links: Vec<String>,
-    /// A port of the old broker on which something listens.
+    /// A port of the old broker that is in use, which suggests that the old broker still runs.
     pub(super) taken_port: Option<u16>,
-    /// Why a node would not start.
+    /// The errors in the imported files that would keep a node from starting.
     pub(super) faults: Vec<String>,
     pub(super) warnings: Vec<String>,
 }
@@ -105,7 +105,7 @@ pub(super) fn write(
         let checked = Config::load(&own.join(CONFIGURATION), Overrides::default());
         match checked.and_then(|config| config.check_files().map(|()| config)) {
             Ok(config) => drop(first.get_or_insert((config, own.join(STATE)))),
-            // The other nodes have the same files.
+            // Stop at the first node with an error: the other nodes have the same files.
             Err(error) => {
                 return Ok(Written { notes: installation.notes, faults: vec![error.to_string()], ..written });
             }
@@ -160,7 +160,7 @@ pub(super) fn write_file(path: &Path, bytes: &[u8]) -> anyhow::Result<()> {
     create(path)?.write_all(bytes).with_context(|| unwritable(path))
 }
 
-/// Only the owner may read it: most of these files hold secrets or messages.
+/// Creates a file that only its owner may read, because most imported files hold secrets or messages.
 fn create(path: &Path) -> anyhow::Result<File> {
     make_parent(path).and_then(|()| new_file::create(path, PRIVATE)).with_context(|| unwritable(path))
 }

@@ -1,4 +1,4 @@
-//! The files, names and clock of this machine, for an import.
+//! Gives the importer access to this machine's files, host name lookup and clock.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};

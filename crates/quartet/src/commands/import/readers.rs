@@ -1,4 +1,5 @@
-//! The commands that let the package's service read the certificates that it follows, without taking anything from Mosquitto.
+//! Builds the shell commands that let the `quartet` service user read the old broker's certificate files, without taking access away from
+//! Mosquitto.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,23 +10,23 @@ use nix::unistd::{Gid, Group, User};
 
 use crate::commands::shell::quoted;
 
-/// The user and the group of the service.
+/// The name of the user and of the group as which the systemd service runs.
 const SERVICE: &str = "quartet";
 
-/// The unit of the service hides these directories.
+/// The directories that the systemd unit hides from the service.
 const HIDDEN: [&str; 4] = ["/home", "/root", "/tmp", "/var/tmp"];
 
-/// Who may use a file or a directory.
+/// The ownership and permissions of a file or a directory.
 #[derive(Clone, Copy, Debug)]
 struct Rights<'a> {
     is_directory: bool,
     is_of_service: bool,
-    /// The name or number of its group.
+    /// The name of the file's group, or its number if it has no name.
     group: &'a str,
     mode: u32,
 }
 
-/// The commands for these files and the directories above them, each once.
+/// Returns the shell commands, without duplicates, that give the service access to these files and their parent directories.
 pub(super) fn commands(files: &BTreeSet<PathBuf>) -> Vec<String> {
     let service = User::from_name(SERVICE).ok().flatten();
     let mut commands = Vec::new();
@@ -43,14 +44,15 @@ pub(super) fn commands(files: &BTreeSet<PathBuf>) -> Vec<String> {
     commands
 }
 
-/// The first of these files that the service cannot see.
+/// Returns the first of these files that is under a directory which the systemd unit hides.
 pub(super) fn hidden(files: &BTreeSet<PathBuf>) -> Option<&Path> {
     let is_hidden =
         |file: &&Path| way_to(file).iter().any(|path| HIDDEN.iter().any(|hidden| path == Path::new(hidden)));
     files.iter().map(PathBuf::as_path).find(is_hidden)
 }
 
-/// The directories above a file, and if it is a link those above its target, and the file itself.
+/// All paths that must be accessible to read `file`: its parent directories, the file with symbolic links resolved, and the parents of
+/// that.
 fn way_to(file: &Path) -> BTreeSet<PathBuf> {
     let target = fs::canonicalize(file).unwrap_or_else(|_| file.to_owned());
     file.ancestors().skip(1).chain(target.ancestors()).map(Path::to_owned).collect()
@@ -73,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_service_joins_a_group_that_may_read_and_gets_the_file_otherwise() {
+    fn service_gets_read_access_by_joining_the_files_group_or_else_by_chgrp() {
         for (is_directory, group, mode, wanted) in [
             (false, "root", 0o644, None),
             (true, "root", 0o711, None),

@@ -1,4 +1,4 @@
-//! The report of an import: what became of each line, what was written, and the commands that follow.
+//! The report of an import: how each line of the old configuration was translated, what was written, and which commands to run next.
 
 use std::fmt::{self, Write};
 use std::path::Path;
@@ -14,10 +14,10 @@ use crate::commands::style::{BAD, GOOD, STRONG, WARNING};
 use crate::commands::table::escaped;
 use crate::commands::{backup, terminal};
 
-/// The copy of the report in the directory.
+/// The name of the file in the output directory that keeps a copy of the report.
 pub(super) const FILE: &str = "report.txt";
 
-/// Columns before the text of a note.
+/// The indentation, in columns, of the explanation under each configuration line in the report.
 const INDENT: usize = 15;
 
 pub(super) fn text(written: &Written) -> String {

@@ -16,7 +16,7 @@ use crate::commands::table::escaped;
 
 const HEADING: &str = "From a running broker";
 
-/// The flags that have no meaning for a file.
+/// The ids of the flags that apply only with `--from`, and so conflict with importing a file.
 pub(super) const FLAGS: [&str; 8] =
     ["to", "filter", "replace", "quiet", "to_cafile", "to_cert", "to_key", "TlsFlags"];
 
@@ -107,7 +107,8 @@ pub(super) async fn run(flags: Flags, json: bool) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The URL is parsed here, since an error of clap would show its password.
+/// Builds the client options for the broker of `--from` or `--to`. The URL is parsed here, because an error from clap would print its
+/// password.
 fn options(flag: &str, url: &str, tls: &TlsFlags) -> anyhow::Result<Options> {
     let mut url: BrokerUrl = url.parse().with_context(|| format!("--{flag}"))?;
     let password = std::env::var(format!("QUARTET_{}_PASSWORD", flag.to_uppercase())).ok();

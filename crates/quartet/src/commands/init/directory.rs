@@ -1,4 +1,4 @@
-//! Writes a planned cluster, and checks it as a node would.
+//! Writes the files of the cluster that `quartet init` has planned, and validates them as a starting node would.
 //!
 //! ```text
 //!   DIR/certs/      the CA with its key, and an operator's certificate
@@ -21,10 +21,11 @@ use crate::certificate::authority::{Authority, Holder};
 use crate::commands::import::unwritable;
 use crate::new_file;
 
-/// Devices keep the CA for their whole life.
+/// The validity of the CA in days. It is long, because devices keep the CA certificate for their whole life.
 pub(super) const AUTHORITY_DAYS: u32 = 30 * 365;
 
-/// Apple's systems refuse a server's certificate that is valid for more than 825 days.
+/// The validity of node and operator certificates in days. Apple's systems refuse a server certificate that is valid for more than 825
+/// days.
 pub(super) const NODE_DAYS: u32 = 820;
 
 const READABLE: u32 = 0o644;
@@ -93,7 +94,8 @@ fn write_kubernetes(plan: &InitPlan, into: &Path, authority: &Authority) -> anyh
     write_file(&into.join("access-list"), texts::ACCESS_LIST, READABLE)
 }
 
-/// Clients use the common name. Browsers reach the console by the node's own, or through a forwarded port.
+/// The names for a node's certificate: the cluster's host names for MQTT clients, and the node's own host and `localhost` for browsers,
+/// which reach the console directly or through a forwarded port.
 fn holder(plan: &InitPlan, node: &PlannedNode) -> Holder {
     let mut hosts = vec![plan.host.clone(), node.host.clone(), "localhost".to_owned()];
     hosts.extend_from_slice(&plan.further_hosts);
@@ -109,7 +111,7 @@ fn make_directory(path: &Path, mode: u32) -> anyhow::Result<()> {
 
 pub(super) fn write_file(path: &Path, text: &str, mode: u32) -> anyhow::Result<()> {
     new_file::write(path, text, mode).with_context(|| unwritable(path))?;
-    // Whatever the umask is.
+    // Set the mode again, because the umask may have removed bits.
     set_mode(path, mode)
 }
 

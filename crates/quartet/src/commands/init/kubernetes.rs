@@ -1,4 +1,4 @@
-//! The kustomization of a planned cluster, on the manifests of `deploy/kubernetes`.
+//! Generates the Kustomize files of `quartet init --kubernetes`, which build on the manifests in `deploy/kubernetes`.
 
 use super::plan::InitPlan;
 
@@ -18,7 +18,8 @@ pub(super) const MANIFESTS: &[(&str, &str)] = manifests! {
     "production/statefulset.yaml"
 };
 
-/// The configuration of `production`, with an ACL and the cluster's own users in place of a password file.
+/// The `quartet.toml` of `deploy/kubernetes/production`, changed to use an ACL file, and users stored in the cluster instead of a password
+/// file.
 pub(super) fn configuration() -> String {
     let production = include_str!("../../../../../deploy/kubernetes/production/quartet.toml");
     let sections = production.split("\n\n").filter(|section| !section.starts_with("[authentication"));

@@ -1,4 +1,4 @@
-//! What to do with the directory that `quartet init` has written.
+//! The instructions that `quartet init` prints: how to install, start and try the cluster that it has written.
 
 use std::fmt::{self, Write};
 use std::path::Path;
@@ -8,7 +8,8 @@ use super::kubernetes::NAMESPACE;
 use super::plan::{CLIENT_PORTS, CLUSTER_PORT, HTTP_PORT, InitPlan, Platform};
 use crate::commands::shell::quoted;
 
-/// `has_package`: the directories of the nodes have the package.
+/// Returns the instructions for starting the new cluster. `has_package` says whether the Debian package was copied into the nodes'
+/// directories.
 pub(super) fn text(plan: &InitPlan, into: &Path, has_package: bool) -> Result<String, fmt::Error> {
     let mut out = String::new();
     let path = |name: &str| quoted(&into.join(name));

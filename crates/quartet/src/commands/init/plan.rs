@@ -1,4 +1,4 @@
-//! What `quartet init` is asked for.
+//! The validated input of `quartet init`: nodes, sites, platform and host names.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -16,7 +16,7 @@ pub(super) const PROXIED_PORTS: [u16; 2] = [8884, 8084];
 pub(super) const CLUSTER_PORT: u16 = 2883;
 pub(super) const HTTP_PORT: u16 = 9884;
 
-/// Names of the other directories and files beside those of nodes.
+/// Names that a node may not have, because other files and directories of the output use them.
 const RESERVED: [&str; 7] =
     ["admin", "public", "authority", "balancer", "certs", "compose.yaml", "README.txt"];
 
@@ -50,12 +50,12 @@ impl PlannedNode {
         Ok(Self { name: name.to_owned(), host: read_host(host)?, site, role: NodeRole::Broker })
     }
 
-    /// A node that is reached by its own name.
+    /// A node whose host name is its node name, as in containers.
     pub(super) fn named(name: String) -> Self {
         Self { host: name.clone(), name, site: None, role: NodeRole::Broker }
     }
 
-    /// Where others reach this port.
+    /// The `HOST:PORT` at which other machines reach this port of the node.
     pub(super) fn at(&self, port: u16) -> String {
         match self.host.parse::<IpAddr>() {
             Ok(ip) => SocketAddr::new(ip, port).to_string(),
@@ -86,20 +86,20 @@ pub(super) fn read_host(text: &str) -> Result<String, String> {
 /// Where the nodes run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Platform {
-    /// With the IP address from which the balancer connects, if it is known.
+    /// The nodes run directly on machines. The value is the IP address from which the load balancer connects, if it is known.
     Machines(Option<IpAddr>),
     Compose,
     Kubernetes,
 }
 
-/// The cluster to write.
+/// The description of the cluster whose files `quartet init` writes.
 pub(super) struct InitPlan {
     pub(super) platform: Platform,
     pub(super) nodes: Vec<PlannedNode>,
-    /// The name that clients use.
+    /// The host name or IP address to which clients connect.
     pub(super) host: String,
     pub(super) further_hosts: Vec<String>,
-    /// The balancers of further sites.
+    /// The IP addresses of the load balancers after the first, for clusters with several sites.
     pub(super) further_balancers: Vec<IpAddr>,
     pub(super) public: Option<PublicCertificate>,
     pub(super) image: String,
@@ -111,7 +111,7 @@ impl InitPlan {
         match self.platform {
             Platform::Machines(balancer) => balancer
                 .map(|ip| [&ip].into_iter().chain(&self.further_balancers).map(IpAddr::to_string).collect()),
-            // Only the project's own network reaches these ports.
+            // Trust all private ranges: only the Compose project's own network can reach the nodes' listeners.
             Platform::Compose => {
                 Some(["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"].map(str::to_owned).into())
             }
@@ -119,7 +119,8 @@ impl InitPlan {
         }
     }
 
-    /// The directory of each balancer, and its address if that is known. No node's name has a `+`.
+    /// The directory name of each load balancer, and its address if known. `balancer+N` cannot clash with a node's directory, because node
+    /// names have no `+`.
     pub(super) fn balancers(&self) -> impl Iterator<Item = (String, Option<IpAddr>)> {
         let first = match self.platform {
             Platform::Machines(ip) => ip,
@@ -156,7 +157,8 @@ pub(super) fn check_nodes(nodes: &[PlannedNode]) -> Result<(), String> {
     }
 }
 
-/// Refuses a witness or a standby that would not outlive the site that it is for.
+/// Checks the placement in sites: a standby needs a site without voters, and with a witness, a majority must survive the loss of any one
+/// site.
 fn check_sites(nodes: &[PlannedNode]) -> Result<(), String> {
     let voters = || nodes.iter().filter(|node| node.role != NodeRole::Standby);
     let votes_beside = |node: &PlannedNode| voters().filter(|voter| voter.site == node.site).count();
@@ -186,7 +188,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_that_is_typed_can_leave_its_place_in_a_file_or_a_path() {
+    fn node_argument_with_an_unsafe_name_or_an_invalid_address_is_rejected() {
         for text in [
             "a",
             "=10.0.0.1",
@@ -207,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_differ_and_are_odd_in_number() {
+    fn cluster_needs_an_odd_number_of_nodes_with_distinct_names_and_hosts() {
         let check =
             |text: &str| check_nodes(&Vec::from_iter(text.split(' ').flat_map(PlannedNode::read))).is_ok();
         assert_eq!(

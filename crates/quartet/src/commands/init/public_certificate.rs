@@ -1,4 +1,4 @@
-//! The certificate of a public CA, which listeners show in place of the node's own.
+//! A server certificate from a public CA, which the MQTT listeners present instead of the node's own certificate.
 
 use std::path::Path;
 
@@ -9,17 +9,17 @@ use x509_parser::pem::Pem;
 
 use super::directory::write_file;
 
-/// In bytes, as for a node.
+/// Maximum size of a certificate or key file in bytes. A node has the same limit.
 const LARGEST: u64 = 1 << 20;
 
-/// The texts of both files.
+/// The PEM texts of a certificate chain from a public CA and of its private key.
 pub(super) struct PublicCertificate {
     chain: String,
     key: String,
 }
 
 impl PublicCertificate {
-    /// Checks them as a node would, and that they are for these hosts.
+    /// Reads the certificate and the key, validates them as a node would, and checks that the certificate covers all `hosts`.
     pub(super) fn read(certificate: &Path, key: &Path, hosts: &[String]) -> anyhow::Result<Self> {
         let file = |flag: &str, path: &Path| tls::PemFile { setting: flag.to_owned(), path: path.to_owned() };
         TlsConfigs::read(&tls::Config {

@@ -1,4 +1,4 @@
-//! The configuration files of a planned cluster.
+//! Generates the configuration files that `quartet init` writes for the nodes, HAProxy and Docker Compose.
 
 use std::net::IpAddr;
 
@@ -10,7 +10,7 @@ pub(super) const ACCESS_LIST: &str = include_str!("templates/access-list");
 pub(super) const INSTALL_NODE: &str = include_str!("templates/install-node.sh");
 pub(super) const INSTALL_BALANCER: &str = include_str!("templates/install-balancer.sh");
 
-/// `quartet.toml` of one node.
+/// Generates the `quartet.toml` of one node.
 pub(super) fn node(plan: &InitPlan, node: &PlannedNode) -> String {
     let name = &node.name;
     let identity = format!("certificate = \"{name}.pem\"\nkey = \"{name}.key\"");
@@ -80,7 +80,7 @@ from = "anywhere"
     )
 }
 
-/// `haproxy.cfg`. It passes TLS through, so it has no key and sees no password.
+/// Generates `haproxy.cfg`. HAProxy passes TLS through, so it has no key and sees no password.
 pub(super) fn haproxy(plan: &InitPlan, address: Option<IpAddr>) -> String {
     let (global, resolvers, lookup) = match plan.platform {
         Platform::Compose => (
@@ -93,7 +93,7 @@ pub(super) fn haproxy(plan: &InitPlan, address: Option<IpAddr>) -> String {
         }
     };
     let header = if plan.trusted_proxies().is_some() { " send-proxy-v2" } else { "" };
-    // The nodes accept a PROXY header from this address only.
+    // Make HAProxy connect from the balancer's address, because the nodes accept a PROXY header only from there.
     let source = match address {
         Some(balancer) if balancer.is_ipv4() => format!("    source {balancer}\n"),
         _ => String::new(),
@@ -151,7 +151,7 @@ backend {name}-nodes
     text
 }
 
-/// `compose.yaml`.
+/// Generates `compose.yaml`, with a service for each node and one for HAProxy.
 pub(super) fn compose(plan: &InitPlan) -> String {
     let (image, [mqtt, websocket]) = (&plan.image, CLIENT_PORTS);
     let names = Vec::from_iter(plan.nodes.iter().map(|node| node.name.as_str()));

@@ -1,4 +1,4 @@
-//! The directory of `quartet init`, years later: its certificates are renewed, and its CA is replaced.
+//! Maintains a directory that `quartet init` has written: renews its certificates, and rotates its CA in three steps.
 //!
 //! ```text
 //!   add      certs/next/ gets the new CA; authority.pem has both
@@ -27,7 +27,8 @@ const AUTHORITY_KEY: &str = "authority.key";
 const LISTS: &str = "authority.crl";
 const REPLACED: &str = "authority.replaced";
 
-/// The start of the SHA-256 of each earlier `install`. That of 0.4.0 overwrites an edited ACL, and that of 0.5.0 copies no revocation list.
+/// The first 8 bytes of the SHA-256 of each outdated `install` script. That of 0.4.0 overwrites an edited ACL, and that of 0.5.0 copies no
+/// revocation list.
 const OLD_INSTALLS: [u64; 2] = [0x92b1_680a_3b74_f24e, 0xbbca_3b25_68cf_7685];
 
 pub(crate) struct WrittenCluster {
@@ -35,7 +36,7 @@ pub(crate) struct WrittenCluster {
     certs: PathBuf,
     /// The directories of the nodes. There are none for Kubernetes.
     nodes: Vec<PathBuf>,
-    /// Two rotations at once could lose the key of a CA.
+    /// An exclusive lock on the directory, because two concurrent rotations could lose the key of a CA.
     _lock: fs::File,
 }
 
@@ -50,7 +51,7 @@ fn entries(directory: &Path) -> anyhow::Result<Vec<PathBuf>> {
     Ok(all)
 }
 
-/// Replaces the script of an earlier release, if it is at this path and not edited.
+/// Replaces the `install` script at `path` with the current one, if it is the unedited script of an earlier release.
 pub(crate) fn update_install(path: &Path) -> anyhow::Result<()> {
     let is_old = fs::read(path).is_ok_and(|script| {
         OLD_INSTALLS.iter().any(|old| digest(&SHA256, &script).as_ref().starts_with(&old.to_be_bytes()))
@@ -66,7 +67,7 @@ impl WrittenCluster {
             "{} has no certs/{AUTHORITY}; name the directory that quartet init has written",
             root.display()
         );
-        // Another command holds it for a moment. Not every file system has locks.
+        // Wait for the lock, which another command holds only briefly. A failure is ignored, because not every file system has locks.
         let lock = fs::File::open(root).with_context(|| root.display().to_string())?;
         lock.lock().ok();
         let nodes = entries(root)?
@@ -76,7 +77,7 @@ impl WrittenCluster {
         Ok(Self { root: root.to_owned(), certs, nodes, _lock: lock })
     }
 
-    /// The cluster whose CA is in `certs`, if directories of its nodes are beside that.
+    /// Opens the `quartet init` directory that contains the CA directory `certs`. `None` if it has no node directories that trust this CA.
     pub(crate) fn around(certs: &Path) -> Option<Self> {
         let certs = certs.canonicalize().ok()?;
         let mut cluster = Self::open(certs.parent()?).ok().filter(|cluster| cluster.certs == certs)?;
@@ -92,7 +93,8 @@ impl WrittenCluster {
         Authority::open(&self.certs)
     }
 
-    /// The certificates of nodes and operators whose keys are here. Those of devices and a public one are not among them.
+    /// Lists the node and operator certificates that have their key beside them. Client certificates and the certificate from a public CA
+    /// are left out.
     pub(crate) fn certificates(&self) -> anyhow::Result<Vec<PathBuf>> {
         let (authority, mut found) = (self.authority()?, Vec::new());
         for directory in self.nodes.iter().chain([&self.certs]) {
@@ -108,18 +110,19 @@ impl WrittenCluster {
         Ok(found)
     }
 
-    /// Gives each node's directory the revocation lists, the operator's certificate to watch, and today's `install`.
+    /// Updates each node's directory with the revocation lists, the current `install` script, and a copy of the operator's certificate,
+    /// whose expiry the node watches.
     pub(crate) fn hand_out(&self) -> anyhow::Result<()> {
         let operator = read(&self.certs.join(OPERATOR_FILE)).ok();
         let lists = self.authority()?.carry_lists()?.map(|file| read(&file)).transpose()?;
         for node in &self.nodes {
             if let Some(lists) = &lists {
                 replace(&node.join(LISTS), lists)?;
-                // Whatever the umask is: a container reads both as another user.
+                // Give the revocation lists the mode of the CA file whatever the umask is, because a container reads both as another user.
                 fs::set_permissions(node.join(LISTS), fs::metadata(node.join(AUTHORITY))?.permissions())?;
             }
             update_install(&node.join("install"))?;
-            // With a key, it is the certificate of a node of that name.
+            // Do not overwrite the file if it has a key beside it: it is then the certificate of a node with the operator's name.
             let copy = node.join(OPERATOR_FILE);
             operator
                 .iter()
@@ -129,7 +132,7 @@ impl WrittenCluster {
         Ok(())
     }
 
-    /// Changes the list of trusted CAs everywhere. Those that an operator has added stay.
+    /// Applies `change` to the text of every `authority.pem`, the list of trusted CAs. CAs that an operator has added stay.
     fn change_trust(&self, change: impl Fn(String) -> String) -> anyhow::Result<()> {
         self.nodes
             .iter()
@@ -160,11 +163,11 @@ impl WrittenCluster {
         );
         let new_key = read(&next.join(AUTHORITY_KEY))?;
         if read(&key)? != new_key {
-            // It may still have to revoke certificates of devices.
+            // Keep the old CA in `previous/`, because it may still have to revoke device certificates.
             let previous = self.certs.join(PREVIOUS);
             let lists = self.authority()?.carry_lists()?;
             fs::create_dir_all(&previous)?;
-            // The key goes first and comes last, so that an interrupted step leaves no mixture of two CAs.
+            // Remove the key in `previous/` first and write it last, so that an interruption leaves no usable mixture of two CAs.
             fs::remove_file(previous.join(AUTHORITY_KEY)).ok();
             fs::copy(next.join("old.pem"), previous.join(AUTHORITY))?;
             if let Some(lists) = lists {
@@ -199,7 +202,7 @@ impl WrittenCluster {
         Ok(fs::remove_dir_all(gone)?)
     }
 
-    /// How the changed files reach the nodes.
+    /// The instruction that tells the operator how the changed files get to the nodes on this platform.
     pub(crate) fn next_step(&self) -> String {
         if self.root.join("kustomization.yaml").exists() {
             format!(
