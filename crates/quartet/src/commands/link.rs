@@ -1,4 +1,4 @@
-//! `quartet link …`.
+//! The subcommands of `quartet link`, which manage the links that forward messages to and from other systems.
 
 mod add;
 mod definition;
@@ -203,7 +203,7 @@ async fn ask<O: Operation>(member: &Member, request: O) -> anyhow::Result<O::Ans
     })
 }
 
-/// All links, each as its node knows it.
+/// Fetches all links, each with the live status from the node that runs it.
 async fn all(members: &[Member]) -> anyhow::Result<Vec<Link>> {
     let member = members::newest_of(members)?;
     let reply = member.ask(LinksHere {}).await?;

@@ -1,4 +1,4 @@
-//! `quartet link add`.
+//! `quartet link add`: creates or replaces a link, and reports whether it reaches its target.
 
 use std::time::{Duration, Instant};
 
@@ -45,7 +45,7 @@ pub(crate) struct Arguments {
     link: NamedLink,
 }
 
-/// Returns the text to print.
+/// Adds the link, waits for the result of its first connection attempt, and returns the text to print.
 pub(super) async fn run(arguments: Arguments) -> anyhow::Result<String> {
     let named = arguments.link;
     let definition = arguments.definition.checked(&named.name)?.to_json();

@@ -1,4 +1,4 @@
-//! Links as text for people.
+//! Formats the human-readable output of `quartet link list` and `quartet link show`.
 
 use quartet_admin::links::Link;
 use quartet_admin::name_of;
@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 use crate::commands::backlog::describe;
 use crate::commands::table::{Align, Cell, Table, escaped};
 
-/// A table, with the errors below it.
+/// Formats the links as a table, followed by their last errors, dead letters and losses.
 pub(super) fn list(links: &[Link]) -> String {
     if links.is_empty() {
         return "there are no links; quartet link add --help shows how to add one".to_owned();
@@ -51,7 +51,7 @@ pub(super) fn list(links: &[Link]) -> String {
     format!("{table}{}", errors.chain(kept).chain(lost).collect::<String>())
 }
 
-/// One line for each fact.
+/// Formats one link's definition and status, with one line for each field.
 pub(super) fn details(link: &Link) -> String {
     let line = |name: &str, text: &str| format!("{:<19} {}\n", name.replace('_', " "), escaped(text));
     let mut definition: Map<String, Value> = serde_json::from_str(&link.definition).unwrap_or_default();

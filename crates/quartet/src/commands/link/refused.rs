@@ -1,4 +1,4 @@
-//! `quartet link refused` and `retry`.
+//! `quartet link refused` and `quartet link retry`: list, clear and retry a link's dead letters.
 
 use std::io::Write;
 
@@ -11,10 +11,10 @@ use serde_json::{Value, json};
 use super::NamedLink;
 use crate::commands::table::escaped;
 
-/// Messages of one request: the most that a node gives.
+/// The number of dead letters requested per page: the most that a node returns.
 const PAGE: u64 = 1000;
 
-/// Characters of a payload in a line for people.
+/// Maximum number of payload characters in the human-readable list.
 const SHOWN: usize = 80;
 
 /// List a link's dead letters (messages that it could not deliver), oldest first
@@ -46,7 +46,7 @@ pub(crate) struct Arguments {
     link: NamedLink,
 }
 
-/// Prints each page when it comes. Returns the closing line.
+/// Lists the dead letters, printing each page as it arrives, or clears them. Returns the summary line.
 pub(super) async fn run(Arguments { limit, all, clear, link }: Arguments) -> anyhow::Result<String> {
     let (name, is_json) = (&link.name, link.flags.json);
     if clear {
@@ -97,7 +97,7 @@ fn describe(refused: &RefusedMessage) -> String {
     )
 }
 
-/// Retries those that are there now. One that fails again meanwhile is not retried twice.
+/// Retries up to `count` of the dead letters that exist now. A message that fails again meanwhile is not retried a second time.
 pub(super) async fn retry(link: &NamedLink, count: Option<u64>) -> anyhow::Result<String> {
     let (name, member) = (&link.name, link.flags.target.newest().await?);
     let total = super::ask(&member, ListRefused { name: name.clone(), from: 0, limit: 1 }).await?.total;

@@ -1,4 +1,4 @@
-//! `quartet link test`.
+//! `quartet link test`: checks a link's target, and shows what the link would send for a sample message, without writing anything.
 
 use std::process::ExitCode;
 

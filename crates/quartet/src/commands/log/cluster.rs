@@ -1,4 +1,4 @@
-//! Cluster commands in words. No client has sent them.
+//! Describes the log commands that come from nodes and operators, and not from a client's connection, as text.
 
 use quartet_admin::backlog::QueueRule;
 use quartet_admin::name_of;
@@ -137,7 +137,7 @@ pub(super) fn site_note(note: NoteSite) -> String {
     }
 }
 
-/// The messages of all its queues.
+/// The total number of messages that a `Refill` command loads from disk into its queues.
 pub(super) fn refilled(refill: &Refill) -> u64 {
     refill.parts.iter().map(|part| part.items.len() as u64).sum()
 }

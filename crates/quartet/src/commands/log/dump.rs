@@ -1,4 +1,5 @@
-//! `quartet log dump`. The log does not show whether a command's connection still owned its session; a replay does.
+//! `quartet log dump`: prints the commands in a node's Raft log. The log does not show whether a command's connection still owned its
+//! session; `quartet log replay` does.
 
 use std::io::{BufWriter, Write};
 use std::process::ExitCode;
@@ -81,7 +82,7 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
         }
         let is_due = !arguments.from.is_some_and(|from| from.is_after(at.index, at.time));
         if let Some(line) = LogLine::content(at, &entry.content).filter(|_| is_due) {
-            // An entry that cannot be read may be the one that is looked for.
+            // Print a damaged entry despite the filters, because it may be the one that the user is looking for.
             if is_all || matches!(entry.content, LoggedContent::Damaged { .. }) {
                 print(&line)?;
             }

@@ -209,7 +209,7 @@ pub(super) fn sent(packet: &ServerPacket, content: Option<&Message>, payloads: b
     }
 }
 
-/// A digest as text, since the numbers of many JSON parsers are too small for it.
+/// Formats a state digest in hexadecimal, because many JSON parsers cannot hold a 64-bit integer.
 pub(super) fn digest(digest: u64) -> String {
     format!("{digest:016x}")
 }

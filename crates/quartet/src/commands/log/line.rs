@@ -1,4 +1,5 @@
-//! A line of output: when, which connection and client, and what. Commands and their effects have the same form.
+//! One output line of `quartet log dump` or `replay`: entry, time, connection, client and description. Commands and their effects have the
+//! same format.
 
 use std::fmt::{self, Display};
 use std::io::{self, Write};
@@ -248,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn a_line_names_entry_connection_client_and_packet() {
+    fn log_line_shows_entry_connection_client_and_packet_with_control_characters_escaped() {
         let client = Utf8String::try_from("al\u{1b}ice").ok();
         let line = LogLine::command(STAMP, &publish(), client.clone(), CommandOutcome::Repeated, false);
         assert_eq!(
@@ -264,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn cluster_commands_and_damaged_entries_are_described() {
+    fn log_line_describes_cluster_commands_poisoned_commands_and_damaged_entries() {
         let vote = VoteDigest { node: NodeId(2), index: LogIndex(810), digest: 0xAB };
         let logged =
             LoggedCommand { from: None, command: Ok(ClusterCommand::VoteDigest(vote).into()), ..publish() };

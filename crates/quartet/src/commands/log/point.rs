@@ -10,7 +10,7 @@ use crate::commands::calendar;
 pub(super) enum LogPoint {
     /// The entry with this index.
     Index(LogIndex),
-    /// The time that the leader stamped.
+    /// A time, which is compared with the timestamps that the leader puts on entries.
     Time(Timestamp),
 }
 
@@ -78,7 +78,7 @@ impl LogPoint {
     }
 }
 
-/// First entry, last entry and first time of the log, in words.
+/// Describes the extent of the log for error messages: its first and last index, and its earliest time.
 pub(super) fn range(look: &DiskInspector) -> String {
     let Some((first, last)) = look.reach() else { return "the log is empty".to_owned() };
     let mut clock = EntryClock::default();
@@ -87,12 +87,12 @@ pub(super) fn range(look: &DiskInspector) -> String {
     format!("the log has entries {} to {}, since {} UTC", first.0, last.0, calendar::date_and_time(begins.0))
 }
 
-/// The time of each entry. An entry without a stamp has the time of the one before.
+/// Tracks the time while the log is read in order. An entry without a timestamp has the time of the entry before it.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct EntryClock(Timestamp);
 
 impl EntryClock {
-    /// Returns the time of the next entry.
+    /// Advances the clock to `entry`, and returns that entry's time.
     pub(super) fn at(&mut self, entry: &LoggedEntry) -> Timestamp {
         if let LoggedContent::Commands { time, .. } = &entry.content {
             self.0 = self.0.max(*time);

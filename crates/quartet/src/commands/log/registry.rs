@@ -1,4 +1,4 @@
-//! A change of users, bans or tokens in words. It has no hash.
+//! Describes a logged change of users, bans or tokens. The output never includes the hash of a password or token.
 
 use quartet_broker::{ChangeRegistry, RegistryChange};
 use serde_json::{Map, Value};

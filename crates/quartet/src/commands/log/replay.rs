@@ -1,4 +1,4 @@
-//! `quartet log replay`.
+//! `quartet log replay`: rebuilds the broker's state at a log entry from a node's disk, and prints the effects of the entries.
 
 use std::io::{BufWriter, Write};
 use std::process::ExitCode;
@@ -96,8 +96,8 @@ pub(crate) fn run(arguments: &Arguments) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// The state before the first entry to print. If the disk has no state that old and only the state was asked for, it is the state after
-/// that entry. An older state than that of the newest checkpoint needs a log that was never purged.
+/// Replays up to just before the first entry to print. If the disk has no state that old and `from` is `None`, starts with the state after
+/// that entry. A state older than the newest checkpoint needs a log that was never purged.
 fn begin(look: &DiskInspector, from: Option<LogIndex>, until: LogIndex) -> anyhow::Result<Replay<'_>> {
     let Some(before) = from.unwrap_or(until).0.checked_sub(1).map(LogIndex) else {
         return Ok(look.replay(look.replay_start(until)?)?);
@@ -111,7 +111,7 @@ fn begin(look: &DiskInspector, from: Option<LogIndex>, until: LogIndex) -> anyho
     Ok(replay)
 }
 
-/// The commands of an entry, and their effects.
+/// Builds the output lines of a replayed entry: its commands, and then their effects.
 fn lines(
     step: ReplayedEntry,
     replay: &Replay<'_>,
@@ -121,7 +121,7 @@ fn lines(
     let ReplayedEntry { entry, events } = step;
     let at = Stamp { index: entry.index, term: entry.term, time: replay.broker().time() };
     let mut lines: Vec<LogLine> = LogLine::content(at, &entry.content).into_iter().collect();
-    // A connection that this entry closes is not known afterwards.
+    // Look up the client ids first, because the tracker forgets the connections that this entry closes.
     let mut clients: Vec<_> = events.iter().map(|event| tracker.client(event.to).cloned()).collect();
     if let LoggedContent::Commands { commands, .. } = entry.content {
         for logged in commands {

@@ -1,4 +1,4 @@
-//! The flags that say whose log is read.
+//! The flags that select the data directory whose Raft log is read.
 
 use std::path::PathBuf;
 
@@ -35,7 +35,7 @@ impl LogSource {
                 Config::load(&file, Overrides::of_process(&[]))?.node.data_dir
             }
         };
-        // All files of the databases are kept open.
+        // Raise the open-file limit, because all files of the databases are kept open.
         open_files::raise_limit();
         let look = DiskInspector::open(&dir).with_context(|| format!("{} cannot be read", dir.display()))?;
         for fault in look.faults() {

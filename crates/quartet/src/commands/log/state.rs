@@ -1,4 +1,4 @@
-//! A replayed state in words: totals, the digest, the nodes' votes on it, and one session.
+//! Formats the state that `quartet log replay` has rebuilt: totals, its digest, the digests that the nodes reported, and one session.
 
 use std::fmt::Write as _;
 
@@ -15,7 +15,8 @@ use crate::commands::session::show;
 use crate::commands::style::{STRONG, WARNING};
 use crate::commands::table::escaped;
 
-/// Votes on the digest of an entry are looked for in this number of entries after it. They come within a few.
+/// How many entries after an entry are searched for the state digests that nodes reported for it. They normally follow within a few
+/// entries.
 const VOTES_WITHIN: u64 = 1000;
 
 pub(super) struct ReplayedState {
@@ -23,15 +24,15 @@ pub(super) struct ReplayedState {
     index: LogIndex,
     term: u64,
     time: Timestamp,
-    /// Whether the disk does not show that the entry is committed.
+    /// Whether the entry is beyond this disk's commit index, and so may never have been committed.
     is_open: bool,
     cluster_version: u16,
     digest: u64,
-    /// The digests that nodes found after the same entry.
+    /// The state digest that each node reported for this entry.
     votes: Vec<(NodeId, u64)>,
     statistics: Statistics,
     members: Vec<MemberStatus>,
-    /// The client id that was asked for, and its session.
+    /// The client id given with `--client`, and its session if it had one.
     session: Option<(String, Option<SessionState>)>,
 }
 
@@ -108,7 +109,7 @@ impl ReplayedState {
         Ok(text)
     }
 
-    /// Which nodes found the same digest, and which another one.
+    /// Describes which nodes reported the same state digest as this replay, and which reported a different one.
     fn voted(&self) -> String {
         let (same, other): (Vec<_>, Vec<_>) = self.votes.iter().partition(|(_, vote)| *vote == self.digest);
         let nodes = |votes: &[&(NodeId, u64)]| {
@@ -151,7 +152,7 @@ impl ReplayedState {
     }
 }
 
-/// The votes in the log on the digest after this entry. Most entries have none.
+/// Finds in the log the state digests that nodes reported for the entry `index`. Most entries have none.
 fn votes(look: &DiskInspector, index: LogIndex) -> Vec<(NodeId, u64)> {
     let mut votes = Vec::new();
     let behind =

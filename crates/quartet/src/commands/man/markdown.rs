@@ -50,7 +50,7 @@ pub(super) fn page() -> String {
     text
 }
 
-/// Adds a command, and those below it.
+/// Appends the Markdown section of a command and of each of its subcommands.
 fn describe(text: &mut String, level: &str, command: &mut Command, shared: &[SharedFlags]) {
     if command.get_name() == "help" {
         return;
@@ -79,7 +79,7 @@ fn describe(text: &mut String, level: &str, command: &mut Command, shared: &[Sha
     }
 }
 
-/// A row for each argument; empty if there is none.
+/// A Markdown table with a row for each visible argument; empty if there is none.
 fn table<'a>(arguments: impl Iterator<Item = &'a Arg>) -> String {
     let is_help = |argument: &Arg| matches!(argument.get_action(), ArgAction::Help | ArgAction::Version);
     let rows: String = arguments.filter(|one| !one.is_hide_set() && !is_help(one)).map(row).collect();
@@ -92,7 +92,7 @@ fn row(argument: &Arg) -> String {
     let long = argument.get_long().map(|long| format!("--{long}"));
     let mut name = short.into_iter().chain(long).collect::<Vec<_>>().join(", ");
     let help = argument.get_long_help().or(argument.get_help()).map(ToString::to_string).unwrap_or_default();
-    // A default that depends on something is written in the help text.
+    // A default that clap does not know is written in the help text as `[default: …]`. Move it to the column of defaults.
     let (help, described) = help.split_once(" [default: ").unwrap_or((&help, ""));
     let mut help = help.replace("\n\n", ". ").replace('\n', " ");
     let mut defaults = vec![described.trim_end_matches(']').to_owned()];
@@ -120,7 +120,7 @@ fn row(argument: &Arg) -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_page_is_up_to_date() {
+    fn docs_commands_md_matches_the_generated_page() {
         let (made, path) = (super::page(), "../../docs/commands.md");
         if std::env::var_os("QUARTET_BLESS").is_some() {
             std::fs::write(path, &made).expect("written");
