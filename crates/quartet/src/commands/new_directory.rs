@@ -1,4 +1,5 @@
-//! The directory that `init` or `import` writes. It has a mark until it is complete, so that an interrupted command can be run again.
+//! Creates the output directory of `quartet init` and `quartet import`. It holds a marker file until it is complete, so that an interrupted
+//! command can be run again.
 
 use std::fs::{self, DirBuilder, File};
 use std::io;
@@ -22,14 +23,15 @@ pub(super) fn check_unused(directory: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Has `write` fill a directory that has passed [`check_unused`].
+/// Calls `write` to fill a directory that has passed [`check_unused`], and removes the marker file on success.
 pub(super) fn fill<T>(directory: &Path, write: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
     let _locked = begin(directory).with_context(|| unwritable(directory))?;
     let written = write()?;
     fs::remove_file(directory.join(MARK)).map(|()| written).with_context(|| unwritable(directory))
 }
 
-/// What an interrupted command has left is moved aside, and not deleted: somebody may have added to it.
+/// Creates the directory and its locked marker file. Files from an interrupted run are moved to a subdirectory and not deleted, because
+/// somebody may have added to them.
 fn begin(directory: &Path) -> io::Result<File> {
     let make = |path: &Path| DirBuilder::new().recursive(true).mode(0o700).create(path);
     make(directory)?;
@@ -54,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_interrupted_directory_is_written_anew() -> anyhow::Result<()> {
+    fn directory_of_an_interrupted_run_can_be_reused_but_a_finished_one_cannot() -> anyhow::Result<()> {
         let home = tempfile::tempdir()?;
         let write = || Ok(File::create_new(home.path().join("key"))?);
         assert!(fill(home.path(), || write().and_then(|_| write())).is_err());

@@ -1,4 +1,4 @@
-//! Who may write to a data directory.
+//! Checks the owner and the permissions of a node's data directory.
 //!
 //! Commands that write to the data directory of a stopped node must run as its owner, or the node cannot open the files.
 
@@ -22,8 +22,8 @@ pub(crate) fn check(data_dir: &Path) -> anyhow::Result<()> {
     }
 }
 
-/// If this is root and the data directory belongs to another user, becomes that user for good. Root may read every file, so its checks say
-/// nothing about the node. Returns whether the user has changed.
+/// If running as root and the data directory belongs to another user, permanently switches to that user. Root may read every file, so
+/// checks as root say nothing about the node. Returns whether the user has changed.
 pub(super) fn become_owner(data_dir: &Path) -> anyhow::Result<bool> {
     let Some(directory) = nearest(data_dir).filter(|found| Uid::effective().is_root() && found.uid() != 0)
     else {
@@ -36,7 +36,7 @@ pub(super) fn become_owner(data_dir: &Path) -> anyhow::Result<bool> {
                 system::set_groups(Some((&CString::new(user.name)?, user.gid)))?;
                 setgid(user.gid)?;
             }
-            // As in a container.
+            // The owner has no entry in the user database, as is common in containers. Use the directory's group.
             None => {
                 system::set_groups(None)?;
                 setgid(Gid::from_raw(directory.gid()))?;
@@ -54,7 +54,7 @@ pub(super) fn this_user() -> String {
     User::from_uid(id).ok().flatten().map_or_else(|| id.to_string(), |user| user.name)
 }
 
-/// Why this user cannot make the data directory or write to it, and what to do.
+/// If the current user cannot create the data directory or write to it, returns the problem and its remedy.
 pub(super) fn obstacle(data_dir: &Path) -> Option<(String, String)> {
     let data_dir = path::absolute(data_dir).ok()?;
     let there = data_dir.ancestors().find(|path| path.exists())?;
@@ -90,7 +90,7 @@ fn nearest(data_dir: &Path) -> Option<fs::Metadata> {
 
 fn refusal(data_dir: &Path, owner: Uid) -> anyhow::Error {
     let known = User::from_uid(owner).ok().flatten();
-    // The form in which sudo takes a number.
+    // For a user without a name, `sudo -u` takes the numeric id as `#UID`.
     let user = known.map_or_else(|| format!("'#{owner}'"), |user| user.name);
     anyhow!(
         "{} belongs to {user}, who could not open files that root has written: write sudo -u {user} before the command; \
@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ones_own_directory_is_allowed_even_before_it_exists() {
+    fn data_directory_of_the_current_user_is_accepted_even_before_it_exists() {
         let own = tempfile::tempdir().expect("a directory");
         for data_dir in [own.path().to_owned(), own.path().join("not/yet")] {
             assert_eq!(owner(&data_dir), Some(Uid::effective()));
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_names_the_user() {
+    fn ownership_error_suggests_sudo_with_the_owners_name_or_uid() {
         let refused = |owner| refusal(Path::new("/var/lib/quartet"), Uid::from_raw(owner)).to_string();
         assert!(refused(0).contains(" sudo -u root before"), "{}", refused(0));
         assert!(refused(4_000_000_001).contains(" sudo -u '#4000000001' before"), "a user without a name");

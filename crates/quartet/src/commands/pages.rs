@@ -1,4 +1,4 @@
-//! Lists that nodes send in pages.
+//! Fetches and prints the paginated lists of the admin API.
 
 use std::io::Write;
 
@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use super::table::Table;
 
-/// Requests all pages of a list, and passes each to `take`, also as JSON. `ask` gets the `next` of the page before.
+/// Fetches all pages of a list, and passes each to `take`, both typed and as JSON. `ask` gets the previous page's `next` cursor, which is
+/// empty at first.
 pub(super) async fn each<P: Serialize>(
     ask: impl AsyncFn(String) -> anyhow::Result<P>,
     mut take: impl FnMut(P, &Value) -> anyhow::Result<()>,
@@ -23,7 +24,7 @@ pub(super) async fn each<P: Serialize>(
     Ok(())
 }
 
-/// Prints a list: a table for each page, without empty ones after the first; for programs an object for each page.
+/// Prints each page of a list as a table, or as one JSON object with `as_json`. Empty tables after the first are left out.
 pub(super) async fn print<P: Serialize>(
     ask: impl AsyncFn(String) -> anyhow::Result<P>,
     as_json: bool,

@@ -1,4 +1,4 @@
-//! `quartet passwd`.
+//! `quartet passwd`: adds, changes, removes and lists the users of a password file.
 
 mod batch;
 mod hashing;
@@ -105,7 +105,7 @@ pub(super) fn run_as(arguments: Arguments, dialect: Dialect) -> anyhow::Result<E
     Ok(ExitCode::SUCCESS)
 }
 
-/// Makes the change that the arguments ask for, and says what it has done.
+/// Applies the change that the arguments ask for to `users`, and returns a description of it.
 fn change(users: &mut PasswordFile, arguments: Arguments, dialect: Dialect) -> anyhow::Result<String> {
     let (file, hashing) = (arguments.file.display(), arguments.hashing.choice(dialect)?);
     if arguments.batch {
@@ -124,7 +124,7 @@ fn change(users: &mut PasswordFile, arguments: Arguments, dialect: Dialect) -> a
         ensure!(users.remove(&user), "{file} has no user {user:?}; `quartet passwd FILE --list` prints all");
         return Ok(format!("{user} is removed"));
     }
-    // Checked before a password is typed for nothing.
+    // Check the name first, so that nobody types a password for an invalid user.
     users::check_name(&user)?;
     let password = match arguments.password {
         Some(password) => password.into_vec(),
@@ -135,7 +135,7 @@ fn change(users: &mut PasswordFile, arguments: Arguments, dialect: Dialect) -> a
     Ok(format!("{user} {}", if is_new { "is added" } else { "has a new password" }))
 }
 
-/// Sets all users of a text, which comes from `source`.
+/// Adds or updates a user for each `USER:PASSWORD` or `USER:HASH` line of `text`. `source` names the input in errors.
 fn set_all(users: &mut PasswordFile, text: &str, source: &str, hashing: Hashing) -> anyhow::Result<String> {
     let (mut written, mut hashed) = (0, 0);
     for (user, given) in batch::users(text, source, hashing == Hashing::Scram)? {
@@ -169,12 +169,12 @@ fn standard_input() -> anyhow::Result<String> {
     text_file::text(bytes).map_err(|fault| anyhow!("standard input: {fault}"))
 }
 
-/// The first line. It does not wait for further lines.
+/// Reads a password from the first line of `input`, without waiting for further lines.
 fn first_line(mut input: impl BufRead) -> anyhow::Result<Vec<u8>> {
     let mut line = Vec::new();
     input.read_until(b'\n', &mut line).context("standard input")?;
     if line.contains(&0) {
-        // This is UTF-16: the second byte of the line end follows, and perhaps more.
+        // A NUL byte means UTF-16. Read the rest too, because the second byte of the newline is still unread.
         input.take(LARGEST).read_to_end(&mut line).context("standard input")?;
     }
     let line = text_file::secret(line);

@@ -1,4 +1,4 @@
-//! `quartet pub`.
+//! `quartet pub`: an MQTT client that publishes messages, with the flags of `mosquitto_pub`.
 
 use std::ffi::OsString;
 use std::fs::File;
@@ -90,13 +90,14 @@ pub(crate) struct Arguments {
     connect: ConnectFlags,
 }
 
-/// Lines that may be read before the broker has acknowledged the earlier ones.
+/// How many lines of standard input may be buffered while the publisher waits for acknowledgements.
 const READ_AHEAD: usize = 64;
 
 /// Largest line or file, in bytes. MQTT packets cannot be larger.
 const LONGEST: u64 = 256 << 20;
 
-/// Default of -M in mosquitto_pub. Before MQTT 5.0 Mosquitto takes no more, and cannot say so.
+/// The default for messages in flight (`-M`) in `mosquitto_pub`. The Mosquitto broker accepts no more, and cannot announce that before MQTT
+/// 5.0.
 const WINDOW_OF_MOSQUITTO: usize = 20;
 
 pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -131,7 +132,8 @@ async fn publish(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()> {
         if arguments.qos == QoS::AtMostOnce {
             return Err(wrong_usage("--idempotency-key needs -q 1 or -q 2"));
         }
-        // Only a CONNACK of MQTT 5.0 confirms keys. A broker without them would publish on a topic that nobody reads.
+        // Only an MQTT 5.0 CONNACK can confirm that the broker supports idempotency keys. Before 5.0 the key goes into the topic, so a
+        // broker without support would publish where nobody reads.
         if !plan.options.version.is_v5() {
             return Err(wrong_usage("--idempotency-key needs MQTT 5.0: add -V 5"));
         }
@@ -153,7 +155,7 @@ async fn publish(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()> {
             None if dialect == Dialect::Mosquitto => WINDOW_OF_MOSQUITTO,
             None => options.window,
         };
-        // In a separate thread, since reading a terminal blocks and the process must be able to end meanwhile.
+        // Read stdin on a separate thread, because the read blocks and the process must be able to exit meanwhile.
         std::thread::spawn(move || read_lines(&sender));
     } else {
         let payload = payload(arguments.message, arguments.file, arguments.stdin_file)?;
@@ -175,7 +177,7 @@ pub(super) fn payload(
         (None, None) if stdin_file => read_file(Path::new("-"))?,
         (None, None) => Bytes::new(),
     };
-    // A failed command before the pipe must not remove a retained message.
+    // Reject empty input: it may come from a failed command earlier in the pipeline, and would delete a retained message.
     ensure!(!stdin_file || !payload.is_empty(), "standard input is empty; -n publishes an empty message");
     Ok(payload)
 }
@@ -188,7 +190,7 @@ async fn repeat(payload: Bytes, times: u64, sender: mpsc::Sender<std::io::Result
     }
 }
 
-/// A number alone is seconds and may have a fraction, as in `mosquitto_pub`.
+/// Parses `--repeat-delay`. A number without a unit is seconds and may have a fraction, as in `mosquitto_pub`.
 fn parse_delay(text: &str) -> Result<Duration, &'static str> {
     let bare = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     let delay = bare.or_else(|| quartet_units::parse_duration(text).ok());

@@ -1,4 +1,4 @@
-//! `quartet queue …`.
+//! The subcommands of `quartet queue`, which manage work queues: queues that hand each message to one worker.
 
 mod jobs;
 

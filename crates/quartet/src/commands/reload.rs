@@ -1,4 +1,4 @@
-//! `quartet reload`.
+//! `quartet reload`: makes a node read its configuration again, and prints what has changed.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -57,7 +57,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// A change, in the words of the node's log.
+/// Formats a configuration change with the same wording as the node's log.
 fn line(change: ConfigChange) -> String {
     let applies = match change.takes_effect() {
         TakesEffect::Done => Applies::AtOnce,

@@ -1,4 +1,4 @@
-//! `quartet rr`.
+//! `quartet rr`: an MQTT client that publishes a request and prints the response, with the flags of `mosquitto_rr`.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -134,7 +134,7 @@ async fn request(arguments: Arguments, dialect: Dialect) -> anyhow::Result<()> {
     let (interruption, mut timed_out) = (interruption(arguments.wait)?, false);
     let stop = async { timed_out = interruption.await == Interruption::TimeIsOver };
     match subscriber::run(&plan.options, &subscribe, &mut hear, &mut reporter(plan.quiet), stop).await {
-        // A failure under both names: a script would take exit code 0 for an empty response.
+        // A denial is a failure even when running as `mosquitto_rr`, because a script would mistake exit code 0 for an empty response.
         Err(Error::Denied(refusal)) => Err(anyhow!(refusal)),
         Err(error) => Err(error.into()),
         Ok(()) if is_answered => Ok(()),

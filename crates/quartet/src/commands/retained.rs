@@ -1,4 +1,4 @@
-//! `quartet retained …`.
+//! The subcommands of `quartet retained`, which list, show and delete retained messages.
 
 mod delete;
 mod list;

@@ -1,4 +1,4 @@
-//! `quartet server`.
+//! `quartet server`: runs one broker node, and handles its signals and its shutdown.
 
 mod pid_file;
 mod preparation;
@@ -66,11 +66,11 @@ pub(crate) struct Arguments {
     until_stdin_closes: bool,
 }
 
-/// How long tasks may go on after the node has stopped. They have nothing left to save.
+/// How long the runtime waits for remaining tasks after the node has stopped. They have nothing left to save.
 const LAST_TASKS: Duration = Duration::from_secs(1);
 
-/// How long the process may take to end after the node has stopped, including that time: otherwise a slow disk could delay it without
-/// limit. It is less than the five seconds that operators are told to allow beyond `limits.shutdown_timeout`.
+/// The process kills itself this long after the node has stopped, so that a slow disk cannot delay the exit without limit. This includes
+/// `LAST_TASKS`, and is less than the five seconds that operators are told to allow beyond `limits.shutdown_timeout`.
 const LAST_WRITES: Duration = Duration::from_secs(4);
 
 pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
@@ -144,7 +144,7 @@ pub(crate) fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     result
 }
 
-/// The threads for clients. One core is left to Raft's thread: more threads than cores only wake each other.
+/// Builds the Tokio runtime for client connections. It leaves one core to Raft's thread, because more threads than cores only add wake-ups.
 fn client_runtime() -> std::io::Result<tokio::runtime::Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     if std::env::var_os("TOKIO_WORKER_THREADS").is_none() {
@@ -154,7 +154,7 @@ fn client_runtime() -> std::io::Result<tokio::runtime::Runtime> {
     builder.enable_all().build()
 }
 
-/// Adds the process that has the port, if it is known.
+/// Adds to an "address in use" error which process holds the port, if that is known.
 fn with_holder(error: server::Error) -> anyhow::Error {
     match &error {
         server::Error::Listen(ListenError { what, address, source })
@@ -169,8 +169,8 @@ fn with_holder(error: server::Error) -> anyhow::Error {
     }
 }
 
-/// Resolves when the node is to stop. A second signal ends the process at once. Only signals are counted, since an orchestrator may send
-/// one after `quartet drain`.
+/// Returns a future that resolves when the node should stop. A second signal ends the process at once. `quartet drain` does not count as
+/// the first, because an orchestrator may send a signal after it.
 fn stop(until_stdin_closes: bool) -> anyhow::Result<impl Future<Output = ()>> {
     let mut interrupt = signal(SignalKind::interrupt()).context("signals")?;
     let mut terminate = signal(SignalKind::terminate()).context("signals")?;
@@ -189,13 +189,13 @@ fn stop(until_stdin_closes: bool) -> anyhow::Result<impl Future<Output = ()>> {
         end_at_once();
     });
     Ok(async move {
-        // Nothing is sent; the sender is dropped.
+        // The stop is signalled by dropping the sender, so the result is ignored.
         drop(stopped.await);
     })
 }
 
-/// Ends the process no matter what the disk does: everything that was acknowledged is on it. `exit` alone would wait for what RocksDB
-/// writes in the background. The first process of a container cannot kill itself, so `exit` follows.
+/// Kills the process without waiting for the disk, which already has everything that was acknowledged. `exit` alone would wait for
+/// RocksDB's background writes. It is the fallback for PID 1 of a container, which cannot kill itself.
 fn end_at_once() -> ! {
     let _killed = nix::sys::signal::raise(nix::sys::signal::Signal::SIGKILL);
     std::process::exit(1)
@@ -207,7 +207,7 @@ fn reload_on_hangup(reload: Arc<Reload>) -> anyhow::Result<()> {
     tokio::spawn(async move {
         while hangup.recv().await.is_some() {
             let reload = Arc::clone(&reload);
-            // Reading files blocks. The result has been logged.
+            // Reload on a blocking thread, because it reads files. `Reload::now` logs the result itself.
             let _done = tokio::task::spawn_blocking(move || reload.now().is_ok()).await;
         }
     });

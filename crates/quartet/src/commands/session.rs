@@ -1,4 +1,4 @@
-//! `quartet session …`.
+//! The subcommands of `quartet session`, which list, inspect and delete MQTT sessions.
 
 mod delete;
 mod handshakes;

@@ -17,10 +17,11 @@ pub(super) enum Secret<'a> {
     Hash(&'a str),
 }
 
-/// How to set a password that looks like something else.
+/// The advice in errors about a password that looks like a hash or like a copying mistake.
 const SET_UNCHANGED: &str = "a password that really looks like this is set with `quartet passwd FILE USER`";
 
-/// All users of a text that comes from `source`. With `scram`, their passwords are to be stored as keys for SCRAM.
+/// Parses the user and the secret on each line of `text`. `source` names the input in errors. With `scram`, hashes other than SCRAM keys
+/// are rejected.
 pub(super) fn users<'a>(
     text: &'a str,
     source: &str,
@@ -70,14 +71,14 @@ mod tests {
     const MOSQUITTO: &str = "$7$101$0x7v+8PEVnWd9F6D$mEvydCOxlJbYmhUhjnO5bAtZo68IkEJNLJVm5sb0Jke+NQ+37M61RWmv4so5ub5W4fMolEPRU4dgX6L7WxT4Rw==";
 
     #[test]
-    fn a_hash_is_not_hashed_again() {
+    fn existing_hash_is_recognised_and_not_treated_as_a_password() {
         let text = format!("# all\nann:se:cret\n\nbob : {MOSQUITTO} \n");
         let expected = [("ann", Secret::Password("se:cret")), ("bob", Secret::Hash(MOSQUITTO))];
         assert_eq!(users(&text, "input", false).expect("good"), expected);
     }
 
     #[test]
-    fn ambiguous_lines_are_refused() {
+    fn malformed_or_ambiguous_user_lines_are_rejected_with_line_and_cause() {
         let scram = format!("ann:{MOSQUITTO}");
         let cases = [
             (

@@ -13,13 +13,13 @@ use quartet_authentication::scram_keys::ScramKeys;
 
 use crate::commands::dialect::Dialect;
 
-/// Longest password, in bytes. CONNECT has no room for more.
+/// Maximum length of a password in bytes: the most that a CONNECT packet can carry.
 const LONGEST: usize = 65_535;
 
-/// Bytes of a salt. Mosquitto 2.0 takes no other number.
+/// The length of a salt in bytes. Mosquitto 2.0 accepts no other length.
 const SALT_OF_MOSQUITTO: usize = 12;
 
-/// The default of Mosquitto 2.0.
+/// The default number of PBKDF2 iterations in Mosquitto 2.0.
 const ITERATIONS_OF_MOSQUITTO: NonZeroU32 = NonZeroU32::new(101).expect("not 0");
 
 #[derive(Args, Debug)]
@@ -73,7 +73,7 @@ impl HashingFlags {
 }
 
 impl Hashing {
-    /// The hash of a password, as the file has it.
+    /// Hashes a password with a random salt, in the text format of the password file.
     pub(super) fn hash(self, password: &[u8]) -> anyhow::Result<String> {
         ensure!(!password.is_empty(), "the password is empty, and anybody would guess it; choose another");
         ensure!(
@@ -91,7 +91,7 @@ impl Hashing {
             Self::Pbkdf2(iterations) => {
                 let mut hash = [0; SHA512_OUTPUT_LEN];
                 let text = |hash: &[u8]| format!("$7${iterations}${}", salted(hash));
-                // Before the work: a node refuses a file with too many iterations.
+                // Validate the iteration count before the slow hashing, because a node rejects a file with too many iterations.
                 PasswordHash::read(&text(&hash)).map_err(|wrong| anyhow::anyhow!("-I: {wrong}"))?;
                 pbkdf2::derive(PBKDF2_HMAC_SHA512, iterations, &salt, password, &mut hash);
                 Ok(text(&hash))

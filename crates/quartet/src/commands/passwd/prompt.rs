@@ -8,13 +8,14 @@ use nix::sys::signal::{Signal, killpg};
 use nix::sys::termios::{LocalFlags, SetArg, SpecialCharacterIndices, Termios, tcgetattr, tcsetattr};
 use nix::unistd::getpgrp;
 
-/// Ctrl-C. It arrives as a character while a password is typed: if it ended the process, the terminal would go on hiding what is typed.
+/// The character that Ctrl-C sends. It is read as input during the prompt, because a signal would end the process with the terminal's echo
+/// still off.
 const CTRL_C: u8 = 3;
 
-/// The longest line that a terminal of Linux passes on.
+/// Maximum length in bytes of an input line on a Linux terminal.
 const LONGEST_LINE: usize = 4096;
 
-/// Asks twice, until both answers are the same.
+/// Prompts for a password and its confirmation, and repeats until both are the same.
 pub(crate) fn new_password(user: &str) -> anyhow::Result<Vec<u8>> {
     let terminal = OpenOptions::new().read(true).write(true).open("/dev/tty");
     let terminal = terminal.context("there is no terminal to ask for a password; give it with --stdin")?;
@@ -38,7 +39,7 @@ fn ask(terminal: &File, question: &str) -> anyhow::Result<Vec<u8>> {
     drop(hidden);
     writeln!(&*terminal)?;
     if line.contains(&CTRL_C) {
-        // What the terminal would have done. It also stops a script that asks for many passwords.
+        // Send SIGINT to the process group, as the terminal would have done. That also stops a script that asks for many passwords.
         killpg(getpgrp(), Signal::SIGINT).ok();
         bail!("nothing is changed");
     }
@@ -57,7 +58,7 @@ impl<'a> HiddenInput<'a> {
         let before = tcgetattr(terminal).context("the terminal")?;
         let mut silent = before.clone();
         silent.local_flags.remove(LocalFlags::ECHO | LocalFlags::ISIG);
-        // Ctrl-C ends the line, as Enter does.
+        // Make Ctrl-C end the line like Enter, so that the read returns.
         silent.local_flags.insert(LocalFlags::ICANON);
         silent.control_chars[SpecialCharacterIndices::VEOL as usize] = CTRL_C;
         tcsetattr(terminal, SetArg::TCSAFLUSH, &silent).context("the terminal")?;
@@ -67,7 +68,7 @@ impl<'a> HiddenInput<'a> {
 
 impl Drop for HiddenInput<'_> {
     fn drop(&mut self) {
-        // If this fails, the terminal is closed.
+        // Ignore a failure to restore the settings: it means that the terminal is closed.
         tcsetattr(self.terminal, SetArg::TCSAFLUSH, &self.before).ok();
     }
 }

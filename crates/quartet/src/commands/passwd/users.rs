@@ -16,7 +16,7 @@ use crate::new_file::{self, PRIVATE};
 #[derive(Debug, Default)]
 pub(super) struct PasswordFile(String);
 
-/// Refuses names that no client can have, or that do not fit in a line.
+/// Rejects user names that MQTT does not allow, or that a password file cannot represent.
 pub(super) fn check_name(name: &str) -> anyhow::Result<()> {
     let fits = !name.is_empty() && !name.starts_with('#') && name.trim_end() == name;
     ensure!(
@@ -29,7 +29,7 @@ pub(super) fn check_name(name: &str) -> anyhow::Result<()> {
 }
 
 impl PasswordFile {
-    /// Reads a file. One that does not exist yet has no users.
+    /// Reads a password file. A missing file counts as empty.
     pub(super) fn read(path: &Path) -> anyhow::Result<Self> {
         match text_file::read(path, LARGEST) {
             Ok(text) => Ok(Self(text)),
@@ -62,12 +62,13 @@ impl PasswordFile {
         Ok(true)
     }
 
-    /// Removes a user. Returns whether there was one.
+    /// Removes a user. Returns whether the user existed.
     pub(super) fn remove(&mut self, user: &str) -> bool {
         self.replace(user, None)
     }
 
-    /// Further lines of the user go too: an old password must not stay valid in one of them.
+    /// Replaces the user's first line with `by`, or deletes it, and returns whether there was one. Duplicate lines are deleted, so that no
+    /// old password stays valid.
     fn replace(&mut self, user: &str, by: Option<&str>) -> bool {
         let Some(place) = self.0.lines().position(|line| name(line) == Some(user)) else { return false };
         let mut text = String::with_capacity(self.0.len());
@@ -86,7 +87,7 @@ impl PasswordFile {
     /// Writes the file, completely or not at all. It keeps its owner, group and mode, so that a node that runs as another user can still
     /// read it. Symbolic links to it stay.
     pub(super) fn write(&self, path: &Path) -> anyhow::Result<()> {
-        // An empty file would look like one that was cut off.
+        // Write a comment if no users are left, because an empty file would look truncated.
         let text = if self.0.trim().is_empty() { NO_USERS } else { &self.0 };
         let path = follow_links(path);
         let beside = PathBuf::from(format!("{}.{}", path.display(), std::process::id()));
@@ -107,7 +108,7 @@ impl PasswordFile {
     }
 }
 
-/// The user in a line, if there is one. The rest of the line may have faults.
+/// The user name on a line, or `None` for a blank line or a comment. The rest of the line is not validated.
 fn name(line: &str) -> Option<&str> {
     let name = line.split(':').next().unwrap_or_default().trim();
     (!name.is_empty() && !name.starts_with('#')).then_some(name)
@@ -131,7 +132,7 @@ fn follow_links(path: &Path) -> PathBuf {
     path
 }
 
-/// Writes the new file, with owner, group and mode of the one that it replaces.
+/// Writes `text` to the temporary file `unfinished`, with the owner, group and mode of the existing file at `path`.
 fn write_new(text: &str, unfinished: &Path, path: &Path) -> io::Result<()> {
     let mut file = new_file::create(unfinished, PRIVATE)?;
     file.write_all(text.as_bytes())?;
@@ -152,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_line_of_the_user_changes() {
+    fn setting_or_removing_a_user_leaves_the_other_lines_unchanged() {
         let mut users = PasswordFile("# ours\nann:1\n\nbob:2".to_owned());
         assert!(!users.set("ann", "3").expect("set"));
         assert_eq!(users.0, "# ours\nann:3\n\nbob:2\n");
@@ -166,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn a_user_with_two_lines_keeps_no_old_one() {
+    fn setting_or_removing_a_user_deletes_its_duplicate_lines() {
         let twice = || PasswordFile("ann:1\nbob:2\nann:3\n".to_owned());
         let (mut changed, mut removed) = (twice(), twice());
         assert!(!changed.set("ann", "4").expect("set") && removed.remove("ann"));
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_file_keeps_its_mode_and_links() {
+    fn rewritten_password_file_keeps_its_mode_and_symlinks() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("passwords");
         let mut users = PasswordFile::read(&path).expect("none yet");

@@ -1,4 +1,4 @@
-//! `quartet queue jobs`, `retry` and `purge`.
+//! `quartet queue jobs`, `retry` and `purge`: list, retry and delete the jobs of a work queue.
 
 use std::process::ExitCode;
 

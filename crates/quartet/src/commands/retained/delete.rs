@@ -1,4 +1,4 @@
-//! `quartet retained delete`.
+//! `quartet retained delete`: deletes the retained messages that match a topic or a filter.
 
 use std::io::{IsTerminal, Write, stdin};
 use std::process::ExitCode;
@@ -71,7 +71,7 @@ fn messages(count: u64) -> String {
     words::count(count, "retained message")
 }
 
-/// The number of messages that match now.
+/// Counts the retained messages that currently match `filter`.
 async fn count(member: &Member, filter: &str) -> anyhow::Result<u64> {
     let mut found = 0;
     let ask = async |from| {

@@ -1,4 +1,4 @@
-//! `quartet retained list`.
+//! `quartet retained list`: lists the retained messages that match a filter, without their payloads.
 
 use std::process::ExitCode;
 

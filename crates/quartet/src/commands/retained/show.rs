@@ -1,4 +1,4 @@
-//! `quartet retained show`.
+//! `quartet retained show`: prints the payload of one topic's retained message.
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;

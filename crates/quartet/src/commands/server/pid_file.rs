@@ -1,4 +1,4 @@
-//! The file of `node.pid_file`.
+//! Writes and removes the PID file that `node.pid_file` configures.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ pub(super) struct PidFile {
 }
 
 impl PidFile {
-    /// Writes the file, unless it names a running process. That may be this very node, started by mistake a second time.
+    /// Writes the PID file, unless it names a running process. That process may be the same node, if this is a second start by mistake.
     pub(super) fn create(path: &Path) -> anyhow::Result<Self> {
         let file = Self { path: path.to_owned() };
         if file.pid().is_none_or(|pid| kill(pid, None) == Err(nix::errno::Errno::ESRCH)) {
@@ -27,7 +27,7 @@ impl PidFile {
         fs::read_to_string(&self.path).ok()?.trim().parse().ok().map(Pid::from_raw)
     }
 
-    /// Writes the file whatever it names. That is safe once this process holds the node's ports and data directory.
+    /// Overwrites the PID file unconditionally. That is safe once this process holds the node's ports and data directory.
     pub(super) fn take_over(&self) -> anyhow::Result<()> {
         let path = &self.path;
         let text = format!("{}\n", std::process::id());
@@ -48,7 +48,7 @@ impl PidFile {
 impl Drop for PidFile {
     fn drop(&mut self) {
         if self.pid() == Some(Pid::this()) {
-            // If this fails, the file names a process that has ended. Its readers must expect that anyway.
+            // Ignore a failure: it leaves a stale PID file, which its readers must expect anyway.
             let _removed = fs::remove_file(&self.path);
         }
     }
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_pid_of_a_running_process_stays_until_the_node_takes_over() {
+    fn pid_file_of_a_running_process_is_overwritten_only_by_take_over() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("pid");
         fs::write(&path, Pid::parent().to_string()).expect("written");
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pid_file_that_cannot_be_written_is_an_error_of_one_line() {
+    fn unwritable_pid_file_gives_a_one_line_error() {
         let error = PidFile::create(Path::new("/proc/nowhere/pid")).expect_err("refused");
         let said = format!("{error:#}");
         assert!(said.starts_with("node.pid_file /proc/nowhere/pid cannot be written;"), "{said}");

@@ -1,6 +1,8 @@
-//! Work that only a running node can decide on, and that needs the data directory for itself.
+//! Offline changes to the data directory whose need only a running node can detect: restoring an import, promoting a site, and rejoining a
+//! cluster.
 //!
-//! The node starts anew for it, under the same process id. So it needs no supervisor, and nobody at the machine.
+//! The node re-executes itself under the same process id, and makes the change before it starts. So it needs no supervisor and no operator
+//! at the machine.
 
 use std::env;
 use std::fs::File;
@@ -15,28 +17,29 @@ use quartet_replica::Error;
 use crate::commands::site::rejoin;
 use crate::system;
 
-/// Tells the new start what to do. A flag could be copied from `ps`, and the node would take over a second time.
+/// The environment variable that tells the re-executed process which `Preparation` to run. A flag could be copied from `ps` by mistake, and
+/// the node would take over a second time.
 const VARIABLE: &str = "QUARTET_STARTED_ANEW";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Preparation {
-    /// All seeds are empty, and this is the first node of an import.
+    /// Restore the state that `quartet import` has written. All seed nodes are empty, and this node has the import's backup.
     RestoreImport,
-    /// This site is promoted, and this node has the newest log.
+    /// Form a new cluster from this node's disk. The named standby site was promoted, and this node has its newest log.
     TakeOver(String),
-    /// The node joins the cluster that has taken the place of its own.
+    /// Leave the old cluster, and join the cluster that has replaced it.
     Rejoin,
 }
 
 impl Preparation {
-    /// The preparation that this start is for.
+    /// Returns the preparation for which this process has re-executed itself, or `None` on a normal start.
     pub(super) fn due() -> Option<Self> {
         let value = env::var(VARIABLE).ok()?;
         let site = value.splitn(3, ' ').nth(2)?.to_owned();
         [Self::RestoreImport, Self::TakeOver(site), Self::Rejoin].into_iter().find(|one| one.value() == value)
     }
 
-    /// The preparation for which the replica has stopped.
+    /// Returns the preparation that the replica's stop error asks for, or `None` for an ordinary error.
     pub(super) fn after(error: &Error, site: &str) -> Option<Self> {
         match error {
             Error::FirstStateWaits(_) if Self::due() != Some(Self::RestoreImport) => {
@@ -44,7 +47,7 @@ impl Preparation {
             }
             Error::TakesOver(site) => Some(Self::TakeOver(site.clone())),
             Error::Follows => Some(Self::Rejoin),
-            // A fence of 0.5.0.
+            // Release 0.5.0 signals the promotion of this node's own site by fencing the node.
             Error::Fenced(fence) if fence.by.promoted_site() == Some(site) => Some(Self::Rejoin),
             _ => None,
         }
@@ -59,7 +62,7 @@ impl Preparation {
         format!("{name} {} {site}", std::process::id())
     }
 
-    /// Returns only if that fails.
+    /// Re-executes this program so that it runs the preparation. Returns only if `exec` fails.
     pub(super) fn start_anew(self) -> anyhow::Error {
         let error = match system::this_program() {
             Ok(program) => {

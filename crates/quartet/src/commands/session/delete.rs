@@ -1,4 +1,4 @@
-//! `quartet session delete`.
+//! `quartet session delete`: deletes a client's session with its subscriptions and queued messages.
 
 use std::io::Write;
 use std::process::ExitCode;

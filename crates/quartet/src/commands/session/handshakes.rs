@@ -1,4 +1,4 @@
-//! `quartet session handshakes`.
+//! `quartet session handshakes`: lists the unfinished QoS 1 and QoS 2 handshakes of a session.
 
 use std::process::ExitCode;
 

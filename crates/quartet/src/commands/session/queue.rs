@@ -1,4 +1,4 @@
-//! `quartet session queue`.
+//! `quartet session queue`: lists the messages that are queued for a session, without removing them.
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::commands::table::{Align, Cell, Table};
 use crate::commands::target::Target;
 
-/// The characters of a payload in the table.
+/// Maximum number of payload characters that the table shows.
 const PREVIEW: usize = 60;
 
 /// List the messages in the queue of a session, the next one first
@@ -68,7 +68,7 @@ pub(crate) async fn run(arguments: Arguments) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// A topic, or why there is none.
+/// A table cell with the topic, or with the reason why the topic is not shown.
 pub(super) fn topic_cell(topic: Option<&str>, omitted: Option<Omitted>) -> Cell {
     Cell::plain(topic.unwrap_or(match omitted {
         Some(Omitted::Denied) => "(hidden by the ACL)",
