@@ -203,7 +203,7 @@ impl Batches {
         });
     }
 
-    /// The next step. Report the end of `DeadLetter` with [`dead_letters`](Self::dead_letter), and that of `Commit` with
+    /// Returns the next step for the runner. Report the end of `DeadLetter` with `dead_letter`, and that of `Commit` with
     /// [`committed`](Self::committed), before any other call.
     pub fn next_step(&mut self) -> BatchStep {
         if let Some(step) = self.due.take().or_else(|| self.postponement.take()) {
